@@ -1,7 +1,6 @@
 /** The header that every response contains. */
-import { create } from "@bufbuild/protobuf";
 import type { ClusterId, MemberId, Revision, Term } from "../ids";
-import { type ResponseHeader, ResponseHeaderSchema } from "../proto/gen/etcd/rpc_pb";
+import type { ResponseHeader } from "../proto/gen/etcd/rpc_pb";
 import { varintSize, writeVarint, writeVarint64 } from "../proto/wire";
 
 /** Makes the response headers of one member. */
@@ -29,12 +28,13 @@ export class Headers {
 
   /** Returns the header as a message. Revision 0 means none, as in the responses of the Cluster service. */
   message(revision: Revision): ResponseHeader {
-    return create(ResponseHeaderSchema, {
+    return {
+      $typeName: "etcdserverpb.ResponseHeader",
       clusterId: this.#clusterId,
       memberId: this.#memberId,
       revision: BigInt(revision),
       raftTerm: BigInt(this.#term()),
-    });
+    };
   }
 
   /** Returns the encoded header without a tag and a length. */

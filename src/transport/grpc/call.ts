@@ -1,6 +1,6 @@
 /** What unary and streaming calls have in common: metadata, deadline, limits and the final status. */
 import type { DescMessage, DescMethod, MessageShape } from "@bufbuild/protobuf";
-import { fromBinary, toBinary } from "@bufbuild/protobuf";
+import { fromBinary } from "@bufbuild/protobuf";
 import { InvariantError } from "../../assert";
 import { GrpcCode, messageOf, refuse, StoreError } from "../../errors";
 import type { Answer, Call } from "../../api/call";
@@ -14,11 +14,13 @@ import type { CallHead } from "./call-head";
 import type { ServerCore } from "./core";
 import type { HandledCall } from "../../api/observer";
 import type { FrameReader } from "./frames";
-import { readPlainRequest } from "../../proto/plain-requests";
+import { decodeUsual } from "../../proto/codec/decode";
+import { Encoder } from "../../proto/codec/encode";
 import { encodeGrpcMessage } from "./metadata";
 import { wireProblem } from "./wire-check";
 
 const ignoreUnknownFields = { readUnknownFields: false } as const;
+const encoder = new Encoder();
 
 export function deadlineExceeded(): StoreError {
   return new StoreError(GrpcCode.deadlineExceeded, "context deadline exceeded", false);
@@ -36,7 +38,7 @@ export function encodeAnswer(schema: DescMessage, answer: Answer<DescMessage>): 
     for (const chunk of answer.chunks) bytes += chunk.length;
     return { chunks: answer.chunks, bytes };
   }
-  const bytes = toBinary(schema, answer);
+  const bytes = encoder.encode(schema, answer);
   return { chunks: [bytes], bytes: bytes.length };
 }
 
@@ -46,8 +48,8 @@ export function decodeRequest(
   bytes: Uint8Array,
   what: string,
 ): MessageShape<DescMessage> {
-  const plain = readPlainRequest(schema, bytes);
-  if (plain !== undefined) return plain;
+  const usual = decodeUsual(schema, bytes);
+  if (usual !== undefined) return usual;
   const problem = wireProblem(schema, bytes);
   if (problem !== undefined) throw new StoreError(GrpcCode.internal, `grpc: ${what}: ${problem}`);
   try {

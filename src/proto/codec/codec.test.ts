@@ -1,0 +1,111 @@
+import { expect, test } from "bun:test";
+import {
+  create,
+  type DescField,
+  type DescMessage,
+  fromBinary,
+  ScalarType,
+  toBinary,
+} from "@bufbuild/protobuf";
+import { SeededRng } from "../../rng";
+import {
+  file_etcd_rpc,
+  PutRequestSchema,
+  TxnRequestSchema,
+  TxnResponseSchema,
+  RangeRequestSchema,
+} from "../gen/etcd/rpc_pb";
+import { CommandSchema, file_keelson_command } from "../gen/keelson/command_pb";
+import { decodeUsual } from "./decode";
+import { Encoder } from "./encode";
+
+const rng = new SeededRng(7);
+const chance = (part: number): boolean => rng.below(part) === 0;
+const pick = <T>(list: readonly T[]): T => list[rng.below(list.length)]!;
+const bytes = (max: number): Uint8Array => Uint8Array.from({ length: rng.below(max) }, () => rng.below(256));
+const schemas = [...file_etcd_rpc.messages, ...file_keelson_command.messages];
+const frequent = [PutRequestSchema, RangeRequestSchema, TxnRequestSchema, TxnResponseSchema, CommandSchema];
+
+function valueOf(field: DescField, depth: number, odd: boolean): unknown {
+  if (field.message !== undefined) return messageOf(field.message, depth + 1, odd);
+  const bits = rng.bits64() >> BigInt(chance(4) ? 0 : rng.below(65));
+  switch (field.scalar) {
+    case ScalarType.BOOL:
+      return chance(2);
+    case ScalarType.BYTES:
+      return bytes(chance(200) ? 40_000 : chance(5) ? 300 : 5);
+    case ScalarType.STRING:
+      return pick(["", "alice", "größe 🙂", ...(odd ? ["\ufeffa", "\ud800"] : [])]);
+    case ScalarType.INT64:
+      return BigInt.asIntN(64, bits);
+    case ScalarType.UINT64:
+    case ScalarType.FIXED64:
+      return bits;
+    case ScalarType.UINT32:
+      return Number(BigInt.asUintN(odd ? 32 : 28, bits));
+    default:
+      return rng.below(200) - (odd ? 20 : 0);
+  }
+}
+
+/** With `odd`, it also has values that are left to the library. */
+function messageOf(schema: DescMessage, depth: number, odd: boolean) {
+  const message: Record<string, unknown> = {};
+  for (const member of schema.members) {
+    if (depth > 4 || chance(4)) continue;
+    const field = member.kind === "oneof" ? pick(member.fields) : member;
+    const value = () => valueOf(field, depth, odd);
+    if (member.kind === "oneof") message[member.localName] = { case: field.localName, value: value() };
+    else if (field.fieldKind === "list")
+      message[field.localName] = Array.from({ length: rng.below(3) }, value);
+    else message[field.localName] = value();
+  }
+  return create(schema, message);
+}
+
+test("every message gets the library's bytes, and keeps them while others are encoded", () => {
+  const encoder = new Encoder();
+  const pairs = Array.from({ length: 10_000 }, () => {
+    const schema = pick(chance(2) ? frequent : schemas);
+    const message = messageOf(schema, 0, chance(4));
+    return [encoder.encode(schema, message), toBinary(schema, message)];
+  });
+  for (const [ours, theirs] of pairs) expect(ours).toEqual(theirs!);
+});
+
+test("frequent messages are decoded without the library, and as by it", () => {
+  for (let round = 0; round < 5_000; round++) {
+    const schema: DescMessage = pick(frequent);
+    const encoded = toBinary(schema, messageOf(schema, 0, false));
+    expect(decodeUsual(schema, encoded)).toEqual(fromBinary(schema, encoded));
+  }
+});
+
+test("changed, cut and joined messages are decoded as by the library, or left to it", () => {
+  let taken = 0;
+  for (let round = 0; round < 30_000; round++) {
+    const schema = pick(chance(2) ? frequent : schemas);
+    const one = () => toBinary(schema, messageOf(schema, 2, true));
+    let broken = new Uint8Array([...one(), ...(chance(4) ? one() : bytes(2))]);
+    if (chance(4)) broken = broken.slice(0, rng.below(broken.length + 1));
+    if (broken.length > 0 && chance(2)) broken[rng.below(broken.length)] = rng.below(256);
+    const read = decodeUsual(schema, broken);
+    if (read === undefined) continue;
+    taken++;
+    expect(read).toEqual(fromBinary(schema, broken));
+  }
+  expect(taken).toBeWithin(3_000, 27_000);
+});
+
+test("a number that does not fit its field is refused, and the next message is whole", () => {
+  const encoder = new Encoder();
+  const put = create(PutRequestSchema, { key: Uint8Array.of(1), prevKv: true });
+  expect(() => encoder.encode(PutRequestSchema, { ...put, lease: 2n ** 63n })).toThrow();
+  expect(encoder.encode(PutRequestSchema, put)).toEqual(toBinary(PutRequestSchema, put));
+});
+
+test("unknown fields are kept", () => {
+  const encoded = Uint8Array.of(0x0a, 1, 7, 0x78, 5);
+  expect(decodeUsual(PutRequestSchema, encoded)).toBeUndefined();
+  expect(new Encoder().encode(PutRequestSchema, fromBinary(PutRequestSchema, encoded))).toEqual(encoded);
+});

@@ -1,0 +1,106 @@
+/**
+ * Writes protobuf values for the compiled encoders. It writes backwards, so the length of a nested message is
+ * known when it is needed. Small messages share a buffer, because allocating one costs more than encoding.
+ * Throws `unusual` at values that are out of range or rare.
+ */
+import { unusual } from "./fields";
+
+const sharedBytes = 16 * 1024;
+const varintBytesMax = 10;
+/** Room in front of a large value for the small fields that usually surround it. */
+const spareBytes = 512;
+const int64Min = -(2n ** 63n);
+const int64Max = 2n ** 63n - 1n;
+const uint64Max = 2n ** 64n - 1n;
+const word = new DataView(new ArrayBuffer(8));
+
+export class Writer {
+  #buffer: Uint8Array = new Uint8Array(0);
+  /** The current message lies between these. */
+  #at = 0;
+  #end = 0;
+
+  /** Bytes of the current message so far. */
+  get length(): number {
+    return this.#end - this.#at;
+  }
+
+  /** Returns the current message and begins the next. */
+  take(): Uint8Array {
+    const message = this.#buffer.subarray(this.#at, this.#end);
+    // A later message must not keep a large buffer alive.
+    if (this.#buffer.length > sharedBytes) {
+      this.#buffer = new Uint8Array(0);
+      this.#at = 0;
+    }
+    this.#end = this.#at;
+    return message;
+  }
+
+  /** Writes a tag, a length or a small number. */
+  int31(value: number): void {
+    if ((value & 0x7f) === value && this.#at > 0) this.#buffer[--this.#at] = value;
+    else if ((value & 0x7fff_ffff) === value) this.#varint(value, 0);
+    else throw unusual;
+  }
+
+  bool(value: boolean): void {
+    this.int31(value ? 1 : 0);
+  }
+
+  int64(value: bigint): void {
+    if (!(value >= int64Min && value <= int64Max)) throw unusual;
+    word.setBigInt64(0, value, true);
+    this.#varint(word.getInt32(0, true), word.getInt32(4, true));
+  }
+
+  uint64(value: bigint): void {
+    setUnsigned(value);
+    this.#varint(word.getInt32(0, true), word.getInt32(4, true));
+  }
+
+  fixed64(value: bigint): void {
+    setUnsigned(value);
+    if (this.#at < 8) this.#grow(8);
+    for (let i = 7; i >= 0; i--) this.#buffer[--this.#at] = word.getUint8(i);
+  }
+
+  bytes(value: Uint8Array): void {
+    const { length } = value;
+    if (this.#at < length) this.#grow(length);
+    this.#buffer.set(value, (this.#at -= length));
+    this.int31(length);
+  }
+
+  string(value: string): void {
+    this.bytes(Buffer.from(value));
+  }
+
+  #varint(low: number, high: number): void {
+    if (this.#at < varintBytesMax) this.#grow(varintBytesMax);
+    const bits = high === 0 ? 32 - Math.clz32(low | 1) : 64 - Math.clz32(high);
+    const last = this.#at - 1;
+    this.#at -= ((bits + 6) / 7) | 0;
+    for (let at = this.#at; at < last; at++) {
+      this.#buffer[at] = low | 0x80;
+      low = (low >>> 7) | (high << 25);
+      high >>>= 7;
+    }
+    this.#buffer[last] = low;
+  }
+
+  /** Moves the current message to a buffer with room for `bytes` in front of it. */
+  #grow(bytes: number): void {
+    const { length } = this;
+    const buffer = new Uint8Array(Math.max(sharedBytes, length + (length >> 1) + bytes + spareBytes));
+    buffer.set(this.#buffer.subarray(this.#at, this.#end), buffer.length - length);
+    this.#buffer = buffer;
+    this.#end = buffer.length;
+    this.#at = buffer.length - length;
+  }
+}
+
+function setUnsigned(value: bigint): void {
+  if (!(value >= 0n && value <= uint64Max)) throw unusual;
+  word.setBigUint64(0, value, true);
+}
