@@ -7,19 +7,20 @@ import { InvariantError } from "../assert";
 import { compareBytes, emptyBytes, toBinaryString } from "../bytes";
 import type { RefusalName } from "../errors";
 import type { Revision } from "../ids";
-import { KeyValueSchema } from "../proto/gen/etcd/kv_pb";
+import { decodeUsual } from "../proto/codec/decode";
+import { type KeyValue, KeyValueSchema } from "../proto/gen/etcd/kv_pb";
 import {
   type Compare,
   Compare_CompareResult as Result,
   Compare_CompareTarget as Target,
   DeleteRangeResponseSchema,
   type DeleteRangeRequest,
-  PutResponseSchema,
+  type PutResponse,
   type PutRequest,
   type RangeRequest,
   RangeResponseSchema,
   type RequestOp,
-  ResponseHeaderSchema,
+  type ResponseHeader,
   type ResponseOp,
   ResponseOpSchema,
   type TxnRequest,
@@ -156,6 +157,25 @@ export class TxnRun {
     readonly mode: "write" | "read",
   ) {}
 
+  /**
+   * Runs a successful guarded put, which is how Kubernetes writes: comparisons of single keys that hold, and
+   * one put. It needs no slices. For anything else this does nothing, and returns undefined.
+   */
+  runGuardedPut(): TxnResponse | undefined {
+    const { compare, success } = this.request;
+    const op = success[0]?.request;
+    if (success.length !== 1 || op?.case !== "requestPut") return undefined;
+    for (const one of compare) if (one.rangeEnd.length > 0 || !this.#holdsForKey(one)) return undefined;
+    const value = this.#put(op.value);
+    if (typeof value === "string") return undefined;
+    return {
+      $typeName: "etcdserverpb.TxnResponse",
+      header: header(this.#newest()),
+      succeeded: true,
+      responses: [{ $typeName: "etcdserverpb.ResponseOp", response: { case: "responsePut", value } }],
+    };
+  }
+
   *run(): Steps<
     { readonly refused: RefusalName } | { readonly refused: undefined; readonly response: TxnResponse }
   > {
@@ -164,7 +184,7 @@ export class TxnRun {
     if (refused !== undefined) return { refused };
     const response = create(TxnResponseSchema);
     yield* this.#execute(this.request, response);
-    response.header = create(ResponseHeaderSchema, { revision: BigInt(this.#newest()) });
+    response.header = header(this.#newest());
     return { refused: undefined, response };
   }
 
@@ -190,10 +210,7 @@ export class TxnRun {
   *#holds(compare: Compare): Steps<boolean> {
     const range = keyRange(compare.key, compare.rangeEnd);
     const { store, at } = this;
-    if (range.single) {
-      const view = store.view(store.index.find(range.low), at);
-      return view === undefined ? this.#holdsAbsent(compare) : this.#holdsFor(compare, view);
-    }
+    if (range.single) return this.#holdsForKey(compare);
     let found = false;
     const batchMax = Math.min(batchKeys, this.slice.keys);
     for (let from = range.low; ;) {
@@ -210,6 +227,12 @@ export class TxnRun {
       yield* spend(this.slice, batch.length);
     }
     return found || this.#holdsAbsent(compare);
+  }
+
+  #holdsForKey(compare: Compare): boolean {
+    const { store, at } = this;
+    const view = store.view(store.index.find(toBinaryString(compare.key)), at);
+    return view === undefined ? this.#holdsAbsent(compare) : this.#holdsFor(compare, view);
   }
 
   #holdsAbsent(compare: Compare): boolean {
@@ -286,6 +309,19 @@ export class TxnRun {
     }
   }
 
+  #put(request: PutRequest): PutResponse | RefusalName {
+    const key = toBinaryString(request.key);
+    const put = resolvePut(this.store, request, key);
+    if (put.refused !== undefined) return put.refused;
+    this.store.put(key, request.key, put.value, put.lease);
+    const response: PutResponse = {
+      $typeName: "etcdserverpb.PutResponse",
+      header: header(this.store.writingRevision),
+    };
+    if (put.previous !== undefined) response.prevKv = keyValueOf(put.previous);
+    return response;
+  }
+
   *#do({ request: op }: RequestOp): Steps<ResponseOp["response"]> {
     switch (op.case) {
       case "requestRange": {
@@ -295,7 +331,7 @@ export class TxnRun {
         const value = create(RangeResponseSchema, { header: header(newest) });
         for (;;) {
           const slice = run.next(this.slice.keys, sliceBytes);
-          for (const record of slice.records) value.kvs.push(fromBinary(KeyValueSchema, record));
+          for (const record of slice.records) value.kvs.push(keyValueOf(record));
           if (slice.done) {
             value.count = BigInt(slice.count);
             value.more = slice.more;
@@ -306,15 +342,10 @@ export class TxnRun {
         }
       }
       case "requestPut": {
-        const key = toBinaryString(op.value.key);
-        const put = resolvePut(this.store, op.value, key);
-        // `#check` has already found everything that can be refused. Another refusal here is a broken
-        // invariant.
-        if (put.refused !== undefined)
-          throw new InvariantError(`a put that was checked is refused: ${put.refused}`);
-        this.store.put(key, op.value.key, put.value, put.lease);
-        const value = create(PutResponseSchema, { header: header(this.store.writingRevision) });
-        if (put.previous !== undefined) value.prevKv = fromBinary(KeyValueSchema, put.previous);
+        const value = this.#put(op.value);
+        // `#check` has already found everything that can be refused.
+        if (typeof value === "string")
+          throw new InvariantError(`a put that was checked is refused: ${value}`);
         return { case: "responsePut", value };
       }
       case "requestDeleteRange": {
@@ -323,12 +354,12 @@ export class TxnRun {
         const value = create(DeleteRangeResponseSchema, {
           header: header(this.#newest()),
           deleted: BigInt(outcome.deleted),
-          prevKvs: outcome.previous.map((record) => fromBinary(KeyValueSchema, record)),
+          prevKvs: outcome.previous.map(keyValueOf),
         });
         return { case: "responseDeleteRange", value };
       }
       case "requestTxn": {
-        const value = create(TxnResponseSchema, { header: create(ResponseHeaderSchema) });
+        const value = create(TxnResponseSchema, { header: header(0) });
         yield* this.#execute(op.value, value);
         return { case: "responseTxn", value };
       }
@@ -370,8 +401,18 @@ class Overlay {
   }
 }
 
-function header(revision: Revision) {
-  return create(ResponseHeaderSchema, { revision: BigInt(revision) });
+function header(revision: Revision): ResponseHeader {
+  return {
+    $typeName: "etcdserverpb.ResponseHeader",
+    clusterId: 0n,
+    memberId: 0n,
+    revision: BigInt(revision),
+    raftTerm: 0n,
+  };
+}
+
+function keyValueOf(record: Uint8Array): KeyValue {
+  return decodeUsual(KeyValueSchema, record) ?? fromBinary(KeyValueSchema, record);
 }
 
 function orderOf(a: bigint, b: bigint): number {

@@ -43,8 +43,12 @@ export function checkDeleteRange(request: DeleteRangeRequest): void {
 export function checkTxn(request: TxnRequest, txnOpsMax: number): void {
   checkShape(request, txnOpsMax);
   // Only one of the two outermost branches runs, so they may touch the same keys.
-  touchedBy(request.success);
-  touchedBy(request.failure);
+  if (mayConflict(request.success)) touchedBy(request.success);
+  if (mayConflict(request.failure)) touchedBy(request.failure);
+}
+
+function mayConflict(ops: readonly RequestOp[]): boolean {
+  return ops.length > 1 || ops[0]?.request.case === "requestTxn";
 }
 
 function checkShape(request: TxnRequest, opsMax: number): void {
