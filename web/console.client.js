@@ -49,7 +49,7 @@ function heard() {
     root.classList.remove("is-stale");
     find("#stale").hidden = true;
   }
-  setConnection(live.release ? "live" : "polling", live.release ? "Live" : "Every 2 s");
+  setConnection(live.release ? "live" : "polling", live.release ? live.template.dataset.word : "Every 2 s");
 }
 
 function lookAtAge() {
@@ -182,12 +182,18 @@ function restarted() {
   if (!written && !find("dialog[open]")) location.reload();
 }
 
+const rareMs = 5_000;
+const changedAt = new WeakMap();
 new MutationObserver((changes) => {
   if (live.fresh) return;
   for (const { target } of changes) {
     const element = target.nodeType === Node.ELEMENT_NODE ? target : target.parentElement;
     const cell = element?.closest("[data-live]");
     if (!cell || cell.closest("svg") || cell.hasAttribute("data-still")) continue;
+    // Only what is rare is tinted: a figure that changes all the time would stay so.
+    const isRare = performance.now() - (changedAt.get(cell) ?? -Infinity) > rareMs;
+    changedAt.set(cell, performance.now());
+    if (!isRare) continue;
     const part = element === cell ? cell : element;
     part.classList.add("changed");
     part.addEventListener("animationend", () => part.classList.remove("changed"), { once: true });
@@ -238,6 +244,18 @@ document.addEventListener("click", (event) => {
   if (place && event.target.closest("button")) copy(place.dataset.copy);
 });
 
+// Figures are shown in groups of three digits, and copied as programs read them.
+document.addEventListener("copy", (event) => {
+  if (document.activeElement?.matches("input, textarea")) return;
+  const text = String(getSelection());
+  const plain = text.replace(/(?<=\d)\u202f(?=\d{3})/g, "");
+  if (plain === text) return;
+  event.clipboardData.setData("text/plain", plain);
+  event.preventDefault();
+});
+
+find("[data-back]")?.addEventListener("click", () => history.back());
+
 /* Menu */
 
 find(".menu-button")?.addEventListener("click", (event) => {
@@ -246,89 +264,6 @@ find(".menu-button")?.addEventListener("click", (event) => {
   const open = rail.classList.toggle("open");
   event.currentTarget.setAttribute("aria-expanded", String(open));
   if (open) find("a", rail).focus();
-});
-
-/* Palette */
-
-const palette = {
-  dialog: find("#palette"),
-  input: find("#palette-input"),
-  list: find("#palette-list"),
-  at: 0,
-};
-
-function places(text) {
-  const wanted = text.trim().toLowerCase();
-  const known = [...all(".rail a[href]"), ...all("[data-place]")].map((link) => ({
-    text: link.dataset.place ?? link.textContent.trim(),
-    note: link.dataset.letter ? `g ${link.dataset.letter}` : (link.dataset.note ?? ""),
-    href: link.getAttribute("href"),
-  }));
-  const found = known.filter((place) => wanted === "" || place.text.toLowerCase().includes(wanted));
-  if (text === "") return found;
-  const key = encodeURIComponent(text);
-  return [
-    ...found,
-    { text: `Keys under ${text}`, note: "Keys", href: `/ui/keys?prefix=${key}` },
-    { text: `Key ${text}`, note: "Key", href: `/ui/key?k=${key}` },
-  ];
-}
-
-function drawPalette() {
-  const { input, list } = palette;
-  const items = places(input.value);
-  palette.at = Math.max(0, Math.min(palette.at, items.length - 1));
-  list.replaceChildren(
-    ...items.map(({ text, note, href }, at) => {
-      const item = document.createElement("li");
-      item.id = `place-${at}`;
-      item.setAttribute("role", "option");
-      item.setAttribute("aria-selected", String(at === palette.at));
-      item.dataset.href = href;
-      const small = document.createElement("small");
-      small.textContent = note;
-      item.append(text, small);
-      return item;
-    }),
-  );
-  input.setAttribute("aria-activedescendant", `place-${palette.at}`);
-  find("[aria-selected=true]", list)?.scrollIntoView({ block: "nearest" });
-}
-
-function openPalette() {
-  if (!palette.dialog || palette.dialog.open) return;
-  palette.input.value = "";
-  palette.at = 0;
-  palette.dialog.showModal();
-  drawPalette();
-}
-
-const opener = find("#open-palette");
-if (opener) {
-  opener.hidden = false;
-  opener.addEventListener("click", openPalette);
-}
-palette.input?.addEventListener("input", () => {
-  palette.at = 0;
-  drawPalette();
-});
-palette.input?.addEventListener("keydown", (event) => {
-  const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
-  if (step) {
-    event.preventDefault();
-    palette.at += step;
-    drawPalette();
-  } else if (event.key === "Enter") {
-    const chosen = find("[aria-selected=true]", palette.list);
-    if (chosen) location.href = chosen.dataset.href;
-  }
-});
-palette.list?.addEventListener("click", (event) => {
-  const item = event.target.closest("[data-href]");
-  if (item) location.href = item.dataset.href;
-});
-palette.dialog?.addEventListener("click", (event) => {
-  if (event.target === palette.dialog) palette.dialog.close();
 });
 
 /* Keys */
@@ -354,7 +289,7 @@ function openRow() {
 document.addEventListener("keydown", (event) => {
   if ((event.ctrlKey || event.metaKey) && event.key.toLowerCase() === "k") {
     event.preventDefault();
-    openPalette();
+    find("#open-palette")?.click();
     return;
   }
   const typing = event.target.closest("input, textarea, select, [contenteditable]");
@@ -380,7 +315,7 @@ document.addEventListener("keydown", (event) => {
       event.preventDefault();
       const field = find("main input[type=search]");
       if (field) field.focus();
-      else openPalette();
+      else find("#open-palette")?.click();
       return;
     }
     case "?":

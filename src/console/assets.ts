@@ -14,6 +14,8 @@ import htmxScript from "htmx.org/dist/htmx.min.js" with { type: "text" };
 import consoleScript from "../../web/console.client.js" with { type: "text" };
 import styleSheet from "../../web/console.css" with { type: "text" };
 import keysSheet from "../../web/keys.css" with { type: "text" };
+import keysScript from "../../web/keys.client.js" with { type: "text" };
+import paletteScript from "../../web/palette.client.js" with { type: "text" };
 import iconSprite from "../../web/icons.svg" with { type: "text" };
 import mark from "../../web/mark.svg" with { type: "text" };
 import { acceptedEncodings } from "../transport/http/accept-encoding";
@@ -21,6 +23,11 @@ import type { Answer } from "../transport/http/answer";
 import { securityHeaders } from "./headers";
 
 export const assetsPath = "/ui/assets/";
+
+/** The style sheets by subject. They are served as one, behind the common one. */
+const sheets = [keysSheet];
+/** The scripts by subject. Each runs in a block of its own behind the common one, and may use its functions. */
+const scripts = [keysScript, paletteScript];
 
 const types = {
   css: "text/css; charset=utf-8",
@@ -54,14 +61,18 @@ const fonts = {
   "geist.woff2": embed("geist", "woff2", readFileSync(geistPath)),
   "geist-mono.woff2": embed("geist-mono", "woff2", readFileSync(geistMonoPath)),
 };
-let style = styleSheet + keysSheet;
+let style = styleSheet + sheets.join("");
 for (const [name, path] of Object.entries(fonts)) style = style.replaceAll(`"${name}"`, `"${path}"`);
 
 /** The path of each file. */
 export const assetPaths = {
   style: embed("console", "css", Buffer.from(style)),
   htmx: embed("htmx", "js", Buffer.from(`${htmxScript}\n${streamScript}`)),
-  script: embed("console", "js", Buffer.from(consoleScript)),
+  script: embed(
+    "console",
+    "js",
+    Buffer.from(consoleScript + scripts.map((script) => `{\n${script}}\n`).join("")),
+  ),
   icons: embed("icons", "svg", Buffer.from(iconSprite)),
   mark: embed("mark", "svg", Buffer.from(mark)),
   font: fonts["geist.woff2"],

@@ -46,7 +46,15 @@ const bodyBytesMaxDefault = 2 * 1024 * 1024;
  * Sections whose pages show the state of the cluster only in the status bar. There, figures may be up to
  * `stripAgeMsMax` old.
  */
-const statusBarOnly: ReadonlySet<Section> = new Set(["keys", "help", "kit"]);
+const statusBarOnly: ReadonlySet<Section> = new Set([
+  "keys",
+  "watch",
+  "leases",
+  "locks",
+  "txn",
+  "help",
+  "kit",
+]);
 const stripAgeMsMax = 2_000;
 
 interface ConsoleOptions {
@@ -132,7 +140,7 @@ export class Console implements RestHandler {
     this.#sessions = new Sessions(options.access, options.services.status.clusterId, options.wallMs);
     this.#rooms = new LiveRooms({
       bootId: options.bootId,
-      render: (target) => this.#renderLive(target),
+      render: (target, call) => this.#renderLive(target, call),
       keepAsking: () => options.services.status.keepAsking(ownCall),
     });
     if (!options.access.needsToken && !options.access.needsUser) options.log.info(unguardedText);
@@ -197,8 +205,15 @@ export class Console implements RestHandler {
       if (path === livePath) {
         const query = new Query(target.query);
         const shown = this.#livePage(query.text("page") ?? "");
-        if (shown !== undefined) this.#checkPermission(visit, shown.row);
-        return await liveAnswer(this.#rooms, query, (listener) => node.onClose(listener));
+        const permitted = (): Call => {
+          if (shown !== undefined) this.#checkPermission(visit, shown.row);
+          return visit.call;
+        };
+        return await liveAnswer(this.#rooms, query, {
+          call: permitted(),
+          admitAgain: () => this.#admit(visit).then(permitted),
+          onClose: (listener) => node.onClose(listener),
+        });
       }
       const found = find(this.#pages, path);
       if (found === undefined) {
@@ -255,6 +270,18 @@ export class Console implements RestHandler {
    */
   #checkPermission({ call }: Visit, { permission }: Page | Action): void {
     this.#options.admission.admit({ permission, learner: "serve" }, call.caller);
+  }
+
+  #mayOpen(href: string, { caller }: Call): boolean {
+    const page = find(this.#pages, href.slice(consolePath.length).split("?")[0]!)?.row;
+    if (page === undefined) return false;
+    try {
+      this.#options.admission.admit({ permission: page.permission, learner: "serve" }, caller);
+      return true;
+    } catch (error) {
+      if (error instanceof StoreError) return false;
+      throw error;
+    }
   }
 
   async #act(visit: Visit): Promise<Answer> {
@@ -332,6 +359,7 @@ export class Console implements RestHandler {
       partial: node.header("hx-request-type") === "partial",
       requestId,
       header: (name) => node.header(name),
+      mayOpen: (href) => this.#mayOpen(href, call),
     };
   }
 
@@ -385,15 +413,10 @@ export class Console implements RestHandler {
     return found?.row.live === true ? found : undefined;
   }
 
-  /**
-   * The live cells of a page. They are the same for everybody who may see it. Undefined when the page has
-   * none.
-   */
-  async #renderLive(target: string): Promise<readonly LiveCell[] | undefined> {
-    const { status } = this.#options.services;
-    if (target === stripTarget) {
-      return join(Strip({ view: status.view(ownCall), nowMs: this.#options.wallMs() })).cells;
-    }
+  /** The live cells of a page, as this caller sees them. Undefined when the page has none. */
+  async #renderLive(target: string, call: Call): Promise<readonly LiveCell[] | undefined> {
+    const strip = Strip({ view: this.#options.services.status.view(ownCall), nowMs: this.#options.wallMs() });
+    if (target === stripTarget) return strip.cells;
     const found = this.#livePage(target);
     if (found === undefined) return undefined;
     const request: PageRequest = {
@@ -401,8 +424,8 @@ export class Console implements RestHandler {
       query: new Query(rawTarget(target)!.query),
       target,
       services: this.#options.services,
-      call: ownCall,
-      needsUser: false,
+      call,
+      needsUser: this.#options.access.needsUser,
       formToken: "",
       theme: "system",
       origin: "",
@@ -410,19 +433,11 @@ export class Console implements RestHandler {
       partial: false,
       requestId: "",
       header: () => undefined,
+      mayOpen: (href) => this.#mayOpen(href, call),
     };
     const content = await found.row.render(request);
     if (!("title" in content)) return undefined;
-    return document({
-      request,
-      content,
-      section: found.row.section,
-      live: true,
-      notice: undefined,
-      mayLogOut: false,
-      view: status.view(ownCall),
-      bootId: this.#options.bootId,
-    }).cells;
+    return join([strip, content.actions, content.body]).cells;
   }
 
   #failed(visit: Visit, error: unknown): Answer {

@@ -1,5 +1,6 @@
 /**
- * Updates open pages. All viewers of the same URL form a room. Its page is rendered once per second, and
+ * Updates open pages. All viewers of the same URL who are the same user form a room. Its page is rendered
+ * once per second with the rights of that user, and
  * only the cells that have changed are sent, as `hx-partial` elements in one event.
  */
 import type { Answer, BodyWriter } from "../transport/http/answer";
@@ -7,11 +8,12 @@ import { Problem } from "../transport/http/problem";
 import { securityHeaders } from "./headers";
 import { escapeText, type LiveCell } from "./html";
 import type { Query } from "./query";
+import type { Call } from "../api/call";
 
 export const livePath = "/live";
 const paceMs = 1_000;
 /** The largest number of different URLs that are open at the same time, and of viewers. */
-const roomsMax = 64;
+const roomsMax = 128;
 const watchersMax = 512;
 const targetCharactersMax = 2_048;
 
@@ -19,12 +21,21 @@ interface LiveOptions {
   /** Identifies this run of the process. When it changes, open pages know that the server was restarted. */
   readonly bootId: string;
   /** Renders the live cells of a page. Undefined when the URL has none. */
-  render(target: string): Promise<readonly LiveCell[] | undefined>;
+  render(target: string, call: Call): Promise<readonly LiveCell[] | undefined>;
   /** Keeps the figures of all members up to date until the returned function is called. */
   keepAsking(): () => void;
 }
 
+/** Who has a page open. */
+interface Viewer {
+  readonly call: Call;
+  /** Identifies the viewer anew. Throws when the session has ended or the page is no longer permitted. */
+  admitAgain(): Promise<Call>;
+  onClose(listener: () => void): void;
+}
+
 interface Watcher {
+  readonly viewer: Viewer;
   readonly writer: BodyWriter;
   /** Whether the viewer has missed changes. Then it gets all cells next time. */
   behind: boolean;
@@ -37,6 +48,8 @@ class Room {
   readonly watchers = new Set<Watcher>();
   cells = new Map<string, string>();
   rendering: Promise<void> | undefined;
+
+  constructor(readonly target: string) {}
 }
 
 function partial(id: string, text: string): string {
@@ -61,8 +74,8 @@ export class LiveRooms {
   }
 
   /** The current live cells of a URL, for pages that cannot keep a connection open. Throws Problems. */
-  async once(target: string): Promise<string> {
-    const cells = await this.#options.render(target);
+  async once(target: string, call: Call): Promise<string> {
+    const cells = await this.#options.render(target, call);
     if (cells === undefined) throw new Problem("not-found", "Nothing moves at this address.");
     return cells.map(({ id, text }) => partial(id, text)).join("");
   }
@@ -71,44 +84,46 @@ export class LiveRooms {
    * Adds a viewer. The returned function sends changes to `writer` until the connection or the server ends.
    * Throws Problems before anything is sent.
    */
-  async enter(
-    target: string,
-    onClose: (listener: () => void) => void,
-  ): Promise<(writer: BodyWriter) => Promise<void>> {
+  async enter(target: string, viewer: Viewer): Promise<(writer: BodyWriter) => Promise<void>> {
     if (this.#stopped) throw new Problem("unavailable", "The server stops.");
-    const known = this.#rooms.get(target);
+    const name = JSON.stringify([target, viewer.call.caller.kind, viewer.call.caller.user]);
+    const known = this.#rooms.get(name);
     if (this.#watchers >= watchersMax || (known === undefined && this.#rooms.size >= roomsMax)) {
       throw new Problem("too-many-requests", "Too many pages are open.");
     }
-    const room = known ?? new Room();
+    const room = known ?? new Room(target);
     if (known === undefined) {
-      if (target.length > targetCharactersMax || (await this.#options.render(target)) === undefined) {
+      if (
+        target.length > targetCharactersMax ||
+        (await this.#options.render(target, viewer.call)) === undefined
+      ) {
         throw new Problem("not-found", "Nothing moves at this address.");
       }
     }
     return async (writer) => {
       if (this.#stopped) return;
       await new Promise<void>((resolve) => {
-        const watcher: Watcher = { writer, behind: true, blocked: false, end: resolve };
-        this.#rooms.set(target, this.#rooms.get(target) ?? room);
-        this.#rooms.get(target)!.watchers.add(watcher);
+        const end = (): void => {
+          this.#leave(name, watcher);
+          resolve();
+        };
+        const watcher: Watcher = { viewer, writer, behind: true, blocked: false, end };
+        this.#rooms.set(name, this.#rooms.get(name) ?? room);
+        this.#rooms.get(name)!.watchers.add(watcher);
         this.#watchers++;
         this.#run();
-        onClose(() => {
-          this.#leave(target, watcher);
-          resolve();
-        });
+        viewer.onClose(end);
         writer.write(event(this.#options.bootId, "boot"));
-        void this.#update(target, this.#rooms.get(target)!);
+        void this.#update(this.#rooms.get(name)!);
       });
     };
   }
 
-  #leave(target: string, watcher: Watcher): void {
-    const room = this.#rooms.get(target);
+  #leave(name: string, watcher: Watcher): void {
+    const room = this.#rooms.get(name);
     if (room?.watchers.delete(watcher) !== true) return;
     this.#watchers--;
-    if (room.watchers.size === 0) this.#rooms.delete(target);
+    if (room.watchers.size === 0) this.#rooms.delete(name);
     if (this.#rooms.size > 0) return;
     clearInterval(this.#timer);
     this.#timer = undefined;
@@ -120,12 +135,12 @@ export class LiveRooms {
     if (this.#timer !== undefined) return;
     this.#release = this.#options.keepAsking();
     this.#timer = setInterval(() => {
-      for (const [target, room] of this.#rooms) void this.#update(target, room);
+      for (const room of this.#rooms.values()) void this.#update(room);
     }, paceMs);
   }
 
-  #update(target: string, room: Room): Promise<void> {
-    room.rendering ??= this.#render(target, room)
+  #update(room: Room): Promise<void> {
+    room.rendering ??= this.#render(room)
       .catch(() => {})
       .finally(() => {
         room.rendering = undefined;
@@ -133,8 +148,17 @@ export class LiveRooms {
     return room.rendering;
   }
 
-  async #render(target: string, room: Room): Promise<void> {
-    const cells = (await this.#options.render(target)) ?? [];
+  async #render(room: Room): Promise<void> {
+    let call: Call | undefined;
+    for (const watcher of room.watchers) {
+      try {
+        call = await watcher.viewer.admitAgain();
+      } catch {
+        watcher.end();
+      }
+    }
+    if (call === undefined) return;
+    const cells = (await this.#options.render(room.target, call)) ?? [];
     const before = room.cells;
     room.cells = new Map(cells.map(({ id, text }) => [id, text]));
     let all: string | undefined;
@@ -169,11 +193,7 @@ export class LiveRooms {
  * The response to a page that wants updates: a stream, or with `once` only the
  * current cells. Throws Problems.
  */
-export async function liveAnswer(
-  rooms: LiveRooms,
-  query: Query,
-  onClose: (listener: () => void) => void,
-): Promise<Answer> {
+export async function liveAnswer(rooms: LiveRooms, query: Query, viewer: Viewer): Promise<Answer> {
   const target = query.text("page") ?? "";
   if (query.has("once")) {
     return {
@@ -183,7 +203,7 @@ export async function liveAnswer(
         "content-type": "text/html; charset=utf-8",
         "cache-control": "no-store",
       },
-      body: await rooms.once(target),
+      body: await rooms.once(target, viewer.call),
     };
   }
   return {
@@ -194,6 +214,6 @@ export async function liveAnswer(
       "cache-control": "no-store",
       "x-accel-buffering": "no",
     },
-    body: await rooms.enter(target, onClose),
+    body: await rooms.enter(target, viewer),
   };
 }

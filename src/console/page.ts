@@ -8,9 +8,9 @@ import type { ClusterStatus } from "../service/status/cluster-status";
 import type { Form } from "./form";
 import type { Query } from "./query";
 import type { Notice } from "./notices";
+import type { Section } from "./navigation";
 
-/** The entries of the navigation menu. The one of the current page is highlighted. */
-export type Section = "overview" | "members" | "keys" | "snapshots" | "metrics" | "help" | "kit";
+export type { Section };
 
 export type Theme = "light" | "dark" | "system";
 
@@ -46,6 +46,8 @@ export interface PageRequest extends StoreAccess {
   readonly requestId: string;
   /** A request header. The name must be in lower case. */
   header(name: string): string | undefined;
+  /** Whether there is a page at this URL, such as "/ui/users", and the reader has its permission. */
+  mayOpen(href: string): boolean;
 }
 
 export interface PostRequest extends PageRequest {
@@ -64,6 +66,8 @@ export interface PageContent {
   readonly status?: number;
   /** Whether the page uses the full width of the window. */
   readonly wide?: boolean;
+  /** The URL of a live page whose cells this page shows, because rendering itself each second costs too much. */
+  readonly liveFrom?: string | undefined;
   readonly headers?: Readonly<Record<string, string>>;
 }
 

@@ -30,7 +30,8 @@ export class Query {
 
   /** A non-negative integer. Undefined when the parameter is missing. */
   number(name: string): number | undefined {
-    const text = this.text(name);
+    // Figures that were copied from a page have spaces between groups of digits.
+    const text = this.text(name)?.replace(/\s/g, "");
     return text !== undefined && /^\d{1,15}$/.test(text) ? Number(text) : undefined;
   }
 }

@@ -15,27 +15,8 @@ import { Html } from "./html";
 import type { Notice } from "./notices";
 import type { PageContent, PageRequest, Section, Theme } from "./page";
 import { address } from "./query";
-import { countOf } from "./text";
+import { entries, sectionHref } from "./navigation";
 import { nameOf } from "./words";
-
-interface Entry {
-  readonly section: Section;
-  readonly text: string;
-  readonly href: string;
-  readonly icon: IconName;
-  /** The keyboard shortcut is "g" followed by this letter. */
-  readonly letter: string;
-}
-
-/** The entries of the navigation menu, in order. The command palette has the same ones. */
-const entries: readonly Entry[] = [
-  { section: "overview", text: "Overview", href: "/ui/", icon: "layout-dashboard", letter: "o" },
-  { section: "members", text: "Members", href: "/ui/members", icon: "server", letter: "m" },
-  { section: "keys", text: "Keys", href: "/ui/keys", icon: "key-round", letter: "k" },
-  { section: "snapshots", text: "Snapshots", href: "/ui/snapshots", icon: "archive", letter: "s" },
-  { section: "metrics", text: "Metrics", href: "/ui/metrics", icon: "activity", letter: "t" },
-  { section: "help", text: "Help", href: "/ui/help", icon: "circle-help", letter: "h" },
-];
 
 interface ShellInput {
   readonly request: PageRequest;
@@ -57,7 +38,7 @@ interface ShellInput {
  */
 function homeOf({ request, section = "overview", posted }: ShellInput): string {
   if (posted !== true) return withoutNotice(request.target);
-  return section === "overview" ? "/ui/" : `/ui/${section}`;
+  return sectionHref(section);
 }
 
 /** The live URL of the status bar. Pages without live cells of their own use it. */
@@ -73,7 +54,7 @@ const htmxConfig = JSON.stringify({
 /** The whole HTML document. */
 export function document(input: ShellInput): Html {
   const { request, content, section, live, notice, view, bootId } = input;
-  const liveTarget = live ? withoutNotice(request.target) : stripTarget;
+  const liveTarget = content.liveFrom ?? (live ? withoutNotice(request.target) : stripTarget);
   const markup = (
     <html lang="en" data-theme={request.theme} data-assets={assetsVersion} data-boot={bootId}>
       <head>
@@ -102,7 +83,7 @@ export function document(input: ShellInput): Html {
               Stale since <time id="stale-since"></time>. The server does not answer; this page goes on by
               itself once it does.
             </p>
-            <a href={homeOf(input)}>Load anew</a>
+            <a href={homeOf(input)}>Reload</a>
           </div>
           {notice !== undefined && (
             <NoticeBox tone={notice.tone} title={notice.text} role="status">
@@ -126,7 +107,12 @@ export function document(input: ShellInput): Html {
         </main>
         {view !== undefined && <Palette />}
         {view !== undefined && (
-          <div id="live" hidden data-live-url={address("/ui/live", { page: liveTarget })}></div>
+          <div
+            id="live"
+            hidden
+            data-word={liveTarget === stripTarget ? "Connected" : "Live"}
+            data-live-url={address("/ui/live", { page: liveTarget })}
+          ></div>
         )}
       </body>
     </html>
@@ -187,7 +173,9 @@ export function Strip({
             <div class="strip-revision">
               <dt>Revision</dt>
               <dd class="figure">
-                <Live id="strip-revision">{countOf(view.revision)}</Live>
+                <Live id="strip-revision" still>
+                  {view.revision}
+                </Live>
               </dd>
             </div>
           </dl>
@@ -203,9 +191,15 @@ export function Strip({
               )}
             </span>
           </div>
-          <button class="button quiet search-button" type="button" id="open-palette" hidden>
+          <button
+            class="button quiet search-button"
+            type="button"
+            id="open-palette"
+            aria-label="Search"
+            hidden
+          >
             <Icon name="search" />
-            <span>Go to</span>
+            <span>Search</span>
             <kbd>Ctrl K</kbd>
           </button>
           <a class="button quiet icon-only menu-button" href="#rail" aria-label="Menu">
@@ -230,23 +224,34 @@ function Rail({
   readonly input: ShellInput;
 }): Html {
   const { request, mayLogOut } = input;
+  const { foot, ...groups } = Object.groupBy(
+    entries.filter((entry) => request.mayOpen(sectionHref(entry.section))),
+    ({ group }) => group,
+  );
+  const item = (entry: (typeof entries)[number]): Html => (
+    <li>
+      <a
+        href={sectionHref(entry.section)}
+        aria-current={entry.section === section ? "page" : undefined}
+        data-letter={entry.letter}
+      >
+        <Icon name={entry.icon} />
+        {entry.text}
+      </a>
+    </li>
+  );
   return (
     <nav class="rail" id="rail" aria-label="Pages">
-      <ul>
-        {entries.map((entry) => (
-          <li>
-            <a
-              href={entry.href}
-              aria-current={entry.section === section ? "page" : undefined}
-              data-letter={entry.letter}
-            >
-              <Icon name={entry.icon} />
-              {entry.text}
-            </a>
-          </li>
+      <div class="rail-groups">
+        {Object.entries(groups).map(([name, members]) => (
+          <div>
+            <p aria-hidden="true">{name}</p>
+            <ul aria-label={name}>{members.map(item)}</ul>
+          </div>
         ))}
-      </ul>
+      </div>
       <ul class="rail-foot">
+        {foot?.map(item)}
         <li>
           <a href="/docs">
             <Icon name="terminal" />
@@ -263,10 +268,10 @@ function Rail({
             </Form>
           </li>
         )}
-        <li>
+        <li class="rail-version">
           <ThemeChoice input={input} />
+          {`v${keelsonVersion}`}
         </li>
-        <li class="rail-version">Keelson {keelsonVersion}</li>
       </ul>
     </nav>
   );
@@ -312,8 +317,8 @@ function Palette(): Html {
           role="combobox"
           aria-expanded="true"
           aria-controls="palette-list"
-          aria-label="Go to a page, or type a key"
-          placeholder="Go to a page, or type a key"
+          aria-label="Find a key, member, page or action"
+          placeholder="Find a key, member, page or action"
           autocomplete="off"
           spellcheck="false"
         />
@@ -361,7 +366,10 @@ export function errorPage(problem: Problem, requestId: string, unsure: boolean, 
           )}
         </Facts>
         {problem.kind !== "forbidden" && (
-          <p class="decide">
+          <p class="actions decide">
+            <button class="button secondary needs-script" type="button" data-back>
+              Go back
+            </button>
             <a class="button secondary" href="/ui/">
               Go to the overview
             </a>

@@ -1,0 +1,82 @@
+// The palette: finds pages, actions, members and keys.
+
+const palette = {
+  dialog: find("#palette"),
+  input: find("#palette-input"),
+  list: find("#palette-list"),
+  at: 0,
+};
+
+function places(text) {
+  const wanted = text.trim().toLowerCase();
+  const known = [...all(".rail a[href]"), ...all("[data-place]")].map((link) => ({
+    text: link.dataset.place ?? link.textContent.trim(),
+    note: link.dataset.letter ? `g ${link.dataset.letter}` : (link.dataset.note ?? ""),
+    href: link.getAttribute("href"),
+  }));
+  const found = known.filter((place) => wanted === "" || place.text.toLowerCase().includes(wanted));
+  if (text === "") return found;
+  const key = encodeURIComponent(text);
+  return [
+    ...found,
+    { text: `Keys under ${text}`, note: "Keys", href: `/ui/keys?prefix=${key}` },
+    { text: `Key ${text}`, note: "Key", href: `/ui/key?k=${key}` },
+  ];
+}
+
+function drawPalette() {
+  const { input, list } = palette;
+  const items = places(input.value);
+  palette.at = Math.max(0, Math.min(palette.at, items.length - 1));
+  list.replaceChildren(
+    ...items.map(({ text, note, href }, at) => {
+      const item = document.createElement("li");
+      item.id = `place-${at}`;
+      item.setAttribute("role", "option");
+      item.setAttribute("aria-selected", String(at === palette.at));
+      item.dataset.href = href;
+      const small = document.createElement("small");
+      small.textContent = note;
+      item.append(text, small);
+      return item;
+    }),
+  );
+  input.setAttribute("aria-activedescendant", `place-${palette.at}`);
+  find("[aria-selected=true]", list)?.scrollIntoView({ block: "nearest" });
+}
+
+function openPalette() {
+  if (!palette.dialog || palette.dialog.open) return;
+  palette.input.value = "";
+  palette.at = 0;
+  palette.dialog.showModal();
+  drawPalette();
+}
+
+const opener = find("#open-palette");
+if (opener) {
+  opener.hidden = false;
+  opener.addEventListener("click", openPalette);
+}
+palette.input?.addEventListener("input", () => {
+  palette.at = 0;
+  drawPalette();
+});
+palette.input?.addEventListener("keydown", (event) => {
+  const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
+  if (step) {
+    event.preventDefault();
+    palette.at += step;
+    drawPalette();
+  } else if (event.key === "Enter") {
+    const chosen = find("[aria-selected=true]", palette.list);
+    if (chosen) location.href = chosen.dataset.href;
+  }
+});
+palette.list?.addEventListener("click", (event) => {
+  const item = event.target.closest("[data-href]");
+  if (item) location.href = item.dataset.href;
+});
+palette.dialog?.addEventListener("click", (event) => {
+  if (event.target === palette.dialog) palette.dialog.close();
+});
