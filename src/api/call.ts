@@ -22,6 +22,8 @@ export function decodeAnswer<Output extends DescMessage>(
 /** One request, as services see it. */
 export interface Call {
   readonly caller: Caller;
+  /** The client's address, such as "127.0.0.1:33188"; "@" on a Unix socket. Absent for the member's own calls. */
+  readonly remote?: string | undefined;
   /** A write with this key is applied only once, even if it is sent again. */
   readonly idempotency?: Idempotency | undefined;
   /** True after the caller cancelled, its deadline passed, its connection closed, or the server stops. */

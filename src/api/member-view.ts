@@ -1,6 +1,8 @@
+import type { Message } from "@bufbuild/protobuf";
 import type { StoreError } from "../errors";
+import type { Call } from "./call";
 import type { Caller, Credentials } from "./caller";
-import type { Permission } from "./methods";
+import type { Method, Permission } from "./methods";
 
 /** Finds out who makes a call. */
 export interface Identification {
@@ -19,6 +21,8 @@ export interface MemberView {
   isLearner(): boolean;
   /** Absent where there are no users. */
   readonly callers?: Identification;
+  /** Reports an RPC that was refused because of who made it. */
+  denied?(method: Method, call: Call, error: StoreError, request: Message | undefined): void;
   /** Returns an error if the caller lacks the permission. Absent where there are no users. */
   refusal?(caller: Caller, permission: Permission): StoreError | undefined;
 }

@@ -8,8 +8,14 @@ export class PlainCall extends Cancelable implements Call {
   constructor(
     readonly caller: Caller,
     readonly idempotency?: Idempotency,
+    /** The request, which is only asked for its address when somebody needs that. */
+    private readonly request?: Pick<Call, "remote">,
   ) {
     super();
+  }
+
+  get remote(): string | undefined {
+    return this.request?.remote;
   }
 }
 

@@ -182,7 +182,7 @@ export class Console implements RestHandler {
       session: this.#sessions.of(cookies, isEncrypted(node.message)),
       theme: given === "light" || given === "dark" ? given : "system",
       requestId: `${this.#options.bootId}-ui${(++this.#requests).toString(36)}`,
-      call: new PlainCall(nobody),
+      call: new PlainCall(nobody, undefined, node),
     };
     const answer = await this.#visited(visit);
     const headers: Record<string, string> = { ...answer.headers, "x-request-id": visit.requestId };
@@ -244,7 +244,11 @@ export class Console implements RestHandler {
     try {
       const { headers, httpVersion, socket } = node.message;
       const visitor = { remoteAddress: socket.remoteAddress, httpVersion, headers };
-      visit.call = new PlainCall((await this.#signedIn(session)) ?? (await access.settledCallerOf(visitor)));
+      visit.call = new PlainCall(
+        (await this.#signedIn(session)) ?? (await access.settledCallerOf(visitor)),
+        undefined,
+        node,
+      );
       return undefined;
     } catch (error) {
       const mayLogIn = error instanceof Problem && error.kind === "unauthorized";

@@ -78,6 +78,8 @@ export interface Page {
   readonly permission: Permission;
   /** Whether the live cells are updated once per second while the page is open. Default false. */
   readonly live?: boolean;
+  /** Whether the audit log gets each visit, because the page hands out the store. */
+  readonly audited?: boolean;
   /** Must not write anything. May throw Problems and StoreErrors, which are shown on an error page. */
   render(request: PageRequest): PageContent | Answer | Promise<PageContent | Answer>;
 }
@@ -89,6 +91,8 @@ export type Outcome =
       readonly kind: "done";
       readonly to: string;
       readonly notice?: Notice;
+      /** Shell commands that make the same change, for the script of the session. They contain no secret. */
+      readonly command?: string;
       readonly cookies?: readonly string[];
     }
   /** A page is shown instead: the form with its errors, or a preview. */

@@ -163,7 +163,7 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
   }
 
   call(rpc?: DescMethod): PlainCall {
-    const call = new PlainCall(this.caller, this.#stepIdempotency(rpc));
+    const call = new PlainCall(this.caller, this.#stepIdempotency(rpc), this.plain);
     this.#calls.push(call);
     if (this.#gone) call.cancel();
     return call;

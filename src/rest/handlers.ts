@@ -107,6 +107,7 @@ export class KeyRequestHandler implements LaneHandler {
     const plain: PlainRequest = {
       method: request.method,
       target: request.target,
+      remote: request.remote,
       header: (name) => headers[name] as string | undefined,
       readBody: (bytesMax) => {
         if (body.length > bytesMax) throw tooLarge(bytesMax);

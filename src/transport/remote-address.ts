@@ -1,7 +1,16 @@
 import type { Duplex } from "node:stream";
 
+/** Asking a socket is slow, and a closed one does not tell any more. */
+const known = new WeakMap<Duplex, string>();
+
 /** The address of the other end of a socket, formatted as in Go. "@" when it has none. */
 export function remoteAddress(socket: Duplex): string {
+  let address = known.get(socket);
+  if (address === undefined) known.set(socket, (address = formatted(socket)));
+  return address;
+}
+
+function formatted(socket: Duplex): string {
   const { remoteAddress: address, remotePort } = socket as Duplex & {
     remoteAddress?: string;
     remotePort?: number;

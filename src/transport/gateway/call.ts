@@ -18,6 +18,8 @@ import type { GrpcObserver, HandledCall } from "../../api/observer";
 import type { BoundMethod } from "../../api/methods";
 import { httpStatus, metadataOf, parseGatewayTimeout } from "./headers";
 import { JsonSyntaxError } from "./json-scanner";
+import { isDenial } from "../../api/audit";
+import { remoteAddress } from "../remote-address";
 
 /** What all calls of a gateway share. */
 export interface GatewayCore {
@@ -103,6 +105,10 @@ export abstract class GatewayCall extends Cancelable implements Call, ClientMeta
 
   get method(): DescMethod {
     return this.bound.method.desc;
+  }
+
+  get remote(): string {
+    return remoteAddress(this.request.socket);
   }
 
   /** Details for metrics and logs. Only unary calls have them. */
@@ -203,6 +209,8 @@ export abstract class GatewayCall extends Cancelable implements Call, ClientMeta
   protected fail(error: unknown): void {
     if (this.over) return;
     const status = this.statusOf(error);
+    if (isDenial(status))
+      this.core.admission.member.denied?.(this.bound.method, this, status, this.handled?.request);
     this.close(status.code);
     this.writeFailure(status);
     // Discards the rest of the body. Otherwise the connection's next request could not be read.

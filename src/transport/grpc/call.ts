@@ -18,6 +18,8 @@ import { decodeUsual } from "../../proto/codec/decode";
 import { Encoder } from "../../proto/codec/encode";
 import { encodeGrpcMessage } from "./metadata";
 import { wireProblem } from "./wire-check";
+import { isDenial } from "../../api/audit";
+import { remoteAddress } from "../remote-address";
 
 const ignoreUnknownFields = { readUnknownFields: false } as const;
 const encoder = new Encoder();
@@ -109,6 +111,10 @@ export abstract class GrpcCall extends Cancelable implements Call, StreamReceive
 
   get row(): Method {
     return this.bound.method;
+  }
+
+  get remote(): string {
+    return remoteAddress(this.connection.session.socket);
   }
 
   /** Details for metrics and logs. Only unary calls have them. */
@@ -245,6 +251,8 @@ export abstract class GrpcCall extends Cancelable implements Call, StreamReceive
    */
   protected failWith(error: unknown): void {
     if (error instanceof StoreError) {
+      const { member } = this.core.settings.admission;
+      if (isDenial(error)) member.denied?.(this.row, this, error, this.handled?.request);
       this.fail(error);
       return;
     }

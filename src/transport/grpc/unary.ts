@@ -9,7 +9,6 @@ import type { Answer, UnaryHandler } from "../../api/call";
 import { deadlineExceeded, decodeRequest, encodeAnswer, type Encoded, GrpcCall } from "./call";
 import { FrameReader, messageEnd, compressedFlag, prefixBytes } from "./frames";
 import type { HandledCall } from "../../api/observer";
-import { remoteAddress } from "../remote-address";
 
 /** Ranges with larger answers may be refused while clients leave too many answers unread. */
 const largeAnswerBytes = 1024 ** 2;
@@ -20,10 +19,6 @@ export class UnaryCall extends GrpcCall implements HandledCall {
   answer: Answer<DescMessage> | undefined;
   answerBytes = 0;
   #taken = false;
-
-  get remote(): string {
-    return remoteAddress(this.connection.session.socket);
-  }
 
   protected override get handled(): HandledCall {
     return this;

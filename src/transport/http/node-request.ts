@@ -7,6 +7,7 @@ import type { Answer, BodyWriter } from "./answer";
 import type { PlainRequest } from "./plain-request";
 import { Problem } from "./problem";
 import { whenWritable } from "./write";
+import { remoteAddress } from "../remote-address";
 
 /** Limit for all request bodies that are in memory at the same time, in bytes. */
 const bodyBytesHeldMax = 128 * 1024 * 1024;
@@ -34,6 +35,9 @@ export class NodeRequest implements PlainRequest {
   }
   get target(): string {
     return this.message.url ?? "";
+  }
+  get remote(): string {
+    return remoteAddress(this.message.socket);
   }
 
   header(name: string): string | undefined {

@@ -10,6 +10,7 @@ import type { ConnectionDeadlines } from "../http/connection-deadlines";
 import type { WaitingAnswers } from "../http/waiting-answers";
 import { answerBytes, type LaneAnswer } from "./answer-bytes";
 import { type HeaderBlock, headBytesMax, readHead, type RequestHead } from "./request-head";
+import { remoteAddress as addressOf } from "../remote-address";
 
 /** Requests with a larger body are left to Node's HTTP server. */
 const bodyBytesMax = 64 * 1024;
@@ -32,6 +33,9 @@ export interface LaneRequest {
   readonly body: Uint8Array;
   /** Undefined for a Unix socket. */
   readonly remoteAddress: string | undefined;
+  /** The address with its port. */
+  readonly remote: string;
+  readonly socket: Duplex;
   /** The caller, if an earlier request of this connection with exactly the same headers was allowed. */
   readonly caller: Caller | undefined;
   /** Remembers the caller, so that later requests of this connection with the same headers need no check. */
@@ -93,6 +97,7 @@ const nothing: Buffer = Buffer.alloc(0);
 class LaneConnection {
   readonly #encrypted: boolean;
   readonly #remoteAddress: string | undefined;
+  #remote: string | undefined;
   /** Received bytes that are not processed yet. */
   #pending = nothing;
   /** The head of the request whose body is not complete yet. */
@@ -190,6 +195,8 @@ class LaneConnection {
       headers: block.headers,
       body,
       remoteAddress: this.#remoteAddress,
+      remote: (this.#remote ??= addressOf(this.socket)),
+      socket: this.socket,
       caller: this.#admittedBlock === block ? this.#caller : undefined,
       admit: (caller) => {
         this.#admittedBlock = block;
