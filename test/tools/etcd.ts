@@ -1,5 +1,5 @@
 /**
- * Provides a real etcd and etcdctl as the reference. If Go is installed, a fixed version is built from Go
+ * Provides a real etcd, etcdctl and etcdutl as the reference. If Go is installed, a fixed version is built from Go
  * modules. Otherwise Debian's packages (3.4) are used.
  */
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from "node:fs";
@@ -14,17 +14,20 @@ interface EtcdTools {
   readonly etcd: string;
   /** The path of the command line client. */
   readonly etcdctl: string;
+  /** The path of the tool for files. In 3.4 that was a part of etcdctl. */
+  readonly etcdutl: string;
   /** The version, such as "3.6.16". */
   readonly version: string;
 }
 
+function toolsIn(dir: string, version = etcdVersion): EtcdTools {
+  return { etcd: join(dir, "etcd"), etcdctl: join(dir, "etcdctl"), etcdutl: join(dir, "etcdutl"), version };
+}
+
 function cached(): EtcdTools | undefined {
-  for (const dir of cacheDirs()) {
-    const etcd = join(dir, `etcd-${etcdVersion}`, "etcd");
-    const etcdctl = join(dir, `etcd-${etcdVersion}`, "etcdctl");
-    if (existsSync(etcd) && existsSync(etcdctl)) return { etcd, etcdctl, version: etcdVersion };
-  }
-  return undefined;
+  return cacheDirs()
+    .map((dir) => toolsIn(join(dir, `etcd-${etcdVersion}`)))
+    .find(({ etcd, etcdctl, etcdutl }) => [etcd, etcdctl, etcdutl].every((path) => existsSync(path)));
 }
 
 /** Builds in a temporary folder and then renames it, so that an interrupted build does not look complete. */
@@ -32,14 +35,15 @@ function build(): EtcdTools {
   const cache = writableCacheDir();
   const target = join(cache, `etcd-${etcdVersion}`);
   const scratch = mkdtempSync(join(cache, "building-"));
-  progress(`building etcd ${etcdVersion} and etcdctl with Go (about a minute, once)`);
+  progress(`building etcd ${etcdVersion} and its tools with Go (about a minute, once)`);
   try {
     const source = join(import.meta.dir, "etcd");
-    for (const [folder, name] of [
-      ["server", "etcd"],
-      ["etcdctl", "etcdctl"],
+    for (const [goPackage, name] of [
+      ["./server", "etcd"],
+      ["./etcdctl", "etcdctl"],
+      ["go.etcd.io/etcd/etcdutl/v3", "etcdutl"],
     ] as const) {
-      runToEnd(["go", "build", "-trimpath", "-o", join(scratch, name), `./${folder}`], {
+      runToEnd(["go", "build", "-trimpath", "-o", join(scratch, name), goPackage], {
         cwd: source,
         env: { CGO_ENABLED: "0" },
       });
@@ -52,7 +56,7 @@ function build(): EtcdTools {
   } finally {
     rmSync(scratch, { recursive: true, force: true });
   }
-  return { etcd: join(target, "etcd"), etcdctl: join(target, "etcdctl"), version: etcdVersion };
+  return toolsIn(target);
 }
 
 function fromDebian(): EtcdTools {
@@ -60,7 +64,7 @@ function fromDebian(): EtcdTools {
   const etcdctl = ensureDebianProgram("etcdctl", "etcd-client");
   const version = /etcd Version: (\S+)/.exec(runToEnd([etcd, "--version"]))?.[1];
   if (version === undefined) throw new Error(`${etcd} --version does not say its version`);
-  return { etcd, etcdctl, version };
+  return { etcd, etcdctl, etcdutl: etcdctl, version };
 }
 
 let found: EtcdTools | undefined;
@@ -76,7 +80,7 @@ export async function ensureEtcd(): Promise<EtcdTools> {
     const etcd = join(given, "etcd");
     const version = /etcd Version: (\S+)/.exec(runToEnd([etcd, "--version"]))?.[1];
     if (version === undefined) throw new Error(`${etcd} --version does not say its version`);
-    found = { etcd, etcdctl: join(given, "etcdctl"), version };
+    found = toolsIn(given, version);
     return found;
   }
   found = cached();
