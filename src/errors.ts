@@ -155,6 +155,18 @@ export const refusals = {
     code: GrpcCode.unimplemented,
     text: "keelson: users and roles can be changed when all members are connected and run a release that knows them",
   },
+  /** Not an error of etcd: the cluster has not reached the feature level that a request needs. */
+  olderMembers: {
+    code: GrpcCode.failedPrecondition,
+    text: "keelson: this works when all members are connected and run a release that knows it",
+  },
+  /** Not errors of etcd: this one and the next two are about named records. */
+  recordChanged: { code: GrpcCode.aborted, text: "keelson: it was changed meanwhile: read it again" },
+  recordTooLarge: { code: GrpcCode.invalidArgument, text: "keelson: the name or the content is too long" },
+  tooManyRecords: {
+    code: GrpcCode.failedPrecondition,
+    text: "keelson: there are too many of these: remove some first",
+  },
   /** Not an error of etcd: an idempotency key was used again for a different request. */
   idempotencyKeyReused: {
     code: GrpcCode.invalidArgument,

@@ -13,9 +13,11 @@ export const timeGoesBackLevel = 2;
 export const writesForOthersLevel = 2;
 /** There are users, roles and permissions, which every member judges (`state/auth/judge.ts`). */
 export const usersLevel = 3;
+/** There are named records outside the key space (`state/record-table.ts`), and what is built on them. */
+export const recordsLevel = 4;
 
 /** The newest level that this build knows. */
-export const newestLevel = 3;
+export const newestLevel = 4;
 
 /**
  * The feature levels that a member can work with: from its cluster's current level to the newest it knows.

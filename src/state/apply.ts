@@ -16,7 +16,7 @@ import {
   type RequestOp,
   type TxnRequest,
 } from "../proto/gen/etcd/rpc_pb";
-import type { AuthChange, Command, LeaseRevoke } from "../proto/gen/keelson/command_pb";
+import type { AuthChange, Command, LeaseRevoke, RecordChange } from "../proto/gen/keelson/command_pb";
 import type { AuthTable } from "./auth/auth-table";
 import { refusalOfOperation } from "./auth/judge";
 import type { ClusterTable } from "./cluster-table";
@@ -25,6 +25,7 @@ import type { LeaseTable } from "./lease/lease-table";
 import { keyRange } from "./mvcc/key-range";
 import { SortedRuns } from "./mvcc/sorted-runs";
 import type { MvccStore } from "./mvcc/store";
+import type { RecordTable } from "./record-table";
 import type { ApplyResult } from "./results";
 import type { TimeMarks } from "./time-marks";
 import { deleteRange, resolvePut, type Slice, spend, type Steps, TxnRun } from "./txn";
@@ -34,6 +35,7 @@ export interface ApplyContext {
   readonly leases: LeaseTable;
   readonly cluster: ClusterTable;
   readonly auth: AuthTable;
+  readonly records: RecordTable;
   readonly kept: KeptResults;
   readonly times: TimeMarks;
   readonly slice: Slice;
@@ -124,7 +126,16 @@ function applyOperation(
       return { kind: "cluster-version", revision: store.revision, version: operation.value.version };
     case "auth":
       return changeAuth(context, operation.value);
+    case "record":
+      return changeRecord(context, operation.value);
   }
+}
+
+function changeRecord({ store, records }: ApplyContext, change: RecordChange): ApplyResult {
+  const refusal = records.change(change);
+  if (refusal !== undefined) return refused(store, refusal);
+  const version = records.get(change.kind, change.name)?.version ?? 0;
+  return { kind: "record", revision: store.revision, version };
 }
 
 function changeAuth({ store, auth, cluster }: ApplyContext, request: AuthChange): ApplyResult {

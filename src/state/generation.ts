@@ -12,6 +12,7 @@ import { type History, MvccHistory } from "./mvcc/history";
 import { MvccStore } from "./mvcc/store";
 import { Sweep } from "./mvcc/sweep";
 import { Journal } from "./position";
+import { RecordTable } from "./record-table";
 import { RowSum } from "../row-sum";
 import { TimeMarks } from "./time-marks";
 
@@ -23,6 +24,7 @@ export class Generation {
   readonly leases: LeaseTable;
   readonly cluster: ClusterTable;
   readonly auth: AuthTable;
+  readonly records: RecordTable;
   readonly kept: KeptResults;
   readonly times: TimeMarks;
   readonly store: MvccStore;
@@ -35,6 +37,7 @@ export class Generation {
     this.leases = new LeaseTable(this.journal);
     this.cluster = new ClusterTable(this.journal);
     this.auth = new AuthTable(this.cluster.settings);
+    this.records = new RecordTable(this.cluster.settings);
     this.kept = new KeptResults(this.journal);
     this.times = new TimeMarks(this.journal);
     this.store = new MvccStore(this.journal, this.leases);
@@ -81,6 +84,7 @@ export class Generation {
     yield* this.leases.load(found);
     this.cluster.load(found);
     this.auth.load();
+    this.records.load();
     yield* this.kept.load(found);
     yield* this.times.load(found);
     yield* this.store.load(found);

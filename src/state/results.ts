@@ -60,6 +60,8 @@ export type ApplyResult =
   | { readonly kind: "auth"; readonly revision: Revision; readonly change: AuthChange["change"] }
   /** A user has logged in and got a token. */
   | { readonly kind: "login"; readonly revision: Revision; readonly user: string; readonly token: string }
+  /** A named record was changed. `version` is the one that it has now, 0 after a deletion. */
+  | { readonly kind: "record"; readonly revision: Revision; readonly version: number }
   | { readonly kind: "configuration"; readonly revision: Revision }
   /** The empty entry with which a leader opens its term. */
   | { readonly kind: "nothing"; readonly revision: Revision };

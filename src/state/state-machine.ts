@@ -7,7 +7,14 @@ import { assert } from "../assert";
 import { toBinaryString } from "../bytes";
 import type { Configuration, ConfigurationChange } from "../consensus/types";
 import { type RefusalName, refuse } from "../errors";
-import { firstLevel, newestLevel, timeGoesBackLevel, UnknownLevelError, usersLevel } from "../feature-level";
+import {
+  firstLevel,
+  newestLevel,
+  recordsLevel,
+  timeGoesBackLevel,
+  UnknownLevelError,
+  usersLevel,
+} from "../feature-level";
 import type { LeaseId, LogIndex, MemberId, Revision, Term } from "../ids";
 import { applyCommitBytes } from "../limits";
 import type {
@@ -30,6 +37,7 @@ import { type RangeAnswer, RangeRun, readRevision, type SlicedRange } from "./mv
 import type { SweepStep } from "./mvcc/sweep";
 import { type KeyVersions, versionsOf } from "./mvcc/versions";
 import { Journal, type JudgeCommitError } from "./position";
+import type { RecordTable } from "./record-table";
 import type { Applied, ApplyResult } from "./results";
 import { type SlicedTxn, type Steps, TxnRun } from "./txn";
 import type { LeaseInfo } from "./lease/lease-table";
@@ -73,6 +81,9 @@ export class StateMachine {
   #guard: CommitGuard = { isRefusal: () => false, mayTry: () => true, committed: () => {} };
   /** When the entry that is being applied was proposed, by the proposer's clock. */
   #proposedAtMs = 0;
+  readonly #recordListeners = new Set<() => void>();
+  /** The version of the records that their listeners know. */
+  #recordsVersion: number;
   /** The entry being applied in slices. */
   #pending: { readonly steps: Steps<ApplyResult>; readonly index: LogIndex; readonly term: Term } | undefined;
 
@@ -80,6 +91,7 @@ export class StateMachine {
     this.#sliceKeys = options.sliceKeys ?? sliceKeysDefault;
     this.#newestLevel = options.newestLevel ?? newestLevel;
     this.#now = generation;
+    this.#recordsVersion = generation.records.version;
     this.#context = contextOf(generation, this.#sliceKeys);
   }
 
@@ -119,6 +131,7 @@ export class StateMachine {
     this.#pending = undefined;
     this.#now = loaded.generation;
     this.#context = contextOf(loaded.generation, this.#sliceKeys);
+    this.#recordsChanged();
     return retired;
   }
 
@@ -229,7 +242,13 @@ export class StateMachine {
     position.appliedIndex = index;
     position.appliedTerm = term;
     if (this.#now.journal.bytes >= applyCommitBytes) this.flush();
+    if (this.#now.records.version !== this.#recordsVersion) this.#recordsChanged();
     return { pending: false, result, changes };
+  }
+
+  #recordsChanged(): void {
+    this.#recordsVersion = this.#now.records.version;
+    for (const listener of this.#recordListeners) listener();
   }
 
   /**
@@ -500,6 +519,15 @@ export class StateMachine {
   get auth(): AuthTable {
     return this.#now.auth;
   }
+  /** Named records. Ask again when the state was replaced. */
+  get records(): Pick<RecordTable, "version" | "get" | "count" | "list" | "refusalOf"> {
+    return this.#now.records;
+  }
+  /** Calls `listener` when named records may have changed. The returned function removes it. */
+  onRecordChange(listener: () => void): () => void {
+    this.#recordListeners.add(listener);
+    return () => this.#recordListeners.delete(listener);
+  }
   /** Why a caller may not carry out an operation, by the permissions known here; undefined if it may. */
   refusalOf(caller: Identity, operation: Command["operation"]): RefusalName | undefined {
     return this.auth.enabled ? refusalOfOperation(this.#now, caller, operation) : undefined;
@@ -510,8 +538,10 @@ export class StateMachine {
   }
   /** The newest commands and formats that all members know; see `feature-level.ts`. */
   get featureLevel(): number {
-    const { cluster, auth } = this.#now;
-    // A restored cluster begins at the first level, but members that ignore its users must not take part.
+    const { cluster, auth, records } = this.#now;
+    // A restored cluster begins at the first level, but members that ignore its users or records must not
+    // take part.
+    if (records.version > 0) return Math.max(cluster.featureLevel, recordsLevel);
     return auth.isEmpty ? cluster.featureLevel : Math.max(cluster.featureLevel, usersLevel);
   }
   /** The cluster version that members agreed on; undefined until it was decided. */
@@ -540,8 +570,8 @@ export class StateMachine {
 }
 
 function contextOf(generation: Generation, keys: number): ApplyContext {
-  const { store, leases, cluster, auth, kept, times } = generation;
-  return { store, leases, cluster, auth, kept, times, slice: { keys, left: keys } };
+  const { store, leases, cluster, auth, records, kept, times } = generation;
+  return { store, leases, cluster, auth, records, kept, times, slice: { keys, left: keys } };
 }
 
 function nothing(revision: Revision): ApplyResult {

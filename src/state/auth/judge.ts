@@ -36,6 +36,8 @@ export function refusalOfOperation(
     }
     case "auth":
       return operation.value.change.case === "login" ? undefined : auth.refusalOfRoot(caller);
+    case "record":
+      return operation.value.byMember ? undefined : auth.refusalOfRoot(caller);
     default:
       return undefined;
   }

@@ -37,7 +37,7 @@ import type { Message } from "@bufbuild/protobuf";
 export const file_keelson_command: GenFile =
   /*@__PURE__*/
   fileDesc(
-    "ChVrZWVsc29uL2NvbW1hbmQucHJvdG8SB2tlZWxzb24ijgYKB0NvbW1hbmQSDwoHdmVyc2lvbhgBIAEoDRImCgpyZXF1ZXN0X2lkGAIgASgLMhIua2VlbHNvbi5SZXF1ZXN0SWQSDAoEdXNlchgDIAEoCRIVCg1hdXRoX3JldmlzaW9uGAQgASgEEhcKD2lkZW1wb3RlbmN5X2tleRgFIAEoDBIWCg5wcm9wb3NlZF9hdF9tcxgGIAEoAxIUCgxyZXF1ZXN0X2hhc2gYByABKAwSJwoDcHV0GBAgASgLMhguZXRjZHNlcnZlcnBiLlB1dFJlcXVlc3RIABI4CgxkZWxldGVfcmFuZ2UYESABKAsyIC5ldGNkc2VydmVycGIuRGVsZXRlUmFuZ2VSZXF1ZXN0SAASJwoDdHhuGBIgASgLMhguZXRjZHNlcnZlcnBiLlR4blJlcXVlc3RIABI1Cgpjb21wYWN0aW9uGBMgASgLMh8uZXRjZHNlcnZlcnBiLkNvbXBhY3Rpb25SZXF1ZXN0SAASNgoLbGVhc2VfZ3JhbnQYFCABKAsyHy5ldGNkc2VydmVycGIuTGVhc2VHcmFudFJlcXVlc3RIABIsCgxsZWFzZV9yZXZva2UYFSABKAsyFC5rZWVsc29uLkxlYXNlUmV2b2tlSAASQAoQbGVhc2VfY2hlY2twb2ludBgWIAEoCzIkLmV0Y2RzZXJ2ZXJwYi5MZWFzZUNoZWNrcG9pbnRSZXF1ZXN0SAASKwoFYWxhcm0YFyABKAsyGi5ldGNkc2VydmVycGIuQWxhcm1SZXF1ZXN0SAASMAoOcHVibGlzaF9tZW1iZXIYGCABKAsyFi5rZWVsc29uLlB1Ymxpc2hNZW1iZXJIABIyCg9jbHVzdGVyX3ZlcnNpb24YGSABKAsyFy5rZWVsc29uLkNsdXN0ZXJWZXJzaW9uSAASLgoNdXBkYXRlX21lbWJlchgaIAEoCzIVLmtlZWxzb24uVXBkYXRlTWVtYmVySAASIwoEYXV0aBgbIAEoCzITLmtlZWxzb24uQXV0aENoYW5nZUgAQgsKCW9wZXJhdGlvbiJFCglSZXF1ZXN0SWQSEQoJbWVtYmVyX2lkGAEgASgGEhMKC2luY2FybmF0aW9uGAIgASgEEhAKCHNlcXVlbmNlGAMgASgEIjIKC0xlYXNlUmV2b2tlEgoKAmlkGAEgASgDEhcKD2V4cGlyZWRfaW5fdGVybRgCIAEoBCJFCg1QdWJsaXNoTWVtYmVyEhEKCW1lbWJlcl9pZBgBIAEoBhIMCgRuYW1lGAIgASgJEhMKC2NsaWVudF91cmxzGAMgAygJIjQKDFVwZGF0ZU1lbWJlchIRCgltZW1iZXJfaWQYASABKAYSEQoJcGVlcl91cmxzGAIgAygJIvgFCgpBdXRoQ2hhbmdlEjEKBmVuYWJsZRgBIAEoCzIfLmV0Y2RzZXJ2ZXJwYi5BdXRoRW5hYmxlUmVxdWVzdEgAEjMKB2Rpc2FibGUYAiABKAsyIC5ldGNkc2VydmVycGIuQXV0aERpc2FibGVSZXF1ZXN0SAASNAoIdXNlcl9hZGQYAyABKAsyIC5ldGNkc2VydmVycGIuQXV0aFVzZXJBZGRSZXF1ZXN0SAASOgoLdXNlcl9kZWxldGUYBCABKAsyIy5ldGNkc2VydmVycGIuQXV0aFVzZXJEZWxldGVSZXF1ZXN0SAASSwoUdXNlcl9jaGFuZ2VfcGFzc3dvcmQYBSABKAsyKy5ldGNkc2VydmVycGIuQXV0aFVzZXJDaGFuZ2VQYXNzd29yZFJlcXVlc3RIABJBCg91c2VyX2dyYW50X3JvbGUYBiABKAsyJi5ldGNkc2VydmVycGIuQXV0aFVzZXJHcmFudFJvbGVSZXF1ZXN0SAASQwoQdXNlcl9yZXZva2Vfcm9sZRgHIAEoCzInLmV0Y2RzZXJ2ZXJwYi5BdXRoVXNlclJldm9rZVJvbGVSZXF1ZXN0SAASNAoIcm9sZV9hZGQYCCABKAsyIC5ldGNkc2VydmVycGIuQXV0aFJvbGVBZGRSZXF1ZXN0SAASOgoLcm9sZV9kZWxldGUYCSABKAsyIy5ldGNkc2VydmVycGIuQXV0aFJvbGVEZWxldGVSZXF1ZXN0SAASTQoVcm9sZV9ncmFudF9wZXJtaXNzaW9uGAogASgLMiwuZXRjZHNlcnZlcnBiLkF1dGhSb2xlR3JhbnRQZXJtaXNzaW9uUmVxdWVzdEgAEk8KFnJvbGVfcmV2b2tlX3Blcm1pc3Npb24YCyABKAsyLS5ldGNkc2VydmVycGIuQXV0aFJvbGVSZXZva2VQZXJtaXNzaW9uUmVxdWVzdEgAEh8KBWxvZ2luGAwgASgLMg4ua2VlbHNvbi5Mb2dpbkgAQggKBmNoYW5nZSIrCgVMb2dpbhIMCgRuYW1lGAEgASgJEhQKDHRva2VuX3ByZWZpeBgCIAEoCSI4Cg5DbHVzdGVyVmVyc2lvbhIPCgd2ZXJzaW9uGAEgASgJEhUKDWZlYXR1cmVfbGV2ZWwYAiABKA0i5gQKCktlcHRSZXN1bHQSJgoDcHV0GAEgASgLMhcua2VlbHNvbi5LZXB0UmVzdWx0LlB1dEgAEjcKDGRlbGV0ZV9yYW5nZRgCIAEoCzIfLmtlZWxzb24uS2VwdFJlc3VsdC5EZWxldGVSYW5nZUgAEiYKA3R4bhgDIAEoCzIXLmtlZWxzb24uS2VwdFJlc3VsdC5UeG5IABI1CgtsZWFzZV9ncmFudBgEIAEoCzIeLmtlZWxzb24uS2VwdFJlc3VsdC5MZWFzZUdyYW50SAASNwoMbGVhc2VfcmV2b2tlGAUgASgLMh8ua2VlbHNvbi5LZXB0UmVzdWx0LkxlYXNlUmV2b2tlSAAaTAoDUHV0EhAKCHJldmlzaW9uGAEgASgDEg8KB3ZlcnNpb24YAiABKAMSFQoIcHJldmlvdXMYAyABKAxIAIgBAUILCglfcHJldmlvdXMaQgoLRGVsZXRlUmFuZ2USEAoIcmV2aXNpb24YASABKAMSDwoHZGVsZXRlZBgCIAEoAxIQCghwcmV2aW91cxgDIAMoDBpECgNUeG4SEAoIcmV2aXNpb24YASABKAMSKwoIcmVzcG9uc2UYAiABKAsyGS5ldGNkc2VydmVycGIuVHhuUmVzcG9uc2UaPwoKTGVhc2VHcmFudBIQCghyZXZpc2lvbhgBIAEoAxIKCgJpZBgCIAEoAxITCgt0dGxfc2Vjb25kcxgDIAEoAxo8CgtMZWFzZVJldm9rZRIQCghyZXZpc2lvbhgBIAEoAxIKCgJpZBgCIAEoAxIPCgdkZWxldGVkGAMgASgDQggKBnJlc3VsdGIGcHJvdG8z",
+    "ChVrZWVsc29uL2NvbW1hbmQucHJvdG8SB2tlZWxzb24itwYKB0NvbW1hbmQSDwoHdmVyc2lvbhgBIAEoDRImCgpyZXF1ZXN0X2lkGAIgASgLMhIua2VlbHNvbi5SZXF1ZXN0SWQSDAoEdXNlchgDIAEoCRIVCg1hdXRoX3JldmlzaW9uGAQgASgEEhcKD2lkZW1wb3RlbmN5X2tleRgFIAEoDBIWCg5wcm9wb3NlZF9hdF9tcxgGIAEoAxIUCgxyZXF1ZXN0X2hhc2gYByABKAwSJwoDcHV0GBAgASgLMhguZXRjZHNlcnZlcnBiLlB1dFJlcXVlc3RIABI4CgxkZWxldGVfcmFuZ2UYESABKAsyIC5ldGNkc2VydmVycGIuRGVsZXRlUmFuZ2VSZXF1ZXN0SAASJwoDdHhuGBIgASgLMhguZXRjZHNlcnZlcnBiLlR4blJlcXVlc3RIABI1Cgpjb21wYWN0aW9uGBMgASgLMh8uZXRjZHNlcnZlcnBiLkNvbXBhY3Rpb25SZXF1ZXN0SAASNgoLbGVhc2VfZ3JhbnQYFCABKAsyHy5ldGNkc2VydmVycGIuTGVhc2VHcmFudFJlcXVlc3RIABIsCgxsZWFzZV9yZXZva2UYFSABKAsyFC5rZWVsc29uLkxlYXNlUmV2b2tlSAASQAoQbGVhc2VfY2hlY2twb2ludBgWIAEoCzIkLmV0Y2RzZXJ2ZXJwYi5MZWFzZUNoZWNrcG9pbnRSZXF1ZXN0SAASKwoFYWxhcm0YFyABKAsyGi5ldGNkc2VydmVycGIuQWxhcm1SZXF1ZXN0SAASMAoOcHVibGlzaF9tZW1iZXIYGCABKAsyFi5rZWVsc29uLlB1Ymxpc2hNZW1iZXJIABIyCg9jbHVzdGVyX3ZlcnNpb24YGSABKAsyFy5rZWVsc29uLkNsdXN0ZXJWZXJzaW9uSAASLgoNdXBkYXRlX21lbWJlchgaIAEoCzIVLmtlZWxzb24uVXBkYXRlTWVtYmVySAASIwoEYXV0aBgbIAEoCzITLmtlZWxzb24uQXV0aENoYW5nZUgAEicKBnJlY29yZBgcIAEoCzIVLmtlZWxzb24uUmVjb3JkQ2hhbmdlSABCCwoJb3BlcmF0aW9uIkUKCVJlcXVlc3RJZBIRCgltZW1iZXJfaWQYASABKAYSEwoLaW5jYXJuYXRpb24YAiABKAQSEAoIc2VxdWVuY2UYAyABKAQiMgoLTGVhc2VSZXZva2USCgoCaWQYASABKAMSFwoPZXhwaXJlZF9pbl90ZXJtGAIgASgEIkUKDVB1Ymxpc2hNZW1iZXISEQoJbWVtYmVyX2lkGAEgASgGEgwKBG5hbWUYAiABKAkSEwoLY2xpZW50X3VybHMYAyADKAkiNAoMVXBkYXRlTWVtYmVyEhEKCW1lbWJlcl9pZBgBIAEoBhIRCglwZWVyX3VybHMYAiADKAki+AUKCkF1dGhDaGFuZ2USMQoGZW5hYmxlGAEgASgLMh8uZXRjZHNlcnZlcnBiLkF1dGhFbmFibGVSZXF1ZXN0SAASMwoHZGlzYWJsZRgCIAEoCzIgLmV0Y2RzZXJ2ZXJwYi5BdXRoRGlzYWJsZVJlcXVlc3RIABI0Cgh1c2VyX2FkZBgDIAEoCzIgLmV0Y2RzZXJ2ZXJwYi5BdXRoVXNlckFkZFJlcXVlc3RIABI6Cgt1c2VyX2RlbGV0ZRgEIAEoCzIjLmV0Y2RzZXJ2ZXJwYi5BdXRoVXNlckRlbGV0ZVJlcXVlc3RIABJLChR1c2VyX2NoYW5nZV9wYXNzd29yZBgFIAEoCzIrLmV0Y2RzZXJ2ZXJwYi5BdXRoVXNlckNoYW5nZVBhc3N3b3JkUmVxdWVzdEgAEkEKD3VzZXJfZ3JhbnRfcm9sZRgGIAEoCzImLmV0Y2RzZXJ2ZXJwYi5BdXRoVXNlckdyYW50Um9sZVJlcXVlc3RIABJDChB1c2VyX3Jldm9rZV9yb2xlGAcgASgLMicuZXRjZHNlcnZlcnBiLkF1dGhVc2VyUmV2b2tlUm9sZVJlcXVlc3RIABI0Cghyb2xlX2FkZBgIIAEoCzIgLmV0Y2RzZXJ2ZXJwYi5BdXRoUm9sZUFkZFJlcXVlc3RIABI6Cgtyb2xlX2RlbGV0ZRgJIAEoCzIjLmV0Y2RzZXJ2ZXJwYi5BdXRoUm9sZURlbGV0ZVJlcXVlc3RIABJNChVyb2xlX2dyYW50X3Blcm1pc3Npb24YCiABKAsyLC5ldGNkc2VydmVycGIuQXV0aFJvbGVHcmFudFBlcm1pc3Npb25SZXF1ZXN0SAASTwoWcm9sZV9yZXZva2VfcGVybWlzc2lvbhgLIAEoCzItLmV0Y2RzZXJ2ZXJwYi5BdXRoUm9sZVJldm9rZVBlcm1pc3Npb25SZXF1ZXN0SAASHwoFbG9naW4YDCABKAsyDi5rZWVsc29uLkxvZ2luSABCCAoGY2hhbmdlIisKBUxvZ2luEgwKBG5hbWUYASABKAkSFAoMdG9rZW5fcHJlZml4GAIgASgJIoMBCgxSZWNvcmRDaGFuZ2USDAoEa2luZBgBIAEoCRIMCgRuYW1lGAIgASgJEhIKBXZhbHVlGAMgASgJSACIAQESFwoKaWZfdmVyc2lvbhgEIAEoBEgBiAEBEhEKCWJ5X21lbWJlchgFIAEoCEIICgZfdmFsdWVCDQoLX2lmX3ZlcnNpb24iOAoOQ2x1c3RlclZlcnNpb24SDwoHdmVyc2lvbhgBIAEoCRIVCg1mZWF0dXJlX2xldmVsGAIgASgNIuYECgpLZXB0UmVzdWx0EiYKA3B1dBgBIAEoCzIXLmtlZWxzb24uS2VwdFJlc3VsdC5QdXRIABI3CgxkZWxldGVfcmFuZ2UYAiABKAsyHy5rZWVsc29uLktlcHRSZXN1bHQuRGVsZXRlUmFuZ2VIABImCgN0eG4YAyABKAsyFy5rZWVsc29uLktlcHRSZXN1bHQuVHhuSAASNQoLbGVhc2VfZ3JhbnQYBCABKAsyHi5rZWVsc29uLktlcHRSZXN1bHQuTGVhc2VHcmFudEgAEjcKDGxlYXNlX3Jldm9rZRgFIAEoCzIfLmtlZWxzb24uS2VwdFJlc3VsdC5MZWFzZVJldm9rZUgAGkwKA1B1dBIQCghyZXZpc2lvbhgBIAEoAxIPCgd2ZXJzaW9uGAIgASgDEhUKCHByZXZpb3VzGAMgASgMSACIAQFCCwoJX3ByZXZpb3VzGkIKC0RlbGV0ZVJhbmdlEhAKCHJldmlzaW9uGAEgASgDEg8KB2RlbGV0ZWQYAiABKAMSEAoIcHJldmlvdXMYAyADKAwaRAoDVHhuEhAKCHJldmlzaW9uGAEgASgDEisKCHJlc3BvbnNlGAIgASgLMhkuZXRjZHNlcnZlcnBiLlR4blJlc3BvbnNlGj8KCkxlYXNlR3JhbnQSEAoIcmV2aXNpb24YASABKAMSCgoCaWQYAiABKAMSEwoLdHRsX3NlY29uZHMYAyABKAMaPAoLTGVhc2VSZXZva2USEAoIcmV2aXNpb24YASABKAMSCgoCaWQYAiABKAMSDwoHZGVsZXRlZBgDIAEoA0IICgZyZXN1bHRiBnByb3RvMw",
     [file_etcd_rpc],
   );
 
@@ -180,6 +180,13 @@ export type Command = Message<"keelson.Command"> & {
          */
         value: AuthChange;
         case: "auth";
+      }
+    | {
+        /**
+         * @generated from field: keelson.RecordChange record = 28;
+         */
+        value: RecordChange;
+        case: "record";
       }
     | { case: undefined; value?: undefined };
 };
@@ -422,6 +429,52 @@ export type Login = Message<"keelson.Login"> & {
 export const LoginSchema: GenMessage<Login> = /*@__PURE__*/ messageDesc(file_keelson_command, 6);
 
 /**
+ * Puts or deletes a named record of the cluster.
+ *
+ * @generated from message keelson.RecordChange
+ */
+export type RecordChange = Message<"keelson.RecordChange"> & {
+  /**
+   * @generated from field: string kind = 1;
+   */
+  kind: string;
+
+  /**
+   * @generated from field: string name = 2;
+   */
+  name: string;
+
+  /**
+   * Absent to delete the record.
+   *
+   * @generated from field: optional string value = 3;
+   */
+  value?: string | undefined;
+
+  /**
+   * The version that the record must have; 0 = it must not exist. Absent for any.
+   *
+   * @generated from field: optional uint64 if_version = 4;
+   */
+  ifVersion?: bigint | undefined;
+
+  /**
+   * Set when a member makes the change by itself. All other changes need the role root.
+   *
+   * @generated from field: bool by_member = 5;
+   */
+  byMember: boolean;
+};
+
+/**
+ * Describes the message keelson.RecordChange.
+ * Use `create(RecordChangeSchema)` to create a new message.
+ */
+export const RecordChangeSchema: GenMessage<RecordChange> =
+  /*@__PURE__*/
+  messageDesc(file_keelson_command, 7);
+
+/**
  * @generated from message keelson.ClusterVersion
  */
 export type ClusterVersion = Message<"keelson.ClusterVersion"> & {
@@ -444,7 +497,7 @@ export type ClusterVersion = Message<"keelson.ClusterVersion"> & {
  */
 export const ClusterVersionSchema: GenMessage<ClusterVersion> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 7);
+  messageDesc(file_keelson_command, 8);
 
 /**
  * The result of a write with an idempotency key, stored to answer the same request again. Records are encoded
@@ -501,7 +554,7 @@ export type KeptResult = Message<"keelson.KeptResult"> & {
  * Describes the message keelson.KeptResult.
  * Use `create(KeptResultSchema)` to create a new message.
  */
-export const KeptResultSchema: GenMessage<KeptResult> = /*@__PURE__*/ messageDesc(file_keelson_command, 8);
+export const KeptResultSchema: GenMessage<KeptResult> = /*@__PURE__*/ messageDesc(file_keelson_command, 9);
 
 /**
  * @generated from message keelson.KeptResult.Put
@@ -529,7 +582,7 @@ export type KeptResult_Put = Message<"keelson.KeptResult.Put"> & {
  */
 export const KeptResult_PutSchema: GenMessage<KeptResult_Put> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 8, 0);
+  messageDesc(file_keelson_command, 9, 0);
 
 /**
  * @generated from message keelson.KeptResult.DeleteRange
@@ -557,7 +610,7 @@ export type KeptResult_DeleteRange = Message<"keelson.KeptResult.DeleteRange"> &
  */
 export const KeptResult_DeleteRangeSchema: GenMessage<KeptResult_DeleteRange> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 8, 1);
+  messageDesc(file_keelson_command, 9, 1);
 
 /**
  * @generated from message keelson.KeptResult.Txn
@@ -580,7 +633,7 @@ export type KeptResult_Txn = Message<"keelson.KeptResult.Txn"> & {
  */
 export const KeptResult_TxnSchema: GenMessage<KeptResult_Txn> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 8, 2);
+  messageDesc(file_keelson_command, 9, 2);
 
 /**
  * @generated from message keelson.KeptResult.LeaseGrant
@@ -608,7 +661,7 @@ export type KeptResult_LeaseGrant = Message<"keelson.KeptResult.LeaseGrant"> & {
  */
 export const KeptResult_LeaseGrantSchema: GenMessage<KeptResult_LeaseGrant> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 8, 3);
+  messageDesc(file_keelson_command, 9, 3);
 
 /**
  * @generated from message keelson.KeptResult.LeaseRevoke
@@ -636,4 +689,4 @@ export type KeptResult_LeaseRevoke = Message<"keelson.KeptResult.LeaseRevoke"> &
  */
 export const KeptResult_LeaseRevokeSchema: GenMessage<KeptResult_LeaseRevoke> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 8, 4);
+  messageDesc(file_keelson_command, 9, 4);

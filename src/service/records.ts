@@ -1,0 +1,71 @@
+/** Reads and changes the named records of the cluster (`state/record-table.ts`), on any member. */
+import type { Call } from "../api/call";
+import { refuse } from "../errors";
+import { recordsLevel } from "../feature-level";
+import type { Member } from "../member/member";
+import type { NamedRecord } from "../state/record-table";
+
+export type { NamedRecord };
+
+/** Who changes a record: root while authentication is on, or this member. */
+type Changer = Pick<Call, "caller">;
+
+/** Reads check no permission. That is up to the service that knows what the records mean. */
+export class RecordService {
+  readonly #member: Member;
+
+  constructor(member: Member) {
+    this.#member = member;
+  }
+
+  /** The records of a kind as far as this member has applied them, sorted by name. Needs no leader. */
+  local(kind: string): NamedRecord[] {
+    return this.#member.state.records.list(kind);
+  }
+
+  /** Like {@link local}, but linearizable. */
+  async list(kind: string): Promise<NamedRecord[]> {
+    await this.#member.linearizable();
+    return this.local(kind);
+  }
+
+  async get(kind: string, name: string): Promise<NamedRecord | undefined> {
+    await this.#member.linearizable();
+    return this.#member.state.records.get(kind, name);
+  }
+
+  /**
+   * Resolves with the record's new version. With `ifVersion` the record must have that version, and with 0 it
+   * must not exist. Refusals: `recordChanged`, `recordTooLarge`, `tooManyRecords`, `olderMembers`.
+   */
+  async put(kind: string, name: string, value: string, call: Changer, ifVersion?: number): Promise<number> {
+    if (this.#member.state.records.refusalOf(kind, name, value) === "recordTooLarge")
+      throw refuse("recordTooLarge");
+    return this.#change({ kind, name, value }, call, ifVersion);
+  }
+
+  /** Deleting a record that does not exist is no error, unless `ifVersion` expects one. */
+  async delete(kind: string, name: string, call: Changer, ifVersion?: number): Promise<void> {
+    await this.#change({ kind, name }, call, ifVersion);
+  }
+
+  /** Calls `listener` soon after records may have changed. The returned function removes it. */
+  onChange(listener: () => void): () => void {
+    return this.#member.state.onRecordChange(() => queueMicrotask(listener));
+  }
+
+  async #change(
+    record: { kind: string; name: string; value?: string },
+    { caller }: Changer,
+    ifVersion: number | undefined,
+  ): Promise<number> {
+    if (!(await this.#member.reachesLevel(recordsLevel))) throw refuse("olderMembers");
+    const value = {
+      $typeName: "keelson.RecordChange" as const,
+      ...record,
+      ...(ifVersion === undefined ? {} : { ifVersion: BigInt(ifVersion) }),
+      byMember: caller.kind === "member",
+    };
+    return (await this.#member.write({ case: "record", value }, "record", { caller })).version;
+  }
+}
