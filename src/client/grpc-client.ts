@@ -1,0 +1,271 @@
+/**
+ * A typed client of etcd's gRPC API for our own commands: several endpoints, streams, TLS and login. A request that may
+ * have taken effect is never sent again.
+ */
+import type { MessageInitShape, MessageShape } from "@bufbuild/protobuf";
+import { GrpcCode, type RefusalName, refusals, StoreError } from "../errors";
+import { methodLayouts } from "../proto/gen/etcd/layouts";
+import type { Auth, Cluster, KV, Lease, Maintenance, Watch } from "../proto/gen/etcd/rpc_pb";
+import { encodeMessage } from "../proto/layout-codec";
+import { dial, type Dialed, type DialOptions, Unreachable } from "./dial";
+import { Responses } from "./responses";
+
+export { Unreachable };
+
+type Methods = (typeof KV)["method"] & (typeof Watch)["method"] & (typeof Lease)["method"] & (typeof Cluster)["method"] & (typeof Maintenance)["method"] & (typeof Auth)["method"];
+export type MethodName = keyof Methods;
+export type RequestOf<Name extends MethodName> = MessageInitShape<Methods[Name]["input"]>;
+export type ResponseOf<Name extends MethodName> = MessageShape<Methods[Name]["output"]>;
+
+export interface Login {
+  readonly name: string;
+  readonly password: string;
+}
+
+export interface ClientOptions extends DialOptions {
+  /** URLs (http, https, unix, unixs), tried in this order. */
+  readonly endpoints: readonly string[];
+  readonly login?: Login | undefined;
+  /** Keeps trying until a call's time is over, as etcdctl does. Otherwise each endpoint is tried once. */
+  readonly waitsForServer?: boolean;
+  readonly requestBytesMax?: number;
+  readonly responseBytesMax?: number;
+  /** Told of each endpoint that cannot be reached, once for each cause. */
+  readonly onProblem?: (endpoint: string, cause: string) => void;
+}
+
+export interface CallOptions {
+  /** Time until the first response, connecting included. Absent: no limit. */
+  readonly timeoutMs?: number | undefined;
+  /** Ends the call with the signal's reason. */
+  readonly signal?: AbortSignal | undefined;
+  /** Makes a member without a leader refuse or end the call. */
+  readonly requiresLeader?: boolean;
+  /** For {@link GrpcClient.stream}: hands out a large response in parts, each with some of its fields. */
+  readonly inParts?: boolean;
+}
+
+export interface ClientStream<Name extends MethodName> extends AsyncIterable<ResponseOf<Name>> {
+  send(request: RequestOf<Name>): void;
+  /** Ends the responses without an error. Leaving `for await` does it too. */
+  cancel(): void;
+}
+
+/** Methods that may be sent twice without harm. */
+const repeatable: ReadonlySet<MethodName> = new Set<MethodName>(["range", "rangeStream", "watch", "leaseKeepAlive", "leaseTimeToLive", "leaseLeases", "memberList", "status", "hash", "hashKV", "snapshot", "authenticate", "authStatus", "userGet", "userList", "roleGet", "roleList"]);
+const retryFirstMs = 25;
+const retryLongestMs = 500;
+const timerLongestMs = 2 ** 31 - 1;
+
+/** Whether a server answered with one of these refusals. */
+export function wasRefused(error: unknown, ...names: readonly RefusalName[]): boolean {
+  return error instanceof StoreError && names.some((name) => refusals[name].text === error.message);
+}
+
+/** What the attempts of one call share. */
+interface Attempts {
+  responses?: Pick<Responses<unknown>, "stop"> | undefined;
+  lastError?: unknown;
+  isOver: boolean;
+}
+
+export class GrpcClient {
+  /** The endpoint of the last connection. */
+  endpoint: string | undefined;
+  #order: readonly string[];
+  #dialed: Dialed | undefined;
+  #dialing: Promise<Dialed | undefined> | undefined;
+  #token: Promise<string> | undefined;
+  readonly #problems = new Map<string, string>();
+  readonly #singles = new Map<string, GrpcClient>();
+  #closed = false;
+
+  /** Connects at the first call. */
+  constructor(readonly options: ClientOptions) {
+    this.#order = options.endpoints;
+  }
+
+  /** A client with the same settings for one endpoint. It is closed with this one. */
+  at(endpoint: string): GrpcClient {
+    const single = this.#singles.get(endpoint) ?? new GrpcClient({ ...this.options, endpoints: [endpoint] });
+    this.#singles.set(endpoint, single);
+    return single;
+  }
+
+  close(): void {
+    this.#closed = true;
+    this.#dialed?.connection.close();
+    for (const single of this.#singles.values()) single.close();
+  }
+
+  /** Rejects with the server's status as a `StoreError`, or with {@link Unreachable}. */
+  async call<Name extends MethodName>(name: Name, request: RequestOf<Name>, options: CallOptions = {}): Promise<ResponseOf<Name>> {
+    return (await this.#begin(name, request, options, true)).first;
+  }
+
+  /** Resolves when the first response has arrived. Errors after that are thrown by `for await`. */
+  async stream<Name extends MethodName>(name: Name, request: RequestOf<Name>, options: CallOptions = {}): Promise<ClientStream<Name>> {
+    const { first, responses } = await this.#begin(name, request, options, false);
+    const { signal } = options;
+    const abort = () => responses.stop(signal?.reason);
+    if (signal?.aborted) abort();
+    signal?.addEventListener("abort", abort);
+    return {
+      send: (next) => responses.stream?.send(this.#encode(name, next)),
+      cancel: () => responses.stop(),
+      async *[Symbol.asyncIterator]() {
+        try {
+          for (let one: ResponseOf<Name> | undefined = first; one !== undefined; one = await responses.next()) yield one;
+        } finally {
+          signal?.removeEventListener("abort", abort);
+          responses.stop();
+        }
+      },
+    };
+  }
+
+  /** Gets a new token. Calls do so by themselves, but a watch is told of an old token inside a response. */
+  async logIn(options: CallOptions = {}): Promise<void> {
+    this.#token = undefined;
+    await this.#tokenFor(options);
+  }
+
+  #tokenFor({ timeoutMs, signal }: CallOptions): Promise<string> | string {
+    const { login } = this.options;
+    if (login === undefined) return "";
+    return (this.#token ??= this.call("authenticate", login, { timeoutMs, signal }).then(
+      ({ token }) => token,
+      (error: unknown) => {
+        if (wasRefused(error, "authNotEnabled")) return "";
+        this.#token = undefined;
+        throw error;
+      },
+    ));
+  }
+
+  #encode(name: MethodName, request: object): Buffer {
+    const bytes = encodeMessage(methodLayouts[name]!.split(" ")[1]!, request);
+    const { requestBytesMax = Infinity } = this.options;
+    if (bytes.length <= requestBytesMax) return bytes;
+    throw new StoreError(GrpcCode.resourceExhausted, `trying to send message larger than max (${bytes.length} vs. ${requestBytesMax})`);
+  }
+
+  /** Runs the attempts of a call within its time. */
+  async #begin<Name extends MethodName>(name: Name, request: object, options: CallOptions, isUnary: boolean) {
+    const { timeoutMs, signal } = options;
+    signal?.throwIfAborted();
+    const attempts: Attempts = { isOver: false };
+    if (timeoutMs !== undefined && timeoutMs <= 0) throw this.#late(name, attempts);
+    const { promise: ended, reject } = Promise.withResolvers<never>();
+    const end = (error: unknown) => {
+      attempts.isOver = true;
+      reject(error);
+      attempts.responses?.stop(error);
+    };
+    const abort = () => end(signal?.reason);
+    const timer = timeoutMs === undefined ? undefined : setTimeout(() => end(this.#late(name, attempts)), Math.min(timeoutMs, timerLongestMs));
+    signal?.addEventListener("abort", abort);
+    try {
+      return await Promise.race([ended, this.#attempt(name, this.#encode(name, request), options, isUnary, attempts)]);
+    } finally {
+      clearTimeout(timer);
+      signal?.removeEventListener("abort", abort);
+    }
+  }
+
+  #late(name: MethodName, { responses, lastError }: Attempts): unknown {
+    if (responses !== undefined) {
+      this.#preferOthers(this.endpoint!);
+      return this.#lost(name, this.endpoint!, "no answer in time", GrpcCode.deadlineExceeded);
+    }
+    if (lastError instanceof StoreError && !(lastError instanceof Unreachable)) return lastError;
+    return this.#unreachable(GrpcCode.deadlineExceeded);
+  }
+
+  #lost(name: MethodName, endpoint: string, reason: string, code?: GrpcCode): Unreachable {
+    const doubt = repeatable.has(name) ? "" : "; the request may still take effect";
+    return new Unreachable(`${endpoint}: ${reason}${doubt}`, false, code);
+  }
+
+  #unreachable(code?: GrpcCode): Unreachable {
+    const causes = this.options.endpoints.map((one) => `${one}: ${this.#problems.get(one) ?? "no answer in time"}`);
+    return new Unreachable(causes.join("; ") || "there is no endpoint", true, code);
+  }
+
+  async #attempt<Name extends MethodName>(name: Name, request: Buffer, options: CallOptions, isUnary: boolean, attempts: Attempts) {
+    const [path = "", , typeName = ""] = methodLayouts[name]!.split(" ");
+    const { responseBytesMax: bytesMax = 2 ** 31 - 1, login } = this.options;
+    let logins = 0;
+    for (let failures = 0; ; failures++) {
+      const token = name === "authenticate" ? "" : await this.#tokenFor(options);
+      const dialed = await this.#connect();
+      try {
+        if (dialed === undefined || attempts.isOver) throw this.#unreachable();
+        const lost = (reason: string) => this.#lost(name, dialed.endpoint, reason);
+        const responses = new Responses<ResponseOf<Name>>({ typeName, bytesMax, inParts: options.inParts ?? false, lost });
+        const metadata = { ...(token !== "" && { token }), ...(options.requiresLeader && { hasleader: "true" }) };
+        const stream = await dialed.connection.openStream(path, responses, metadata).catch(() => undefined);
+        if (attempts.isOver) stream?.cancel();
+        if (stream === undefined || attempts.isOver) throw this.#unreachable();
+        responses.stream = stream;
+        attempts.responses = responses;
+        stream.send(request);
+        if (name !== "watch" && name !== "leaseKeepAlive") stream.finish();
+        const first = await responses.next();
+        if (first === undefined) throw lost("its answer is empty");
+        // The status comes behind the response.
+        if (isUnary) await responses.next();
+        return { first, responses };
+      } catch (error) {
+        attempts.responses?.stop();
+        attempts.responses = undefined;
+        attempts.lastError = error;
+        if (attempts.isOver || this.#closed) throw error;
+        if (login !== undefined && wasRefused(error, "invalidAuthToken", "authOldRevision", "userEmpty") && logins++ < 3) {
+          this.#token = undefined;
+          continue;
+        }
+        if (!this.#mayRepeat(name, error, dialed, failures)) throw error;
+        if (dialed !== undefined) this.#preferOthers(dialed.endpoint);
+        await Bun.sleep(Math.min(retryFirstMs * 2 ** failures, retryLongestMs));
+        if (attempts.isOver) throw error;
+      }
+    }
+  }
+
+  #mayRepeat(name: MethodName, error: unknown, dialed: Dialed | undefined, failures: number): boolean {
+    const { waitsForServer = false, endpoints } = this.options;
+    // Waiting does not mend a certificate.
+    if (dialed === undefined) return waitsForServer && endpoints.some((one) => !/^the (?:server's certificate|TLS handshake)/.test(this.#problems.get(one) ?? ""));
+    const hasOthers = failures + 1 < endpoints.length;
+    if (wasRefused(error, "notSupportedForLearner")) return hasOthers;
+    if (!(error instanceof StoreError) || error.code !== GrpcCode.unavailable) return false;
+    return (error.definite || repeatable.has(name)) && (waitsForServer || hasOthers);
+  }
+
+  /** Later calls begin with another endpoint. Calls that are under way at this one go on. */
+  #preferOthers(endpoint: string): void {
+    if (this.#order.length < 2) return;
+    this.#order = [...this.#order.filter((one) => one !== endpoint), endpoint];
+    if (this.#dialed?.endpoint === endpoint) this.#dialed.connection.retire();
+  }
+
+  async #connect(): Promise<Dialed | undefined> {
+    if (this.#closed) return undefined;
+    if (this.#dialed?.connection.isUsable) return this.#dialed;
+    this.#dialed?.connection.retire();
+    const note = (endpoint: string, cause: string) => {
+      if (this.#problems.get(endpoint) !== cause) this.options.onProblem?.(endpoint, cause);
+      this.#problems.set(endpoint, cause);
+    };
+    return (this.#dialing ??= dial(this.#order, this.options, note).then((dialed) => {
+      this.#dialing = undefined;
+      this.#dialed = dialed;
+      if (dialed === undefined) return undefined;
+      this.endpoint = dialed.endpoint;
+      this.#problems.delete(dialed.endpoint);
+      if (this.#closed) dialed.connection.close();
+      return dialed;
+    }));
+  }
+}

@@ -1,0 +1,108 @@
+/** The responses of one gRPC call, to be read with `for await`. */
+import { GrpcCode, messageOf, StoreError } from "../errors";
+import { decodeMessage, FieldCutter } from "../proto/layout-codec";
+import type { CallHandler, Stream } from "./http2/connection";
+
+const prefixBytes = 5;
+/** With so much unread, the server may send no more than its window still allows. */
+const unreadBytesMax = 1024 ** 2;
+
+export interface ResponseOptions {
+  readonly typeName: string;
+  readonly bytesMax: number;
+  /** Hands out each response in parts of whole fields as they arrive, so that it is never in memory at once. */
+  readonly inParts: boolean;
+  /** Makes the error for a call that ended without a status from the server. */
+  readonly lost: (reason: string) => Error;
+}
+
+export class Responses<Response> implements CallHandler {
+  /** Set by whoever opens the call. */
+  stream: Stream | undefined;
+  readonly #options: ResponseOptions;
+  readonly #unread: Buffer[] = [];
+  #unreadBytes = 0;
+  readonly #cutter = new FieldCutter();
+  /** What has arrived of the current prefix or response, and how much of it is missing. */
+  #pieces: Buffer[] = [];
+  #missingBytes = prefixBytes;
+  #inPrefix = true;
+  #ending: { readonly error?: unknown } | undefined;
+  #wake: (() => void) | undefined;
+  readonly raw = true;
+
+  constructor(options: ResponseOptions) {
+    this.#options = options;
+  }
+
+  message(data: Uint8Array): void {
+    let rest = Buffer.from(data);
+    while (this.#ending === undefined && (rest.length > 0 || this.#missingBytes === 0)) {
+      const piece = rest.subarray(0, this.#missingBytes);
+      rest = rest.subarray(piece.length);
+      this.#missingBytes -= piece.length;
+      if (this.#options.inParts && !this.#inPrefix) this.#offer(this.#cutter.add(piece));
+      else this.#pieces.push(piece);
+      if (this.#missingBytes === 0) this.#complete(Buffer.concat(this.#pieces.splice(0)));
+    }
+  }
+
+  #complete(bytes: Buffer): void {
+    const { inParts, bytesMax } = this.#options;
+    this.#inPrefix = !this.#inPrefix;
+    if (this.#inPrefix) {
+      this.#missingBytes = prefixBytes;
+      if (!inParts) this.#offer(bytes);
+      return;
+    }
+    this.#missingBytes = bytes.readUInt32BE(1);
+    if (this.#missingBytes > bytesMax) {
+      const text = `grpc: received message larger than max (${this.#missingBytes} vs. ${bytesMax})`;
+      this.stop(new StoreError(GrpcCode.resourceExhausted, text, false));
+    }
+  }
+
+  #offer(bytes: Buffer | undefined): void {
+    if (bytes === undefined) return;
+    this.#unread.push(bytes);
+    this.#unreadBytes += bytes.length;
+    if (this.#unreadBytes > unreadBytesMax) this.stream?.pause(true);
+    this.#wake?.();
+  }
+
+  end(code: number, text: string, fromServer: boolean): void {
+    const isWhole = this.#inPrefix && this.#missingBytes === prefixBytes && this.#cutter.isBetweenFields;
+    if (!fromServer) this.stop(this.#options.lost(text));
+    else if (code !== GrpcCode.ok) this.stop(new StoreError(code as GrpcCode, text, !isIndefinite(code)));
+    else this.stop(isWhole ? undefined : this.#options.lost("its answer is cut off"));
+  }
+
+  /** Ends the call. The reader gets what has arrived, and then the error, if there is one. */
+  stop(error?: unknown): void {
+    if (this.#ending !== undefined) return;
+    this.#ending = { error };
+    this.stream?.cancel();
+    this.#wake?.();
+  }
+
+  /** The next response, or undefined at the end. For one reader at a time. */
+  async next(): Promise<Response | undefined> {
+    while (this.#unread.length === 0) {
+      if (this.#ending?.error !== undefined) throw this.#ending.error;
+      if (this.#ending !== undefined) return undefined;
+      this.stream?.pause(false);
+      await new Promise<void>((resolve) => (this.#wake = resolve));
+    }
+    const bytes = this.#unread.shift()!;
+    this.#unreadBytes -= bytes.length;
+    try {
+      return decodeMessage<Response>(this.#options.typeName, bytes);
+    } catch (error) {
+      throw this.#options.lost(`its answer cannot be read: ${messageOf(error)}`);
+    }
+  }
+}
+
+function isIndefinite(code: number): boolean {
+  return code === GrpcCode.unavailable || code === GrpcCode.deadlineExceeded || code === GrpcCode.canceled || code === GrpcCode.unknown;
+}

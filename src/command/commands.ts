@@ -1,0 +1,50 @@
+/**
+ * The commands of the program beside the server. Help, "did you mean" and completion follow this table. Each command loads
+ * its modules when it runs, and answers `--help` with its flags and examples.
+ */
+export interface CommandRow {
+  readonly name: string;
+  /** What follows the name. */
+  readonly usage: string;
+  readonly summary: string;
+  /** Gets the words behind the name. Returns the exit code. */
+  run(words: readonly string[]): Promise<number>;
+}
+
+export const commands = [
+  {
+    name: "snapshot",
+    usage: "<command>",
+    summary: "save, check and restore snapshots",
+    run: async (words) => (await import("./snapshot/snapshot")).runSnapshot(words),
+  },
+  {
+    name: "health",
+    usage: "[url]",
+    summary: "exit with 0 if the member is healthy",
+    run: async (words) => (await import("./health")).runHealth(words, process.env),
+  },
+  {
+    name: "certs",
+    usage: "<members>",
+    summary: "make an authority and certificates",
+    run: async (words) => (await import("./certs/certs")).runCerts(words),
+  },
+  {
+    name: "bench",
+    usage: "[options]",
+    summary: "put load on any etcd endpoint and measure",
+    async run(words) {
+      const exitCode = await (await import("./bench/bench")).runBench(words);
+      // Exits explicitly. A connection that is still being opened would keep the process alive for minutes.
+      process.stdout.write("", () => process.exit(exitCode));
+      return exitCode;
+    },
+  },
+] as const satisfies readonly CommandRow[];
+
+export type CommandName = (typeof commands)[number]["name"];
+
+export function commandNamed(name: string | undefined) {
+  return commands.find((command) => command.name === name);
+}

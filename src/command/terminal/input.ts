@@ -1,0 +1,62 @@
+/** Reads standard input: lines, all of it, and passwords. */
+import { isatty } from "node:tty";
+import { BadUsage } from "../bad-usage";
+
+let chunks: AsyncIterator<Uint8Array> | undefined;
+let unread = Buffer.alloc(0);
+
+/** False at the end of the input. */
+async function readMore(): Promise<boolean> {
+  chunks ??= Bun.stdin.stream()[Symbol.asyncIterator]();
+  const { done, value } = await chunks.next();
+  if (!done) unread = Buffer.concat([unread, value]);
+  return !done;
+}
+
+function take(bytes: number): Buffer {
+  const taken = unread.subarray(0, bytes);
+  unread = unread.subarray(bytes);
+  return taken;
+}
+
+/** The next line without its newline. Undefined when the input ends before one. */
+export async function readLine(): Promise<Buffer | undefined> {
+  while (!unread.includes("\n")) if (!(await readMore())) return undefined;
+  return take(unread.indexOf("\n") + 1).subarray(0, -1);
+}
+
+/** The rest of the input. Stops reading when there is more than `bytesMax`. */
+export async function readRest(bytesMax = Infinity): Promise<Buffer> {
+  while (unread.length <= bytesMax && (await readMore()));
+  return take(unread.length);
+}
+
+/** Asks on the terminal without showing what is typed. In a pipe, the password is the next line. */
+export async function askPassword(prompt: string): Promise<string> {
+  if (!isatty(0)) {
+    const line = ((await readLine()) ?? (await readRest())).toString().replace(/\r$/, "");
+    if (line === "") throw new BadUsage("the password is missing, and there is no terminal to ask on");
+    return line;
+  }
+  process.stdin.setRawMode(true);
+  process.stderr.write(prompt);
+  const typed = await readTyped();
+  process.stdin.setRawMode(false);
+  process.stderr.write("\n");
+  return typed ?? process.exit(130);
+}
+
+/** Edits a line as the terminal would. Undefined after Ctrl+C. */
+async function readTyped(): Promise<string | undefined> {
+  const decoder = new TextDecoder();
+  const typed: string[] = [];
+  while (unread.length > 0 || (await readMore())) {
+    const key = decoder.decode(take(1), { stream: true });
+    if (key === "\x03") return undefined;
+    if (key === "\r" || key === "\n" || key === "\x04") break;
+    if (key === "\x7f" || key === "\b") typed.pop();
+    else if (key === "\x15") typed.length = 0;
+    else if (key !== "") typed.push(key);
+  }
+  return typed.join("");
+}

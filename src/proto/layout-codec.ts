@@ -1,0 +1,188 @@
+/**
+ * Encodes and decodes etcd's messages for commands that must start fast. The objects are those of the protobuf library,
+ * but loading its descriptors takes longer than a whole `etcdctl get`. Unknown fields are skipped.
+ */
+import { messageLayouts } from "./gen/etcd/layouts";
+import { varint64Size, writeVarint64 } from "./wire";
+
+export interface FieldLayout {
+  readonly number: number;
+  /** The name in the .proto file. */
+  readonly name: string;
+  readonly property: string;
+  /** A scalar type, "enum", or the full name of a message. */
+  readonly type: string;
+  readonly repeated: boolean;
+  /** The property of the oneof to which the field belongs. */
+  readonly oneof: string | undefined;
+}
+
+type Fields = Record<string, unknown>;
+
+const wireType = { varint: 0, fixed64: 1, delimited: 2, fixed32: 5 } as const;
+const zeros: Readonly<Fields> = { int64: 0n, uint64: 0n, uint32: 0, enum: 0, bool: false, string: "", bytes: Buffer.alloc(0) };
+const numeric: ReadonlySet<string> = new Set(["int64", "uint64", "uint32", "enum", "bool"]);
+const layouts = new Map<string, readonly FieldLayout[]>();
+
+export function layoutOf(typeName: string): readonly FieldLayout[] {
+  let layout = layouts.get(typeName);
+  if (layout === undefined) {
+    layout = messageLayouts[typeName]!.split(",").filter(Boolean).map((field) => {
+      const [number, name = "", property = "", type = "", group] = field.split(" ");
+      const repeated = group === "repeated";
+      return { number: Number(number), name, property, type, repeated, oneof: repeated ? undefined : group };
+    });
+    layouts.set(typeName, layout);
+  }
+  return layout;
+}
+
+/** The value of a field, or undefined if it is not sent: absent, empty, or zero outside a oneof. */
+export function presentValue(message: object, { property, oneof }: FieldLayout): unknown {
+  if (oneof !== undefined) {
+    const chosen = (message as Fields)[oneof] as { case?: string; value?: unknown } | undefined;
+    return chosen?.case === property ? chosen.value : undefined;
+  }
+  const value = (message as Fields)[property];
+  return !value || (value as { length?: number }).length === 0 ? undefined : value;
+}
+
+function varint(value: unknown): Buffer {
+  const whole = BigInt(value as bigint | number | boolean);
+  const bytes = Buffer.allocUnsafe(varint64Size(whole));
+  writeVarint64(bytes, 0, whole);
+  return bytes;
+}
+
+export function encodeMessage(typeName: string, message: object): Buffer {
+  const parts: Uint8Array[] = [];
+  for (const field of layoutOf(typeName)) {
+    const value = presentValue(message, field);
+    if (value === undefined) continue;
+    const { number, type, repeated } = field;
+    const addDelimited = (content: Uint8Array) => parts.push(varint(number * 8 + wireType.delimited), varint(content.length), content);
+    const values = repeated ? (value as unknown[]) : [value];
+    if (!numeric.has(type)) for (const one of values) addDelimited(contentOf(type, one));
+    else if (repeated) addDelimited(Buffer.concat(values.map(varint)));
+    else parts.push(varint(number * 8), varint(value));
+  }
+  return Buffer.concat(parts);
+}
+
+function contentOf(type: string, value: unknown): Uint8Array {
+  if (type === "bytes") return value as Uint8Array;
+  return type === "string" ? Buffer.from(value as string) : encodeMessage(type, value as object);
+}
+
+/** Reads on behind the end of the bytes as if zeros followed. `at` shows when that has happened. */
+class Reader {
+  at = 0;
+  constructor(readonly bytes: Buffer) {}
+
+  /** A varint, exact up to 53 bits. */
+  number(): number {
+    let value = 0;
+    for (let weight = 1; weight <= 2 ** 63; weight *= 128) {
+      const byte = this.bytes[this.at++] ?? 0;
+      value += (byte & 127) * weight;
+      if (byte < 128) return value;
+    }
+    throw new Error("a number has more than 64 bits");
+  }
+
+  scalar(type: string): bigint | number | boolean {
+    const start = this.at;
+    const rough = this.number();
+    if (type === "bool") return rough !== 0;
+    if (type === "enum" || type === "uint32") return rough;
+    if (rough <= Number.MAX_SAFE_INTEGER) return BigInt(rough);
+    let value = 0n;
+    for (let at = this.at - 1; at >= start; at--) value = (value << 7n) | BigInt((this.bytes[at] ?? 0) & 127);
+    return type === "int64" ? BigInt.asIntN(64, value) : BigInt.asUintN(64, value);
+  }
+
+  skip(wire: number): void {
+    if (wire === wireType.fixed64) this.at += 8;
+    else if (wire === wireType.fixed32) this.at += 4;
+    else if (wire === wireType.varint) this.number();
+    else if (wire === wireType.delimited) this.at = this.endOfContent();
+    else throw new Error(`there is no wire type ${wire}`);
+  }
+
+  /** Reads a length, and returns the offset behind that many bytes. */
+  endOfContent(): number {
+    const length = this.number();
+    return this.at + length;
+  }
+
+  message(typeName: string, end: number): Fields {
+    const layout = layoutOf(typeName);
+    const message: Fields = { $typeName: typeName };
+    for (const { property, type, repeated, oneof } of layout) {
+      if (oneof !== undefined) message[oneof] = { case: undefined };
+      else message[property] = repeated ? [] : zeros[type];
+    }
+    while (this.at < end) {
+      const tag = this.number();
+      const field = layout.find(({ number }) => number === tag >>> 3);
+      if (field === undefined) this.skip(tag & 7);
+      else this.#field(message, field, tag & 7, end);
+    }
+    if (this.at > end) throw new Error(`${typeName} is cut off`);
+    return message;
+  }
+
+  #field(message: Fields, field: FieldLayout, wire: number, messageEnd: number): void {
+    const { type } = field;
+    if (wire === wireType.varint && numeric.has(type)) return store(message, field, this.scalar(type));
+    if (wire !== wireType.delimited) throw new Error(`${field.name} has the wrong wire type`);
+    const end = this.endOfContent();
+    if (end > messageEnd) throw new Error(`${field.name} is cut off`);
+    if (type === "bytes") store(message, field, this.bytes.subarray(this.at, end));
+    else if (type === "string") store(message, field, this.bytes.toString("utf8", this.at, end));
+    else if (numeric.has(type)) while (this.at < end) store(message, field, this.scalar(type));
+    else store(message, field, this.message(type, end));
+    this.at = end;
+  }
+}
+
+function store(message: Fields, { property, repeated, oneof }: FieldLayout, value: unknown): void {
+  if (repeated) (message[property] as unknown[]).push(value);
+  else if (oneof === undefined) message[property] = value;
+  else message[oneof] = { case: property, value };
+}
+
+/** Fields of bytes share memory with `bytes`. Throws when they are no such message. */
+export function decodeMessage<Shape>(typeName: string, bytes: Buffer): Shape {
+  return new Reader(bytes).message(typeName, bytes.length) as Shape;
+}
+
+/** Cuts a message that arrives in pieces into smaller messages of whole fields. Merged, they are the message. */
+export class FieldCutter {
+  #pieces: Uint8Array[] = [];
+  #heldBytes = 0;
+  /** The field that has begun has at least this size. */
+  #neededBytes = 0;
+
+  get isBetweenFields(): boolean {
+    return this.#heldBytes === 0;
+  }
+
+  /** Returns the fields that end in this piece, if any. Keeps the piece. */
+  add(piece: Uint8Array): Buffer | undefined {
+    this.#pieces.push(piece);
+    this.#heldBytes += piece.length;
+    if (this.#heldBytes < this.#neededBytes) return undefined;
+    const bytes = Buffer.concat(this.#pieces);
+    const reader = new Reader(bytes);
+    let end = 0;
+    while (reader.at < bytes.length) {
+      reader.skip(reader.number() & 7);
+      if (reader.at <= bytes.length) end = reader.at;
+    }
+    this.#pieces = [bytes.subarray(end)];
+    this.#heldBytes = bytes.length - end;
+    this.#neededBytes = reader.at - end;
+    return end === 0 ? undefined : bytes.subarray(0, end);
+  }
+}
