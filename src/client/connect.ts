@@ -1,30 +1,15 @@
 /**
- * Opens sockets to servers. No other file does, so what all connections need, such as certificates, belongs here.
+ * Opens sockets of `node:net` to servers. Those of Bun are in `fast-socket.ts`, which loads faster.
  * HTTP requests are in `direct-fetch.ts`.
  */
-import type { SocketHandler } from "bun";
 import { connect, isIP, type Socket } from "node:net";
 import { connect as connectTls, type TLSSocket } from "node:tls";
-import { socketPathOf } from "../socket-url";
+import type { Place } from "./place";
 import { lookup } from "./names";
 import type { TlsOptions } from "./tls";
 
-/** Where a server listens: host and port, or the path of a Unix socket. */
-export type Place = { readonly host: string; readonly port: number } | { readonly path: string };
-
-/** The place that a URL names. Throws when it is not a URL. */
-export function placeOf(url: string): Place {
-  const path = socketPathOf(url);
-  if (path !== undefined) return { path };
-  const { protocol, hostname, port } = new URL(url);
-  const usualPort = protocol === "https:" ? 443 : 80;
-  return { host: hostname.replace(/^\[|\]$/g, ""), port: port === "" ? usualPort : Number(port) };
-}
-
-/** Whether a URL asks for TLS. */
-export function isSecure(url: string): boolean {
-  return /^(?:https|unixs):/i.test(url);
-}
+export { isSecure, type Place, placeOf } from "./place";
+export type { Target } from "./fast-socket";
 
 /** Leaves from `localAddress`, if one is given and fits the server's address. */
 export function openSocket(place: Place, localAddress?: string): Socket {
@@ -54,32 +39,4 @@ export function openSecureSocket(place: Place, tls: TlsOptions, localAddress?: s
   });
   socket.setNoDelay(true);
   return socket;
-}
-
-/** A server that the load generator measures. */
-export interface Target {
-  readonly host: string;
-  readonly port: number;
-  readonly secure: boolean;
-  /** Used when `secure` is set. */
-  readonly tls?: TlsOptions;
-}
-
-/**
- * Opens a socket of Bun for HTTP/2. A write costs less than with {@link openSocket}. The promise of a host that does
- * not answer stays open for minutes.
- */
-export function openFastSocket({ host, port, secure, tls }: Target, socket: SocketHandler<undefined>) {
-  return Bun.connect({
-    hostname: host,
-    port,
-    ...(secure && {
-      tls: {
-        serverName: host,
-        ALPNProtocols: Buffer.from("\u0002h2"),
-        ...tls,
-      },
-    }),
-    socket,
-  });
 }

@@ -1,5 +1,5 @@
 /** Explains failed connections to users of our own commands: what is wrong, and which setting mends it. */
-import { isSecure } from "./connect";
+import { isSecure } from "./place";
 
 const authorityUnknown: ReadonlySet<string> = new Set([
   "UNABLE_TO_VERIFY_LEAF_SIGNATURE",
@@ -14,6 +14,8 @@ export function connectionProblem(error: unknown, url: string): string {
   if (!(error instanceof Error)) return String(error);
   const code = "code" in error ? String(error.code) : "";
   if (code === "ECONNREFUSED") return "nobody listens there";
+  if (code === "ENOENT" && url.startsWith("unix")) return "there is no such socket";
+  if (/ENOTFOUND|EAI_AGAIN/.test(code)) return "no address is known for this name";
   // Bun adds advice for programmers.
   const message = error.message.replace(/\.? For more information, pass .*$/s, "");
   if (code === "ECONNRESET") {

@@ -28,15 +28,28 @@ export interface Dialed {
   readonly connection: Connection;
 }
 
-async function open(endpoint: string, { tls, dialTimeoutMs, keepAlive }: DialOptions, signal: AbortSignal | undefined) {
+async function open(
+  endpoint: string,
+  { tls, dialTimeoutMs, keepAlive }: DialOptions,
+  signal: AbortSignal | undefined,
+) {
   const secure = isSecure(endpoint);
   const secured = secure ? { tls: (await import("./tls")).readClientTls(tls ?? {}) } : {};
   const target = { host: "localhost", port: 0, ...placeOf(endpoint), secure, ...secured };
-  return Connection.open(target, { timeoutMs: dialTimeoutMs || dialTimeoutDefaultMs, streamWindowBytes, keepAlive, signal });
+  return Connection.open(target, {
+    timeoutMs: dialTimeoutMs || dialTimeoutDefaultMs,
+    streamWindowBytes,
+    keepAlive,
+    signal,
+  });
 }
 
 /** Connects to the first endpoint that answers. Tells `failed` of each that does not. Undefined when none does. */
-export function dial(endpoints: readonly string[], options: DialOptions, failed: (endpoint: string, cause: string) => void): Promise<Dialed | undefined> {
+export function dial(
+  endpoints: readonly string[],
+  options: DialOptions,
+  failed: (endpoint: string, cause: string) => void,
+): Promise<Dialed | undefined> {
   const { promise, resolve } = Promise.withResolvers<Dialed | undefined>();
   const others = endpoints.length > 1 ? new AbortController() : undefined;
   let timer: ReturnType<typeof setTimeout> | undefined;

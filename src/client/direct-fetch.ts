@@ -5,7 +5,7 @@
 import { isIP } from "node:net";
 
 import { socketPathOf } from "../socket-url";
-import { isSecure } from "./connect";
+import { isSecure } from "./place";
 import { type ClientTls, readClientTls } from "./tls";
 
 /**

@@ -8,11 +8,17 @@ import { methodLayouts } from "../proto/gen/etcd/layouts";
 import type { Auth, Cluster, KV, Lease, Maintenance, Watch } from "../proto/gen/etcd/rpc_pb";
 import { encodeMessage } from "../proto/layout-codec";
 import { dial, type Dialed, type DialOptions, Unreachable } from "./dial";
+import type { Metadata } from "./http2/request-headers";
 import { Responses } from "./responses";
 
 export { Unreachable };
 
-type Methods = (typeof KV)["method"] & (typeof Watch)["method"] & (typeof Lease)["method"] & (typeof Cluster)["method"] & (typeof Maintenance)["method"] & (typeof Auth)["method"];
+type Methods = (typeof KV)["method"] &
+  (typeof Watch)["method"] &
+  (typeof Lease)["method"] &
+  (typeof Cluster)["method"] &
+  (typeof Maintenance)["method"] &
+  (typeof Auth)["method"];
 export type MethodName = keyof Methods;
 export type RequestOf<Name extends MethodName> = MessageInitShape<Methods[Name]["input"]>;
 export type ResponseOf<Name extends MethodName> = MessageShape<Methods[Name]["output"]>;
@@ -39,6 +45,7 @@ export interface CallOptions {
   readonly timeoutMs?: number | undefined;
   /** Ends the call with the signal's reason. */
   readonly signal?: AbortSignal | undefined;
+  readonly metadata?: Metadata;
   /** Makes a member without a leader refuse or end the call. */
   readonly requiresLeader?: boolean;
   /** For {@link GrpcClient.stream}: hands out a large response in parts, each with some of its fields. */
@@ -52,7 +59,25 @@ export interface ClientStream<Name extends MethodName> extends AsyncIterable<Res
 }
 
 /** Methods that may be sent twice without harm. */
-const repeatable: ReadonlySet<MethodName> = new Set<MethodName>(["range", "rangeStream", "watch", "leaseKeepAlive", "leaseTimeToLive", "leaseLeases", "memberList", "status", "hash", "hashKV", "snapshot", "authenticate", "authStatus", "userGet", "userList", "roleGet", "roleList"]);
+const repeatable: ReadonlySet<MethodName> = new Set<MethodName>([
+  "range",
+  "rangeStream",
+  "watch",
+  "leaseKeepAlive",
+  "leaseTimeToLive",
+  "leaseLeases",
+  "memberList",
+  "status",
+  "hash",
+  "hashKV",
+  "snapshot",
+  "authenticate",
+  "authStatus",
+  "userGet",
+  "userList",
+  "roleGet",
+  "roleList",
+]);
 const retryFirstMs = 25;
 const retryLongestMs = 500;
 const timerLongestMs = 2 ** 31 - 1;
@@ -99,12 +124,20 @@ export class GrpcClient {
   }
 
   /** Rejects with the server's status as a `StoreError`, or with {@link Unreachable}. */
-  async call<Name extends MethodName>(name: Name, request: RequestOf<Name>, options: CallOptions = {}): Promise<ResponseOf<Name>> {
+  async call<Name extends MethodName>(
+    name: Name,
+    request: RequestOf<Name>,
+    options: CallOptions = {},
+  ): Promise<ResponseOf<Name>> {
     return (await this.#begin(name, request, options, true)).first;
   }
 
   /** Resolves when the first response has arrived. Errors after that are thrown by `for await`. */
-  async stream<Name extends MethodName>(name: Name, request: RequestOf<Name>, options: CallOptions = {}): Promise<ClientStream<Name>> {
+  async stream<Name extends MethodName>(
+    name: Name,
+    request: RequestOf<Name>,
+    options: CallOptions = {},
+  ): Promise<ClientStream<Name>> {
     const { first, responses } = await this.#begin(name, request, options, false);
     const { signal } = options;
     const abort = () => responses.stop(signal?.reason);
@@ -115,7 +148,8 @@ export class GrpcClient {
       cancel: () => responses.stop(),
       async *[Symbol.asyncIterator]() {
         try {
-          for (let one: ResponseOf<Name> | undefined = first; one !== undefined; one = await responses.next()) yield one;
+          for (let one: ResponseOf<Name> | undefined = first; one !== undefined; one = await responses.next())
+            yield one;
         } finally {
           signal?.removeEventListener("abort", abort);
           responses.stop();
@@ -147,7 +181,10 @@ export class GrpcClient {
     const bytes = encodeMessage(methodLayouts[name]!.split(" ")[1]!, request);
     const { requestBytesMax = Infinity } = this.options;
     if (bytes.length <= requestBytesMax) return bytes;
-    throw new StoreError(GrpcCode.resourceExhausted, `trying to send message larger than max (${bytes.length} vs. ${requestBytesMax})`);
+    throw new StoreError(
+      GrpcCode.resourceExhausted,
+      `trying to send message larger than max (${bytes.length} vs. ${requestBytesMax})`,
+    );
   }
 
   /** Runs the attempts of a call within its time. */
@@ -163,10 +200,16 @@ export class GrpcClient {
       attempts.responses?.stop(error);
     };
     const abort = () => end(signal?.reason);
-    const timer = timeoutMs === undefined ? undefined : setTimeout(() => end(this.#late(name, attempts)), Math.min(timeoutMs, timerLongestMs));
+    const timer =
+      timeoutMs === undefined
+        ? undefined
+        : setTimeout(() => end(this.#late(name, attempts)), Math.min(timeoutMs, timerLongestMs));
     signal?.addEventListener("abort", abort);
     try {
-      return await Promise.race([ended, this.#attempt(name, this.#encode(name, request), options, isUnary, attempts)]);
+      return await Promise.race([
+        ended,
+        this.#attempt(name, this.#encode(name, request), options, isUnary, attempts),
+      ]);
     } finally {
       clearTimeout(timer);
       signal?.removeEventListener("abort", abort);
@@ -188,11 +231,19 @@ export class GrpcClient {
   }
 
   #unreachable(code?: GrpcCode): Unreachable {
-    const causes = this.options.endpoints.map((one) => `${one}: ${this.#problems.get(one) ?? "no answer in time"}`);
+    const causes = this.options.endpoints.map(
+      (one) => `${one}: ${this.#problems.get(one) ?? "no answer in time"}`,
+    );
     return new Unreachable(causes.join("; ") || "there is no endpoint", true, code);
   }
 
-  async #attempt<Name extends MethodName>(name: Name, request: Buffer, options: CallOptions, isUnary: boolean, attempts: Attempts) {
+  async #attempt<Name extends MethodName>(
+    name: Name,
+    request: Buffer,
+    options: CallOptions,
+    isUnary: boolean,
+    attempts: Attempts,
+  ) {
     const [path = "", , typeName = ""] = methodLayouts[name]!.split(" ");
     const { responseBytesMax: bytesMax = 2 ** 31 - 1, login } = this.options;
     let logins = 0;
@@ -202,8 +253,17 @@ export class GrpcClient {
       try {
         if (dialed === undefined || attempts.isOver) throw this.#unreachable();
         const lost = (reason: string) => this.#lost(name, dialed.endpoint, reason);
-        const responses = new Responses<ResponseOf<Name>>({ typeName, bytesMax, inParts: options.inParts ?? false, lost });
-        const metadata = { ...(token !== "" && { token }), ...(options.requiresLeader && { hasleader: "true" }) };
+        const responses = new Responses<ResponseOf<Name>>({
+          typeName,
+          bytesMax,
+          inParts: options.inParts ?? false,
+          lost,
+        });
+        const metadata = {
+          ...options.metadata,
+          ...(token !== "" && { token }),
+          ...(options.requiresLeader && { hasleader: "true" }),
+        };
         const stream = await dialed.connection.openStream(path, responses, metadata).catch(() => undefined);
         if (attempts.isOver) stream?.cancel();
         if (stream === undefined || attempts.isOver) throw this.#unreachable();
@@ -221,7 +281,11 @@ export class GrpcClient {
         attempts.responses = undefined;
         attempts.lastError = error;
         if (attempts.isOver || this.#closed) throw error;
-        if (login !== undefined && wasRefused(error, "invalidAuthToken", "authOldRevision", "userEmpty") && logins++ < 3) {
+        if (
+          login !== undefined &&
+          wasRefused(error, "invalidAuthToken", "authOldRevision", "userEmpty") &&
+          logins++ < 3
+        ) {
           this.#token = undefined;
           continue;
         }
@@ -236,7 +300,13 @@ export class GrpcClient {
   #mayRepeat(name: MethodName, error: unknown, dialed: Dialed | undefined, failures: number): boolean {
     const { waitsForServer = false, endpoints } = this.options;
     // Waiting does not mend a certificate.
-    if (dialed === undefined) return waitsForServer && endpoints.some((one) => !/^the (?:server's certificate|TLS handshake)/.test(this.#problems.get(one) ?? ""));
+    if (dialed === undefined)
+      return (
+        waitsForServer &&
+        endpoints.some(
+          (one) => !/^the (?:server's certificate|TLS handshake)/.test(this.#problems.get(one) ?? ""),
+        )
+      );
     const hasOthers = failures + 1 < endpoints.length;
     if (wasRefused(error, "notSupportedForLearner")) return hasOthers;
     if (!(error instanceof StoreError) || error.code !== GrpcCode.unavailable) return false;

@@ -104,5 +104,10 @@ export class Responses<Response> implements CallHandler {
 }
 
 function isIndefinite(code: number): boolean {
-  return code === GrpcCode.unavailable || code === GrpcCode.deadlineExceeded || code === GrpcCode.canceled || code === GrpcCode.unknown;
+  return (
+    code === GrpcCode.unavailable ||
+    code === GrpcCode.deadlineExceeded ||
+    code === GrpcCode.canceled ||
+    code === GrpcCode.unknown
+  );
 }

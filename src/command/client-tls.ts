@@ -1,18 +1,12 @@
 /** Reads how our own commands secure their connections. Flags and variables are those of etcdctl. */
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { statSync } from "node:fs";
-import { isSecure } from "../client/connect";
+import { isSecure } from "../client/place";
 import { type ClientTls, readPem } from "../client/tls";
 import { boolean } from "./flag-types";
-import { BadUsage, inPlace, type Setting } from "./settings";
+import { BadUsage, inPlace, type Setting } from "./bad-usage";
 
-/** The flags with their descriptions, in the form of `commander`. */
-export const clientTlsFlags = [
-  ["--cacert <file>", "authority of the server's certificate (ETCDCTL_CACERT)"],
-  ["--cert <file>", "own certificate (ETCDCTL_CERT)"],
-  ["--key <file>", "key of the own certificate (ETCDCTL_KEY)"],
-  ["--insecure-skip-tls-verify", "accept any certificate (ETCDCTL_INSECURE_SKIP_TLS_VERIFY)"],
-] as const;
+export { clientTlsFlags } from "./connection-flags";
 
 /** The values of these flags as `commander` gives them. */
 export interface ClientTlsFlags {

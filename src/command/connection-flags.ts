@@ -20,7 +20,10 @@ export const clientTlsFlags = [
 
 /** All flags for connections, in the same form. */
 export const connectionFlags = [
-  ["--endpoints <list>", `members to ask, separated by commas (KEELSON_ENDPOINTS, ETCDCTL_ENDPOINTS; default ${endpointDefault})`],
+  [
+    "--endpoints <list>",
+    `members to ask, separated by commas (KEELSON_ENDPOINTS, ETCDCTL_ENDPOINTS; default ${endpointDefault})`,
+  ],
   ...clientTlsFlags,
   ["--user <name[:password]>", "user to log in as; asks for a missing password (ETCDCTL_USER)"],
   ["--password <password>", "its password; all of --user is then the name (ETCDCTL_PASSWORD)"],
@@ -43,13 +46,20 @@ export interface ConnectionFlags {
 
 /** The variable that stands for a flag, if it is set and not empty. */
 export function variableOf(flag: string, environment: Variables): Setting | undefined {
-  const shownAs = flag === "endpoints" && environment["KEELSON_ENDPOINTS"] ? "KEELSON_ENDPOINTS" : `ETCDCTL_${flag.toUpperCase().replaceAll("-", "_")}`;
+  const shownAs =
+    flag === "endpoints" && environment["KEELSON_ENDPOINTS"]
+      ? "KEELSON_ENDPOINTS"
+      : `ETCDCTL_${flag.toUpperCase().replaceAll("-", "_")}`;
   const text = environment[shownAs];
   return text ? { text, shownAs } : undefined;
 }
 
 /** What flags and variables say together; a flag counts more. Throws {@link BadUsage}. May ask for a password. */
-export async function readConnection(flags: ConnectionFlags, environment: Variables, warn: (line: string) => void): Promise<ClientOptions> {
+export async function readConnection(
+  flags: ConnectionFlags,
+  environment: Variables,
+  warn: (line: string) => void,
+): Promise<ClientOptions> {
   const setting = (flag: string, given: string | boolean | undefined): Setting | undefined =>
     given === undefined ? variableOf(flag, environment) : { text: String(given), shownAs: `--${flag}` };
   const plain = setting("insecure-transport", flags.insecureTransport);
@@ -58,10 +68,13 @@ export async function readConnection(flags: ConnectionFlags, environment: Variab
     (plain !== undefined && !inPlace(plain.shownAs, () => boolean.parse(plain.text)));
   const listed = setting("endpoints", flags.endpoints) ?? { text: endpointDefault, shownAs: "--endpoints" };
   const endpoints = inPlace(listed.shownAs, () => parseClientEndpoints(listed.text, prefersTls));
-  const tls = endpoints.some(isSecure) ? new (await import("./client-tls")).ClientTlsSettings(flags, environment).checked(warn) : {};
+  const tls = endpoints.some(isSecure)
+    ? new (await import("./client-tls")).ClientTlsSettings(flags, environment).checked(warn)
+    : {};
   const timeout = setting("dial-timeout", flags.dialTimeout);
   const dialTimeoutMs = timeout && parseDurationMs(timeout.text);
-  if (timeout !== undefined && dialTimeoutMs === undefined) throw new BadUsage(`${timeout.shownAs}: "${timeout.text}" is not a duration such as 500ms or 2s`);
+  if (timeout !== undefined && dialTimeoutMs === undefined)
+    throw new BadUsage(`${timeout.shownAs}: "${timeout.text}" is not a duration such as 500ms or 2s`);
   const login = await readLogin(setting("user", flags.user)?.text, setting("password", flags.password)?.text);
   return { endpoints, tls, dialTimeoutMs, login };
 }

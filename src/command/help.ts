@@ -1,4 +1,5 @@
 /** Help texts and the compatibility list. Both are made from the table of flags. */
+import { commands } from "./commands";
 import { flagGroups, flagNames, flagOf, type FlagGroup, type FlagName } from "./flags";
 import { goneNames, oldNames } from "./old-names";
 
@@ -24,22 +25,21 @@ function describe(name: FlagName): string {
   return `${head}\n${wrap(description + shownDefault)}`;
 }
 
-const commands = `Usage:
-  keelson [server] [flags]     start a member; without flags it serves http://localhost:2379
-  keelson --check [flags]      print the settings in force and where each comes from, and start nothing
-  keelson snapshot <command>   save, status, restore: take snapshots, check them, begin a cluster from one
-  keelson health [url]         exit with 0 if the member on this machine, or the one at url, is healthy
-  keelson certs <members>      make an authority and certificates for a cluster
-  keelson bench [options]      put load on any etcd endpoint and measure
-  keelson version              print the version
-  keelson help [command]       all flags of a command; help compatibility lists what becomes of etcd's
-`;
+const usages = [
+  ["[server] [flags]", "start a member; by default on localhost:2379"],
+  ["--check [flags]", "print the settings in force; start nothing"],
+  ...commands.map(({ name, usage, summary }) => [`${name} ${usage}`, summary] as const),
+  ["version", "print the version"],
+  ["help [command]", "flags and examples of a command"],
+  ["help compatibility", "what becomes of etcd's flags"],
+] as const;
+const overview = `Usage:\n${usages.map(([usage, summary]) => `  keelson ${usage.padEnd(22)}  ${summary}\n`).join("")}`;
 
 /** The output of `keelson help`. */
 export function generalHelp(): string {
   return `keelson - a strongly consistent key-value store with etcd's API
 
-${commands}
+${overview}
 First steps:
   keelson --data-dir /var/lib/keelson
   etcdctl put greeting hello && etcdctl get greeting
@@ -52,7 +52,7 @@ One more member for a cluster that runs:
 
 /** The output of `keelson --help`: commands and flags. Scripts expect the flags there, as in etcd. */
 export function fullHelp(): string {
-  return `${commands}\n${serverHelp()}`;
+  return `${overview}\n${serverHelp()}`;
 }
 
 /** The output of `keelson server --help`: all flags that have an effect, in groups. */

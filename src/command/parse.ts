@@ -4,6 +4,7 @@ import { basename } from "node:path";
 import type { ServerOptions } from "../server-options";
 import { etcdLevel, keelsonVersion } from "../version";
 import { readArguments } from "./arguments";
+import { type CommandName, commandNamed, commands } from "./commands";
 import { openConfigFile } from "./config-file";
 import { compatibilityListing, fullHelp, generalHelp, serverHelp } from "./help";
 import { nearestName } from "./nearest";
@@ -11,8 +12,9 @@ import { buildOptions, refuseMissingFeatures } from "./complete-options";
 import { BadUsage, type Setting, type Settings } from "./settings";
 import { mergeFlagsOverVariables, readVariables } from "./variables";
 
-const commands = ["server", "bench", "snapshot", "health", "certs", "version", "help"] as const;
-const helpTopics = ["server", "bench", "snapshot", "health", "certs", "compatibility"] as const;
+const names = commands.map(({ name }) => name);
+const commandNames = ["server", ...names, "version", "help"];
+const helpTopics = ["server", ...names, "compatibility"];
 /** Subcommands of etcd's executable that do not exist here. */
 const etcdCommands: ReadonlySet<string> = new Set(["gateway", "grpc-proxy"]);
 
@@ -34,12 +36,8 @@ export type ParsedCommand =
       readonly warnings: readonly string[];
       readonly json: boolean;
     }
-  | { readonly kind: "bench"; readonly arguments: readonly string[] }
-  | { readonly kind: "snapshot"; readonly arguments: readonly string[] }
-  /** Ask a member whether it is healthy. The exit code has the result. */
-  | { readonly kind: "health"; readonly arguments: readonly string[] }
-  /** Make an authority and certificates for a cluster. */
-  | { readonly kind: "certs"; readonly arguments: readonly string[] }
+  /** Run one of the table in `commands.ts`. */
+  | { readonly kind: CommandName; readonly arguments: readonly string[] }
   /** Print to standard output and exit with code 0. */
   | { readonly kind: "print"; readonly text: string }
   /** Print one line to standard error and exit with this code. */
@@ -71,17 +69,11 @@ export function parseCommandLine(
     if (command === undefined || command.startsWith("-")) {
       return parseServer(argv, environment, programName, false);
     }
+    const row = commandNamed(command);
+    if (row !== undefined) return { kind: row.name, arguments: rest };
     switch (command) {
       case "server":
         return parseServer(rest, environment, programName, true);
-      case "bench":
-        return { kind: "bench", arguments: rest };
-      case "snapshot":
-        return { kind: "snapshot", arguments: rest };
-      case "health":
-        return { kind: "health", arguments: rest };
-      case "certs":
-        return { kind: "certs", arguments: rest };
       case "version":
         return parseVersion(rest, programName);
       case "help":
@@ -111,8 +103,8 @@ function asksForJson(argv: readonly string[]): boolean {
 
 function unknownCommand(command: string): ParsedCommand {
   if (etcdCommands.has(command)) return refusal(`etcd's ${command} is not part of this release`);
-  const nearest = nearestName(command, commands);
-  const hint = nearest === undefined ? `there are ${commands.join(", ")}` : `did you mean ${nearest}?`;
+  const nearest = nearestName(command, commandNames);
+  const hint = nearest === undefined ? `there are ${commandNames.join(", ")}` : `did you mean ${nearest}?`;
   return refusal(`"${command}" is not a command; ${hint}`);
 }
 
@@ -149,17 +141,14 @@ function isJson(writeOut: Setting | undefined): boolean {
 }
 
 function parseHelp([topic, ...more]: readonly string[]): ParsedCommand {
+  const row = commandNamed(topic);
+  if (row !== undefined) return { kind: row.name, arguments: [...more, "--help"] };
   if (more.length > 0) return refusal(`"${more[0]}" is not expected behind help ${topic}`);
   switch (topic) {
     case undefined:
       return { kind: "print", text: generalHelp() };
     case "server":
       return { kind: "print", text: serverHelp() };
-    case "bench":
-    case "snapshot":
-    case "health":
-    case "certs":
-      return { kind: topic, arguments: ["--help"] };
     case "compatibility":
       return { kind: "print", text: compatibilityListing() };
     default: {

@@ -1,31 +1,9 @@
 /** Collects settings with the place where each was made, before they are combined. */
-import { BadValue } from "./flag-types";
+import { BadUsage, inPlace, type Setting } from "./bad-usage";
 import { type FlagName, flagOf, isFlagName } from "./flags";
 import { goneNames, oldNames } from "./old-names";
-import { withoutPasswords } from "./passwords";
 
-/** Thrown for wrong input. The message is the one line that the user sees. */
-export class BadUsage extends Error {
-  override readonly name = "BadUsage";
-
-  /** Escapes control characters in the message, so that it stays on one line. */
-  constructor(message: string, options?: ErrorOptions) {
-    // oxlint-disable-next-line no-control-regex
-    const escaped = withoutPasswords(message).replace(/[\u0000-\u001f\u007f-\u009f]/g, (character) =>
-      character < " "
-        ? JSON.stringify(character).slice(1, -1)
-        : `\\u00${character.charCodeAt(0).toString(16)}`,
-    );
-    super(escaped, options);
-  }
-}
-
-/** The text of one setting, and where it was made. */
-export interface Setting {
-  readonly text: string;
-  /** The place as shown to users: "--name", "ETCD_NAME", or "name in config.yaml:3". */
-  readonly shownAs: string;
-}
+export { BadUsage, inPlace, type Setting };
 
 /** The effective settings by flag. Flags that are not set are absent. */
 export interface Settings {
@@ -118,14 +96,4 @@ export function parseSetting(name: FlagName, setting: Setting, warnings: string[
   return inPlace(setting.shownAs, () =>
     flagOf(name).type.parse(setting.text, (remark) => warnings.push(`${setting.shownAs}: ${remark}`)),
   );
-}
-
-/** Runs a parse function. If it throws {@link BadValue}, adds the place where the setting was made. */
-export function inPlace<Value>(shownAs: string, read: () => Value): Value {
-  try {
-    return read();
-  } catch (error) {
-    if (error instanceof BadValue) throw new BadUsage(`${shownAs}: ${error.message}`);
-    throw error;
-  }
 }

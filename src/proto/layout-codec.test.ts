@@ -1,5 +1,13 @@
 import { expect, test } from "bun:test";
-import { create, type DescField, type DescMessage, type Message, ScalarType, toBinary, toJson } from "@bufbuild/protobuf";
+import {
+  create,
+  type DescField,
+  type DescMessage,
+  type Message,
+  ScalarType,
+  toBinary,
+  toJson,
+} from "@bufbuild/protobuf";
 import fc from "fast-check";
 import { type RangeResponse, RangeResponseSchema } from "./gen/etcd/rpc_pb";
 import { decodeMessage, encodeMessage, FieldCutter } from "./layout-codec";
@@ -12,13 +20,17 @@ function valueOf(field: DescField, depth: number): fc.Arbitrary<unknown> {
   if (field.scalar === ScalarType.UINT64) return fc.bigInt(0n, 2n ** 64n - 1n);
   if (field.scalar === ScalarType.UINT32) return fc.nat(2 ** 32 - 1);
   if (field.scalar === ScalarType.BOOL) return fc.boolean();
-  return field.scalar === ScalarType.STRING ? fc.string({ unit: "grapheme" }) : fc.uint8Array({ maxLength: 200, size: "max" });
+  return field.scalar === ScalarType.STRING
+    ? fc.string({ unit: "grapheme" })
+    : fc.uint8Array({ maxLength: 200, size: "max" });
 }
 
 function messageOf(schema: DescMessage, depth = 0): fc.Arbitrary<Message> {
   const members = (depth > 3 ? [] : schema.members).map((member) => {
     if (member.kind === "oneof") {
-      const cases = member.fields.map((field) => fc.record({ case: fc.constant(field.localName), value: valueOf(field, depth) }));
+      const cases = member.fields.map((field) =>
+        fc.record({ case: fc.constant(field.localName), value: valueOf(field, depth) }),
+      );
       return [member.localName, fc.oneof(...cases)];
     }
     const value = valueOf(member, depth);
@@ -40,22 +52,27 @@ test("every message is written and read as by the protobuf library", () => {
 
 test("a message in pieces of any size gives the same keys", () => {
   const { typeName } = RangeResponseSchema;
-  const agrees = fc.property(messageOf(RangeResponseSchema), fc.integer({ min: 1, max: 300 }), (message, size) => {
-    const bytes = encodeMessage(typeName, message);
-    const cutter = new FieldCutter();
-    const kvs = [];
-    for (let at = 0; at < bytes.length; at += size) {
-      const fields = cutter.add(bytes.subarray(at, at + size));
-      if (fields !== undefined) kvs.push(...decodeMessage<RangeResponse>(typeName, fields).kvs);
-    }
-    expect(cutter.isBetweenFields).toBe(true);
-    expect(kvs).toEqual(decodeMessage<RangeResponse>(typeName, bytes).kvs);
-  });
+  const agrees = fc.property(
+    messageOf(RangeResponseSchema),
+    fc.integer({ min: 1, max: 300 }),
+    (message, size) => {
+      const bytes = encodeMessage(typeName, message);
+      const cutter = new FieldCutter();
+      const kvs = [];
+      for (let at = 0; at < bytes.length; at += size) {
+        const fields = cutter.add(bytes.subarray(at, at + size));
+        if (fields !== undefined) kvs.push(...decodeMessage<RangeResponse>(typeName, fields).kvs);
+      }
+      expect(cutter.isBetweenFields).toBe(true);
+      expect(kvs).toEqual(decodeMessage<RangeResponse>(typeName, bytes).kvs);
+    },
+  );
   fc.assert(agrees, { seed: 1 });
 });
 
 test("unknown fields are skipped, and a message that is cut off is refused", () => {
-  const read = (hex: string) => decodeMessage<RangeResponse>(RangeResponseSchema.typeName, Buffer.from(hex, "hex"));
-  expect(read("7a0201027801" + "2007").count).toBe(7n);
+  const read = (hex: string) =>
+    decodeMessage<RangeResponse>(RangeResponseSchema.typeName, Buffer.from(hex, "hex"));
+  expect(read("7a02010278012007").count).toBe(7n);
   for (const hex of ["20", "2080", "1205", "7a05"]) expect(() => read(hex)).toThrow("cut off");
 });

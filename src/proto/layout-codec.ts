@@ -20,18 +20,35 @@ export interface FieldLayout {
 type Fields = Record<string, unknown>;
 
 const wireType = { varint: 0, fixed64: 1, delimited: 2, fixed32: 5 } as const;
-const zeros: Readonly<Fields> = { int64: 0n, uint64: 0n, uint32: 0, enum: 0, bool: false, string: "", bytes: Buffer.alloc(0) };
+const zeros: Readonly<Fields> = {
+  int64: 0n,
+  uint64: 0n,
+  uint32: 0,
+  enum: 0,
+  bool: false,
+  string: "",
+  bytes: Buffer.alloc(0),
+};
 const numeric: ReadonlySet<string> = new Set(["int64", "uint64", "uint32", "enum", "bool"]);
 const layouts = new Map<string, readonly FieldLayout[]>();
 
 export function layoutOf(typeName: string): readonly FieldLayout[] {
   let layout = layouts.get(typeName);
   if (layout === undefined) {
-    layout = messageLayouts[typeName]!.split(",").filter(Boolean).map((field) => {
-      const [number, name = "", property = "", type = "", group] = field.split(" ");
-      const repeated = group === "repeated";
-      return { number: Number(number), name, property, type, repeated, oneof: repeated ? undefined : group };
-    });
+    layout = messageLayouts[typeName]!.split(",")
+      .filter(Boolean)
+      .map((field) => {
+        const [number, name = "", property = "", type = "", group] = field.split(" ");
+        const repeated = group === "repeated";
+        return {
+          number: Number(number),
+          name,
+          property,
+          type,
+          repeated,
+          oneof: repeated ? undefined : group,
+        };
+      });
     layouts.set(typeName, layout);
   }
   return layout;
@@ -60,7 +77,8 @@ export function encodeMessage(typeName: string, message: object): Buffer {
     const value = presentValue(message, field);
     if (value === undefined) continue;
     const { number, type, repeated } = field;
-    const addDelimited = (content: Uint8Array) => parts.push(varint(number * 8 + wireType.delimited), varint(content.length), content);
+    const addDelimited = (content: Uint8Array) =>
+      parts.push(varint(number * 8 + wireType.delimited), varint(content.length), content);
     const values = repeated ? (value as unknown[]) : [value];
     if (!numeric.has(type)) for (const one of values) addDelimited(contentOf(type, one));
     else if (repeated) addDelimited(Buffer.concat(values.map(varint)));

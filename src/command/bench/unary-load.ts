@@ -1,5 +1,5 @@
 /** The workloads of unary calls: put, range and txn-put. */
-import type { CallHandler, Connection } from "./http2/connection";
+import type { CallHandler, Connection } from "../../client/http2/connection";
 import type { Measurement, Pace } from "./measurement";
 import type { RequestTemplate } from "./requests";
 

@@ -1,6 +1,6 @@
 /** One connection. Creates calls from its requests and limits the client's pings. */
 import type { Duplex } from "node:stream";
-import { errorCode } from "../http2/protocol";
+import { errorCode } from "../../proto/http2/protocol";
 import type { RequestHeaders } from "../http2/request";
 import { Http2Session, type SessionHandler } from "../http2/session";
 import type { Http2Stream } from "../http2/stream";

@@ -3,7 +3,7 @@
  * contain several messages, or only a part of one.
  */
 import { GrpcCode, StoreError } from "../../errors";
-import { readUint32, writeUint32 } from "../http2/protocol";
+import { readUint32, writeUint32 } from "../../proto/http2/protocol";
 
 export const prefixBytes = 5;
 

@@ -3,9 +3,15 @@
  * trailers. These are added to the client's HPACK table once, and then take only two bytes
  * and one byte. All other headers are sent in full.
  */
-import { integerBytes, tableBytesDefault } from "./hpack";
+import { integerBytes, tableBytesDefault } from "../../proto/http2/hpack";
 import type { Output } from "./output";
-import { flag, frameBytesDefault, frameHeaderBytes, frameType, writeFrameHeader } from "./protocol";
+import {
+  flag,
+  frameBytesDefault,
+  frameHeaderBytes,
+  frameType,
+  writeFrameHeader,
+} from "../../proto/http2/protocol";
 
 const grpcContentType = "application/grpc";
 /** Indexes in HPACK's static table. */

@@ -6,7 +6,7 @@ import { type WireFrame, wireFrames } from "../grpc/testing";
 import { Http2ClientSession } from "./client-session";
 import type { ClientReceiver, ClientStream } from "./client-stream";
 import { OutputBudget } from "./output";
-import { errorCode, flag, frameType, preface, setting, writeFrameHeader } from "./protocol";
+import { errorCode, flag, frameType, preface, setting, writeFrameHeader } from "../../proto/http2/protocol";
 import { until } from "../../../test/tools/until";
 
 const servers: (Server | Http2Server)[] = [];

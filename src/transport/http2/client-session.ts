@@ -6,9 +6,9 @@
 import type { Duplex } from "node:stream";
 import { ClientStream, type ClientReceiver, type SentHeaders } from "./client-stream";
 import { connectionWindowBytes, Http2Connection } from "./connection";
-import { ConnectionError } from "./connection-error";
+import { ConnectionError } from "../../proto/http2/connection-error";
 import { writeReset, writeSettings, writeWindowUpdate } from "./control-frames";
-import { type HeaderField, HpackDecoder, integerBytes } from "./hpack";
+import { type HeaderField, HpackDecoder, integerBytes } from "../../proto/http2/hpack";
 import { type OutputBudget } from "./output";
 import {
   errorCode,
@@ -19,7 +19,7 @@ import {
   setting,
   streamIdMax,
   windowBytesDefault,
-} from "./protocol";
+} from "../../proto/http2/protocol";
 import { messageOf } from "../../errors";
 
 /** How much the server may send on one stream before it is read. */

@@ -1,6 +1,6 @@
 /** One request of a client session, and the receiver of its answer. */
 import type { Output } from "./output";
-import { errorCode, frameType } from "./protocol";
+import { errorCode, frameType } from "../../proto/http2/protocol";
 
 export type SentHeaders = readonly (readonly [name: string, value: string])[];
 

@@ -4,10 +4,15 @@
  * {@link ConnectionError}, the connection is ended.
  */
 import type { Duplex } from "node:stream";
-import { ConnectionError, requireLength, requireNoStream, requireStream } from "./connection-error";
+import {
+  ConnectionError,
+  requireLength,
+  requireNoStream,
+  requireStream,
+} from "../../proto/http2/connection-error";
 import { writeWindowUpdate } from "./control-frames";
 import type { TurnEnded } from "./end-of-turn";
-import { FrameCutter, type FrameSink } from "./frame-cutter";
+import { FrameCutter, type FrameSink } from "../../proto/http2/frame-cutter";
 import { FrequencyLimit } from "./frequency-limit";
 import { HeaderBlock } from "./header-block";
 import { Output, type OutputBudget } from "./output";
@@ -22,7 +27,7 @@ import {
   setting,
   windowBytesDefault,
   windowBytesMax,
-} from "./protocol";
+} from "../../proto/http2/protocol";
 
 /** What a connection needs from its streams. */
 interface ConnectedStream {

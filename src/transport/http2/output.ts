@@ -5,7 +5,7 @@
 import type { Duplex } from "node:stream";
 import { isEncrypted } from "../is-encrypted";
 import { atEndOfTurn, type TurnEnded } from "./end-of-turn";
-import { frameBytesDefault, frameHeaderBytes, frameType, writeFrameHeader } from "./protocol";
+import { frameBytesDefault, frameHeaderBytes, frameType, writeFrameHeader } from "../../proto/http2/protocol";
 
 const bufferBytes = 64 * 1024;
 /** How many unused buffers are kept for reuse. */

@@ -1,6 +1,13 @@
 /** Reads the content of SETTINGS frames. */
-import { ConnectionError } from "./connection-error";
-import { errorCode, frameBytesDefault, frameBytesMax, readUint32, setting, windowBytesMax } from "./protocol";
+import { ConnectionError } from "../../proto/http2/connection-error";
+import {
+  errorCode,
+  frameBytesDefault,
+  frameBytesMax,
+  readUint32,
+  setting,
+  windowBytesMax,
+} from "../../proto/http2/protocol";
 
 /**
  * Passes each setting in `bytes[start, end)` to `hear`. The caller has

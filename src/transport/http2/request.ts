@@ -2,7 +2,7 @@
  * The headers of requests. They are decoded with HPACK and checked by RFC 9113, sections 8.2 and 8.3. A block
  * that is sent again need not be decoded again.
  */
-import { type HeaderField, HpackDecoder, type HeaderSink } from "./hpack";
+import { type HeaderField, HpackDecoder, type HeaderSink } from "../../proto/http2/hpack";
 
 /** How large a header block may be to be remembered, and how many blocks each connection remembers. */
 const rememberedBytesMax = 128;

@@ -2,9 +2,9 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test
 import { createServer, type Server, type Socket } from "node:net";
 import fc from "fast-check";
 import { tcp, type WireFrame, wireFrames } from "../grpc/testing";
-import { integerBytes } from "./hpack";
+import { integerBytes } from "../../proto/http2/hpack";
 import { OutputBudget } from "./output";
-import { errorCode, flag, frameType, preface, setting, writeFrameHeader } from "./protocol";
+import { errorCode, flag, frameType, preface, setting, writeFrameHeader } from "../../proto/http2/protocol";
 import type { RequestHeaders } from "./request";
 import { Http2Session, type SessionHandler } from "./session";
 import type { Http2Stream, StreamReceiver } from "./stream";

@@ -6,11 +6,11 @@
 import type { Duplex } from "node:stream";
 import { AnswerHeaders } from "./answer-headers";
 import { connectionWindowBytes, Http2Connection, periodMs } from "./connection";
-import { ConnectionError } from "./connection-error";
+import { ConnectionError } from "../../proto/http2/connection-error";
 import { writeGoAway, writePing, writeReset, writeSettings, writeWindowUpdate } from "./control-frames";
 import { FrequencyLimit } from "./frequency-limit";
 import { type OutputBudget } from "./output";
-import { errorCode, setting, windowBytesDefault } from "./protocol";
+import { errorCode, setting, windowBytesDefault } from "../../proto/http2/protocol";
 import { RequestDecoder, type RequestHeaders } from "./request";
 import { Http2Stream, type StreamSession } from "./stream";
 import { messageOf } from "../../errors";

@@ -3,7 +3,7 @@
  * output if flow control and the output allow it. Otherwise it waits here, and the session
  * sends it frame by frame, in turns with other streams.
  */
-import { flag, frameType, readUint32, writeUint32 } from "./protocol";
+import { flag, frameType, readUint32, writeUint32 } from "../../proto/http2/protocol";
 import type { AnswerHeaders } from "./answer-headers";
 import type { Output } from "./output";
 

@@ -8,7 +8,7 @@ import { createServer, type Server, type Socket } from "node:net";
 import fc from "fast-check";
 import { hexId } from "../../ids";
 import { tcp, wireFrames } from "../grpc/testing";
-import { frameType, preface, writeFrameHeader } from "../http2/protocol";
+import { frameType, preface, writeFrameHeader } from "../../proto/http2/protocol";
 import { ByteWriter } from "./bytes";
 import { encodeMessage } from "./codec";
 import { connectionsMax } from "./limits";

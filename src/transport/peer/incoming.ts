@@ -7,7 +7,7 @@ import type { Duplex } from "node:stream";
 import { commonLevel } from "../../feature-level";
 import type { MemberId } from "../../ids";
 import { FrequencyLimit } from "../http2/frequency-limit";
-import { errorCode } from "../http2/protocol";
+import { errorCode } from "../../proto/http2/protocol";
 import type { RequestHeaders } from "../http2/request";
 import { Http2Session, type SessionHandler } from "../http2/session";
 import type { HeaderList, Http2Stream, StreamReceiver } from "../http2/stream";

@@ -1,14 +1,14 @@
 /**
- * A minimal gRPC client over HTTP/2 for benchmarks. A call takes a few microseconds of CPU time, where a
+ * A minimal gRPC client over HTTP/2 for our own commands. A call takes a few microseconds of CPU time, where a
  * general client takes tens. So the server reaches its limit before the client does. An object is one
  * connection. Its frames are collected in a buffer and written once per turn of the event loop.
  */
 import type { Socket } from "bun";
 
-import { connectionProblem } from "../../../client/connection-problem";
-import { openFastSocket, type Target } from "../../../client/connect";
-import { FrameCutter, type FrameSink } from "../../../transport/http2/frame-cutter";
-import { HpackDecoder, type HeaderField, type HeaderSink } from "../../../transport/http2/hpack";
+import { connectionProblem } from "../connection-problem";
+import { openFastSocket, type Target } from "../fast-socket";
+import { FrameCutter, type FrameSink } from "../../proto/http2/frame-cutter";
+import { HpackDecoder, type HeaderField, type HeaderSink } from "../../proto/http2/hpack";
 import {
   flag,
   frameBytesDefault,
@@ -20,21 +20,33 @@ import {
   windowBytesDefault,
   windowBytesMax,
   writeFrameHeader,
-} from "../../../transport/http2/protocol";
-import { RequestHeaderEncoder } from "./request-headers";
-import { messageOf } from "../../../errors";
+} from "../../proto/http2/protocol";
+import { encodeMetadata, type Metadata, RequestHeaderEncoder } from "./request-headers";
+import { messageOf } from "../../errors";
 
 const grpcPrefixBytes = 5;
 /** The server may send more (WINDOW_UPDATE) each time this many bytes were received. */
 const windowRefillBytes = 2 ** 28;
 const connectTimeoutMs = 5000;
 
+interface ConnectionOptions {
+  /** Time to connect. */
+  readonly timeoutMs?: number;
+  /** Gives up connecting. Has no effect afterwards. */
+  readonly signal?: AbortSignal | undefined;
+  /** How much the server may still send on a call that is paused. */
+  readonly streamWindowBytes?: number;
+  readonly keepAlive?: { readonly intervalMs: number; readonly timeoutMs: number } | undefined;
+}
+
 /** Receives the responses of one call. */
 export interface CallHandler {
+  /** Set to get the data as it arrives, prefixes included, instead of whole responses. */
+  readonly raw?: boolean;
   /** Called for each response. The bytes are only valid until this function returns. */
   message(bytes: Uint8Array): void;
   /** Called once at the end of the call, with the gRPC code (0 for success) and its message. */
-  end(code: number, text: string): void;
+  end(code: number, text: string, fromServer: boolean): void;
 }
 
 /** A call to which more messages can be sent. */
@@ -45,6 +57,8 @@ export interface Stream {
   finish(): void;
   /** Cancels the call. The handler's `end` gets code 1. */
   cancel(): void;
+  /** While paused, the server gets no new window for this call. */
+  pause(paused: boolean): void;
 }
 
 /** gRPC codes for errors that the client itself detects. */
@@ -76,6 +90,7 @@ class OpenCall implements Stream, HeaderSink {
   partial: Buffer | undefined;
   partialBytes = 0;
   over = false;
+  paused = false;
 
   constructor(
     readonly connection: Connection,
@@ -98,6 +113,11 @@ class OpenCall implements Stream, HeaderSink {
     this.connection.cancelCall(this);
   }
 
+  pause(paused: boolean): void {
+    this.paused = paused;
+    this.connection.refillWindow(this);
+  }
+
   header({ name, value }: HeaderField): void {
     if (name === "grpc-status") this.grpcCode = Number(value);
     else if (name === "grpc-message") this.grpcText = percentDecoded(value);
@@ -109,6 +129,7 @@ interface QueuedCall {
   readonly path: string;
   readonly message: Uint8Array | undefined;
   readonly handler: CallHandler;
+  readonly metadata?: Metadata | undefined;
   readonly ready: (call: OpenCall | undefined) => void;
 }
 
@@ -133,13 +154,19 @@ export class Connection implements FrameSink {
   #headerBlock: { id: number; endStream: boolean; parts: Buffer[] } | undefined;
   #failure: string | undefined;
   #goingAway = false;
+  #retired = false;
+  #heard = false;
+  #pingTimer: ReturnType<typeof setTimeout> | undefined;
   #ready: { resolve: (connection: Connection) => void; reject: (error: Error) => void } | undefined;
 
-  private constructor(private readonly target: Target) {}
+  private constructor(
+    private readonly target: Target,
+    private readonly options: ConnectionOptions,
+  ) {}
 
   /** Connects, and waits for the server's SETTINGS frame. Rejects with an Error that gives the reason. */
-  static open(target: Target): Promise<Connection> {
-    const connection = new Connection(target);
+  static open(target: Target, options: ConnectionOptions = {}): Promise<Connection> {
+    const connection = new Connection(target, options);
     return connection.#connect();
   }
 
@@ -151,11 +178,11 @@ export class Connection implements FrameSink {
   async #connect(): Promise<Connection> {
     const { promise, resolve, reject } = Promise.withResolvers<Connection>();
     this.#ready = { resolve, reject };
-    const timeout = setTimeout(
-      () => this.#fail(`no HTTP/2 settings from ${this.#authority} within ${connectTimeoutMs} ms`),
-      connectTimeoutMs,
-    );
-    const url = `${this.target.secure ? "https" : "http"}://${this.#authority}`;
+    const { timeoutMs = connectTimeoutMs, signal } = this.options;
+    const giveUp = () => this.close();
+    signal?.addEventListener("abort", giveUp);
+    const timeout = setTimeout(() => this.#fail(`no answer within ${timeoutMs} ms`), timeoutMs);
+    const url = `${this.target.path === undefined ? "http" : "unix"}${this.target.secure ? "s" : ""}://${this.#authority}`;
     const problem = (error: unknown) => connectionProblem(error, url);
     try {
       // Not awaited, because this promise stays pending for minutes when the host does not answer.
@@ -166,7 +193,10 @@ export class Connection implements FrameSink {
         },
         data: (_, chunk) => this.#receive(chunk),
         drain: () => this.#flush(),
-        close: () => this.#fail(`connection to ${this.#authority} closed`),
+        close: () =>
+          this.#fail(
+            this.#encoder === undefined ? problem(closedAtOnce()) : "the server closed the connection",
+          ),
         error: (_, error) => this.#fail(problem(error)),
         handshake: (_, success, error) => {
           // Also called for a certificate that could not be verified. When the handshake itself fails, the
@@ -185,6 +215,7 @@ export class Connection implements FrameSink {
       throw new Error(`cannot connect to ${this.#authority}: ${why}`, { cause: error });
     } finally {
       clearTimeout(timeout);
+      signal?.removeEventListener("abort", giveUp);
       this.#ready = undefined;
     }
   }
@@ -196,12 +227,13 @@ export class Connection implements FrameSink {
   }
 
   /** Opens a call to which more messages can be sent. */
-  openStream(path: string, handler: CallHandler): Promise<Stream> {
-    if (this.#mayStart()) return Promise.resolve(this.#start(path, undefined, handler));
+  openStream(path: string, handler: CallHandler, metadata?: Metadata): Promise<Stream> {
+    if (this.#mayStart()) return Promise.resolve(this.#start(path, undefined, handler, metadata));
     return new Promise((resolve, reject) => {
       this.#enqueue({
         path,
         message: undefined,
+        metadata,
         handler,
         ready: (call) => (call === undefined ? reject(new Error(this.#failure)) : resolve(call)),
       });
@@ -213,6 +245,32 @@ export class Connection implements FrameSink {
     this.#fail("connection closed by the client");
   }
 
+  /** Closes the connection when its calls have ended. */
+  retire(): void {
+    this.#retired = true;
+    if (this.#calls.size === 0) this.close();
+  }
+
+  /** Whether new calls can be made. */
+  get isUsable(): boolean {
+    return this.#failure === undefined && !this.#goingAway && !this.#retired;
+  }
+
+  /** Servers take pings without an open call for abuse. */
+  #watchSilence(pinged = false): void {
+    const { keepAlive } = this.options;
+    if (keepAlive === undefined) return;
+    this.#heard = false;
+    const look = () => {
+      if (this.#heard || this.#calls.size === 0) return this.#watchSilence();
+      if (pinged) return this.#fail("the server no longer answers");
+      this.#frame(frameType.ping, 0, 0, 8);
+      this.#outEnd = this.#out.writeBigUInt64BE(0n, this.#outEnd);
+      this.#watchSilence(true);
+    };
+    this.#pingTimer = setTimeout(look, pinged ? keepAlive.timeoutMs : keepAlive.intervalMs).unref();
+  }
+
   #mayStart(): boolean {
     return this.#failure === undefined && !this.#goingAway && this.#calls.size < this.#streamsMax;
   }
@@ -222,17 +280,18 @@ export class Connection implements FrameSink {
       const text = this.#failure ?? "the server is going away";
       queueMicrotask(() => {
         call.ready(undefined);
-        call.handler.end(codeUnavailable, text);
+        call.handler.end(codeUnavailable, text, false);
       });
     } else this.#queued.push(call);
   }
 
-  #start(path: string, message: Uint8Array | undefined, handler: CallHandler): OpenCall {
+  #start(path: string, message: Uint8Array | undefined, handler: CallHandler, metadata?: Metadata): OpenCall {
     const call = new OpenCall(this, this.#nextId, handler, this.#streamSendWindow);
     this.#nextId += 2;
     if (this.#nextId > streamIdMax) this.#goingAway = true;
     this.#calls.set(call.id, call);
-    const block = this.#encoder!.encode(path);
+    const usual = this.#encoder!.encode(path);
+    const block = metadata === undefined ? usual : Buffer.concat([usual, ...encodeMetadata(metadata)]);
     this.#frame(frameType.headers, flag.endHeaders, call.id, block.length);
     block.copy(this.#out, this.#outEnd);
     this.#outEnd += block.length;
@@ -306,7 +365,7 @@ export class Connection implements FrameSink {
     this.#outEnd += this.#out.write(preface, this.#outEnd, "latin1");
     const settings: [id: number, value: number][] = [
       [setting.enablePush, 0],
-      [setting.initialWindowSize, windowBytesMax],
+      [setting.initialWindowSize, this.options.streamWindowBytes ?? windowBytesMax],
     ];
     this.#frame(frameType.settings, 0, 0, settings.length * 6);
     for (const [id, value] of settings) {
@@ -362,36 +421,43 @@ export class Connection implements FrameSink {
   #fail(reason: string): void {
     if (this.#failure !== undefined) return;
     this.#failure = reason;
+    clearTimeout(this.#pingTimer);
     this.#ready?.reject(new Error(reason));
     this.#socket?.end();
     for (const call of this.#calls.values()) this.#end(call, codeUnavailable, reason);
     for (const queued of this.#queued.splice(0)) {
       queued.ready(undefined);
-      queued.handler.end(codeUnavailable, reason);
+      queued.handler.end(codeUnavailable, reason, false);
     }
   }
 
-  #end(call: OpenCall, code: number, text: string): void {
+  #end(call: OpenCall, code: number, text: string, fromServer = false): void {
     if (call.over) return;
     call.over = true;
     this.#calls.delete(call.id);
     this.#waitingForWindow.delete(call);
-    call.handler.end(code, text);
+    call.handler.end(code, text, fromServer);
     this.#startQueued();
+    if (this.#retired) this.retire();
   }
 
   #startQueued(): void {
     while (this.#queued.length > 0 && this.#mayStart()) {
       const next = this.#queued.shift()!;
-      next.ready(this.#start(next.path, next.message, next.handler));
+      next.ready(this.#start(next.path, next.message, next.handler, next.metadata));
     }
   }
 
   #receive(chunk: Buffer): void {
+    this.#heard = true;
     try {
       this.#cutter.read(chunk, this);
     } catch (error) {
-      this.#fail(messageOf(error));
+      this.#fail(
+        this.#encoder === undefined
+          ? "what answers there is not gRPC; check the port, and http:// or https://"
+          : messageOf(error),
+      );
     }
   }
 
@@ -465,6 +531,7 @@ export class Connection implements FrameSink {
       }
     }
     this.#frame(frameType.settings, flag.acknowledge, 0, 0);
+    if (this.#encoder === undefined) this.#watchSilence();
     this.#encoder ??= new RequestHeaderEncoder(this.#authority, this.target.secure, tableBytes);
     for (const call of this.#waitingForWindow) this.#pump(call);
     this.#startQueued();
@@ -493,7 +560,7 @@ export class Connection implements FrameSink {
     }
     for (const queued of this.#queued.splice(0)) {
       queued.ready(undefined);
-      queued.handler.end(codeUnavailable, text);
+      queued.handler.end(codeUnavailable, text, false);
     }
   }
 
@@ -508,7 +575,7 @@ export class Connection implements FrameSink {
 
   #endByTrailers(call: OpenCall): void {
     if (!call.finished) this.#reset(call.id);
-    if (call.grpcCode >= 0) this.#end(call, call.grpcCode, call.grpcText);
+    if (call.grpcCode >= 0) this.#end(call, call.grpcCode, call.grpcText, true);
     else if (call.httpStatus !== "200") this.#end(call, codeUnknown, `HTTP status ${call.httpStatus}`);
     else this.#end(call, codeInternal, "the answer carries no grpc-status");
   }
@@ -522,12 +589,17 @@ export class Connection implements FrameSink {
     const call = this.#calls.get(id);
     if (call === undefined) return;
     call.receivedUnacknowledged += payload.length;
-    if (call.receivedUnacknowledged > windowRefillBytes && !(flags & flag.endStream)) {
-      this.#openWindow(id, call.receivedUnacknowledged);
-      call.receivedUnacknowledged = 0;
-    }
-    this.#takeMessages(call, flags & flag.padded ? withoutPadding(flags, payload) : payload);
+    if (!(flags & flag.endStream)) this.refillWindow(call);
+    if (!call.handler.raw) this.#takeMessages(call, withoutPadding(flags, payload));
+    else if (call.httpStatus === "200") call.handler.message(withoutPadding(flags, payload));
     if (flags & flag.endStream && !call.over) this.#endByTrailers(call);
+  }
+
+  refillWindow(call: OpenCall): void {
+    const { streamWindowBytes = windowBytesMax } = this.options;
+    if (call.paused || call.over || call.receivedUnacknowledged <= streamWindowBytes / 8) return;
+    this.#openWindow(call.id, call.receivedUnacknowledged);
+    call.receivedUnacknowledged = 0;
   }
 
   /** Splits the data of DATA frames into gRPC messages. */
@@ -584,6 +656,10 @@ function continuePartial(call: OpenCall, chunk: Buffer, start: number): number {
   call.partial = undefined;
   call.handler.message(partial.subarray(grpcPrefixBytes));
   return at;
+}
+
+function closedAtOnce(): Error {
+  return Object.assign(new Error("the connection was closed at once"), { code: "ECONNRESET" });
 }
 
 function withoutPadding(flags: number, payload: Buffer): Buffer {

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 
-import { HpackDecoder } from "../../../transport/http2/hpack";
+import { HpackDecoder } from "../../proto/http2/hpack";
 import { RequestHeaderEncoder } from "./request-headers";
 
 function decodeAll(decoder: HpackDecoder, block: Uint8Array): string[] {

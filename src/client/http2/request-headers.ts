@@ -4,7 +4,7 @@ import {
   integerBytes,
   staticTableEntries,
   tableBytesDefault,
-} from "../../../transport/http2/hpack";
+} from "../../proto/http2/hpack";
 
 /**
  * Size of the header table that the encoder uses. If the server's table is smaller, the encoder does not use
@@ -95,4 +95,17 @@ export class RequestHeaderEncoder {
     this.#enteredBytes += bytes;
     return this.#entered++;
   }
+}
+
+/** Further headers of a call, with names in lower case. */
+export type Metadata = Readonly<Record<string, string>>;
+
+/** Encodes them as never to be put into a table, because one may be a token. */
+export function encodeMetadata(metadata: Metadata): Buffer[] {
+  const literal = (text: string) => [integerBytes(0, 7, text.length), Buffer.from(text, "latin1")];
+  return Object.entries(metadata).flatMap(([name, value]) => [
+    Buffer.of(0x10),
+    ...literal(name),
+    ...literal(value),
+  ]);
 }

@@ -1,0 +1,19 @@
+/** What the URL of a server says about the way to it. */
+import { socketPathOf } from "../socket-url";
+
+/** Where a server listens: host and port, or the path of a Unix socket. */
+export type Place = { readonly host: string; readonly port: number } | { readonly path: string };
+
+/** The place that a URL names. Throws when it is not a URL. */
+export function placeOf(url: string): Place {
+  const path = socketPathOf(url);
+  if (path !== undefined) return { path };
+  const { protocol, hostname, port } = new URL(url);
+  const usualPort = protocol === "https:" ? 443 : 80;
+  return { host: hostname.replace(/^\[|\]$/g, ""), port: port === "" ? usualPort : Number(port) };
+}
+
+/** Whether a URL asks for TLS. */
+export function isSecure(url: string): boolean {
+  return /^(?:https|unixs):/i.test(url);
+}
