@@ -1,10 +1,13 @@
 /**
- * Measures how long the event loop is blocked: a timer should run at a fixed
- * interval, and its delay is the stall.
+ * Measures how long the event loop is blocked: the delay of a timer is the stall.
  */
 import type { Gauge, Histogram } from "./instruments";
 
-const paceMs = 5;
+/** Waking a sleeping process costs processor time, so the timer is fast only for a while after a stall. */
+const calmPaceMs = 100;
+const alertPaceMs = 5;
+const alertingStallMs = 10;
+const alertForMs = 1_000;
 /** Timers are up to this late on an idle machine, so shorter delays are ignored. */
 const noiseMs = 2;
 
@@ -16,8 +19,8 @@ interface StallMonitor {
 }
 
 /**
- * Starts measuring. A stall may be reported up to `paceMs` too short, because it can begin
- * just before the timer is due. `onStall` is called for stalls of at least `reportMs`. The
+ * Starts measuring. A stall may be reported too short by up to one interval, because it can begin
+ * before the timer is due. `onStall` is called for stalls of at least `reportMs`. The
  * timer does not keep the process alive.
  */
 export function startStallMonitor(options: {
@@ -28,10 +31,15 @@ export function startStallMonitor(options: {
 }): StallMonitor {
   let longestMs = 0;
   let lastMs = performance.now();
-  const timer = setInterval(() => {
+  let alertUntilMs = lastMs + alertForMs;
+  let paceMs = alertPaceMs;
+  const check = (): void => {
     const nowMs = performance.now();
     const stallMs = nowMs - lastMs - paceMs;
     lastMs = nowMs;
+    if (stallMs >= alertingStallMs) alertUntilMs = nowMs + alertForMs;
+    paceMs = nowMs < alertUntilMs ? alertPaceMs : calmPaceMs;
+    timer = setTimeout(check, paceMs).unref();
     if (stallMs < noiseMs) return;
     options.histogram?.observe(stallMs / 1000);
     if (stallMs > longestMs) {
@@ -39,13 +47,13 @@ export function startStallMonitor(options: {
       options.longest?.set(Math.max(options.longest.value, stallMs / 1000));
     }
     if (stallMs >= (options.reportMs ?? Infinity)) options.onStall?.(stallMs);
-  }, paceMs);
-  timer.unref();
+  };
+  let timer = setTimeout(check, paceMs).unref();
   return {
     longestMs: () => longestMs,
     reset: () => {
       longestMs = 0;
     },
-    stop: () => clearInterval(timer),
+    stop: () => clearTimeout(timer),
   };
 }

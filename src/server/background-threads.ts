@@ -48,6 +48,8 @@ const servingSliceNs = 500_000;
  */
 export function startBackgroundThreads(ports: ThreadPorts = systemPorts): () => void {
   let known: ReadonlyMap<number, string> = new Map();
+  /** Threads that had the same name at two checks. It is not read again. */
+  const settled = new Set<number>();
   const prioritize = (thread: number, name: string, own: number): void => {
     if (backgroundNames.has(name)) {
       // The priority is never raised: only root may do that, and a low one was set on purpose.
@@ -70,14 +72,16 @@ export function startBackgroundThreads(ports: ThreadPorts = systemPorts): () => 
     for (const thread of threads) {
       try {
         // A new thread has its parent's name until it sets its own.
-        const name = ports.name(thread);
-        if (known.get(thread) !== name) prioritize(thread, name, own);
+        const name = (settled.has(thread) ? known.get(thread) : undefined) ?? ports.name(thread);
+        if (known.get(thread) === name) settled.add(thread);
+        else prioritize(thread, name, own);
         present.set(thread, name);
       } catch {
         // The thread has ended meanwhile.
         continue;
       }
     }
+    for (const thread of settled) if (!present.has(thread)) settled.delete(thread);
     known = present;
   };
   /** Errors are ignored, because the server works without these priorities. */

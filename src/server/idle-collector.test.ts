@@ -43,3 +43,7 @@ test("nothing is collected under load, in a short pause, or after little work", 
   expect(collectionsAfter([...load, 5, 5, 90, 5, 5, 90])).toEqual([]);
   expect(collectionsAfter([...load.slice(0, 2), 5, 5, 5, 5, 5, 5, 5, 5])).toEqual([]);
 });
+
+test("a steady light load is not interrupted by collections", () => {
+  expect(collectionsAfter(Array.from({ length: 3_000 }, (_, at) => (at % 50 === 0 ? 30 : 12)))).toEqual([]);
+});

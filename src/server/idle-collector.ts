@@ -25,24 +25,29 @@ const idleChecksMin = 3;
  */
 const repeatAfterChecks = 8;
 /**
- * Another collection is only worthwhile when the event loop has used this much processor time since the last one.
+ * Another collection is only worthwhile when the event loop was busy for this long since the last one.
  * Kept low, because a second of puts already leaves 250 MB of garbage.
  */
 const workMs = 300;
+/** Each idle check leaves this share of the busy time, which halves it in seven seconds. */
+const forgetting = 0.99;
 
 /** Starts the checks. The returned function stops them. */
 export function startIdleCollector(ports: IdleCollectorPorts = systemPorts): () => void {
   let lastMs = ports.cpuMs();
-  let collectedAtMs = lastMs;
+  let busyMs = 0;
   let idle = 0;
   let repeatIn = 0;
   return ports.every(checkIntervalMs, () => {
     const nowMs = ports.cpuMs();
     idle = nowMs - lastMs < idleShare * checkIntervalMs ? idle + 1 : 0;
+    if (idle === 0) busyMs += nowMs - lastMs;
+    // Short bursts in a steady light load must not add up: the runtime collects their garbage by itself.
+    else if (idle > idleChecksMin) busyMs *= forgetting;
     lastMs = nowMs;
     if (idle < idleChecksMin) repeatIn = 0;
-    else if (nowMs - collectedAtMs >= workMs) {
-      collectedAtMs = nowMs;
+    else if (busyMs >= workMs) {
+      busyMs = 0;
       repeatIn = repeatAfterChecks;
       ports.collect();
     } else if (repeatIn > 0 && --repeatIn === 0) ports.collect();

@@ -7,13 +7,17 @@ interface Expiring {
 }
 
 const tickMs = 5;
+/** The timer sleeps until the next deadline, but looks no further ahead than this. */
+const sleepTicksMax = 200;
 
 export class Deadlines {
   readonly #nowMs: () => number;
   readonly #ticks = new Map<number, Set<Expiring>>();
   #armed = 0;
   #lastTick = 0;
-  #timer: ReturnType<typeof setInterval> | undefined;
+  #timer: ReturnType<typeof setTimeout> | undefined;
+  /** The tick at which the timer fires. */
+  #wakeTick = Infinity;
 
   constructor(nowMs: () => number = () => performance.now()) {
     this.#nowMs = nowMs;
@@ -29,12 +33,9 @@ export class Deadlines {
    * removes it. It fires up to one tick late, never early.
    */
   arm(call: Expiring, deadlineAtMs: number): number {
-    if (this.#timer === undefined) {
-      this.#lastTick = Math.floor(this.#nowMs() / tickMs);
-      this.#timer = setInterval(() => this.#turn(), tickMs);
-      this.#timer.unref();
-    }
+    if (this.#wakeTick === Infinity) this.#lastTick = Math.floor(this.#nowMs() / tickMs);
     const tick = Math.max(this.#lastTick + 1, Math.ceil(deadlineAtMs / tickMs));
+    if (tick < this.#wakeTick) this.#wakeAt(Math.min(tick, this.#lastTick + sleepTicksMax));
     let calls = this.#ticks.get(tick);
     if (calls === undefined) this.#ticks.set(tick, (calls = new Set()));
     calls.add(call);
@@ -54,8 +55,15 @@ export class Deadlines {
   close(): void {
     this.#ticks.clear();
     this.#armed = 0;
-    clearInterval(this.#timer);
-    this.#timer = undefined;
+    clearTimeout(this.#timer);
+    this.#wakeTick = Infinity;
+  }
+
+  #wakeAt(tick: number): void {
+    clearTimeout(this.#timer);
+    this.#wakeTick = tick;
+    this.#timer = setTimeout(() => this.#turn(), Math.max(1, Math.ceil(tick * tickMs - this.#nowMs())));
+    this.#timer.unref();
   }
 
   #turn(): void {
@@ -67,9 +75,9 @@ export class Deadlines {
       this.#armed -= calls.size;
       for (const call of calls) call.expire();
     }
-    if (this.#armed === 0) {
-      clearInterval(this.#timer);
-      this.#timer = undefined;
-    }
+    if (this.#armed === 0) return this.close();
+    let next = upTo + 1;
+    while (next < upTo + sleepTicksMax && !this.#ticks.has(next)) next++;
+    this.#wakeAt(next);
   }
 }

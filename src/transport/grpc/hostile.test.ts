@@ -374,3 +374,16 @@ test("deadlines fire once, in time, and leave no timer behind", async () => {
   expect(fired).toEqual(["first", "second"]);
   expect(deadlines.armed).toBe(0);
 });
+
+test("a far deadline wakes nobody, and does not delay a nearer one", async () => {
+  let looks = 0;
+  const deadlines = new Deadlines(() => (looks++, performance.now()));
+  deadlines.arm({ expire() {} }, performance.now() + 60_000);
+  await Bun.sleep(100);
+  expect(looks).toBeLessThan(6);
+  let fired = false;
+  deadlines.arm({ expire: () => (fired = true) }, performance.now() + 5);
+  await Bun.sleep(100);
+  expect(fired).toBe(true);
+  deadlines.close();
+});
