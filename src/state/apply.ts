@@ -197,8 +197,14 @@ function* plainDelete(
   return { kind: "delete-range", revision: store.writingRevision, ...outcome };
 }
 
-function* txn({ store, slice }: ApplyContext, request: TxnRequest): Steps<ApplyResult> {
-  const outcome = yield* new TxnRun(store, request, store.revision, slice, "write").run();
+function txn({ store, slice }: ApplyContext, request: TxnRequest): ApplyResult | Steps<ApplyResult> {
+  const run = new TxnRun(store, request, store.revision, slice, "write");
+  const response = run.runGuardedPut();
+  return response ? { kind: "txn", revision: store.writingRevision, response } : txnInSlices(store, run);
+}
+
+function* txnInSlices(store: MvccStore, run: TxnRun): Steps<ApplyResult> {
+  const outcome = yield* run.run();
   if (outcome.refused !== undefined) return refused(store, outcome.refused);
   return { kind: "txn", revision: store.writingRevision, response: outcome.response };
 }
