@@ -53,6 +53,8 @@ export class IncomingConnection implements SessionHandler {
   #answered = false;
   #silence: Silence | undefined;
   #lane: MessageStream | undefined;
+  /** Whether a ping was answered since the last check. */
+  #wasPinged = false;
   #pieces = 0;
   #foreignRequests = 0;
 
@@ -98,9 +100,10 @@ export class IncomingConnection implements SessionHandler {
     }
     const heard = session.heard;
     session.heard = false;
-    // A member that sends a long message over a slow connection gets no other answer before the end of the
-    // message. The ping shows it that this member is alive.
-    if (heard && this.#lane !== undefined) session.sendPing();
+    // A member that sends a long message over a slow connection gets no answer to its own ping, which waits
+    // behind the message. This ping shows it that this member is alive.
+    if (heard && !this.#wasPinged && this.#lane !== undefined) session.sendPing();
+    this.#wasPinged = false;
     if (this.#silence.check(nowMs, heard, lateMs) <= context.deadMs) return;
     this.#port.warnEnded("silent", this.#hello?.from, this.#address);
     session.destroy();
@@ -121,6 +124,7 @@ export class IncomingConnection implements SessionHandler {
   }
 
   ping(): boolean {
+    this.#wasPinged = true;
     if (!this.#pings.exceeded()) return true;
     this.#session.fail(errorCode.enhanceYourCalm, "too many pings");
     return false;

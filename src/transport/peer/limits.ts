@@ -67,7 +67,7 @@ export const pingsMax = 2_000;
 /** A silent connection is considered broken after the election timeout, but never earlier than this. */
 export const deadMsMin = 500;
 /** How often each connection is checked during the time after which it counts as broken. */
-export const checksPerDeadTime = 4;
+export const checksPerDeadTime = 2;
 /** The shortest timeout for connecting, and for the handshake. */
 export const dialTimeoutMsMin = 1_000;
 /**
