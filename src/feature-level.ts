@@ -15,6 +15,8 @@ export const writesForOthersLevel = 2;
 export const usersLevel = 3;
 /** There are named records outside the key space (`state/record-table.ts`), and what is built on them. */
 export const recordsLevel = 4;
+/** A follower's request for a read index has its term (`member/requests/peer-router.ts`). */
+export const readsWithTermLevel = 4;
 
 /** The newest level that this build knows. */
 export const newestLevel = 4;

@@ -3,7 +3,7 @@
  * own.
  */
 import { assert } from "../assert";
-import { noMember, type MemberId, type Term } from "../ids";
+import { noMember, type LogIndex, type MemberId, type Term } from "../ids";
 import { voterSets } from "./configuration";
 import type { Leadership } from "./leadership";
 import { Log } from "./log";
@@ -21,6 +21,8 @@ export class Core {
   /** For whom this member voted in `term`. */
   vote: MemberId;
   leader: MemberId = noMember;
+  /** The last entry that this member has acknowledged since it follows this leader. */
+  acknowledged: LogIndex = 0;
   /** Present only while this member leads. */
   leadership: Leadership | undefined;
   /** Votes received in the current campaign. The member's own vote is added once it counts. */
@@ -125,6 +127,7 @@ export class Core {
     }
     this.role = "follower";
     this.leader = leader;
+    this.acknowledged = 0;
     this.votes.clear();
     if (this.leadership !== undefined) {
       this.abandonedReads.push(...this.leadership.reads.abandon());

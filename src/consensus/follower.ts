@@ -1,6 +1,6 @@
 /** The follower: takes over the leader's log, and notices when the leader is gone. */
 import { assert } from "../assert";
-import { hexId, type LogIndex } from "../ids";
+import { hexId, noMember, type LogIndex } from "../ids";
 import { campaign, startCampaign } from "./candidate";
 import type { Core } from "./core";
 import type { MessageOf } from "./messages";
@@ -16,6 +16,22 @@ export function tickWithoutLead(core: Core): void {
   if (core.role === "candidate" && core.alone) return; // Its own vote is on the way to disk.
   if (!core.mayCampaign) return;
   startCampaign(core);
+}
+
+/** Ticks between the campaigns of two voters after their leader has ended. Campaigns at once would tie. */
+const successionTicks = 3;
+
+/**
+ * R17: the leader's process has ended, so there is no need to wait for the election timeout. The voters
+ * campaign in the order of their ids. If the report is wrong, the others ignore the pre-vote (R11).
+ */
+export function onLeaderEnded(core: Core): void {
+  const { leader, options } = core;
+  if (core.role !== "follower" || leader === noMember || !options.preVote) return;
+  const rank = core.voters.incoming.filter((id) => id !== leader && id < core.id).length;
+  core.becomeFollower(core.term, noMember);
+  // The clock is advanced, and the timeout kept, so that a message of a leader restores the whole timeout.
+  core.electionElapsed = Math.max(0, core.electionTimeout - 1 - rank * successionTicks);
 }
 
 /** Answers a leader of an earlier term. That leader steps down when it sees the current term (R12). */
@@ -40,7 +56,12 @@ export function onAppend(core: Core, message: MessageOf<"append">): void {
   }
   log.merge(entries);
   const lastIndex = previousIndex + entries.length;
-  log.commitTo(Math.min(message.commit, lastIndex));
+  const commit = Math.min(message.commit, lastIndex);
+  const isCommitNotice = entries.length === 0 && commit > log.commit && lastIndex <= core.acknowledged;
+  log.commitTo(commit);
+  // The answer would repeat an earlier one. If that was lost, the leader asks again after each heartbeat.
+  if (isCommitNotice) return;
+  core.acknowledged = lastIndex;
   answerAppend(core, message.from, true, lastIndex, 0, 0);
 }
 

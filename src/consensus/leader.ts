@@ -3,7 +3,7 @@
  */
 import { assert } from "../assert";
 import { emptyBytes } from "../bytes";
-import { noMember, type MemberId } from "../ids";
+import { noMember, type LogIndex, type MemberId, type Term } from "../ids";
 import { changed } from "./configuration";
 import { encodeConfigurationChange } from "./configuration-change";
 import type { Core } from "./core";
@@ -152,6 +152,15 @@ export function requestRead(core: Core, context: number): ReadResult {
   core.leadership.reads.add(context);
   core.leadership.flushDue = true;
   return { ok: true };
+}
+
+/**
+ * R13: a follower asks after its reads began, so its question says as much as its answer to a heartbeat
+ * would. Where it makes a quorum with the leader, no later term had a leader when the reads began.
+ */
+export function readIndexWith(core: Core, follower: MemberId, term: Term): LogIndex | undefined {
+  if (term !== core.term || !committedInTerm(core)) return undefined;
+  return quorumHolds(core.voters, (id) => id === core.id || id === follower) ? core.log.commit : undefined;
 }
 
 /**

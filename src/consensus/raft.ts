@@ -10,6 +10,7 @@ import {
   finishInstall,
   onAppend,
   onHeartbeat,
+  onLeaderEnded,
   onSnapshot,
   onTimeoutNow,
   tickWithoutLead,
@@ -23,6 +24,7 @@ import {
   offerSnapshot,
   proposeChange,
   proposeCommands,
+  readIndexWith,
   requestRead,
   requestTransfer,
   snapshotSent,
@@ -141,6 +143,19 @@ export class Raft {
    */
   readIndex(context: number): ReadResult {
     return requestRead(this.#core, context);
+  }
+
+  /**
+   * Leader: the read index for a follower that was in `term` when it asked. Undefined if that proves too
+   * little, and {@link readIndex} must be used.
+   */
+  readIndexWith(follower: MemberId, term: Term): LogIndex | undefined {
+    return readIndexWith(this.#core, follower, term);
+  }
+
+  /** Call this when the leader's connections have closed and its address refuses new ones. */
+  leaderEnded(): void {
+    onLeaderEnded(this.#core);
   }
 
   transferLeader(to: MemberId): TransferResult {

@@ -139,6 +139,7 @@ export class Member {
       logClock: this.#logClock,
       proposals: this.#proposals,
       reads: this.#reads,
+      featureLevel: () => state.featureLevel,
       overloaded: () => this.#loop.backlog > committedUnappliedMax,
       stuck: () => this.space.logIsFull,
       electionTimeoutMs: options.electionTimeoutMs,
@@ -307,6 +308,7 @@ export class Member {
     });
     this.#configurationChanged();
     this.#timers.every(this.options.heartbeatIntervalMs, () => {
+      this.#router.checkLeader();
       this.#raft.tick();
       this.#leaderTransfer.check();
       this.#loop.wake();

@@ -194,7 +194,9 @@ export class Links {
   }
 
   #isHeard(by: Endpoint, id: MemberId): boolean {
-    const { arrivedAtMs } = this.#link(id, by.identity.memberId);
+    const { arrivedAtMs, cut } = this.#link(id, by.identity.memberId);
+    // The system closes the connections of a process that has ended.
+    if (!cut && this.#endpoints.get(id)?.alive !== true) return false;
     return by.members.has(id) && this.#clock.monotonicMs() - arrivedAtMs <= activeGapMs;
   }
 

@@ -150,6 +150,17 @@ export const plantedBugs: readonly PlantedBug[] = [
     ],
   },
   {
+    name: "follower-read-without-quorum",
+    what: "a leader takes any follower's question for proof that it still leads",
+    patches: [
+      {
+        file: "src/consensus/leader.ts",
+        find: "(id) => id === core.id || id === follower)",
+        replace: "() => follower !== core.id)",
+      },
+    ],
+  },
+  {
     name: "reused-read-context",
     what: "a late answer to an earlier round of reads confirms a later one (etcd #20418)",
     patches: [

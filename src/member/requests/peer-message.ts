@@ -39,6 +39,8 @@ export type MemberMessage = Envelope &
         readonly kind: "read-index";
         readonly incarnation: bigint;
         readonly context: number;
+        /** The sender's term (R13). Absent while the cluster has members that cannot read it. */
+        readonly term?: Term;
       }
     | {
         /**

@@ -3,7 +3,8 @@
  */
 import type { Raft } from "../../consensus/raft";
 import type { ConfirmedRead, Message } from "../../consensus/types";
-import type { MemberId } from "../../ids";
+import { readsWithTermLevel } from "../../feature-level";
+import { type MemberId, noMember } from "../../ids";
 import { ReceivedProposals } from "./received-proposals";
 import { PeerCalls } from "./peer-calls";
 import type { LogClock } from "../log-clock";
@@ -22,6 +23,7 @@ interface PeerRouterParts {
   readonly raft: Raft;
   readonly proposals: Proposals;
   readonly reads: Reads;
+  readonly featureLevel: () => number;
   /** Whether this member, as the leader, accepts no more forwarded proposals for now. */
   readonly overloaded: () => boolean;
   /** Whether the disk of the log is full. This member then transfers leadership if it can. */
@@ -85,6 +87,10 @@ export class PeerRouter {
       case "call":
       case "call-answer":
         return this.calls.receive(message);
+      case "pre-vote":
+        // The candidate may have noticed the leader's end first.
+        this.checkLeader();
+        return raft.step(message);
       default:
         raft.step(message satisfies Message);
     }
@@ -100,9 +106,18 @@ export class PeerRouter {
       peers.send([{ kind: "propose", from, to, term, incarnation, batch, payloads }]),
     );
     if (!reads.waiting) return;
-    reads.requestIndex(raft, clock.monotonicMs(), (to, context) =>
-      peers.send([{ kind: "read-index", from, to, incarnation, context }]),
-    );
+    reads.requestIndex(raft, clock.monotonicMs(), (to, context, term) => {
+      const request = { kind: "read-index", from, to, incarnation, context } as const;
+      peers.send([this.#parts.featureLevel() >= readsWithTermLevel ? { ...request, term } : request]);
+    });
+  }
+
+  /** Tells Raft when the leader's process has ended (R17). */
+  checkLeader(): void {
+    const { peers, raft } = this.#parts;
+    const { leader, role } = raft.briefStatus();
+    if (role !== "follower" || leader === noMember) return;
+    if (peers.isAbsent?.(leader) === true && peers.activeSinceMs(leader) === undefined) raft.leaderEnded();
   }
 
   confirmed(confirmed: readonly ConfirmedRead[]): void {

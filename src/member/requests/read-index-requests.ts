@@ -33,6 +33,8 @@ export class ReadIndexRequests {
 
   receive(request: ReadIndexRequest): void {
     const { raft, nextContext } = this.#parts;
+    const index = request.term === undefined ? undefined : raft.readIndexWith(request.from, request.term);
+    if (index !== undefined) return this.#reply(request, index);
     const context = nextContext();
     if (!raft.readIndex(context).ok) return this.#reply(request, undefined);
     this.#pending.set(context, request);

@@ -32,7 +32,7 @@ interface Round {
 }
 
 /** Requests a read index from the leader. The message may be lost. */
-export type SendReadIndex = (leader: MemberId, context: number) => void;
+export type SendReadIndex = (leader: MemberId, context: number, term: Term) => void;
 
 /**
  * Collects reads into rounds. A read index is only valid for reads that began before it was requested. So
@@ -124,7 +124,7 @@ export class Reads {
     round.sentTo = outcome.leader;
     round.sentInTerm = raft.briefStatus().term;
     round.retryAtMs = nowMs + retryMs;
-    send(outcome.leader, context);
+    send(outcome.leader, context, round.sentInTerm);
     return true;
   }
 

@@ -121,7 +121,10 @@ const arbitraries: Arbitraries = {
     batch: counter,
     reason: fc.constantFrom("not-leader", "overloaded"),
   }),
-  "read-index": fc.record({ kind: fc.constant("read-index"), ...ends, incarnation: id, context: counter }),
+  "read-index": fc.record(
+    { kind: fc.constant("read-index"), ...ends, incarnation: id, context: counter, term: counter },
+    { requiredKeys: ["kind", "from", "to", "incarnation", "context"] },
+  ),
   "read-index-answer": fc.record({
     kind: fc.constant("read-index-answer"),
     ...ends,

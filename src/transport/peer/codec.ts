@@ -134,6 +134,7 @@ function writeFields(writer: ByteWriter, message: PeerMessage): void {
     case "read-index":
       writer.fixed64(message.incarnation);
       writer.varint(message.context);
+      if (message.term !== undefined) writer.varint(message.term);
       return;
     case "read-index-answer":
       writer.fixed64(message.incarnation);
@@ -247,8 +248,13 @@ function readFields(reader: ByteReader, kind: Kind): Fields<PeerMessage> {
         batch: reader.varint(),
         reason: oneOf(reader, refusalReasons),
       };
-    case "read-index":
-      return { kind, incarnation: reader.fixed64(), context: reader.varint() };
+    case "read-index": {
+      const incarnation = reader.fixed64();
+      const context = reader.varint();
+      return reader.isAtEnd
+        ? { kind, incarnation, context }
+        : { kind, incarnation, context, term: reader.varint() };
+    }
     case "read-index-answer":
       return {
         kind,

@@ -1,0 +1,93 @@
+/** Where a message or a wait of the paper is left out, and where it must not be. */
+import { describe, expect, test } from "bun:test";
+import { entry, LoneMember } from "./testing/lone-member";
+
+describe("R13: a follower's question for a read index", () => {
+  function leaderOf(voters: bigint[], learners: bigint[] = []): LoneMember {
+    const leader = new LoneMember(0, { configuration: { voters, learners } }).lead(2n, 3n);
+    expect(leader.raft.readIndexWith(2n, 1)).toBeUndefined();
+    leader.acknowledge(1, 2n, 3n);
+    return leader;
+  }
+
+  test("is answered at once among three voters, in the leader's term only", () => {
+    const { raft } = leaderOf([1n, 2n, 3n]);
+    expect([0, 1, 2].map((term) => raft.readIndexWith(2n, term))).toEqual([undefined, 1, undefined]);
+  });
+
+  test("proves nothing from a learner, or among four voters", () => {
+    expect(leaderOf([1n, 2n, 3n], [4n]).raft.readIndexWith(4n, 1)).toBeUndefined();
+    expect(leaderOf([1n, 2n, 3n, 4n]).raft.readIndexWith(2n, 1)).toBeUndefined();
+  });
+});
+
+describe("a commit notice", () => {
+  const notice = {
+    kind: "append",
+    from: 2n,
+    term: 1,
+    previousIndex: 1,
+    previousTerm: 1,
+    entries: [],
+    commit: 1,
+  } as const;
+  function follower(): LoneMember {
+    const member = new LoneMember(3);
+    member.hear({ ...notice, previousIndex: 0, previousTerm: 0, entries: [entry(1, 1)], commit: 0 });
+    return member;
+  }
+
+  test("gets no answer, unless the leader asks again", () => {
+    const member = follower();
+    expect(member.hear(notice)).toEqual([]);
+    expect(member.status.commit).toBe(1);
+    expect(member.hear(notice)).toMatchObject([{ kind: "append-answer", accepted: true, index: 1 }]);
+  });
+
+  test("of a new leader is answered", () => {
+    expect(follower().hear({ ...notice, from: 3n, term: 2 })).toMatchObject([{ accepted: true, index: 1 }]);
+  });
+});
+
+describe("R17: after the leader's end", () => {
+  const heartbeat = { kind: "heartbeat", from: 2n, term: 1, commit: 0, readRound: 0 } as const;
+  function orphan(id: bigint, preVote = true): LoneMember {
+    const member = new LoneMember(3, {}, { id, preVote, checkQuorum: true });
+    member.raft.step({ ...heartbeat, to: id });
+    member.settle();
+    member.raft.leaderEnded();
+    return member;
+  }
+  function ticksUntilCampaign(member: LoneMember): number {
+    let ticks = 1;
+    while (member.tick().length === 0) ticks++;
+    return ticks;
+  }
+
+  test("the voters campaign one after the other, long before the election timeout", () => {
+    expect([1n, 3n].map((id) => ticksUntilCampaign(orphan(id)))).toEqual([1, 4]);
+  });
+
+  test("a pre-vote is granted", () => {
+    const request = {
+      kind: "pre-vote",
+      from: 3n,
+      term: 2,
+      lastIndex: 0,
+      lastTerm: 0,
+      transfer: false,
+    } as const;
+    expect(orphan(1n).hear(request)).toMatchObject([{ granted: true }]);
+  });
+
+  test("a leader that is heard again has the whole timeout", () => {
+    const member = orphan(1n);
+    member.hear(heartbeat);
+    expect(member.status.leader).toBe(2n);
+    expect(ticksUntilCampaign(member)).toBeGreaterThanOrEqual(10);
+  });
+
+  test("nothing changes without pre-votes, where a wrong report would depose the leader", () => {
+    expect(ticksUntilCampaign(orphan(1n, false))).toBeGreaterThanOrEqual(10);
+  });
+});
