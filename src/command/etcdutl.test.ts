@@ -19,6 +19,12 @@ const facts = {
   keys: 1,
   leases: 0,
   members: ["default"],
+  layout: "etcd" as const,
+  etcdVersion: "",
+  users: 0,
+  roles: 0,
+  authEnabled: false,
+  alarms: 0,
 };
 
 test("a snapshot's facts read as etcdutl 3.6 prints them", () => {

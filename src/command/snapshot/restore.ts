@@ -1,64 +1,47 @@
 /** `keelson snapshot restore`: creates a data directory from a snapshot, for a member of a new cluster. */
-import {
-  closeSync,
-  existsSync,
-  fsyncSync,
-  lchownSync,
-  lstatSync,
-  openSync,
-  readdirSync,
-  readSync,
-  realpathSync,
-  renameSync,
-  rmSync,
-  statSync,
-  writeSync,
-} from "node:fs";
-import { basename, dirname, join } from "node:path";
-import { decodeConfigurationChange } from "../../consensus/configuration-change";
+import { existsSync, lstatSync, readdirSync, rmSync, statSync } from "node:fs";
+import { join, relative } from "node:path";
 import { hex16 } from "../../ids";
+import { createMember, hasUnfinishedLog, type MemberPlaces } from "../../member/first-state";
 import { foundCluster, type InitialMember } from "../../member/membership/bootstrap";
-import { databasePathOf } from "../../member/snapshots/generations";
-import { rebaseState } from "../../state/rebase";
+import { unfinishedName } from "../../member/snapshots/generations";
 import { StateMachine } from "../../state/state-machine";
 import { systemDisk } from "../../storage/disk";
 import { lockDirectory, lockFileName } from "../../storage/lock";
+import {
+  BadSnapshot,
+  checkDigest,
+  convertSnapshot,
+  half,
+  type Progress,
+  type ReadOptions,
+} from "../../storage/snapshot-file";
 import { openStateDatabase } from "../../storage/sqlite";
-import { LogFullError } from "../../storage/wal/errors";
-import { createLog, logExists } from "../../storage/wal/open-log";
-import { BadSnapshot, checkSnapshot, type Progress, type SnapshotFacts } from "./file";
+import { logExists } from "../../storage/wal/open-log";
 
-const pieceBytes = 1024 ** 2;
-/**
- * The highest revision after a restore. Numbers are exact up to twice this value,
- * so enough revisions are left.
- */
-const revisionMax = 2 ** 52;
-/** Name of the folder in the data directory where the restore prepares its files. */
-const unfinishedName = ".restoring";
 /**
  * Names that an empty data directory may contain. File systems create the first, members and interrupted
  * restores the others.
  */
-const harmlessNames: ReadonlySet<string> = new Set(["lost+found", lockFileName, unfinishedName]);
+const harmlessNames = ["lost+found", lockFileName, unfinishedName];
 
-interface RestoreOptions {
-  readonly file: string;
-  readonly dataDirectory: string;
-  /**
-   * A separate directory for the log, as in the server's `--wal-dir`. Undefined when
-   * the log is in the data directory.
-   */
-  readonly walDirectory?: string | undefined;
+/** The member that is to be made. */
+export interface NewMember extends MemberPlaces {
   readonly name: string;
   readonly initialCluster: readonly InitialMember[];
   /**
-   * If undefined, the token is derived from the snapshot's SHA-256. So all members that are restored from one
-   * snapshot have the same.
+   * If undefined, the token is derived from the data. So all members that are restored from one snapshot
+   * have the same.
    */
   readonly clusterToken: string | undefined;
   readonly bumpRevision: number;
   readonly markCompacted: boolean;
+}
+
+interface RestoreOptions extends NewMember, ReadOptions {
+  readonly file: string;
+  /** Applies more entries to the snapshot's database, before it becomes that of the new cluster. */
+  readonly advance?: ((databasePath: string) => void | Promise<void>) | undefined;
 }
 
 export interface Restored {
@@ -68,196 +51,90 @@ export interface Restored {
   readonly clusterToken: string;
   readonly revision: number;
   readonly keys: number;
+  readonly leases: number;
+  readonly users: number;
+  /** Alarms belong to the old members. */
+  readonly droppedAlarms: number;
+}
+
+/** What a new member is made of. */
+interface Origin {
+  /** Stands for the data. It is the same for all members of the new cluster. */
+  readonly sha256: string;
+  readonly alarms: number;
 }
 
 /**
- * Restores a snapshot. Checks everything first, then prepares the files in a subfolder of the data directory
- * and renames them at the end. So an interrupted restore leaves nothing that looks like a member. The data
- * directory itself may be a mount point or a symbolic link.
+ * Restores a snapshot of Keelson or etcd. The data directory may be a mount point or a symbolic link.
  * @throws {BadSnapshot}
  */
 export async function restore(options: RestoreOptions, progress: Progress): Promise<Restored> {
-  const { dataDirectory } = options;
+  requireEmpty(options);
+  const file = checkDigest(options.file, half(progress, 0), options);
+  return makeDataDirectory(options, async (path) => {
+    const facts = convertSnapshot(options.file, file, path, half(progress, 1));
+    if (options.advance === undefined) return facts;
+    await options.advance(path);
+    using database = openStateDatabase(path);
+    // Members that were advanced to different entries must not form one cluster.
+    const reached = `${file.sha256} ${StateMachine.appliedIndexOf(database)}`;
+    return { ...facts, sha256: Bun.SHA256.hash(reached, "hex") };
+  });
+}
+
+/**
+ * Makes a member in an empty data directory, from the state database that `fill` writes. `besides` are names
+ * that may be in the directory.
+ */
+export async function makeDataDirectory(
+  member: NewMember,
+  fill: (databasePath: string) => Origin | Promise<Origin>,
+  besides: readonly string[] = [],
+): Promise<Restored> {
+  const { dataDirectory, bumpRevision, markCompacted } = member;
+  requireEmpty(member, besides);
   const existed = existsSync(dataDirectory);
-  if (existed && !statSync(dataDirectory).isDirectory()) {
-    throw new BadSnapshot(`--data-dir: ${dataDirectory} is a file`);
-  }
-  if (!existed && lstatSync(dataDirectory, { throwIfNoEntry: false }) !== undefined) {
-    throw new BadSnapshot(`--data-dir: ${dataDirectory} is a link to what does not exist`);
-  }
-  const present = existed ? readdirSync(dataDirectory).filter((name) => !harmlessNames.has(name)) : [];
-  if (present.length > 0) {
-    throw new BadSnapshot(`${dataDirectory} is not empty: a restore never overwrites a member's data`);
-  }
-  const { walDirectory } = options;
-  if (walDirectory !== undefined && logExists(walDirectory, systemDisk())) {
-    throw new BadSnapshot(
-      `--wal-dir: ${walDirectory} holds a member's log, which a restore never overwrites`,
-    );
-  }
-  const facts = checkSnapshot(options.file, (done, total) => progress(done, 2 * total));
-  if (facts.revision + options.bumpRevision > revisionMax) {
-    throw new BadSnapshot(
-      `--bump-revision: the revision would be above ${revisionMax}; the snapshot's is ${facts.revision}`,
-    );
-  }
-  const clusterToken = options.clusterToken ?? `restored-${facts.sha256.slice(0, 16)}`;
-  const founding = foundCluster(options.name, options.initialCluster, clusterToken);
   systemDisk().makeDirectory(dataDirectory);
-  const target = realpathSync(dataDirectory);
-  const lock = lockDirectory(target);
+  const lock = lockDirectory(dataDirectory);
+  const tokenOf = (sha256: string) => member.clusterToken ?? `restored-${sha256.slice(0, 16)}`;
+  let droppedAlarms = 0;
   try {
-    const revision = await write(target, options, facts, founding, progress);
-    return {
-      dataDirectory,
-      clusterId: hex16(founding.identity.clusterId),
-      memberId: hex16(founding.identity.memberId),
-      clusterToken,
-      revision,
-      keys: facts.keys,
-    };
+    const { founding, sha256, revision, keys, leases, users } = await createMember(member, async (path) => {
+      const { sha256, alarms } = await fill(path);
+      droppedAlarms = alarms;
+      const founding = foundCluster(member.name, member.initialCluster, tokenOf(sha256));
+      return { founding, sha256, bumpRevision, markCompacted };
+    });
+    const clusterId = hex16(founding.identity.clusterId);
+    const memberId = hex16(founding.identity.memberId);
+    const clusterToken = tokenOf(sha256);
+    return { dataDirectory, clusterId, memberId, clusterToken, revision, keys, leases, users, droppedAlarms };
   } catch (error) {
-    if (existed) rmSync(join(target, lockFileName), { force: true });
-    else rmSync(target, { recursive: true, force: true });
-    if (!saysFull(error)) throw error;
-    const full = error instanceof LogFullError ? (walDirectory ?? dataDirectory) : dataDirectory;
-    throw new BadSnapshot(`${full} has no room for the data of the snapshot`, { cause: error });
+    rmSync(existed ? join(dataDirectory, lockFileName) : dataDirectory, { recursive: true, force: true });
+    throw error;
   } finally {
     lock.release();
   }
 }
 
-function saysFull(error: unknown): boolean {
-  const { code } = error as { code?: unknown };
-  return error instanceof LogFullError || ["ENOSPC", "EDQUOT", "SQLITE_FULL"].includes(String(code));
-}
-
-/** Writes the data into an empty data directory. Leaves it empty after an error. Returns the revision. */
-async function write(
-  target: string,
-  options: RestoreOptions,
-  { databaseBytes, sha256 }: SnapshotFacts,
-  founding: ReturnType<typeof foundCluster>,
-  progress: Progress,
-): Promise<number> {
-  const disk = systemDisk();
-  const unfinished = join(target, unfinishedName);
-  const database = databasePathOf(unfinished, 1);
-  const { walDirectory } = options;
-  const ownLog = join(unfinished, "log");
-  const folders = [...(walDirectory === undefined ? [ownLog] : []), dirname(database)];
-  const emptyLog = walDirectory === undefined ? undefined : remember(walDirectory);
-  rmSync(unfinished, { recursive: true, force: true });
-  try {
-    disk.makeDirectory(dirname(database));
-    copyDatabase(options.file, database, databaseBytes, progress);
-    const { index, term } = founding.first.entries.at(-1)!;
-    const revision = rebase(database, options, founding);
-    const voters = founding.members.map(({ id }) => id);
-    // The log begins after the entries that add the founders, as if the state had come from a leader's
-    // snapshot. So members that join later get the whole state. Entries alone would lack the restored keys.
-    const first = {
-      entries: [],
-      hardState: founding.first.hardState,
-      snapshot: {
-        index,
-        term,
-        configuration: { voters, learners: [] },
-        digest: Buffer.from(sha256, "hex"),
-      },
-    };
-    const directory = walDirectory ?? ownLog;
-    const log = await createLog({ directory, disk, identity: founding.identity, first });
-    await log.close();
-    for (const made of [
-      unfinished,
-      join(target, lockFileName),
-      ...(walDirectory === undefined ? [] : [walDirectory]),
-    ])
-      handOver(made, target);
-    for (const folder of [dirname(database), unfinished]) disk.syncDirectory(folder);
-    // The log is renamed first. If the restore is interrupted here, the member refuses to start. With a state
-    // but no log it would start as a new member.
-    for (const folder of folders) {
-      renameSync(folder, join(target, basename(folder)));
-      disk.syncDirectory(target);
-    }
-    disk.removeDirectory(unfinished);
-    disk.syncDirectory(target);
-    return revision;
-  } catch (error) {
-    for (const folder of [unfinished, ...folders.map((path) => join(target, basename(path)))]) {
-      rmSync(folder, { recursive: true, force: true });
-    }
-    emptyLog?.();
-    throw error;
+function requireEmpty(places: MemberPlaces, besides: readonly string[] = []): void {
+  const { dataDirectory, walDirectory } = places;
+  const exists = existsSync(dataDirectory);
+  if (exists && !statSync(dataDirectory).isDirectory()) {
+    throw new BadSnapshot(`--data-dir: ${dataDirectory} is a file`);
   }
-}
-
-/** When root restores, gives the files to the owner of the data directory, who will run the member. */
-function handOver(path: string, dataDirectory: string): void {
-  const { uid, gid } = statSync(dataDirectory);
-  if (process.getuid?.() !== 0 || uid === 0) return;
-  const within = statSync(path).isDirectory()
-    ? readdirSync(path, { recursive: true, encoding: "utf8" }).filter(
-        (name) => !name.startsWith("lost+found"),
-      )
-    : [];
-  for (const name of ["", ...within]) lchownSync(join(path, name), uid, gid);
-}
-
-/** Remembers the files in a directory. The returned function deletes those that were added since. */
-function remember(directory: string): () => void {
-  const before = existsSync(directory) ? readdirSync(directory) : undefined;
-  return () => {
-    if (before === undefined) rmSync(directory, { recursive: true, force: true });
-    else {
-      const added = readdirSync(directory).filter((name) => !before.includes(name));
-      for (const name of added) rmSync(join(directory, name), { recursive: true });
-    }
-  };
-}
-
-function rebase(path: string, options: RestoreOptions, { first }: ReturnType<typeof foundCluster>): number {
-  const database = openStateDatabase(path);
-  try {
-    const { index, term } = first.entries.at(-1)!;
-    const revision = rebaseState(database, {
-      founders: first.entries.map(({ data }) => decodeConfigurationChange(data)),
-      index,
-      term,
-      bumpRevision: options.bumpRevision,
-      markCompacted: options.markCompacted,
-    });
-    // Checks all rows and checksums again, as a starting member does.
-    StateMachine.open(database).close();
-    database.run("PRAGMA wal_checkpoint(TRUNCATE)");
-    return revision;
-  } finally {
-    database.close();
-    const file = openSync(path, "r+");
-    fsyncSync(file);
-    closeSync(file);
+  if (!exists && lstatSync(dataDirectory, { throwIfNoEntry: false }) !== undefined) {
+    throw new BadSnapshot(`--data-dir: ${dataDirectory} is a link to what does not exist`);
   }
-}
-
-function copyDatabase(from: string, to: string, bytes: number, progress: Progress): void {
-  const source = openSync(from, "r");
-  const target = openSync(to, "wx", 0o600);
-  try {
-    const piece = Buffer.allocUnsafe(pieceBytes);
-    for (let offset = 0; offset < bytes;) {
-      const read = readSync(source, piece, 0, Math.min(pieceBytes, bytes - offset), offset);
-      if (read === 0) throw new BadSnapshot(`${from} ended while it was copied`);
-      for (let written = 0; written < read;) {
-        written += writeSync(target, piece, written, read - written, offset + written);
-      }
-      offset += read;
-      progress(bytes + offset, 2 * bytes);
-    }
-    fsyncSync(target);
-  } finally {
-    closeSync(source);
-    closeSync(target);
+  const wasInterrupted = hasUnfinishedLog(places);
+  const allowed = new Set([...harmlessNames, ...besides]);
+  if (wasInterrupted) allowed.add(walDirectory === undefined ? "log" : relative(dataDirectory, walDirectory));
+  if (exists && readdirSync(dataDirectory).some((name) => !allowed.has(name))) {
+    throw new BadSnapshot(`${dataDirectory} is not empty: a restore never overwrites a member's data`);
+  }
+  if (walDirectory !== undefined && !wasInterrupted && logExists(walDirectory, systemDisk())) {
+    throw new BadSnapshot(
+      `--wal-dir: ${walDirectory} holds a member's log, which a restore never overwrites`,
+    );
   }
 }

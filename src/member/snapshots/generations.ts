@@ -16,6 +16,8 @@ const databaseName = "state.db";
 /** The name of the database while the snapshot is being received. */
 const incomingName = "state.db.incoming";
 const firstGeneration = 1;
+/** The folder in a data directory where a restore prepares the first generation. */
+export const unfinishedName = ".restoring";
 
 /** Bytes by which an unused file is shortened in one step. */
 const shrinkBytes = 8 * 1024 ** 2;

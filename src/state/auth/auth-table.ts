@@ -35,6 +35,14 @@ export interface Identity {
   readonly hasBadToken?: boolean;
 }
 
+/** All that a store knows about users and roles. */
+export interface AuthContents {
+  readonly enabled: boolean;
+  readonly revision: bigint;
+  readonly users: User[];
+  readonly roles: Role[];
+}
+
 interface Ranges {
   readonly read: PermittedRanges;
   readonly write: PermittedRanges;
@@ -70,6 +78,18 @@ export class AuthTable {
       const role = fromBinary(RoleSchema, Buffer.from(value, "base64"));
       this.#roles.set(textOf(role.name), role);
     }
+  }
+
+  /** Takes the users and roles of another store in place of its own. */
+  replace({ enabled, revision, users, roles }: AuthContents): void {
+    for (const name of this.#users.keys()) this.#settings.remove(rowName(userPrefix, name));
+    for (const name of this.#roles.keys()) this.#settings.remove(rowName(rolePrefix, name));
+    for (const known of [this.#users, this.#roles, this.#rights]) known.clear();
+    for (const user of users) this.#storeUser(user);
+    for (const role of roles) this.#saveRole(role);
+    this.enabled = enabled;
+    this.revision = revision;
+    this.#saveState();
   }
 
   /** True while there are neither users nor roles. */

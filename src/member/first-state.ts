@@ -1,0 +1,174 @@
+/**
+ * Creates the data of a member of a new cluster from a state that came from elsewhere: a snapshot, or etcd.
+ * The files are prepared in a subfolder and renamed at the end, so an interruption leaves nothing that starts.
+ */
+import {
+  closeSync,
+  existsSync,
+  fsyncSync,
+  lchownSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
+import { dirname, join, resolve } from "node:path";
+import { decodeConfigurationChange } from "../consensus/configuration-change";
+import { rebaseState } from "../state/rebase";
+import { StateMachine } from "../state/state-machine";
+import { systemDisk } from "../storage/disk";
+import type { Contents } from "../storage/etcd-files/import";
+import { lockFileName } from "../storage/lock";
+import { BadSnapshot, contentsOf } from "../storage/snapshot-file";
+import { openStateDatabase } from "../storage/sqlite";
+import { LogFullError } from "../storage/wal/errors";
+import { createLog } from "../storage/wal/open-log";
+import type { Founding } from "./membership/bootstrap";
+import { databasePathOf, unfinishedName } from "./snapshots/generations";
+
+/** The highest first revision. Numbers are exact up to twice this value, so enough revisions are left. */
+const revisionMax = 2 ** 52;
+/** This file in the unfinished folder has the path at which the log is being created. */
+const logNoteName = "log-directory";
+const segmentPattern = /^[0-9a-f]{16}\.wal/;
+
+export interface MemberPlaces {
+  readonly dataDirectory: string;
+  /** A separate directory for the log, as in the server's `--wal-dir`. */
+  readonly walDirectory?: string | undefined;
+}
+
+export interface FirstState {
+  readonly founding: Founding;
+  /** A SHA-256 that stands for the state, in hexadecimal. */
+  readonly sha256: string;
+  readonly bumpRevision: number;
+  readonly markCompacted: boolean;
+}
+
+/**
+ * Creates the member in a locked directory that has none. `fill` makes a state database at the path that it
+ * is given, and closes it. Nothing is left after an error.
+ */
+export async function createMember(
+  places: MemberPlaces,
+  fill: (databasePath: string) => FirstState | Promise<FirstState>,
+): Promise<FirstState & Contents> {
+  const { dataDirectory, walDirectory } = places;
+  const disk = systemDisk();
+  const unfinished = join(dataDirectory, unfinishedName);
+  const database = databasePathOf(unfinished, 1);
+  const logDirectory = logDirectoryOf(places);
+  const hadLogDirectory = existsSync(logDirectory);
+  removeUnfinished(places);
+  try {
+    disk.makeDirectory(dirname(database));
+    const state = await fill(database);
+    const contents = rebase(database, state);
+    writeFileSync(join(unfinished, logNoteName), logDirectory, { mode: 0o600, flush: true });
+    syncFile(database);
+    for (const folder of [dirname(database), unfinished, dataDirectory]) disk.syncDirectory(folder);
+    // The log comes first. With a log but no state, the member refuses to start.
+    await beginLog(logDirectory, state);
+    for (const made of [unfinished, join(dataDirectory, lockFileName), logDirectory])
+      handOver(made, dataDirectory);
+    disk.syncDirectory(dataDirectory);
+    renameSync(dirname(database), dirname(databasePathOf(dataDirectory, 1)));
+    disk.syncDirectory(dataDirectory);
+    rmSync(unfinished, { recursive: true });
+    return { ...state, ...contents };
+  } catch (error) {
+    if (!hadLogDirectory && hasUnfinishedLog(places)) rmSync(logDirectory, { recursive: true, force: true });
+    removeUnfinished(places);
+    if (!saysFull(error)) throw error;
+    const full = error instanceof LogFullError ? (walDirectory ?? dataDirectory) : dataDirectory;
+    throw new BadSnapshot(`${full} has no room for the data; free some space and try again`, {
+      cause: error,
+    });
+  }
+}
+
+/** Whether the log is one that an interrupted {@link createMember} has made. No member has ever run on it. */
+export function hasUnfinishedLog(places: MemberPlaces): boolean {
+  const unfinished = join(places.dataDirectory, unfinishedName);
+  const note = join(unfinished, logNoteName);
+  return (
+    existsSync(note) &&
+    readFileSync(note, "utf8") === logDirectoryOf(places) &&
+    existsSync(databasePathOf(unfinished, 1)) &&
+    !readdirSync(places.dataDirectory).some((name) => /^state-\d+$/.test(name))
+  );
+}
+
+function removeUnfinished(places: MemberPlaces): void {
+  if (hasUnfinishedLog(places)) {
+    const directory = logDirectoryOf(places);
+    for (const name of systemDisk().list(directory))
+      if (segmentPattern.test(name)) rmSync(join(directory, name));
+    if (places.walDirectory === undefined) rmSync(directory, { recursive: true, force: true });
+  }
+  rmSync(join(places.dataDirectory, unfinishedName), { recursive: true, force: true });
+}
+
+function logDirectoryOf({ dataDirectory, walDirectory }: MemberPlaces): string {
+  return resolve(walDirectory ?? join(dataDirectory, "log"));
+}
+
+function saysFull(error: unknown): boolean {
+  if (!(error instanceof Error)) return false;
+  const codes = ["ENOSPC", "EDQUOT", "SQLITE_FULL", "SQLITE_IOERR_SHMSIZE"];
+  const { code } = error as { code?: unknown };
+  return error instanceof LogFullError || codes.includes(String(code)) || saysFull(error.cause);
+}
+
+function rebase(path: string, { founding: { first }, bumpRevision, markCompacted }: FirstState): Contents {
+  using database = openStateDatabase(path);
+  const { index, term } = first.entries.at(-1)!;
+  const founders = first.entries.map(({ data }) => decodeConfigurationChange(data));
+  if (rebaseState(database, { founders, index, term, bumpRevision, markCompacted }) > revisionMax) {
+    throw new BadSnapshot(`--bump-revision: the revision would be above ${revisionMax}`);
+  }
+  // Checks all rows and checksums, as a starting member does.
+  const state = StateMachine.open(database);
+  const contents = contentsOf(state);
+  state.close();
+  database.run("PRAGMA wal_checkpoint(TRUNCATE)");
+  return contents;
+}
+
+/**
+ * The log begins after the entries that add the founders, as if the state had come from a leader's snapshot.
+ * So members that join later get the whole state. Entries alone would lack the keys.
+ */
+async function beginLog(directory: string, { founding, sha256 }: FirstState): Promise<void> {
+  const { index, term } = founding.first.entries.at(-1)!;
+  const configuration = { voters: founding.members.map(({ id }) => id), learners: [] };
+  const snapshot = { index, term, configuration, digest: Buffer.from(sha256, "hex") };
+  const first = { entries: [], hardState: founding.first.hardState, snapshot };
+  const log = await createLog({ directory, disk: systemDisk(), identity: founding.identity, first });
+  await log.close();
+}
+
+function syncFile(path: string): void {
+  const file = openSync(path, "r+");
+  try {
+    fsyncSync(file);
+  } finally {
+    closeSync(file);
+  }
+}
+
+/** When root restores, gives the files to the owner of the data directory, who will run the member. */
+function handOver(path: string, dataDirectory: string): void {
+  const { uid, gid } = statSync(dataDirectory);
+  if (process.getuid?.() !== 0 || uid === 0) return;
+  const within = statSync(path).isDirectory()
+    ? readdirSync(path, { recursive: true, encoding: "utf8" }).filter(
+        (name) => !name.startsWith("lost+found"),
+      )
+    : [];
+  for (const name of ["", ...within]) lchownSync(join(path, name), uid, gid);
+}

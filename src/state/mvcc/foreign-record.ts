@@ -1,0 +1,36 @@
+/** Checks records that another store has encoded. `record.ts` trusts what it parses. */
+
+/** Tags of key, create revision, mod revision, version, value and lease. */
+const tags = [0x0a, 0x10, 0x18, 0x20, 0x2a, 0x30];
+const keyField = 0b000001;
+const tombstoneFields = 0b000101;
+const putFields = 0b001111;
+const varintBytesMax = 10;
+
+/**
+ * What a record is, judged by its fields. "key" has nothing but a key, which is how etcd stores a delete.
+ * Undefined when it is cut, or has fields that are unknown, zero or out of order.
+ */
+export function kindOfRecord(record: Uint8Array): "put" | "tombstone" | "key" | undefined {
+  let found = 0;
+  let at = 0;
+  for (let field = 0; field < tags.length && at < record.length; field++) {
+    const tag = tags[field]!;
+    if (record[at] !== tag) continue;
+    const end = Math.min(record.length, ++at + varintBytesMax);
+    let value = 0;
+    for (let unit = 1, byte = 0x80; byte >= 0x80; unit *= 0x80) {
+      if (at === end) return undefined;
+      byte = record[at++]!;
+      if (byte === 0) return undefined;
+      value += (byte & 0x7f) * unit;
+    }
+    const hasLength = (tag & 7) === 2;
+    if (hasLength) at += value;
+    found |= 1 << field;
+  }
+  if (at !== record.length) return undefined;
+  if ((found & putFields) === putFields) return "put";
+  if (found === tombstoneFields) return "tombstone";
+  return found === keyField ? "key" : undefined;
+}

@@ -1,0 +1,200 @@
+/**
+ * Reads a bbolt file page by page, and never writes to it. Only the two meta pages have checksums, so every
+ * number in the others is checked before it is used.
+ */
+import { closeSync, fstatSync, openSync, readSync } from "node:fs";
+import { BadSnapshot } from "../bad-snapshot";
+import {
+  boltMagic,
+  boltVersion,
+  branchOffsets,
+  bucketFlag,
+  bucketHeaderBytes,
+  elementBytes,
+  leafOffsets,
+  metaBytes,
+  metaChecksum,
+  metaOffsets,
+  pageHeaderBytes,
+  pageKinds,
+  pageOffsets,
+} from "./bolt-layout";
+
+/** The bytes stay valid, and keep their whole page in memory. */
+export interface BoltEntry {
+  readonly key: Buffer;
+  readonly value: Buffer;
+  readonly isBucket: boolean;
+}
+
+const pageBytesMin = 1024;
+const pageBytesMax = 16 * 1024 ** 2;
+/** Largest page with its overflow. A few values of etcd's largest requests are far below it. */
+const nodeBytesMax = 1024 ** 3;
+
+export class BoltReader {
+  readonly #file: number;
+  readonly #pageBytes: number;
+  readonly #pages: number;
+  readonly #buckets = new Map<string, Buffer>();
+  /** Differs after each write to the file. */
+  readonly checksum: bigint;
+  /** Bytes of pages read so far. */
+  readBytes = 0;
+
+  /** @throws {BadSnapshot} when the file is no bbolt file, is cut or damaged. So do all methods. */
+  constructor(readonly path: string) {
+    this.#file = openSync(path, "r");
+    try {
+      const meta = this.#newestMeta();
+      this.#pageBytes = meta.readUInt32LE(metaOffsets.pageBytes);
+      this.#pages = numberAt(meta, metaOffsets.pages);
+      this.checksum = metaChecksum(meta);
+      const { size } = fstatSync(this.#file);
+      if (size < this.bytes) throw new BadSnapshot(`${path} was cut: it has ${size} of ${this.bytes} bytes`);
+      for (const { key, value, isBucket } of this.#walk(this.#page(numberAt(meta, metaOffsets.root)))) {
+        if (!isBucket || value.length < bucketHeaderBytes)
+          throw this.damaged("its list of buckets is broken");
+        this.#buckets.set(key.toString("latin1"), value);
+      }
+    } catch (error) {
+      this.close();
+      throw error;
+    }
+  }
+
+  /** Size of the pages in use. The file may be longer. */
+  get bytes(): number {
+    return this.#pages * this.#pageBytes;
+  }
+
+  /** The names of the buckets, in order. */
+  bucketNames(): string[] {
+    return [...this.#buckets.keys()];
+  }
+
+  /** The entries of a bucket, in key order. A bucket that is missing has none. */
+  entries(bucket: string): IteratorObject<BoltEntry, undefined> {
+    const value = this.#buckets.get(bucket);
+    if (value === undefined) return [].values();
+    const root = numberAt(value, 0);
+    return this.#walk(root === 0 ? value.subarray(bucketHeaderBytes) : this.#page(root));
+  }
+
+  /** The value of a key. Reads the bucket up to that key, so it is for small buckets and early keys. */
+  get(bucket: string, key: string | Uint8Array): Buffer | undefined {
+    const wanted = typeof key === "string" ? Buffer.from(key) : key;
+    const found = this.entries(bucket).find((entry) => entry.key.compare(wanted) >= 0);
+    return found?.key.equals(wanted) === true ? found.value : undefined;
+  }
+
+  /** The error for damage found in this file. */
+  damaged(problem: string): BadSnapshot {
+    return new BadSnapshot(
+      `${this.path} is damaged: ${problem}; use another snapshot, or that of another member`,
+    );
+  }
+
+  close(): void {
+    closeSync(this.#file);
+  }
+
+  /** Commits alternate between two meta pages, so one of them is whole after a crash. */
+  #newestMeta(): Buffer {
+    const first = this.#metaAt(0);
+    let second = first && this.#metaAt(first.readUInt32LE(metaOffsets.pageBytes));
+    if (first === undefined) {
+      for (let at = pageBytesMin; at <= pageBytesMax && second === undefined; at *= 2)
+        second = this.#metaAt(at);
+    }
+    const age = (meta: Buffer | undefined) => meta?.readBigUInt64LE(metaOffsets.transaction) ?? -1n;
+    const meta = age(second) > age(first) ? second : first;
+    if (meta === undefined)
+      throw new BadSnapshot(`${this.path} is no database of etcd, or its first pages are damaged`);
+    const version = meta.readUInt32LE(metaOffsets.version);
+    if (version !== boltVersion) {
+      throw new BadSnapshot(
+        `${this.path} has bbolt format ${version}; this build reads format ${boltVersion}: use a newer Keelson`,
+      );
+    }
+    return meta;
+  }
+
+  #metaAt(offset: number): Buffer | undefined {
+    const meta = Buffer.alloc(metaBytes);
+    readSync(this.#file, meta, 0, metaBytes, offset);
+    const pageBytes = meta.readUInt32LE(metaOffsets.pageBytes);
+    const isValid =
+      meta.readUInt32LE(metaOffsets.magic) === boltMagic &&
+      meta.readBigUInt64LE(metaOffsets.checksum) === metaChecksum(meta) &&
+      pageBytes >= pageBytesMin &&
+      pageBytes <= pageBytesMax;
+    return isValid ? meta : undefined;
+  }
+
+  /** A page with its overflow. */
+  #page(number: number): Buffer {
+    if (number < 2 || number >= this.#pages) throw this.damaged(`there is no page ${number}`);
+    const first = this.#read(number, 1);
+    const pages = 1 + first.readUInt32LE(pageOffsets.overflow);
+    const fits = number + pages <= this.#pages && pages * this.#pageBytes <= nodeBytesMax;
+    if (!fits || numberAt(first, pageOffsets.number) !== number)
+      throw this.damaged(`page ${number} has a wrong header`);
+    this.readBytes += pages * this.#pageBytes;
+    return pages === 1 ? first : this.#read(number, pages);
+  }
+
+  #read(number: number, pages: number): Buffer {
+    const bytes = Buffer.allocUnsafe(pages * this.#pageBytes);
+    if (readSync(this.#file, bytes, 0, bytes.length, number * this.#pageBytes) < bytes.length) {
+      throw new BadSnapshot(`${this.path} ended while it was read`);
+    }
+    return bytes;
+  }
+
+  *#walk(root: Buffer): Generator<BoltEntry, undefined> {
+    if (root.length < pageHeaderBytes) throw this.damaged("an inline bucket is cut");
+    /** Pages still to visit, the next one last. */
+    const waiting: number[] = [];
+    // A tree has each page once. A circle, or pages that overlap, soon add up to more than the file has.
+    let pagesLeft = this.#pages;
+    let bytesLeft = this.bytes;
+    let previous: Buffer = Buffer.alloc(0);
+    for (let page = root; ; page = this.#page(waiting.pop()!)) {
+      const kind = page.readUInt16LE(pageOffsets.kind);
+      const end = pageHeaderBytes + page.readUInt16LE(pageOffsets.count) * elementBytes;
+      bytesLeft -= page.length;
+      if (pagesLeft < 0 || bytesLeft < 0) throw this.#badPage(page, "is reached twice");
+      if (end > page.length) throw this.#badPage(page, "has more elements than fit");
+      if (kind === pageKinds.branch && end > pageHeaderBytes) {
+        for (let at = end - elementBytes; at >= pageHeaderBytes; at -= elementBytes, pagesLeft--) {
+          waiting.push(numberAt(page, at + branchOffsets.child));
+        }
+        continue;
+      }
+      if (kind !== pageKinds.leaf) throw this.#badPage(page, "is neither branch nor leaf");
+      for (let at = pageHeaderBytes, used = end; at < end; at += elementBytes) {
+        const keyStart = at + page.readUInt32LE(at + leafOffsets.position);
+        const keyEnd = keyStart + page.readUInt32LE(at + leafOffsets.keyBytes);
+        const valueEnd = keyEnd + page.readUInt32LE(at + leafOffsets.valueBytes);
+        if (keyStart < used || valueEnd > page.length)
+          throw this.#badPage(page, "has an element out of place");
+        const key = page.subarray(keyStart, keyEnd);
+        if (key.compare(previous) <= 0) throw this.#badPage(page, "has keys out of order");
+        previous = key;
+        used = valueEnd;
+        const isBucket = (page.readUInt32LE(at + leafOffsets.flags) & bucketFlag) !== 0;
+        yield { key, value: page.subarray(keyEnd, valueEnd), isBucket };
+      }
+      if (waiting.length === 0) return undefined;
+    }
+  }
+
+  #badPage(page: Buffer, problem: string): BadSnapshot {
+    return this.damaged(`page ${numberAt(page, pageOffsets.number)} ${problem}`);
+  }
+}
+
+function numberAt(bytes: Buffer, offset: number): number {
+  return bytes.readUInt32LE(offset) + bytes.readUInt32LE(offset + 4) * 2 ** 32;
+}

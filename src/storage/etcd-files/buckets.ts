@@ -1,0 +1,29 @@
+/** The names in etcd's database. Numbers in its keys and values are big-endian. */
+
+export const buckets = {
+  alarm: "alarm",
+  auth: "auth",
+  roles: "authRoles",
+  users: "authUsers",
+  cluster: "cluster",
+  key: "key",
+  lease: "lease",
+  members: "members",
+  removedMembers: "members_removed",
+  meta: "meta",
+} as const;
+
+export const metaKeys = {
+  appliedIndex: "consistent_index",
+  term: "term",
+  storageVersion: "storageVersion",
+  scheduledCompaction: "scheduledCompactRev",
+  finishedCompaction: "finishedCompactRev",
+} as const;
+
+export const authKeys = { enabled: "authEnabled", revision: "authRevision" } as const;
+
+/** A key of the bucket `key` is the main revision (u64), "_" and the sub revision (u64). */
+export const revisionKeyBytes = 17;
+/** One more byte behind the revision of a delete: "t". */
+export const tombstoneMark = 0x74;

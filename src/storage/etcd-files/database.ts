@@ -1,0 +1,178 @@
+/** What the buckets of etcd's database mean. Versions 3.4 to 3.7 store the same. */
+import { type DescMessage, fromBinary, type MessageShape } from "@bufbuild/protobuf";
+import { messageOf } from "../../errors";
+import type { LogIndex, MemberId, Revision } from "../../ids";
+import { RoleSchema, UserSchema } from "../../proto/gen/etcd/auth_pb";
+import { type StoredLease, StoredLeaseSchema } from "../../proto/gen/etcd/files_pb";
+import { type AlarmMember, AlarmMemberSchema } from "../../proto/gen/etcd/rpc_pb";
+import { varintSize, writeVarint } from "../../proto/wire";
+import type { AuthContents } from "../../state/auth/auth-table";
+import { kindOfRecord } from "../../state/mvcc/foreign-record";
+import { parseRecord, RecordFields } from "../../state/mvcc/record";
+import { BadSnapshot } from "../bad-snapshot";
+import { BoltReader } from "./bolt-reader";
+import { authKeys, buckets, metaKeys, revisionKeyBytes, tombstoneMark } from "./buckets";
+
+const newestMinorVersion = 7;
+const modRevisionTag = 0x18;
+
+/** One version of a key. */
+export interface EtcdRow {
+  readonly main: Revision;
+  readonly sub: number;
+  /** As Keelson stores it. Empty for the record of `--bump-revision`, which has no key. */
+  readonly record: Buffer;
+  /** 0 for a delete. */
+  readonly version: number;
+}
+
+export interface EtcdMember {
+  readonly id: MemberId;
+  readonly name: string;
+  readonly peerUrls: readonly string[];
+}
+
+/** All methods throw {@link BadSnapshot} for what is damaged. */
+export class EtcdDatabase {
+  readonly bolt: BoltReader;
+  /** The storage version, such as "3.6.0". Empty before 3.6, and in Keelson's snapshots. */
+  readonly version: string;
+
+  constructor(path: string) {
+    this.bolt = new BoltReader(path);
+    try {
+      const names = this.bolt.bucketNames();
+      if (!names.includes(buckets.key) || !names.includes(buckets.meta)) {
+        throw new BadSnapshot(`${path} is a bbolt database of another program than etcd`);
+      }
+      this.version = this.bolt.get(buckets.meta, metaKeys.storageVersion)?.toString() ?? "";
+      if (!/^(?:\d+\.\d+[\w.-]*)?$/.test(this.version)) throw this.bolt.damaged("its version is no version");
+      const [major = 0, minor = 0] = this.version.split(".").map(Number);
+      if (major > 3 || minor > newestMinorVersion) {
+        throw new BadSnapshot(
+          `${path} was written by etcd ${this.version}; this build reads files up to 3.${newestMinorVersion}: use a newer Keelson`,
+        );
+      }
+    } catch (error) {
+      this.bolt.close();
+      throw error;
+    }
+  }
+
+  [Symbol.dispose](): void {
+    this.bolt.close();
+  }
+
+  /** The last entry of etcd's log that the database contains. */
+  get appliedIndex(): LogIndex {
+    return this.#number(buckets.meta, metaKeys.appliedIndex) ?? 0;
+  }
+
+  /** True up to etcd 3.4, which does not store the applied index with changes of leases and alarms. */
+  get appliedIndexLags(): boolean {
+    return this.bolt.get(buckets.meta, metaKeys.term) === undefined;
+  }
+
+  /** -1 before the first compaction. */
+  get compactedRevision(): Revision {
+    return Math.max(this.#number(buckets.meta, metaKeys.scheduledCompaction) ?? -1, this.sweptRevision);
+  }
+
+  /** The last compaction whose rows were all removed. */
+  get sweptRevision(): Revision {
+    return this.#number(buckets.meta, metaKeys.finishedCompaction) ?? -1;
+  }
+
+  /** The whole history, in order. */
+  *rows(): Generator<EtcdRow, undefined> {
+    const fields = new RecordFields();
+    let lastMain = 0;
+    let lastSub = 0;
+    for (const { key, value } of this.bolt.entries(buckets.key)) {
+      const isDelete = key.length === revisionKeyBytes + 1 && key[revisionKeyBytes] === tombstoneMark;
+      if (!isDelete && key.length !== revisionKeyBytes) throw this.bolt.damaged("a record has no revision");
+      const main = this.#numberAt(key, 0);
+      const sub = this.#numberAt(key, 9);
+      if (main === lastMain && sub <= lastSub) throw this.bolt.damaged(`revision ${main} is out of order`);
+      lastMain = main;
+      lastSub = sub;
+      const kind = kindOfRecord(value);
+      if (isDelete && kind === "key") yield { main, sub, record: withModRevision(value, main), version: 0 };
+      else if (!isDelete && value.length === 0) yield { main, sub, record: value, version: 0 };
+      else if (!isDelete && kind === "put" && parseRecord(value, fields).mod === main) {
+        yield { main, sub, record: value, version: fields.version };
+      } else throw this.bolt.damaged(`the record of revision ${main} cannot be read`);
+    }
+  }
+
+  leases(): StoredLease[] {
+    return Array.from(this.bolt.entries(buckets.lease), ({ key, value }) => {
+      const lease = this.#decode(StoredLeaseSchema, value);
+      if (key.length !== 8 || key.readBigInt64BE() !== lease.id)
+        throw this.bolt.damaged("a lease has two ids");
+      return lease;
+    });
+  }
+
+  auth(): AuthContents {
+    const { bolt } = this;
+    return {
+      enabled: bolt.get(buckets.auth, authKeys.enabled)?.[0] === 1,
+      revision: BigInt(this.#number(buckets.auth, authKeys.revision) || 1),
+      users: Array.from(bolt.entries(buckets.users), ({ value }) => this.#decode(UserSchema, value)),
+      roles: Array.from(bolt.entries(buckets.roles), ({ value }) => this.#decode(RoleSchema, value)),
+    };
+  }
+
+  alarms(): AlarmMember[] {
+    return Array.from(this.bolt.entries(buckets.alarm), ({ key }) => this.#decode(AlarmMemberSchema, key));
+  }
+
+  members(): EtcdMember[] {
+    return Array.from(this.bolt.entries(buckets.members), ({ key, value }) => {
+      try {
+        return memberOf(BigInt(`0x${key.toString()}`), value);
+      } catch {
+        throw this.bolt.damaged("a member cannot be read");
+      }
+    });
+  }
+
+  #number(bucket: string, key: string): number | undefined {
+    const value = this.bolt.get(bucket, key);
+    return value && this.#numberAt(value, 0);
+  }
+
+  #numberAt(bytes: Buffer, offset: number): number {
+    if (bytes.length < offset + 8) throw this.bolt.damaged("a number is cut");
+    const value = bytes.readUInt32BE(offset) * 2 ** 32 + bytes.readUInt32BE(offset + 4);
+    if (!Number.isSafeInteger(value)) throw this.bolt.damaged("a revision or an index is above 2^53");
+    return value;
+  }
+
+  #decode<Schema extends DescMessage>(schema: Schema, bytes: Uint8Array): MessageShape<Schema> {
+    try {
+      return fromBinary(schema, bytes);
+    } catch (error) {
+      throw this.bolt.damaged(`a ${schema.name} cannot be read (${messageOf(error)})`);
+    }
+  }
+}
+
+/** A member from etcd's JSON. The id in there is not used, because parsing would round it. */
+export function memberOf(id: MemberId, json: Uint8Array): EtcdMember {
+  const { name, peerURLs } = JSON.parse(Buffer.from(json).toString()) as {
+    name?: string;
+    peerURLs?: string[];
+  };
+  return { id, name: String(name ?? ""), peerUrls: (peerURLs ?? []).map(String) };
+}
+
+/** etcd stores only the key of a delete. */
+function withModRevision(stored: Buffer, main: Revision): Buffer {
+  const record = Buffer.allocUnsafe(stored.length + 1 + varintSize(main));
+  record.set(stored);
+  record[stored.length] = modRevisionTag;
+  writeVarint(record, stored.length + 1, main);
+  return record;
+}

@@ -1,0 +1,116 @@
+/** Describes a database in etcd's format, and turns it into a state database. Both read it once, in order. */
+import type { Database } from "bun:sqlite";
+import type { Revision } from "../../ids";
+import { Generation } from "../../state/generation";
+import { bumpsSetting } from "../../state/mvcc/bumps";
+import { parseRecord } from "../../state/mvcc/record";
+import type { EtcdDatabase, EtcdRow } from "./database";
+
+export type Progress = (doneBytes: number, totalBytes: number) => void;
+
+/** What a database holds. */
+export interface Contents {
+  readonly revision: Revision;
+  readonly compactedRevision: Revision;
+  readonly appliedIndex: number;
+  /** -1 when it is unknown. */
+  readonly keys: number;
+  readonly leases: number;
+  /** Names of the members stored in the database. */
+  readonly members: readonly string[];
+  readonly users: number;
+  readonly roles: number;
+  readonly authEnabled: boolean;
+  /** Number of raised alarms. A restore drops them, because they belong to the old members. */
+  readonly alarms: number;
+}
+
+const progressBytes = 1024 ** 2;
+
+/** Reads and checks everything. `take` gets each row. */
+export function describeEtcdDatabase(
+  source: EtcdDatabase,
+  progress: Progress,
+  take: (row: EtcdRow) => void = () => {},
+): Contents {
+  const { bolt, compactedRevision } = source;
+  const keys = new KeyCount(compactedRevision, source.sweptRevision);
+  // After a compaction the rows of the newest revisions may be gone.
+  let revision = Math.max(1, compactedRevision);
+  let reportedBytes = 0;
+  for (const row of source.rows()) {
+    revision = Math.max(revision, row.main);
+    keys.see(row);
+    take(row);
+    if (bolt.readBytes < reportedBytes + progressBytes) continue;
+    reportedBytes = bolt.readBytes;
+    progress(Math.min(reportedBytes, bolt.bytes), bolt.bytes);
+  }
+  progress(bolt.bytes, bolt.bytes);
+  const { users, roles, enabled } = source.auth();
+  return {
+    revision,
+    compactedRevision,
+    appliedIndex: source.appliedIndex,
+    keys: keys.total,
+    leases: source.leases().length,
+    members: source.members().map(({ name }) => name),
+    users: users.length,
+    roles: roles.length,
+    authEnabled: enabled,
+    alarms: source.alarms().length,
+  };
+}
+
+/** Fills an empty state database with history, leases, users and roles. Members and alarms are left out. */
+export function importEtcdDatabase(source: EtcdDatabase, database: Database, progress: Progress): Contents {
+  const { journal, store, leases, auth, cluster } = new Generation(database);
+  const { position } = journal;
+  journal.write(0);
+  const bumps: Revision[] = [];
+  const contents = describeEtcdDatabase(source, progress, ({ main, sub, record }) => {
+    if (record.length === 0) bumps.push(main);
+    else store.rows.append(main, sub, record);
+  });
+  if (bumps.length > 0) cluster.settings.set(bumpsSetting, bumps.join(" "));
+  for (const { id, ttlSeconds, remainingTtlSeconds } of source.leases()) {
+    leases.grant(id, Math.max(1, Number(ttlSeconds)));
+    if (remainingTtlSeconds > 0n) leases.checkpoint(leases.get(id)!, Number(remainingTtlSeconds));
+  }
+  auth.replace(source.auth());
+  position.revision = contents.revision;
+  position.compactedRevision = contents.compactedRevision;
+  // The member finishes a compaction that etcd had only begun.
+  position.sweptRevision = source.sweptRevision;
+  position.appliedIndex = contents.appliedIndex;
+  journal.commit();
+  return contents;
+}
+
+/** Counts the keys that exist at the end of a history. Remembers keys only where a compaction is unfinished. */
+class KeyCount {
+  #count = 0;
+  readonly #unswept = new Set<string>();
+
+  constructor(
+    readonly compactedRevision: Revision,
+    readonly sweptRevision: Revision,
+  ) {}
+
+  get total(): number {
+    return this.#count + this.#unswept.size;
+  }
+
+  see({ main, record, version }: EtcdRow): void {
+    if (record.length === 0) return;
+    if (main > this.compactedRevision) {
+      if (version <= 1) this.#count += version === 1 ? 1 : -1;
+    } else if (this.sweptRevision === this.compactedRevision) {
+      // The compaction has left one row of each key.
+      if (version > 0) this.#count++;
+    } else {
+      const { keyStart, keyEnd } = parseRecord(record);
+      this.#unswept[version > 0 ? "add" : "delete"](record.toString("latin1", keyStart, keyEnd));
+    }
+  }
+}

@@ -1,0 +1,261 @@
+/**
+ * Reads snapshot files. A file consists of a database and its SHA-256. The database has etcd's format or, if
+ * an earlier release saved it, is the state database itself. Everything here blocks: a server uses a Worker.
+ */
+import { Database } from "bun:sqlite";
+import { closeSync, fsyncSync, openSync, readSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { fromBinary } from "@bufbuild/protobuf";
+import { messageOf } from "../errors";
+import { MemberSchema } from "../proto/gen/etcd/rpc_pb";
+import { StateMachine } from "../state/state-machine";
+import { BadSnapshot } from "./bad-snapshot";
+import { boltMagic, metaOffsets } from "./etcd-files/bolt-layout";
+import { EtcdDatabase } from "./etcd-files/database";
+import { type Contents, describeEtcdDatabase, importEtcdDatabase, type Progress } from "./etcd-files/import";
+import { openStateDatabase, stateFormat } from "./sqlite";
+
+export { BadSnapshot, type Progress };
+
+const digestBytes = 32;
+const pieceBytes = 1024 ** 2;
+/** The size of a database is a multiple of this. */
+const blockBytes = 512;
+/** Offsets of the format version and the application id in SQLite's file header. */
+const formatOffset = 60;
+const ownerOffset = 68;
+const headerBytes = 100;
+const keelsonOwner = 0x4b65656c;
+
+/** How archives begin that backup tools put snapshots into, and what unpacks them. */
+const archives = [
+  ["\x1f\x8b", "gunzip"],
+  ["PK\x03\x04", "unzip"],
+  ["\x28\xb5\x2f\xfd", "unzstd"],
+] as const;
+
+/** A file whose length, header and SHA-256 are right. */
+export interface WholeFile {
+  /** SHA-256 of the database, in hexadecimal. */
+  readonly sha256: string;
+  /** Size of the database, without the SHA-256 at the end. */
+  readonly databaseBytes: number;
+  /** The format of the state database that the file is, or becomes. */
+  readonly format: number;
+  readonly layout: "etcd" | "sqlite";
+}
+
+export interface SnapshotFacts extends WholeFile, Contents {
+  /** The storage version that etcd 3.6 and later write, such as "3.6.0". Otherwise empty. */
+  readonly etcdVersion: string;
+}
+
+export interface ReadOptions {
+  /** Accepts a file whose SHA-256 is missing or wrong, such as a copy of etcd's `member/snap/db`. */
+  readonly skipHashCheck?: boolean | undefined;
+}
+
+/**
+ * Reads a whole snapshot file and checks its length, SHA-256, format and all rows. Changes nothing.
+ * @throws {BadSnapshot} when the file is not a snapshot, is incomplete or was altered, or has a newer format.
+ */
+export function checkSnapshot(path: string, progress: Progress, options: ReadOptions = {}): SnapshotFacts {
+  const file = checkDigest(path, half(progress, 0), options);
+  if (file.layout === "sqlite") return describeSqlite(path, file);
+  using source = new EtcdDatabase(path);
+  return { ...file, ...describeEtcdDatabase(source, half(progress, 1)), etcdVersion: source.version };
+}
+
+/**
+ * Checks a snapshot file and makes a new state database of it, closed and synced. Leaves none after an error.
+ * @throws {BadSnapshot} as {@link checkSnapshot} does.
+ */
+export function snapshotToDatabase(
+  path: string,
+  to: string,
+  progress: Progress,
+  options: ReadOptions = {},
+): SnapshotFacts {
+  return convertSnapshot(path, checkDigest(path, half(progress, 0), options), to, half(progress, 1));
+}
+
+/** The second half of {@link snapshotToDatabase}, after {@link checkDigest}. */
+export function convertSnapshot(
+  path: string,
+  file: WholeFile,
+  to: string,
+  progress: Progress,
+): SnapshotFacts {
+  const target = openSync(to, "wx", 0o600);
+  try {
+    const facts = file.layout === "etcd" ? convertEtcd(path, file, to, progress) : describeSqlite(path, file);
+    if (file.layout === "sqlite") {
+      for (const piece of piecesOf(path, file.databaseBytes, progress)) writeFileSync(target, piece);
+      // Migrates an older format.
+      openStateDatabase(to).close();
+    }
+    fsyncSync(target);
+    return facts;
+  } catch (error) {
+    for (const suffix of ["", "-wal", "-shm"]) rmSync(to + suffix, { force: true });
+    throw error;
+  } finally {
+    closeSync(target);
+  }
+}
+
+function convertEtcd(path: string, file: WholeFile, to: string, progress: Progress): SnapshotFacts {
+  using source = new EtcdDatabase(path);
+  using database = openUnfinishedDatabase(to);
+  return { ...file, ...importEtcdDatabase(source, database, progress), etcdVersion: source.version };
+}
+
+/**
+ * Opens a state database that is thrown away after any failure. So it needs no journal, which would double
+ * the time and the space. The caller syncs the file.
+ */
+export function openUnfinishedDatabase(path: string): Database {
+  writeFileSync(path, "", { flag: "a", mode: 0o600 });
+  const database = openStateDatabase(path);
+  database.run("PRAGMA journal_mode = OFF");
+  database.run("PRAGMA synchronous = OFF");
+  return database;
+}
+
+/** Reports one of two passes over a file as its half of the whole work. */
+export function half(progress: Progress, pass: 0 | 1): Progress {
+  return (done, total) => progress(Math.ceil((pass * total + done) / 2), total);
+}
+
+/** What an open state holds. */
+export function contentsOf(state: StateMachine): Contents {
+  return {
+    revision: state.revision,
+    compactedRevision: state.compactedRevision,
+    appliedIndex: state.appliedIndex,
+    keys: state.sizes().keys,
+    leases: state.leases().length,
+    members: state.members().map(({ name }) => name),
+    users: state.auth.userNames().length,
+    roles: state.auth.roleNames().length,
+    authEnabled: state.auth.enabled,
+    alarms: state.alarms().length,
+  };
+}
+
+function describeSqlite(path: string, file: WholeFile): SnapshotFacts {
+  // SQLite ignores the SHA-256 behind the database, because the header has the number of pages.
+  using database = new Database(path, { readonly: true });
+  try {
+    const contents =
+      file.format < stateFormat ? olderContents(database) : contentsOf(StateMachine.open(database));
+    return { ...file, ...contents, etcdVersion: "" };
+  } catch (error) {
+    throw new BadSnapshot(`${path} is damaged: ${messageOf(error)}`);
+  }
+}
+
+/** What a database in an older format holds. Its rows are only checked when a restore has converted it. */
+function olderContents(database: Database): Contents {
+  const number = (sql: string): number =>
+    Number((database.query<unknown, []>(sql).values()[0] as unknown[])[0]);
+  return {
+    revision: number("SELECT revision FROM position"),
+    compactedRevision: number("SELECT compacted_revision FROM position"),
+    appliedIndex: number("SELECT applied_index FROM position"),
+    keys: -1,
+    leases: number("SELECT count(*) FROM leases"),
+    members: (
+      database.query<unknown, []>("SELECT member FROM members WHERE removed = 0").values() as [Uint8Array][]
+    ).map(([member]) => fromBinary(MemberSchema, member).name),
+    users: number("SELECT count(*) FROM settings WHERE name LIKE 'auth user %'"),
+    roles: number("SELECT count(*) FROM settings WHERE name LIKE 'auth role %'"),
+    authEnabled: number("SELECT count(*) FROM settings WHERE name = 'auth' AND value LIKE 'on %'") > 0,
+    alarms: number("SELECT count(*) FROM alarms"),
+  };
+}
+
+/**
+ * Checks the length, header and SHA-256 of a snapshot file.
+ * @throws {BadSnapshot}
+ */
+export function checkDigest(
+  path: string,
+  progress: Progress,
+  { skipHashCheck = false }: ReadOptions = {},
+): WholeFile {
+  const stats = statSync(path, { throwIfNoEntry: false });
+  if (stats === undefined) throw new BadSnapshot(`${path}: no such file or directory`);
+  if (stats.isDirectory()) {
+    throw new BadSnapshot(
+      `${path} is a folder; name the file in it, or read etcd's data directory with keelson migrate --from-data-dir`,
+    );
+  }
+  const { size } = stats;
+  const cut = `${path} is no whole snapshot: ${size} bytes are not a database with its ${digestBytes} bytes of digest; was it cut?`;
+  if (size === 0) throw new BadSnapshot(cut);
+  const kind = kindOf(path, bytesAt(path, 0, headerBytes));
+  const rest = size % blockBytes;
+  if (size < blockBytes || (rest !== digestBytes && rest !== 0)) throw new BadSnapshot(cut);
+  if (rest === 0 && !skipHashCheck) {
+    const advice =
+      " If it is etcd's member/snap/db, keelson migrate --from-data-dir reads it with its log; --skip-hash-check takes it without";
+    throw new BadSnapshot(kind.layout === "etcd" ? cut + advice : cut);
+  }
+  const databaseBytes = size - rest;
+  const hash = new Bun.CryptoHasher("sha256");
+  for (const piece of piecesOf(path, databaseBytes, progress)) hash.update(piece);
+  const digest = Buffer.from(hash.digest());
+  if (!skipHashCheck && !digest.equals(bytesAt(path, databaseBytes, digestBytes))) {
+    throw new BadSnapshot(
+      `${path} was altered, or broke on its way: its content does not match the digest at its end`,
+    );
+  }
+  return { sha256: digest.toString("hex"), databaseBytes, ...kind };
+}
+
+function kindOf(path: string, header: Buffer): Pick<WholeFile, "format" | "layout"> {
+  if (header.readUInt32LE(metaOffsets.magic) === boltMagic) return { format: stateFormat, layout: "etcd" };
+  const text = header.toString("latin1");
+  const tool = archives.find(([start]) => text.startsWith(start))?.[1];
+  if (tool !== undefined) throw new BadSnapshot(`${path} is compressed; unpack it first, with ${tool}`);
+  if (!text.startsWith("SQLite format 3\0") || header.readUInt32BE(ownerOffset) !== keelsonOwner) {
+    throw new BadSnapshot(`${path} is no snapshot of Keelson or etcd`);
+  }
+  const format = header.readUInt32BE(formatOffset);
+  if (format === 0) throw new BadSnapshot(`${path} was altered: there is no format 0`);
+  if (format > stateFormat) {
+    throw new BadSnapshot(
+      `${path} has format ${format}, written by a newer Keelson; this build knows formats up to ${stateFormat}: use the newer version`,
+    );
+  }
+  return { format, layout: "sqlite" };
+}
+
+/** Bytes of a file, with zeros for those behind its end. */
+function bytesAt(path: string, offset: number, length: number): Buffer {
+  const file = openSync(path, "r");
+  try {
+    const bytes = Buffer.alloc(length);
+    readSync(file, bytes, 0, length, offset);
+    return bytes;
+  } finally {
+    closeSync(file);
+  }
+}
+
+/** The first bytes of a file. Each piece is valid until the next is read. */
+function* piecesOf(path: string, bytes: number, progress: Progress): Generator<Buffer, void> {
+  const file = openSync(path, "r");
+  try {
+    const piece = Buffer.allocUnsafe(pieceBytes);
+    for (let offset = 0; offset < bytes;) {
+      const read = readSync(file, piece, 0, Math.min(pieceBytes, bytes - offset), offset);
+      if (read === 0) throw new BadSnapshot(`${path} ended while it was read`);
+      yield piece.subarray(0, read);
+      offset += read;
+      progress(offset, bytes);
+    }
+  } finally {
+    closeSync(file);
+  }
+}
