@@ -127,12 +127,8 @@ export class ByteReader {
     return new Uint8Array(this.bytes.buffer, start, length);
   }
 
-  get isAtEnd(): boolean {
-    return this.at === this.end;
-  }
-
   /** Throws when a part of the message was not read. */
   finish(): void {
-    if (!this.isAtEnd) throw new Malformed("message too long");
+    if (this.at !== this.end) throw new Malformed("message too long");
   }
 }

@@ -51,9 +51,11 @@ const kinds = [
   "read-index-answer",
   "call",
   "call-answer",
-] as const satisfies readonly Kind[];
+  "read-index-with-term",
+] as const;
+type WireKind = (typeof kinds)[number];
 
-const kindNumbers: ReadonlyMap<Kind, number> = new Map(kinds.map((kind, number) => [kind, number]));
+const kindNumbers: ReadonlyMap<WireKind, number> = new Map(kinds.map((kind, number) => [kind, number]));
 const refusalReasons = ["not-leader", "overloaded"] as const;
 const outcomes = ["ok", "refused", "failed"] as const;
 
@@ -79,7 +81,8 @@ export function encodeMessage(writer: ByteWriter, message: PeerMessage): void {
   const start = writer.end;
   writer.end += prefixBytes;
   writer.byte(codecVersion);
-  writer.byte(kindNumbers.get(message.kind)!);
+  const hasTerm = message.kind === "read-index" && message.term !== undefined;
+  writer.byte(kindNumbers.get(hasTerm ? "read-index-with-term" : message.kind)!);
   writeFields(writer, message);
   const { bytes, end } = writer;
   bytes.writeUInt32BE(end - start - prefixBytes, start);
@@ -230,7 +233,7 @@ function writePosition(writer: ByteWriter, { index, term, configuration }: Snaps
   }
 }
 
-function readFields(reader: ByteReader, kind: Kind): Fields<PeerMessage> {
+function readFields(reader: ByteReader, kind: WireKind): Fields<PeerMessage> {
   switch (kind) {
     case "propose": {
       const term = reader.varint();
@@ -248,13 +251,15 @@ function readFields(reader: ByteReader, kind: Kind): Fields<PeerMessage> {
         batch: reader.varint(),
         reason: oneOf(reader, refusalReasons),
       };
-    case "read-index": {
-      const incarnation = reader.fixed64();
-      const context = reader.varint();
-      return reader.isAtEnd
-        ? { kind, incarnation, context }
-        : { kind, incarnation, context, term: reader.varint() };
-    }
+    case "read-index":
+      return { kind, incarnation: reader.fixed64(), context: reader.varint() };
+    case "read-index-with-term":
+      return {
+        kind: "read-index",
+        incarnation: reader.fixed64(),
+        context: reader.varint(),
+        term: reader.varint(),
+      };
     case "read-index-answer":
       return {
         kind,
