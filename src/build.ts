@@ -86,6 +86,9 @@ try {
     minify: { whitespace: true, syntax: true },
     sourcemap: "none",
     splitting: true,
+    // Parsing the sources would take half the time of a start.
+    bytecode: true,
+    format: "esm",
     // Two packages use `__dirname`, which would put a path of the build machine into the executable.
     define: { __dirname: '"/"' },
     compile: {
