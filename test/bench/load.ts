@@ -7,6 +7,7 @@ import { openConnections, storeRevision } from "../../src/command/bench/client";
 import type { Target } from "../../src/client/connect";
 import { ensureH2load } from "../tools/install";
 import type { Server } from "../tools/server";
+import { sumOf } from "./process-cost";
 
 /** Above this share of a core a generator may be what limits the result. */
 export const saturatedShare = 0.9;
@@ -218,6 +219,7 @@ interface BenchReport {
   readonly failed: number;
   readonly perSecond: number;
   readonly latencyMs: { readonly p50: number; readonly p99: number };
+  readonly latencyMsByKind?: { readonly update?: BenchReport["latencyMs"] };
   readonly errors: readonly { readonly name: string; readonly text: string; readonly count: number }[];
   readonly generatorCpuShare: number;
   readonly generatorSaturated: boolean;
@@ -226,18 +228,21 @@ interface BenchReport {
   readonly revision?: { readonly before: number; readonly after: number; readonly passed: boolean };
 }
 
-/** Runs `keelson bench` with these arguments against a server; it ends early, but orderly, with `until`. */
+/** Runs `keelson bench` with these arguments against servers; it ends early, but orderly, with `until`. */
 export async function runBench(
-  server: Server,
+  against: Server | readonly Server[],
   argv: readonly string[],
   until?: Promise<unknown>,
 ): Promise<LoadResult> {
-  const serverCpuBefore = processCpuMs(server.pid);
+  const servers = [against].flat();
+  const cpuMs = () => sumOf(servers, ({ pid }) => processCpuMs(pid));
+  const endpoints = servers.map(({ url }) => url).join(",");
+  const serverCpuBefore = cpuMs();
   const finished = await runProcess(
-    [process.execPath, join(import.meta.dir, "generator.ts"), ...argv, "--endpoints", server.url, "--json"],
+    [process.execPath, join(import.meta.dir, "generator.ts"), ...argv, "--endpoints", endpoints, "--json"],
     until,
   );
-  const serverCpuMs = processCpuMs(server.pid) - serverCpuBefore;
+  const serverCpuMs = cpuMs() - serverCpuBefore;
   if (finished.output === "") throw new Error(`keelson bench ${argv.join(" ")}: ${finished.errors}`);
   const report = JSON.parse(finished.output) as BenchReport;
   const failures = report.errors.map(({ name, text, count }) => `${count} x ${name}: ${text}`);
@@ -246,11 +251,13 @@ export async function runBench(
   }
   if (report.watch?.passed === false) failures.push(`${report.watch.delivered} events arrived`);
   if (!report.passed && failures.length === 0) failures.push("keelson bench failed");
-  const operations = report.watch?.delivered ?? report.succeeded;
+  const events = argv[0] === "watch" ? report.watch : undefined;
+  const operations = events?.delivered ?? report.succeeded;
   return {
     operations,
-    perSecond: report.watch?.eventsPerSecond ?? report.perSecond,
-    latencyMs: report.latencyMs,
+    perSecond: events?.eventsPerSecond ?? report.perSecond,
+    // Of a profile, the guarded writes are compared.
+    latencyMs: report.latencyMsByKind?.update ?? report.latencyMs,
     serverCpuMicroseconds: (serverCpuMs * 1000) / Math.max(1, operations + report.warmUpOperations),
     warmUpOperations: report.warmUpOperations,
     generatorShare: report.generatorCpuShare,

@@ -12,12 +12,17 @@ import { ensureEtcd } from "../tools/etcd";
 import { type Cluster, startCluster } from "../tools/cluster";
 import { repositoryDir, runToEnd } from "../tools/install";
 import { type Server, startEtcd, startKeelson } from "../tools/server";
+import { controlPlaneScenarios } from "./control-plane";
 import { againstBuild, compared, rowResult, type RowResult, shown, type Side, tableOf } from "./results";
-import { type Bench, type Outcome, type Row, type Scenario, scenarios } from "./scenarios";
+import { type Bench, type Outcome, type Row, type Scenario, scenarios as usualScenarios } from "./scenarios";
 import { messageOf } from "../../src/errors";
 
+const scenarios = [...usualScenarios, ...controlPlaneScenarios];
+/** The rows of --profile control-plane. */
+const controlPlaneRows = [...controlPlaneScenarios.map(({ name }) => name), "lone3", "failover"].join(",");
+
 const usage = `usage: npm run bench -- [--rows ${scenarios.map(({ name }) => name).join(",")}]
-  [--pairs 5] [--quick] [--only keelson|etcd] [--against EXECUTABLE] [--json]`;
+  [--profile control-plane] [--pairs 5] [--quick] [--only keelson|etcd] [--against EXECUTABLE] [--json]`;
 
 /** What runs on a side: a reference etcd, or a Keelson (this build where no executable is named). */
 interface Subject {
@@ -36,6 +41,7 @@ function readArguments() {
     return parseArgs({
       options: {
         rows: { type: "string" },
+        profile: { type: "string" },
         pairs: { type: "string" },
         quick: { type: "boolean", default: false },
         only: { type: "string" },
@@ -50,7 +56,7 @@ function readArguments() {
 }
 
 function chosenScenarios(rows: string | undefined): readonly Scenario[] {
-  if (rows === undefined) return scenarios;
+  if (rows === undefined) return usualScenarios;
   return rows.split(",").map((name) => {
     const found = scenarios.find((scenario) => scenario.name === name);
     if (found !== undefined) return found;
@@ -117,7 +123,7 @@ async function referenceEtcd(): Promise<Subject> {
   return { name: `etcd ${etcdVersion}`, kind: "etcd" };
 }
 
-/** Two executables are compared alike, so this build is compiled as the other one was. */
+/** The executable is measured, because that is what users run. */
 function compiledHere(): string {
   const named = process.env["KEELSON_BINARY"];
   if (named !== undefined && named !== "") return resolve(named);
@@ -148,10 +154,17 @@ if (values.only !== undefined && values.only !== "keelson" && values.only !== "e
   fail(`--only: "${values.only}" is neither keelson nor etcd`);
 if (values.only !== undefined && values.against !== undefined)
   fail("--only and --against exclude each other");
-const chosen = chosenScenarios(values.rows);
+if (values.profile !== undefined && values.profile !== "control-plane")
+  fail(`--profile: "${values.profile}" is not control-plane`);
+const chosen = chosenScenarios(values.rows ?? (values.profile && controlPlaneRows));
+// An exit ends the servers that were started; a signal alone would leave them running.
+for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
 const subjects: Record<Side, Subject> =
   values.against === undefined
-    ? { ours: { name: "keelson", kind: "keelson" }, theirs: await referenceEtcd() }
+    ? {
+        ours: { name: "keelson", kind: "keelson", executable: compiledHere() },
+        theirs: await referenceEtcd(),
+      }
     : {
         theirs: otherBuild(values.against),
         ours: { name: "this build", kind: "keelson", executable: compiledHere() },

@@ -11,6 +11,7 @@ import { readClientTls } from "../../client/tls";
 import { type ClientTlsFlags, clientTlsFlags, ClientTlsSettings } from "../client-tls";
 import { BadUsage } from "../settings";
 import { type BenchOptions, type Workload, workloads } from "./options";
+import { type ProfileName, profiles } from "./profiles";
 import { jsonReport, passed, textReport } from "./report";
 import { type Progress, runBenchmark, warmingUp } from "./run";
 import { messageOf } from "../../errors";
@@ -27,11 +28,12 @@ class BadOptions extends Error {
 
 interface RawOptions extends ClientTlsFlags {
   readonly endpoints: string;
+  readonly profile?: ProfileName;
   readonly clients: number;
   readonly connections?: number;
   readonly inFlight: number;
   readonly keyPrefix: string;
-  readonly keySize: number;
+  readonly keySize?: number;
   readonly valueSize: number;
   readonly keySpace?: number;
   readonly random?: boolean;
@@ -82,13 +84,18 @@ function command(write: (text: string) => void): Command {
   const count = wholeNumber(1, 1_000_000);
   const bench = new Command("keelson bench")
     .description("Puts load on any etcd endpoint and measures what comes of it.")
-    .usage("<workload> [options]")
-    .addArgument(new Argument("<workload>", "what to do").choices(workloads))
+    .usage("<workload> [options]\n       keelson bench --profile <name> [options]")
+    .addArgument(new Argument("[workload]", "what to do").choices(workloads))
+    .addOption(
+      new Option("--profile <name>", "the requests of a Kubernetes API server, instead of a workload")
+        .choices(Object.keys(profiles))
+        .conflicts(["keySize", "valueSize", "watchers"]),
+    )
     .option("--endpoints <list>", "where to connect, separated by commas", "127.0.0.1:2379")
     .option("--clients <number>", "concurrent callers", count, 100)
     .option(
       "--connections <number>",
-      "connections that they share (default: one each)",
+      "connections that they share (default: one each; in a profile one per endpoint)",
       wholeNumber(1, 10_000),
     )
     .option("--in-flight <number>", "calls that each has open at once", wholeNumber(1, 10_000), 1)
@@ -101,7 +108,11 @@ function command(write: (text: string) => void): Command {
       rate,
     )
     .option("--key-space <number>", "different keys; 1 is one key", wholeNumber(1, 1e12))
-    .option("--key-size <bytes>", "size of a key", wholeNumber(1, 65_536), 24)
+    .option(
+      "--key-size <bytes>",
+      "size of a key (default: 24, or what the prefix needs)",
+      wholeNumber(1, 65_536),
+    )
     .option("--key-prefix <text>", "how keys begin", "bench/")
     .option("--value-size <bytes>", "size of a value", wholeNumber(0, 1024 ** 3), 256)
     .addOption(new Option("--sequential", "take the keys in order").conflicts("random"))
@@ -145,14 +156,23 @@ function targetsOf(endpoints: string, settings: ClientTlsSettings, warn: (line: 
 }
 
 /** Checks the options against each other. Throws {@link BadOptions}. */
-function benchOptions(workload: Workload, raw: RawOptions, warn: (line: string) => void): BenchOptions {
+function benchOptions(
+  named: Workload | undefined,
+  raw: RawOptions,
+  warn: (line: string) => void,
+): BenchOptions {
+  const workload = named ?? raw.profile;
+  if (workload === undefined) throw new BadOptions("missing required argument 'workload', or --profile");
+  if (named !== undefined && raw.profile !== undefined)
+    throw new BadOptions("a workload and --profile exclude each other");
+  const profile = raw.profile && profiles[raw.profile];
   if (raw.total !== undefined && raw.duration !== undefined) {
     throw new BadOptions("--total and --duration exclude each other");
   }
-  const keySpace = raw.keySpace ?? (workload === "watch" ? 1 : 10_000);
+  const keySpace = raw.keySpace ?? profile?.keySpace ?? (workload === "watch" ? 1 : 10_000);
   const digits = String(keySpace).length;
   const prefixBytes = Buffer.byteLength(raw.keyPrefix);
-  if (raw.keySize < prefixBytes + digits) {
+  if (raw.keySize !== undefined && raw.keySize < prefixBytes + digits) {
     throw new BadOptions(
       `--key-size: ${raw.keySize} bytes do not hold the prefix "${raw.keyPrefix}" and ${digits} digits`,
     );
@@ -166,14 +186,15 @@ function benchOptions(workload: Workload, raw: RawOptions, warn: (line: string) 
   if (workload === "watch" && raw.warmUp !== undefined) {
     throw new BadOptions("--warm-up: watch counts every event, so it cannot leave some out");
   }
+  const targets = targetsOf(raw.endpoints, new ClientTlsSettings(raw, process.env), warn);
   return {
     workload,
-    targets: targetsOf(raw.endpoints, new ClientTlsSettings(raw, process.env), warn),
+    targets,
     clients: raw.clients,
-    connections: Math.min(raw.connections ?? raw.clients, 10_000),
+    connections: Math.min(raw.connections ?? (profile ? targets.length : raw.clients), 10_000),
     inFlight: raw.inFlight,
     keyPrefix: raw.keyPrefix,
-    keyBytes: raw.keySize,
+    keyBytes: raw.keySize ?? Math.max(24, prefixBytes + digits),
     valueBytes: raw.valueSize,
     keySpace,
     order: raw.sequential === true ? "sequential" : "random",
@@ -181,7 +202,7 @@ function benchOptions(workload: Workload, raw: RawOptions, warn: (line: string) 
     total: raw.total,
     durationMs: raw.total === undefined ? (raw.duration ?? 10_000) : undefined,
     warmUpMs: raw.warmUp,
-    ratePerSecond: raw.rate,
+    ratePerSecond: raw.rate ?? profile?.ratePerSecond,
     rangeKeys: raw.rangeKeys,
     serializable: raw.serializable === true,
     prepare: raw.prepare,
@@ -215,7 +236,7 @@ function readOptions(argv: readonly string[], output: BenchOutput): BenchOptions
   const program = command(output.out);
   try {
     program.parse([...argv], { from: "user" });
-    return benchOptions(program.args[0] as Workload, program.opts<RawOptions>(), (line) =>
+    return benchOptions(program.args[0] as Workload | undefined, program.opts<RawOptions>(), (line) =>
       output.error(`keelson bench: ${line}\n`),
     );
   } catch (error) {

@@ -6,16 +6,23 @@ const indefiniteCodes: ReadonlySet<number> = new Set([1, 2, 4, 13, 14, 15]);
 
 export class Measurement {
   readonly latency = new Histogram();
+  readonly latencyByKind = new Map<string, Histogram>();
   succeeded = 0;
+  /** The successes without the reads and conflicts of a profile. */
+  written = 0;
   failed = 0;
   /** Number of failed calls that may still have taken effect. */
   indefinite = 0;
   readonly errors = new Map<string, { code: number; text: string; count: number }>();
   onFailure: (() => void) | undefined;
 
-  success(latencyMs: number): void {
+  success(latencyMs: number, kind?: string, wrote = true): void {
     this.succeeded++;
     this.latency.record(latencyMs);
+    if (wrote) this.written++;
+    if (kind === undefined) return;
+    if (!this.latencyByKind.has(kind)) this.latencyByKind.set(kind, new Histogram());
+    this.latencyByKind.get(kind)!.record(latencyMs);
   }
 
   failure(code: number, text: string): void {

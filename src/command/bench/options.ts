@@ -1,8 +1,9 @@
 /** The options of `keelson bench`. */
 import type { Target } from "../../client/connect";
+import type { ProfileName } from "./profiles";
 
 export const workloads = ["put", "range", "txn-put", "watch", "lease-keepalive"] as const;
-export type Workload = (typeof workloads)[number];
+export type Workload = (typeof workloads)[number] | ProfileName;
 
 export interface BenchOptions {
   readonly workload: Workload;

@@ -1,6 +1,7 @@
 /** The report of a run, as text or as JSON. */
 import { codeName } from "./client";
 import type { Histogram } from "./histogram";
+import { isProfile } from "./profiles";
 import type { BenchResult } from "./run";
 
 /** If the load generator uses more than this share of a processor, it may limit the result. */
@@ -48,21 +49,26 @@ function latencyLines(title: string, latency: Histogram): string[] {
   return [`${title} in ms`, `  ${numbers}`, "", ...lines, ""];
 }
 
+function dataOf({ workload, keySpace, valueBytes, order }: BenchResult["options"]): string {
+  if (isProfile(workload)) return `${keySpace} objects`;
+  return `${valueBytes} B values, ${keySpace === 1 ? "one key" : `${keySpace} keys, ${order}`}`;
+}
+
 /** The report as text. Each line ends with a newline. */
 export function textReport(result: BenchResult): string {
   const { options, measurement, elapsedMs, probe, revision, watch } = result;
   const lines: string[] = [
     `${options.workload}: ${options.clients} clients on ${options.connections} connections, ` +
-      `${options.inFlight} in flight each, ${options.valueBytes} B values, ` +
-      (options.keySpace === 1 ? "one key" : `${options.keySpace} keys, ${options.order}`),
+      `${options.inFlight} in flight each, ${dataOf(options)}`,
     `${measurement.succeeded} operations in ${(elapsedMs / 1000).toFixed(2)} s: ` +
       `${perSecond(measurement.succeeded, elapsedMs).toFixed(0)} /s, ${measurement.failed} failed`,
     "",
     ...latencyLines("latency", measurement.latency),
+    ...[...measurement.latencyByKind].flatMap(([kind, latency]) => latencyLines(kind, latency)),
   ];
   if (watch !== undefined) {
     lines.push(
-      `${watch.delivered} events to ${options.watchers} watchers in ${(watch.deliveryMs / 1000).toFixed(2)} s: ` +
+      `${watch.delivered} events to ${watch.watchers} watchers in ${(watch.deliveryMs / 1000).toFixed(2)} s: ` +
         `${perSecond(watch.delivered, watch.deliveryMs).toFixed(0)} events/s`,
       "",
       ...latencyLines("put to event", watch.latency),
@@ -129,6 +135,12 @@ export function jsonReport(result: BenchResult): Record<string, unknown> {
     indefinite: measurement.indefinite,
     perSecond: perSecond(measurement.succeeded, elapsedMs),
     latencyMs: latencyNumbers(measurement.latency),
+    ...(isProfile(options.workload) && {
+      written: measurement.written,
+      latencyMsByKind: Object.fromEntries(
+        [...measurement.latencyByKind].map(([kind, latency]) => [kind, latencyNumbers(latency)]),
+      ),
+    }),
     histogram: measurement.latency.byDoubling(),
     errors: [...measurement.errors.values()].map(({ code, text, count }) => ({
       code,
@@ -141,7 +153,7 @@ export function jsonReport(result: BenchResult): Record<string, unknown> {
     generatorSaturated: saturated(result),
     ...(watch !== undefined && {
       watch: {
-        watchers: options.watchers,
+        watchers: watch.watchers,
         delivered: watch.delivered,
         expectedMin: watch.expectedMin,
         expectedMax: watch.expectedMax,

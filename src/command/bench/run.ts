@@ -6,8 +6,10 @@ import { Measurement, Pace } from "./measurement";
 import type { BenchOptions } from "./options";
 import { type ProbeReport, startProbe } from "./probe";
 import { keyChooser, requestTemplate, RequestTemplate } from "./requests";
-import { runUnaryLoad } from "./unary-load";
-import { timeBytes, Watchers, writeTime } from "./watch-load";
+import { ProfileLoad } from "./profile-load";
+import { isProfile, profiles } from "./profiles";
+import { requestsFrom, runUnaryLoad } from "./unary-load";
+import { timeBytes, watchedKeys, Watchers, writeTime } from "./watch-load";
 
 /** A run is aborted when there is no response for this long. */
 const responseTimeoutMs = 30_000;
@@ -40,6 +42,7 @@ export interface BenchResult {
 }
 
 interface WatchResult {
+  readonly watchers: number;
   /**
    * The number of events for successful puts. `expectedMax` adds those for failed
    * puts that may have taken effect.
@@ -89,21 +92,26 @@ async function measure(
   const first = connections[0]!;
   if (options.workload === "range" && options.prepare)
     await prepareKeys(options, connections, progress, interrupted);
-  const watchers = options.workload === "watch" ? new Watchers() : undefined;
+  const mix = isProfile(options.workload) ? new ProfileLoad(profiles[options.workload], options) : undefined;
+  await mix?.fillCache(first);
+  const watched = mix?.watchedRanges() ?? (options.workload === "watch" ? watchedKeys(options) : []);
+  const watchers = watched.length > 0 ? new Watchers(watched) : undefined;
   const watchConnections =
     watchers === undefined ? [] : await openConnections(options.targets, options.connections);
   try {
-    await watchers?.open(watchConnections, options);
-    const warm = await warmUp(options, connections, progress, interrupted);
+    const warm = await warmUp(options, connections, progress, interrupted, mix);
     const writes = options.workload !== "range" && options.workload !== "lease-keepalive";
     const before = options.revisionCheck ? await storeRevision(first) : undefined;
+    // A member that lags behind would tell its watchers of earlier writes.
+    await Promise.all(watchConnections.slice(0, options.targets.length).map(storeRevision));
+    await watchers?.open(watchConnections);
     const probe = options.probe ? await startProbe(options.targets[0]!) : undefined;
 
     const measurement = new Measurement();
     const cpuBefore = process.cpuUsage();
     const beginMs = performance.now();
     const guard = new Guard(measurement, options, "measuring", progress, interrupted);
-    const gaveUp = await guard.run(load(options, connections, measurement, guard));
+    const gaveUp = await guard.run(load(options, connections, measurement, guard, mix));
     const elapsedMs = guard.pace?.elapsedMs ?? performance.now() - beginMs;
 
     const watch = watchers && (await watchResult(options, watchers, measurement, beginMs));
@@ -148,8 +156,10 @@ async function prepareKeys(
       connections,
       clients: connections.length,
       inFlight: Math.max(1, Math.ceil(256 / connections.length)),
-      template: requestTemplate("put", options),
-      chooseKey: keyChooser({ ...options, order: "sequential" }, options.keySpace),
+      next: requestsFrom(
+        requestTemplate("put", options),
+        keyChooser({ ...options, order: "sequential" }, options.keySpace),
+      ),
       answerBytesMin: 0,
       pace: guard.start(),
       measurement,
@@ -166,12 +176,13 @@ async function warmUp(
   connections: readonly Connection[],
   progress: Progress,
   interrupted: AbortSignal,
+  mix: ProfileLoad | undefined,
 ): Promise<Measurement> {
   const measurement = new Measurement();
   if (options.warmUpMs === undefined) return measurement;
   const limits = { ...options, total: undefined, durationMs: options.warmUpMs };
   const guard = new Guard(measurement, limits, warmingUp, progress, interrupted);
-  if (await guard.run(load(limits, connections, measurement, guard))) {
+  if (await guard.run(load(limits, connections, measurement, guard, mix))) {
     throw new Error("nothing was answered while warming up");
   }
   return measurement;
@@ -182,6 +193,7 @@ function load(
   connections: readonly Connection[],
   measurement: Measurement,
   guard: Guard,
+  mix: ProfileLoad | undefined,
 ): Promise<void> {
   const { clients, inFlight, workload } = options;
   if (workload === "lease-keepalive") {
@@ -194,19 +206,18 @@ function load(
       measurement,
     });
   }
+  const common = { connections, clients, inFlight, measurement };
+  if (isProfile(workload))
+    return runUnaryLoad({ ...common, next: mix!.next, answerBytesMin: 1, pace: guard.start() });
   const watching = workload === "watch";
   const template = watching ? timedPuts(options) : requestTemplate(workload, options);
   const keys = workload === "range" ? options.keySpace - options.rangeKeys + 1 : options.keySpace;
   const answerBytesMin = workload === "range" ? options.rangeKeys * options.valueBytes : 1;
   return runUnaryLoad({
-    connections,
-    clients,
-    inFlight,
-    template,
-    chooseKey: keyChooser(options, keys),
+    ...common,
+    next: requestsFrom(template, keyChooser(options, keys)),
     answerBytesMin,
     pace: guard.start(),
-    measurement,
   });
 }
 
@@ -290,11 +301,12 @@ async function watchResult(
   measurement: Measurement,
   beginMs: number,
 ): Promise<WatchResult> {
-  const perKey = options.watchers / options.keySpace;
-  const expectedMin = measurement.succeeded * perKey;
+  const perKey = isProfile(options.workload) ? 1 : options.watchers / options.keySpace;
+  const expectedMin = measurement.written * perKey;
   const expectedMax = expectedMin + measurement.indefinite * perKey;
   await watchers.settle(expectedMin, 5000);
   return {
+    watchers: watchers.ranges.length,
     expectedMin,
     expectedMax,
     passed:
@@ -313,7 +325,7 @@ function revisionCheck(
   after: bigint,
   writes: { readonly measurement: Measurement; readonly warm: Measurement } | undefined,
 ): RevisionCheck {
-  const expectedMin = writes?.measurement.succeeded ?? 0;
+  const expectedMin = writes?.measurement.written ?? 0;
   // Failed puts of the warm-up may have taken effect after it.
   const expectedMax =
     expectedMin + (writes === undefined ? 0 : writes.measurement.indefinite + writes.warm.indefinite);

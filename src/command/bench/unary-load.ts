@@ -1,14 +1,27 @@
-/** The workloads of unary calls: put, range and txn-put. */
+/** The workloads of unary calls: put, range, txn-put and the profiles. */
 import type { CallHandler, Connection } from "../../client/http2/connection";
 import type { Measurement, Pace } from "./measurement";
 import type { RequestTemplate } from "./requests";
+
+export interface NextRequest {
+  readonly path: string;
+  /** Only valid until the next request is made. */
+  readonly bytes: Uint8Array;
+  /** In a mix of requests, each kind has a latency of its own. */
+  readonly kind?: string;
+  /** In a mix of requests: reads the response, and tells whether the request made a revision. Absent: it did. */
+  readonly wrote?: (answer: Uint8Array) => boolean;
+}
+
+export function requestsFrom(template: RequestTemplate, chooseKey: () => number): () => NextRequest {
+  return () => ({ path: template.path, bytes: template.at(chooseKey()) });
+}
 
 interface UnaryLoad {
   readonly connections: readonly Connection[];
   readonly clients: number;
   readonly inFlight: number;
-  readonly template: RequestTemplate;
-  readonly chooseKey: () => number;
+  readonly next: () => NextRequest;
   /** A shorter response cannot contain the requested keys and counts as a failure. */
   readonly answerBytesMin: number;
   readonly pace: Pace;
@@ -21,6 +34,8 @@ const shortAnswerCode = 15;
 class Slot implements CallHandler {
   #dueAtMs = 0;
   #answerBytes = 0;
+  #request: NextRequest | undefined;
+  #wrote = true;
 
   constructor(
     private readonly load: UnaryLoad,
@@ -50,13 +65,14 @@ class Slot implements CallHandler {
   }
 
   #send(): void {
-    const { template, chooseKey } = this.load;
+    this.#request = this.load.next();
     this.#answerBytes = 0;
-    this.connection.call(template.path, template.at(chooseKey()), this);
+    this.connection.call(this.#request.path, this.#request.bytes, this);
   }
 
   message(bytes: Uint8Array): void {
     this.#answerBytes += bytes.length;
+    this.#wrote = this.#request?.wrote?.(bytes) ?? true;
   }
 
   end(code: number, text: string): void {
@@ -69,7 +85,7 @@ class Slot implements CallHandler {
     }
     if (this.#answerBytes < answerBytesMin) {
       measurement.failure(shortAnswerCode, `an answer holds less than ${answerBytesMin} bytes`);
-    } else measurement.success(performance.now() - this.#dueAtMs);
+    } else measurement.success(performance.now() - this.#dueAtMs, this.#request?.kind, this.#wrote);
     this.next();
   }
 }

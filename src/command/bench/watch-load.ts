@@ -8,6 +8,19 @@ import { benchKey, methodPaths } from "./requests";
 import type { BenchOptions } from "./options";
 import { readWatchResponse } from "./watch-response";
 
+export interface WatchedRange {
+  readonly key: Uint8Array;
+  readonly rangeEnd?: Uint8Array;
+  readonly prevKv?: boolean;
+}
+
+/** What the watchers of the watch workload watch: one key each. */
+export function watchedKeys(options: BenchOptions): WatchedRange[] {
+  return Array.from({ length: options.watchers }, (_, at) => ({
+    key: benchKey(options, at % options.keySpace),
+  }));
+}
+
 /** All watchers of a run. Each connection has one stream, which they share. */
 export class Watchers {
   /** Number of events delivered, over all watchers. */
@@ -19,8 +32,10 @@ export class Watchers {
   readonly #streams: Stream[] = [];
   #created = 0;
 
+  constructor(readonly ranges: readonly WatchedRange[]) {}
+
   /** Creates all watchers. Resolves when the server has confirmed each of them. */
-  async open(connections: readonly Connection[], options: BenchOptions): Promise<void> {
+  async open(connections: readonly Connection[]): Promise<void> {
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     const fail = (reason: string): void => {
       this.failure ??= reason;
@@ -30,7 +45,7 @@ export class Watchers {
       message: (bytes: Uint8Array): void => {
         const response = readWatchResponse(bytes);
         if (response.canceled) fail("the server cancelled a watch");
-        if (response.created && ++this.#created === options.watchers) resolve();
+        if (response.created && ++this.#created === this.ranges.length) resolve();
         if (response.events === 0) return;
         const nowMs = performance.now();
         this.delivered += response.events;
@@ -47,17 +62,17 @@ export class Watchers {
     for (const connection of connections) {
       this.#streams.push(await connection.openStream(methodPaths.watch, handler));
     }
-    for (let watcher = 0; watcher < options.watchers; watcher++) {
+    for (const [watcher, value] of this.ranges.entries()) {
       const request = create(WatchRequestSchema, {
         requestUnion: {
           case: "createRequest",
-          value: { key: benchKey(options, watcher % options.keySpace) },
+          value,
         },
       });
       this.#streams[watcher % this.#streams.length]!.send(toBinary(WatchRequestSchema, request));
     }
     const late = setTimeout(
-      () => fail(`only ${this.#created} of ${options.watchers} watchers were confirmed within 30 s`),
+      () => fail(`only ${this.#created} of ${this.ranges.length} watchers were confirmed within 30 s`),
       30_000,
     );
     try {

@@ -1,0 +1,140 @@
+/** Makes the requests of a profile, and keeps what an API server would cache: each object's mod revision. */
+import { create, fromBinary } from "@bufbuild/protobuf";
+import { decodeUsual } from "../../proto/codec/decode";
+import { Encoder } from "../../proto/codec/encode";
+import {
+  Compare_CompareTarget,
+  CompareSchema,
+  PutRequestSchema,
+  RangeRequestSchema,
+  RangeResponseSchema,
+  TxnRequestSchema,
+  TxnResponseSchema,
+} from "../../proto/gen/etcd/rpc_pb";
+import { SeededRng } from "../../rng";
+import { callOnce } from "./client";
+import type { Connection } from "../../client/http2/connection";
+import type { BenchOptions } from "./options";
+import type { Profile, Share } from "./profiles";
+import { benchValue, methodPaths } from "./requests";
+import type { NextRequest } from "./unary-load";
+import type { WatchedRange } from "./watch-load";
+
+const digits = 16;
+const listKeys = 100n;
+const cachePageKeys = 10_000n;
+
+export class ProfileLoad {
+  readonly #profile: Profile;
+  readonly #options: BenchOptions;
+  readonly #rng: SeededRng;
+  readonly #encoder = new Encoder();
+  readonly #modRevisions: BigInt64Array;
+  /** Each share's function, as often as its weight says. */
+  readonly #weighted: (() => NextRequest)[];
+
+  constructor(profile: Profile, options: BenchOptions) {
+    this.#profile = profile;
+    this.#options = options;
+    this.#rng = new SeededRng(options.seed);
+    this.#modRevisions = new BigInt64Array(options.keySpace);
+    this.#weighted = profile.shares.flatMap((share) => {
+      const next = this.#requestsOf(share);
+      return Array.from({ length: share.weight }, () => next);
+    });
+  }
+
+  readonly next = (): NextRequest => this.#weighted[this.#rng.below(this.#weighted.length)]!();
+
+  /** Lists the objects that an earlier run has left, so that their first updates are no conflicts. */
+  async fillCache(connection: Connection): Promise<void> {
+    const { resource } = this.#profile.shares.find(({ kind }) => kind === "update")!;
+    const rangeEnd = this.#key(resource, this.#options.keySpace);
+    for (let key = this.#key(resource, 0); ;) {
+      const request = create(RangeRequestSchema, { key, rangeEnd, keysOnly: true, limit: cachePageKeys });
+      const page = await callOnce(
+        connection,
+        methodPaths.range,
+        RangeRequestSchema,
+        request,
+        RangeResponseSchema,
+      );
+      for (const kv of page.kvs)
+        this.#modRevisions[Number(Buffer.from(kv.key.subarray(-digits)).toString())] = kv.modRevision;
+      if (!page.more) return;
+      key = Buffer.concat([page.kvs.at(-1)!.key, Uint8Array.of(0)]);
+    }
+  }
+
+  /** What the watchers watch. Like those of an API server, they ask for previous values. */
+  watchedRanges(): WatchedRange[] {
+    const watchers = Math.min(this.#profile.watchers, this.#options.keySpace);
+    const objects = Math.floor(this.#options.keySpace / watchers);
+    return [...new Set(this.#profile.shares.map(({ resource }) => resource))].flatMap((resource) =>
+      Array.from({ length: watchers }, (_, at) => ({
+        key: this.#key(resource, at * objects),
+        rangeEnd: this.#key(resource, at + 1 < watchers ? (at + 1) * objects : Number.MAX_SAFE_INTEGER),
+        prevKv: true,
+      })),
+    );
+  }
+
+  #key(resource: string, index: number): Buffer {
+    return Buffer.from(`${this.#options.keyPrefix}${resource}/${String(index).padStart(digits, "0")}`);
+  }
+
+  #requestsOf(share: Share): () => NextRequest {
+    const { kind, resource, valueBytes } = share;
+    if (kind === "update" || kind === "create") return this.#guardedWrites(share);
+    const { keySpace, seed } = this.#options;
+    const anyKey = () => this.#key(resource, this.#rng.below(keySpace));
+    if (kind === "put") {
+      const put = create(PutRequestSchema, { value: benchValue(valueBytes, seed) });
+      return () => ({
+        kind,
+        path: methodPaths.put,
+        bytes: this.#encoder.encode(PutRequestSchema, { ...put, key: anyKey() }),
+      });
+    }
+    const range = create(
+      RangeRequestSchema,
+      kind === "list" ? { rangeEnd: this.#key(resource, keySpace), limit: listKeys } : {},
+    );
+    return () => ({
+      kind,
+      path: methodPaths.range,
+      bytes: this.#encoder.encode(RangeRequestSchema, { ...range, key: anyKey() }),
+      wrote: () => false,
+    });
+  }
+
+  #guardedWrites({ kind, resource, valueBytes }: Share): () => NextRequest {
+    const compare = create(CompareSchema, { target: Compare_CompareTarget.MOD });
+    const put = create(PutRequestSchema, { value: benchValue(valueBytes, this.#options.seed) });
+    const get = create(RangeRequestSchema);
+    const txn = create(TxnRequestSchema, {
+      compare: [compare],
+      success: [{ request: { case: "requestPut", value: put } }],
+      failure: [{ request: { case: "requestRange", value: get } }],
+    });
+    // New objects are numbered from the clock, so that they are new in a later run too.
+    let count = kind === "create" ? Date.now() * 1_000 : 0;
+    return () => {
+      const index = kind === "create" ? count++ : count++ % this.#options.keySpace;
+      compare.key = put.key = get.key = this.#key(resource, index);
+      compare.targetUnion = {
+        case: "modRevision",
+        value: kind === "create" ? 0n : this.#modRevisions[index]!,
+      };
+      const wrote = (answer: Uint8Array): boolean => {
+        const { succeeded, header, responses } =
+          decodeUsual(TxnResponseSchema, answer) ?? fromBinary(TxnResponseSchema, answer);
+        const first = responses[0]?.response;
+        const revision = first?.case === "responseRange" ? first.value.kvs[0]?.modRevision : header?.revision;
+        if (kind === "update") this.#modRevisions[index] = revision ?? 0n;
+        return succeeded;
+      };
+      return { kind, path: methodPaths.txn, bytes: this.#encoder.encode(TxnRequestSchema, txn), wrote };
+    };
+  }
+}

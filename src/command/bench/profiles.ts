@@ -1,0 +1,60 @@
+/** The mixes of requests that `keelson bench --profile` offers, modelled on a Kubernetes API server. */
+
+/**
+ * "update" is a guarded write of an object: compare its mod revision, then put, else get. "create" is the
+ * same for a new object. "list" reads a page of objects.
+ */
+export type RequestKind = "update" | "create" | "put" | "get" | "list";
+
+export interface Share {
+  readonly kind: RequestKind;
+  /** The keys are the key prefix, this name, a slash and a number. */
+  readonly resource: string;
+  readonly weight: number;
+  readonly valueBytes: number;
+}
+
+export interface Profile {
+  /** The defaults of --rate and --key-space, which is the number of objects of each resource. */
+  readonly ratePerSecond: number | undefined;
+  readonly keySpace: number;
+  /** The watchers of each resource. They divide its objects among them, so each event is delivered once. */
+  readonly watchers: number;
+  readonly shares: readonly Share[];
+}
+
+export const profiles = {
+  "control-plane": {
+    ratePerSecond: 500,
+    keySpace: 500,
+    watchers: 10,
+    shares: [
+      { kind: "update", resource: "pods", weight: 50, valueBytes: 1024 },
+      { kind: "put", resource: "events", weight: 10, valueBytes: 512 },
+      { kind: "get", resource: "pods", weight: 38, valueBytes: 0 },
+      { kind: "list", resource: "pods", weight: 2, valueBytes: 0 },
+    ],
+  },
+  // 130,000 nodes renew their lease every 10 s, beside 1,000 new pods per second.
+  "large-cluster": {
+    ratePerSecond: 14_000,
+    keySpace: 130_000,
+    watchers: 1,
+    shares: [
+      { kind: "update", resource: "leases", weight: 13, valueBytes: 500 },
+      { kind: "create", resource: "pods", weight: 1, valueBytes: 2048 },
+    ],
+  },
+  "guarded-writes": {
+    ratePerSecond: undefined,
+    keySpace: 20_000,
+    watchers: 0,
+    shares: [{ kind: "update", resource: "leases", weight: 1, valueBytes: 512 }],
+  },
+} as const satisfies Record<string, Profile>;
+
+export type ProfileName = keyof typeof profiles;
+
+export function isProfile(name: string): name is ProfileName {
+  return Object.hasOwn(profiles, name);
+}
