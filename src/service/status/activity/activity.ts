@@ -1,0 +1,146 @@
+/** What clients do in the whole cluster. Members are asked for it only while somebody looks. */
+import { Type } from "@sinclair/typebox";
+import type { Call } from "../../../api/call";
+import { refuse } from "../../../errors";
+import { hex16, type MemberId } from "../../../ids";
+import type { Member } from "../../../member/member";
+import { decodeJson, encodeJson } from "../../../member/requests/peer-json";
+import { type ActivitySources, byUrgency, ownReport } from "./own-report";
+import { type Report, reportRowsMax, ReportShape, type Row, type Subject, type TableName, type WindowName, windowsMs } from "./report";
+import { type Sight, sightOf } from "./sight";
+import { addRow, byBusyTime, emptyRow, leading, slowest } from "./tally";
+
+const activityMethod = "activity";
+const Question = Type.Object({ windowMs: Type.Number({ minimum: 0 }) });
+const answerTimeoutMs = 1_500;
+
+export interface ActivityRow extends Row {
+  perSecond: number;
+  bytesPerSecond: number;
+  /** The part of one event loop's time that went into reading or applying these requests. */
+  busyShare: number;
+}
+
+export interface ActivityView extends Readonly<ReturnType<typeof merged>> {
+  /** The members that were asked. The figures lack those that did not answer. */
+  readonly members: readonly { readonly id: string; readonly name: string; readonly answered: boolean }[];
+  /** Whether rows may be left out because the caller may not see them. */
+  readonly restricted: boolean;
+}
+
+interface Asked {
+  readonly atMs: number;
+  readonly report: Promise<Report | undefined>;
+}
+
+export class Activity {
+  readonly #member: Member;
+  readonly #sources: ActivitySources;
+  /** The newest answers by member and window, which all readers share. */
+  readonly #asked = new Map<string, Asked>();
+  readonly #silent = new Set<MemberId>();
+
+  constructor(member: Member, sources: ActivitySources) {
+    this.#member = member;
+    this.#sources = sources;
+    member.calls.answer(activityMethod, (_from, body) =>
+      Promise.resolve(encodeJson(this.#own(decodeJson(Question, body).windowMs))),
+    );
+  }
+
+  #own(windowMs: number): Report {
+    return ownReport(this.#sources, windowMs, hex16(this.#member.id), this.#member.revision);
+  }
+
+  /** The activity of all members, or of one. Throws `memberNotFound`. */
+  async view(window: WindowName, only: MemberId | undefined, call: Call): Promise<ActivityView> {
+    const members = this.#member.state
+      .members()
+      .filter(({ ID }) => only === undefined || ID === only)
+      .sort((a, b) => (a.name < b.name ? -1 : 1));
+    if (members.length === 0) throw refuse("memberNotFound");
+    const reports = await Promise.all(members.map(({ ID }) => this.#reportOf(ID, windowsMs[window])));
+    const sight = sightOf(this.#member.state.auth, call.caller);
+    return {
+      ...merged(reports.filter((report) => report !== undefined), sight),
+      members: members.map(({ ID, name }, at) => ({ id: hex16(ID), name, answered: reports[at] !== undefined })),
+      restricted: !sight.seesAll,
+    };
+  }
+
+  #reportOf(id: MemberId, windowMs: number): Promise<Report | undefined> {
+    const nowMs = this.#member.monotonicMs();
+    const name = `${id} ${windowMs}`;
+    let asked = this.#asked.get(name);
+    // Long windows change slowly.
+    if (asked === undefined || nowMs - asked.atMs >= (windowMs <= windowsMs["1m"] ? 900 : 2_900)) {
+      for (const [other, { atMs }] of this.#asked) if (nowMs - atMs > 10_000) this.#asked.delete(other);
+      this.#asked.set(name, (asked = { atMs: nowMs, report: this.#ask(id, windowMs) }));
+    }
+    // Nobody waits for a member that did not answer last time.
+    return this.#silent.has(id) ? Promise.race([asked.report, this.#member.pause(50).then(() => undefined)]) : asked.report;
+  }
+
+  async #ask(id: MemberId, windowMs: number): Promise<Report | undefined> {
+    if (id === this.#member.id) return this.#own(windowMs);
+    try {
+      const answer = await this.#member.call(id, activityMethod, encodeJson({ windowMs }), answerTimeoutMs);
+      this.#silent.delete(id);
+      return decodeJson(ReportShape, answer);
+    } catch {
+      // Members of the first release do not know the question either.
+      this.#silent.add(id);
+      return undefined;
+    }
+  }
+}
+
+/**
+ * Adds up the reports of members, without what the reader may not see. Their windows differ in length, so a
+ * rate is the sum of their rates.
+ */
+export function merged(reports: readonly Report[], sight: Sight) {
+  const seen = <Item extends { readonly of: Subject }>(items: readonly Item[]): Item[] => items.filter(({ of }) => sight.sees(of));
+  const rated = (rowsOf: (report: Report) => readonly Row[]): ActivityRow[] => {
+    const sums = new Map<string, ActivityRow>();
+    for (const report of reports) {
+      const coveredMs = Math.max(1_000, report.coveredMs);
+      for (const row of seen(rowsOf(report))) {
+        const id = JSON.stringify(row.of);
+        let sum = sums.get(id);
+        if (sum === undefined) sums.set(id, (sum = unrated(row.of)));
+        addRow(sum, row);
+        sum.perSecond += (1_000 * row.requests) / coveredMs;
+        sum.bytesPerSecond += (1_000 * row.bytes) / coveredMs;
+        sum.busyShare += row.busyMs / coveredMs;
+      }
+    }
+    return leading(sums.values(), reportRowsMax);
+  };
+  const table = (name: TableName): ActivityRow[] => rated((report) => report[name]);
+  const count = (name: keyof Report["counts"]): number => reports.reduce((sum, { counts }) => sum + counts[name], 0);
+  return {
+    coveredMs: Math.max(0, ...reports.map(({ coveredMs }) => coveredMs)),
+    slowMs: Math.max(0, ...reports.map(({ slowMs }) => slowMs)),
+    total: rated(({ total }) => [total])[0] ?? unrated({}),
+    methods: table("methods"),
+    clients: table("clients"),
+    prefixes: table("prefixes"),
+    keys: table("keys"),
+    loads: table("loads").sort(byBusyTime),
+    slowRequests: slowest(seen(reports.flatMap(({ slowRequests }) => slowRequests))),
+    slowWatchers: seen(reports.flatMap(({ slowWatchers }) => slowWatchers))
+      .sort((a, b) => b.revisionsBehind - a.revisionsBehind)
+      .slice(0, reportRowsMax),
+    connections: seen(reports.flatMap(({ connections }) => connections)).sort(byUrgency).slice(0, reportRowsMax),
+    counts: {
+      slowRequests: count("slowRequests"),
+      watchers: count("watchers"),
+      slowWatchers: count("slowWatchers"),
+      grpcConnections: count("grpcConnections"),
+      httpConnections: count("httpConnections"),
+    },
+  };
+}
+
+const unrated = (of: Subject): ActivityRow => ({ ...emptyRow(of), perSecond: 0, bytesPerSecond: 0, busyShare: 0 });

@@ -1,0 +1,36 @@
+/** Names the keys of a request in a few bytes. Keys are binary strings here. */
+import { toBinaryString } from "../../../bytes";
+import type { TracedKeys } from "../../../trace";
+
+/** Longer keys are cut, and then stand for all keys that begin like this. */
+export const keyBytesMax = 200;
+const prefixLevels = 2;
+
+export interface KeySpan {
+  readonly key: string;
+  /** Whether `key` is a prefix that all keys of the request have. */
+  readonly isPrefix: boolean;
+}
+
+const cut = (bytes: Uint8Array): string =>
+  toBinaryString(bytes.length > keyBytesMax ? bytes.subarray(0, keyBytesMax) : bytes);
+
+export function spanOfKeys({ key, rangeEnd }: TracedKeys): KeySpan {
+  const low = cut(key);
+  if (rangeEnd === undefined || rangeEnd.length === 0) return { key: low, isPrefix: key.length > keyBytesMax };
+  const high = cut(rangeEnd);
+  let shared = 0;
+  while (shared < low.length && low[shared] === high[shared]) shared++;
+  // The prefix is read from the end, because further pages of a list begin in the middle of it.
+  const endsPrefix = shared === rangeEnd.length - 1 && key[shared]! + 1 === rangeEnd[shared];
+  const toLastKey = high === "\0";
+  return { key: toLastKey ? "" : low.slice(0, endsPrefix ? shared + 1 : shared), isPrefix: true };
+}
+
+/** The first two levels of a key, such as "/registry/pods/". Empty for a key without "/" or ":". */
+export function groupOf(key: string): string {
+  const separator = key.includes("/") ? "/" : ":";
+  let end = key.startsWith(separator) ? 1 : 0;
+  for (let level = 0; level < prefixLevels; level++) end = key.indexOf(separator, end) + 1 || end;
+  return key.slice(0, end);
+}

@@ -1,0 +1,92 @@
+/** The activity of this member: its samples, and its watchers and connections as they are now. */
+import type { Call } from "../../../api/call";
+import type { ConnectionFacts } from "../../../api/observer";
+import { fromBinaryString } from "../../../bytes";
+import { endOfKeys } from "../../../watch/interval-index";
+import type { WatchStream } from "../../../watch/stream";
+import type { Watcher } from "../../../watch/watcher";
+import { spanOfKeys } from "./key-span";
+import { type Report, reportRowsMax, type Row, type SlowWatcher } from "./report";
+import { agentName, type Sampler, userName } from "./sampler";
+import { leading } from "./tally";
+
+export interface ActivitySources {
+  readonly sampler: Sampler;
+  watchStreams(): Iterable<readonly [WatchStream, Pick<Call, "caller" | "remote" | "userAgent">]>;
+  grpcConnections(): readonly ConnectionFacts[];
+  /** The number of connections of all protocols. */
+  connections(): number;
+}
+
+/** A key that a few samples met by chance is not hot, though each of them stands for many requests. */
+const isTelling = ({ samples, requests }: Row): boolean => samples >= 3 || samples === requests;
+
+type Urgent = Pick<ConnectionFacts, "unreadBytes" | "openCalls" | "calls">;
+export const byUrgency = (a: Urgent, b: Urgent): number =>
+  b.unreadBytes - a.unreadBytes || b.calls - a.calls || b.openCalls - a.openCalls;
+
+export function ownReport(sources: ActivitySources, windowMs: number, member: string, revision: number): Report {
+  const { tally, coveredMs } = sources.sampler.sum(windowMs);
+  const { methods, clients, prefixes, keys, loads } = tally.tables;
+  const connections = sources.grpcConnections();
+  const watching = slowWatchers(sources, member, revision);
+  return {
+    coveredMs,
+    slowMs: sources.sampler.slowMs,
+    total: tally.total,
+    methods: leading(methods.values(), reportRowsMax),
+    clients: leading(clients.values(), reportRowsMax),
+    prefixes: leading(prefixes.values(), reportRowsMax),
+    keys: leading([...keys.values()].filter(isTelling), reportRowsMax),
+    loads: leading(loads.values(), reportRowsMax),
+    slowRequests: tally.slowRequests,
+    slowWatchers: watching.slowest,
+    connections: connections
+      .toSorted(byUrgency)
+      .slice(0, reportRowsMax)
+      .map(({ remote, userAgent, ageMs, calls, openCalls, unreadBytes }) => ({
+        of: { client: remote, agent: agentName(userAgent) },
+        member,
+        ageMs,
+        calls,
+        openCalls,
+        unreadBytes,
+      })),
+    counts: {
+      slowRequests: tally.slowCount,
+      watchers: watching.watchers,
+      slowWatchers: watching.slow,
+      grpcConnections: connections.length,
+      httpConnections: Math.max(0, sources.connections() - connections.length),
+    },
+  };
+}
+
+function slowWatchers(sources: ActivitySources, member: string, revision: number) {
+  let watchers = 0;
+  let slow = 0;
+  const behind = [];
+  for (const [stream, call] of sources.watchStreams()) {
+    watchers += stream.watchers.size;
+    let last: Watcher | undefined;
+    for (const watcher of stream.unsynced) if (last === undefined || watcher.next < last.next) last = watcher;
+    if (last === undefined || last.next > revision) continue;
+    slow += stream.unsynced.size;
+    behind.push({ stream, call, last });
+  }
+  const slowest = behind
+    .sort((a, b) => a.last.next - b.last.next)
+    .slice(0, reportRowsMax)
+    .map(({ stream, call, last }): SlowWatcher => {
+      const { start, end = "" } = last.group.interest;
+      const keys = { key: fromBinaryString(start), rangeEnd: fromBinaryString(end === endOfKeys ? "\0" : end) };
+      return {
+        of: { client: call.remote ?? "", user: userName(call.caller.user), agent: agentName(call.userAgent), ...spanOfKeys(keys) },
+        member,
+        watchers: stream.unsynced.size,
+        revisionsBehind: revision - last.next + 1,
+        blocked: stream.paused,
+      };
+    });
+  return { watchers, slow, slowest };
+}

@@ -1,0 +1,62 @@
+/** The tallies of the last 24 hours in bounded memory: the older, the longer the period of one tally. */
+import { Tally } from "./tally";
+
+/** Rows per table of a period that has ended. One that still grows has more, so that newcomers can rise. */
+const endedRowsMax = 48;
+const openRowsMax = 192;
+
+interface Tier {
+  readonly periodMs: number;
+  readonly keptMs: number;
+  /** Oldest first. Periods without requests are left out. */
+  readonly periods: { readonly fromMs: number; readonly tally: Tally }[];
+}
+
+export class Periods {
+  readonly #tiers: readonly Tier[] = [
+    { periodMs: 5_000, keptMs: 60_000, periods: [] },
+    { periodMs: 60_000, keptMs: 900_000, periods: [] },
+    { periodMs: 600_000, keptMs: 3_600_000, periods: [] },
+    { periodMs: 3_600_000, keptMs: 86_400_000, periods: [] },
+  ];
+
+  /** The tally to which requests are added now. All times count from the member's start. */
+  current(nowMs: number): Tally {
+    return this.#open(0, nowMs);
+  }
+
+  /** When a period ends, it is added to the next longer one. */
+  #open(level: number, atMs: number): Tally {
+    const { periodMs, keptMs, periods } = this.#tiers[level]!;
+    const fromMs = atMs - (atMs % periodMs);
+    const last = periods.at(-1);
+    if (last?.fromMs === fromMs) {
+      last.tally.trim(openRowsMax, 4 * openRowsMax);
+      return last.tally;
+    }
+    if (last !== undefined) {
+      last.tally.trim(endedRowsMax);
+      if (level + 1 < this.#tiers.length) this.#open(level + 1, last.fromMs).add(last.tally);
+    }
+    const tally = new Tally();
+    periods.push({ fromMs, tally });
+    while (periods[0]!.fromMs < fromMs - keptMs) periods.shift();
+    return tally;
+  }
+
+  /** Adds up the periods that reach into the window. So it covers up to one period more than was asked. */
+  sum(windowMs: number, nowMs: number): { readonly tally: Tally; readonly coveredMs: number } {
+    const tier = this.#tiers.find(({ keptMs }) => keptMs >= windowMs) ?? this.#tiers.at(-1)!;
+    const sinceMs = Math.max(0, Math.floor((nowMs - Math.min(windowMs, tier.keptMs)) / tier.periodMs) * tier.periodMs);
+    const notPassedOn = this.#tiers.slice(0, this.#tiers.indexOf(tier)).flatMap(({ periods }) => periods.slice(-1));
+    const tally = new Tally();
+    for (const period of [...tier.periods, ...notPassedOn]) if (period.fromMs >= sinceMs) tally.add(period.tally);
+    return { tally, coveredMs: nowMs - sinceMs };
+  }
+
+  /** The number of rows in memory. */
+  get rows(): number {
+    const tables = this.#tiers.flatMap(({ periods }) => periods.flatMap(({ tally }) => Object.values(tally.tables)));
+    return tables.reduce((sum, { size }) => sum + size, 0);
+  }
+}

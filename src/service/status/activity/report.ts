@@ -1,0 +1,117 @@
+/** What a member tells about its clients. Members exchange this, so later fields must be optional. */
+import { type Static, Type } from "@sinclair/typebox";
+
+const span = { key: Type.Optional(Type.String()), isPrefix: Type.Optional(Type.Boolean()) };
+const client = {
+  /** An address. In rows that add requests up it has no port. */
+  client: Type.Optional(Type.String()),
+  user: Type.Optional(Type.String()),
+  /** The first word of the User-Agent header. */
+  agent: Type.Optional(Type.String()),
+};
+
+/** What the requests of a row have in common. Keys are binary strings. */
+const SubjectShape = Type.Object({ method: Type.Optional(Type.String()), ...client, ...span,
+/** Set for a load of requests that each have one key below the prefix, and not a range. */
+oneByOne: Type.Optional(Type.Boolean()) });
+export type Subject = Readonly<Static<typeof SubjectShape>>;
+
+export const RowShape = Type.Object({
+  of: SubjectShape,
+  requests: Type.Number(),
+  /** How many of the requests were looked at. The other figures are estimates if these are fewer. */
+  samples: Type.Number(),
+  writes: Type.Number(),
+  failed: Type.Number(),
+  found: Type.Number(),
+  bytes: Type.Number(),
+  busyMs: Type.Number(),
+  /** The requests whose duration counts: not streams, and not waits for a lock. */
+  timed: Type.Number(),
+  totalMs: Type.Number(),
+  longestMs: Type.Number(),
+});
+export type Row = Static<typeof RowShape>;
+
+const SlowRequestShape = Type.Object({
+  of: SubjectShape,
+  member: Type.String(),
+  atMs: Type.Number(),
+  durationMs: Type.Number(),
+  stagesMs: Type.Object({
+    receive: Type.Number(),
+    consensus: Type.Number(),
+    queue: Type.Number(),
+    execute: Type.Number(),
+    respond: Type.Number(),
+  }),
+  found: Type.Number(),
+  requestBytes: Type.Number(),
+  responseBytes: Type.Number(),
+  error: Type.Optional(Type.String()),
+});
+export type SlowRequest = Readonly<Static<typeof SlowRequestShape>>;
+
+/** A watch stream that is behind. `of` has the keys of the watcher that is furthest behind. */
+const SlowWatcherShape = Type.Object({
+  of: SubjectShape,
+  member: Type.String(),
+  watchers: Type.Number(),
+  revisionsBehind: Type.Number(),
+  /** True if the client does not read. Otherwise the member is still reading history for it. */
+  blocked: Type.Boolean(),
+});
+export type SlowWatcher = Readonly<Static<typeof SlowWatcherShape>>;
+
+const ConnectionShape = Type.Object({
+  of: SubjectShape,
+  member: Type.String(),
+  ageMs: Type.Number(),
+  calls: Type.Number(),
+  openCalls: Type.Number(),
+  unreadBytes: Type.Number(),
+});
+export type ClientConnection = Readonly<Static<typeof ConnectionShape>>;
+
+/** A load is what one client does with one method on one prefix. */
+export const tableNames = ["methods", "clients", "prefixes", "keys", "loads"] as const;
+export type TableName = (typeof tableNames)[number];
+
+const Rows = Type.Array(RowShape);
+export const ReportShape = Type.Object({
+  /** The time that the figures cover. It ends now. */
+  coveredMs: Type.Number(),
+  slowMs: Type.Number(),
+  total: RowShape,
+  methods: Rows,
+  clients: Rows,
+  prefixes: Rows,
+  keys: Rows,
+  loads: Rows,
+  slowRequests: Type.Array(SlowRequestShape),
+  slowWatchers: Type.Array(SlowWatcherShape),
+  connections: Type.Array(ConnectionShape),
+  counts: Type.Object({
+    slowRequests: Type.Number(),
+    watchers: Type.Number(),
+    slowWatchers: Type.Number(),
+    grpcConnections: Type.Number(),
+    httpConnections: Type.Number(),
+  }),
+});
+export type Report = Readonly<Static<typeof ReportShape>>;
+
+/** The most rows of one list in a report. */
+export const reportRowsMax = 30;
+
+export const windowsMs = {
+  "10s": 10_000,
+  "1m": 60_000,
+  "5m": 300_000,
+  "15m": 900_000,
+  "1h": 3_600_000,
+  "6h": 21_600_000,
+  "24h": 86_400_000,
+} as const;
+export type WindowName = keyof typeof windowsMs;
+export const windowNames = Object.keys(windowsMs) as WindowName[];

@@ -1,0 +1,199 @@
+/**
+ * Counts the requests of all doors, and looks closely at some. For most requests under load, that is one
+ * subtraction and three comparisons. `README.md` in this folder says which ones are looked at.
+ */
+import type { TracedCall } from "../../../api/call";
+import type { Clock } from "../../../ports";
+import { stagesOf } from "../../../trace";
+import { spanOfKeys } from "./key-span";
+import { Periods } from "./periods";
+import type { Row, SlowRequest, Subject } from "./report";
+
+/** Samples per second and method: this many, and one more for each `requestsPerExtraSample`. */
+const samplesPerSecond = 20;
+const requestsPerExtraSample = 500;
+/** A request that is busy for this long is always looked at, which adds less than a hundredth to it. */
+const costlyMs = 1;
+const slowPerSecondMax = 4;
+const nameCharactersMax = 64;
+
+/** The groups of methods that the plots tell apart. */
+export const methodKinds = ["range", "put", "txn", "delete", "other"] as const;
+export type MethodKind = (typeof methodKinds)[number];
+
+/** The sizes of a request and its response. They are only read for samples. */
+export interface Sizes {
+  readonly requestBytes: number;
+  readonly answerBytes: number;
+}
+
+interface Sample {
+  readonly row: Row;
+  weight: number;
+}
+
+/** The sampling of one method. Each has its own, so that a flood of one does not hide the others. */
+export class MethodCounter {
+  /** Requests until the next sample, and how many that were after the last one. */
+  left = 1;
+  gap = 1;
+  /** The mean of the gaps. */
+  stride = 1;
+  /** In this second. */
+  requests = 0;
+  samplesLeft = 2 * samplesPerSecond;
+  last: Sample | undefined;
+
+  constructor(
+    readonly name: string,
+    readonly kind: MethodKind,
+  ) {}
+}
+
+interface SamplerOptions {
+  readonly member: string;
+  /** Requests that take this long are slow. */
+  readonly slowMs: number;
+  readonly clock: Pick<Clock, "monotonicMs" | "wallMs">;
+  readonly random?: () => number;
+}
+
+export class Sampler {
+  readonly slowMs: number;
+  /** Requests since the start, up to the last {@link tick}. */
+  readonly requests: Record<MethodKind, number> = { range: 0, put: 0, txn: 0, delete: 0, other: 0 };
+  readonly periods = new Periods();
+  readonly #options: SamplerOptions;
+  readonly #startedAtMs: number;
+  readonly #counters = new Map<string, MethodCounter>();
+  #samples: Sample[] = [];
+  #slow: SlowRequest[] = [];
+  #slowCount = 0;
+  #slowFloorMs = 0;
+  /** The time of the last tick, counted from the start. */
+  #tickedAtMs = 0;
+
+  constructor(options: SamplerOptions) {
+    this.#options = options;
+    this.slowMs = options.slowMs;
+    this.#startedAtMs = options.clock.monotonicMs();
+  }
+
+  /** `name` must come from the server's own tables, never from a client. */
+  counter(name: string, kind: MethodKind = "other"): MethodCounter {
+    let counter = this.#counters.get(name);
+    if (counter === undefined) this.#counters.set(name, (counter = new MethodCounter(name, kind)));
+    return counter;
+  }
+
+  /** Counts a request that has ended. `durationMs` is undefined where the client decides how long it lasts. */
+  count(method: MethodCounter, call: TracedCall, sizes: Sizes, durationMs: number | undefined, error: string | undefined): void {
+    if (durationMs !== undefined && durationMs >= this.slowMs) {
+      this.#slowCount++;
+      if (durationMs > this.#slowFloorMs) this.#keepSlow(method, call, sizes, durationMs, error);
+    }
+    if (call.trace.busyMs >= costlyMs) {
+      this.requests[method.kind]++;
+      this.#samples.push({ row: rowOf(method, call, sizes, durationMs, error), weight: 1 });
+    } else if (--method.left === 0) this.#sample(method, rowOf(method, call, sizes, durationMs, error));
+  }
+
+  #sample(method: MethodCounter, row: Row): void {
+    method.last = { row, weight: method.gap };
+    method.requests += method.gap;
+    this.#samples.push(method.last);
+    if (--method.samplesLeft <= 0) {
+      // The load has risen within this second.
+      method.stride *= 2;
+      method.samplesLeft = samplesPerSecond;
+    }
+    // Gaps are random, because clients repeat themselves: a fixed one might always meet the same key.
+    const random = this.#options.random ?? Math.random;
+    method.left = method.gap = 1 + Math.floor(random() * (2 * method.stride - 1));
+  }
+
+  #keepSlow(method: MethodCounter, call: TracedCall, sizes: Sizes, durationMs: number, error: string | undefined): void {
+    const { trace } = call;
+    this.#slow.push({
+      of: subjectOf(method.name, call, call.remote),
+      member: this.#options.member,
+      atMs: Math.round(this.#options.clock.wallMs() - durationMs),
+      durationMs,
+      stagesMs: stagesOf(trace, durationMs),
+      found: trace.found,
+      requestBytes: sizes.requestBytes,
+      responseBytes: sizes.answerBytes + trace.streamedBytes,
+      ...(error === undefined ? {} : { error }),
+    });
+    // In an overload all requests are slow. Then only those that are clearly slower still are kept.
+    if (this.#slow.length >= slowPerSecondMax) this.#slowFloorMs = 1.25 * durationMs;
+  }
+
+  /** Adds up the samples, and sets how many are taken next. Called once a second. */
+  tick(): void {
+    const sinceMs = this.#tickedAtMs;
+    this.#tickedAtMs = this.#options.clock.monotonicMs() - this.#startedAtMs;
+    for (const method of this.#counters.values()) {
+      // The last sample also stands for the requests after it, so the count of each method is exact.
+      const after = method.gap - method.left;
+      if (method.last !== undefined) method.last.weight += after;
+      const requests = method.requests + after;
+      const wanted = samplesPerSecond + requests / requestsPerExtraSample;
+      this.requests[method.kind] += requests;
+      method.stride = Math.max(1, Math.round(requests / wanted));
+      method.samplesLeft = Math.ceil(2 * wanted);
+      method.left = method.gap = 1;
+      method.requests = 0;
+      method.last = undefined;
+    }
+    if (this.#samples.length === 0) return;
+    const tally = this.periods.current((sinceMs + this.#tickedAtMs) / 2);
+    for (const { row, weight } of this.#samples) tally.addSample(row, weight);
+    tally.addSlow(this.#slow, this.#slowCount);
+    this.#samples = [];
+    this.#slow = [];
+    this.#slowCount = this.#slowFloorMs = 0;
+  }
+
+  /** The requests of a window that ends at the last tick. */
+  sum(windowMs: number): ReturnType<Periods["sum"]> {
+    return this.periods.sum(windowMs, this.#tickedAtMs);
+  }
+}
+
+/** The first word of a User-Agent header. Clients choose it, so only a few harmless characters are kept. */
+export function agentName(header: string | undefined): string {
+  const word = /^[\w.+/-]{1,40}/.exec(header ?? "")?.[0] ?? "";
+  // A part of a string keeps all of it in memory, so that of a long header is copied.
+  return header !== undefined && header.length > 256 ? Buffer.from(word).toString() : word;
+}
+
+export function userName(user: string): string {
+  return user.length > nameCharactersMax ? `${user.slice(0, nameCharactersMax)}…` : user;
+}
+
+function subjectOf(method: string, { trace, caller, userAgent }: TracedCall, client: string): Subject {
+  const user = userName(caller.user);
+  const agent = agentName(userAgent);
+  if (trace.keys === undefined) return { method, client, user, agent };
+  const { key, isPrefix } = spanOfKeys(trace.keys);
+  return { method, client, user, agent, key, isPrefix };
+}
+
+function rowOf(method: MethodCounter, call: TracedCall, sizes: Sizes, durationMs: number | undefined, error: string | undefined): Row {
+  const { trace, remote } = call;
+  const port = remote.lastIndexOf(":");
+  return {
+    of: subjectOf(method.name, call, port === -1 ? remote : remote.slice(0, port)),
+    requests: 1,
+    samples: 1,
+    writes: trace.writes ? 1 : 0,
+    failed: error === undefined ? 0 : 1,
+    found: trace.found,
+    bytes: sizes.requestBytes + sizes.answerBytes + trace.streamedBytes,
+    busyMs: trace.busyMs,
+    timed: durationMs === undefined ? 0 : 1,
+    totalMs: durationMs ?? 0,
+    longestMs: durationMs ?? 0,
+  };
+}

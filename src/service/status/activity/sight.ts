@@ -1,0 +1,29 @@
+/** Decides what a caller may learn about the requests of others. */
+import type { Caller } from "../../../api/caller";
+import { emptyBytes, fromBinaryString, prefixRangeEnd } from "../../../bytes";
+import type { AuthTable } from "../../../state/auth/auth-table";
+import { keyRange } from "../../../state/mvcc/key-range";
+import type { Subject } from "./report";
+
+export interface Sight {
+  /** True for root, and for everybody while authentication is off. */
+  readonly seesAll: boolean;
+  /** Others see their own requests only, and keys and prefixes that they may read whole. */
+  sees(subject: Subject): boolean;
+}
+
+export const fullSight: Sight = { seesAll: true, sees: () => true };
+
+/** The member itself gets no exception here: what it renders in its own name may be sent to any reader. */
+export function sightOf(auth: AuthTable, caller: Caller): Sight {
+  if (!auth.enabled || auth.refusalOfRoot(caller) === undefined) return fullSight;
+  return {
+    seesAll: false,
+    sees({ client, user, key, isPrefix }) {
+      if (client !== undefined && (caller.user === "" || user !== caller.user)) return false;
+      if (key === undefined) return true;
+      const end = isPrefix === true ? prefixRangeEnd(fromBinaryString(key)) : emptyBytes;
+      return auth.refusalOf(caller, keyRange(fromBinaryString(key || "\0"), end), "read") === undefined;
+    },
+  };
+}

@@ -1,0 +1,57 @@
+/** What a request has done and when, noted on its way through the member. It explains slow requests. */
+
+/** The keys of a request, as in etcd's messages. */
+export interface TracedKeys {
+  readonly key: Uint8Array;
+  readonly rangeEnd?: Uint8Array;
+}
+
+/**
+ * Every request has one, so noting must cost next to nothing: the times are those that the member reads
+ * anyway. They are monotonic, and 0 for a point that the request has not passed.
+ */
+export class Trace {
+  keys: TracedKeys | undefined = undefined;
+  writes = false;
+  /** When the request began to wait for consensus. */
+  askedAtMs = 0;
+  /** When its entry was committed and next to be applied, or its read index was applied. */
+  agreedAtMs = 0;
+  /** When reading or applying began and ended. */
+  beganAtMs = 0;
+  endedAtMs = 0;
+  /** How long it kept the event loop busy. Long work pauses between slices, so this can be much less. */
+  busyMs = 0;
+  /** The number of keys that a range returned or counted. */
+  found = 0;
+  /** Bytes of a response that was sent in parts. */
+  streamedBytes = 0;
+
+  constructor(readonly startedAtMs: number) {}
+
+  applied(beganAtMs: number, tookMs: number): void {
+    this.agreedAtMs = this.beganAtMs = beganAtMs;
+    this.endedAtMs = beganAtMs + tookMs;
+    this.busyMs += tookMs;
+  }
+}
+
+export const stageNames = ["receive", "consensus", "queue", "execute", "respond"] as const;
+export type Stage = (typeof stageNames)[number];
+
+/** Divides a request's duration into stages. The time of one that failed goes to the stage that it was in. */
+export function stagesOf(trace: Trace, durationMs: number): Record<Stage, number> {
+  const { startedAtMs, askedAtMs, agreedAtMs, beganAtMs, endedAtMs } = trace;
+  const endMs = startedAtMs + durationMs;
+  const passed = [askedAtMs, agreedAtMs, beganAtMs, endedAtMs];
+  const last = passed.findLastIndex((atMs) => atMs > 0);
+  const stages = { receive: 0, consensus: 0, queue: 0, execute: 0, respond: 0 };
+  if (last === -1) return { ...stages, execute: durationMs };
+  let sinceMs = startedAtMs;
+  stageNames.forEach((stage, at) => {
+    const untilMs = at > last ? endMs : Math.min(endMs, Math.max(sinceMs, passed[at]!));
+    stages[stage] = untilMs - sinceMs;
+    sinceMs = untilMs;
+  });
+  return stages;
+}
