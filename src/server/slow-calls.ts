@@ -1,13 +1,13 @@
 /** Logs slow unary calls with etcd's message and fields, because tools and people search for them. */
-import { type DescMessage, fromBinary, type MessageShape, toBinary } from "@bufbuild/protobuf";
-import { concatBytes } from "../bytes";
+import { create, type DescMessage, fromBinary, type MessageShape, toBinary } from "@bufbuild/protobuf";
+import { concatBytes, emptyBytes } from "../bytes";
 import { goDuration } from "../go-duration";
 import type { LogFields, Logger } from "../log";
-import { Histogram } from "../metrics/instruments";
+import type { GrpcCode } from "../errors";
 import {
   DeleteRangeResponseSchema,
   KV,
-  RangeResponseSchema,
+RangeRequestSchema,  RangeResponseSchema,
   RequestOpSchema,
   type TxnRequest,
   TxnResponseSchema,
@@ -15,7 +15,7 @@ import {
 import { loggable } from "../proto/loggable";
 import { type Answer } from "../api/call";
 import { EncodedMessage } from "../proto/encoded-message";
-import type { GrpcObserver, HandledCall } from "../api/observer";
+import type { HandledCall, HttpRequest } from "../api/observer";
 import type { Method } from "../api/methods";
 
 /**
@@ -24,55 +24,64 @@ import type { Method } from "../api/methods";
  */
 const linesPerSecond = 50;
 
-/** Counts calls, and logs unary ones that took longer than `warningMs`. */
-export function slowCallReporter(
-  counts: Required<GrpcObserver>,
-  warningMs: number,
-  log: Logger,
-  durations: Histogram,
-): GrpcObserver {
-  let secondBeganMs = -Infinity;
-  let lines = 0;
-  let leftOut = 0;
-  const report = (fields: () => LogFields): void => {
+export class SlowCallLog {
+  #secondBeganMs = -Infinity;
+  #lines = 0;
+  #leftOut = 0;
+
+  constructor(
+    readonly warningMs: number,
+    private readonly log: Logger,
+  ) {}
+
+  rpc(method: Method, code: GrpcCode, durationMs: number, call: HandledCall): void {
+    this.#report(() => ({ ...statsOf(method, durationMs, call), code }));
+  }
+
+  /** REST requests of keys get the same line. */
+  rest(name: string, status: number, durationMs: number, { trace, remote, requestBytes, answerBytes }: HttpRequest): void {
+    const { key = emptyBytes, rangeEnd = emptyBytes } = trace.keys ?? {};
+    this.#report(() => ({
+      ...timesOf(durationMs),
+      remote,
+      "response type": name,
+      "request count": trace.writes ? 1 : 0,
+      "request size": requestBytes,
+      "response count": trace.found,
+      "response size": answerBytes,
+      "request content": loggable(RangeRequestSchema, create(RangeRequestSchema, { key, rangeEnd })),
+      status,
+    }));
+  }
+
+  #report(fields: () => LogFields): void {
     const nowMs = performance.now();
-    if (nowMs - secondBeganMs >= 1_000) {
-      secondBeganMs = nowMs;
-      lines = 0;
+    if (nowMs - this.#secondBeganMs >= 1_000) {
+      this.#secondBeganMs = nowMs;
+      this.#lines = 0;
     }
-    if (++lines > linesPerSecond) {
-      leftOut++;
+    if (++this.#lines > linesPerSecond) {
+      this.#leftOut++;
       return;
     }
-    log.warn("request stats", leftOut === 0 ? fields() : { ...fields(), suppressed: leftOut });
-    leftOut = 0;
-  };
-  return {
-    started: (method) => counts.started(method),
-    received: (method, bytes) => counts.received(method, bytes),
-    sent: (method, bytes) => counts.sent(method, bytes),
-    clientRequest: (type, version) => counts.clientRequest(type, version),
-    streamFailed: (method, direction) => counts.streamFailed(method, direction),
-    handled(method, code, durationMs, call) {
-      counts.handled(method, code, durationMs);
-      if (method.kind !== "unary") return;
-      durations.observe(durationMs / 1_000);
-      if (durationMs >= warningMs) report(() => ({ ...statsOf(method, durationMs, call), code }));
-    },
-  };
+    this.log.warn("request stats", this.#leftOut === 0 ? fields() : { ...fields(), suppressed: this.#leftOut });
+    this.#leftOut = 0;
+  }
+}
+
+function timesOf(durationMs: number): LogFields {
+  return { "start time": new Date(Date.now() - durationMs).toISOString(), "time spent": goDuration(durationMs) };
 }
 
 /**
  * The fields of etcd's log line. As in etcd, calls of other services than KV get -1 for all counts and no
  * content, because the content might be secret.
  */
-function statsOf({ desc, path }: Method, durationMs: number, call: HandledCall | undefined): LogFields {
-  const known = call !== undefined && desc.parent === KV && desc !== KV.method.compact;
+function statsOf({ desc, path }: Method, durationMs: number, call: HandledCall): LogFields {
+  const known = desc.parent === KV && desc !== KV.method.compact;
   const counted = known ? countsOf(desc, call) : undefined;
   return {
-    "start time": new Date(Date.now() - durationMs).toISOString(),
-    "time spent": goDuration(durationMs),
-    remote: call?.remote ?? "",
+...timesOf(durationMs), remote: call.remote,
     "response type": path,
     "request count": counted?.written ?? -1,
     "request size": counted?.requestBytes ?? -1,

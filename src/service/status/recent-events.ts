@@ -5,6 +5,7 @@
 
 import { type Static, Type } from "@sinclair/typebox";
 import { oneOf } from "../../member/requests/peer-json";
+import { marks } from "./series";
 
 export const ClusterEventShape = Type.Object({
   /** Milliseconds since 1970, by the clock of the member that saw the event. */
@@ -27,18 +28,23 @@ export interface Observed {
   readonly reached: ReadonlySet<string>;
   readonly compactedRevision: number;
   readonly snapshotsInstalled: number;
+readonly snapshotsTaken: number;
   /** The longest time in the last second that the event loop was blocked, in milliseconds. */
   readonly stallMs: number;
 }
 
 const keptMax = 64;
 const stallWorthTellingMs = 500;
+/** Within this time only a much longer stall is told, so that stalls do not push out all other events. */
+const stallPauseMs = 60_000;
 
 export class RecentEvents {
   readonly #self: string;
   #events: ClusterEvent[] = [];
   #before: Observed | undefined;
   readonly #lost = new Set<string>();
+  #marks = 0;
+  #toldStall = { atMs: -Infinity, stallMs: 0 };
 
   constructor(self: string) {
     this.#self = self;
@@ -49,6 +55,13 @@ export class RecentEvents {
     return this.#events;
   }
 
+  /** The marks for the plots since the last call. */
+  takeMarks(): number {
+    const taken = this.#marks;
+    this.#marks = 0;
+    return taken;
+  }
+
   observe(now: Observed, atMs: number): void {
     const before = this.#before;
     this.#before = now;
@@ -56,26 +69,33 @@ export class RecentEvents {
       now.members.find((member) => member.id === id)?.name ||
       before?.members.find((member) => member.id === id)?.name ||
       id;
-    const tell = (tone: EventTone, text: string): void => {
+    const tell = (tone: EventTone, text: string, mark = 0): void => {
+this.#marks |= mark;
       this.#events = [{ atMs, seenBy: this.#self, tone, text }, ...this.#events.slice(0, keptMax - 1)];
     };
     if (before === undefined) {
       tell("muted", `${nameOf(this.#self)} started`);
       return;
     }
-    for (const { id, learner } of now.members) {
-      const earlier = before.members.find((member) => member.id === id);
-      if (earlier === undefined) tell("muted", `${nameOf(id)} added as a ${learner ? "learner" : "voter"}`);
-      else if (earlier.learner && !learner) tell("muted", `${nameOf(id)} promoted to voter`);
+    const earlierOf = (id: string) => before.members.find((member) => member.id === id);
+    if (now.members.some(({ id, name }) => name !== "" && !earlierOf(id)?.name)) {
+      this.#events = this.#events.map((event) => withNames(event, nameOf));
     }
-    for (const { id } of before.members) {
-      if (!now.members.some((member) => member.id === id)) tell("warn", `${nameOf(id)} removed`);
+    // A member that joins, or installs a snapshot, learns of changes that were made long ago.
+    if (earlierOf(this.#self)?.name && now.snapshotsInstalled === before.snapshotsInstalled) {
+      for (const { id, learner } of now.members) {
+        const earlier = earlierOf(id);
+        if (earlier === undefined) tell("muted", `${nameOf(id)} added as a ${learner ? "learner" : "voter"}`, marks.membership);
+        else if (earlier.learner && !learner) tell("muted", `${nameOf(id)} promoted to voter`, marks.membership);
+      }
+      for (const { id } of before.members) {
+        if (!now.members.some((member) => member.id === id)) tell("warn", `${nameOf(id)} removed`, marks.membership);
+      }
     }
-    if (now.leader !== before.leader) {
-      if (now.leader === undefined) tell("bad", "The leader was lost");
-      else tell("muted", `${nameOf(now.leader)} leads in term ${now.term}`);
-    } else if (now.term !== before.term && now.leader !== undefined) {
-      tell("muted", `${nameOf(now.leader)} leads in term ${now.term}`);
+    if (now.leader === undefined) {
+      if (before.leader !== undefined) tell("bad", "The leader was lost");
+    } else if (now.leader !== before.leader || now.term !== before.term) {
+      tell("muted", `${nameOf(now.leader)} leads in term ${now.term}`, marks.election);
     }
     for (const { id } of now.members) {
       if (before.reached.has(id) && !now.reached.has(id)) {
@@ -97,12 +117,20 @@ export class RecentEvents {
       tell("muted", `Compacted to revision ${now.compactedRevision}`);
     }
     if (now.snapshotsInstalled > before.snapshotsInstalled) {
-      tell("muted", `${nameOf(this.#self)} installed a snapshot of the leader`);
+      tell("muted", `${nameOf(this.#self)} installed a snapshot of the leader`, marks.snapshot);
     }
-    if (now.stallMs >= stallWorthTellingMs) {
-      tell("warn", `${nameOf(this.#self)} stood still for ${(now.stallMs / 1_000).toFixed(1)} s`);
+    if (now.snapshotsTaken > before.snapshotsTaken) tell("muted", `${nameOf(this.#self)} took a snapshot`, marks.snapshot);
+    const isNews = atMs - this.#toldStall.atMs >= stallPauseMs || now.stallMs >= 2 * this.#toldStall.stallMs;
+    if (now.stallMs >= stallWorthTellingMs && isNews) {
+this.#toldStall = { atMs, stallMs: now.stallMs };
+      tell("warn", `${nameOf(this.#self)} stalled for ${(now.stallMs / 1_000).toFixed(1)} s`);
     }
   }
+}
+
+/** Replaces the ids in an event, which stand for members that had no name yet. */
+export function withNames(event: ClusterEvent, nameOf: (id: string) => string): ClusterEvent {
+  return { ...event, text: event.text.replace(/(?<!\S)[0-9a-f]{16}(?!\S)/, nameOf) };
 }
 
 /** Merges the events of several members, newest first. An event that several of them saw is listed once. */

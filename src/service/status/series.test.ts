@@ -63,7 +63,7 @@ test("events are what changed, and each is told once for the cluster", () => {
     alarms: [],
     reached: new Set(["2"]),
     compactedRevision: -1,
-    snapshotsInstalled: 0,
+    snapshotsInstalled: 0, snapshotsTaken: 0,
     stallMs: 0,
   };
   const seen = ["1", "2"].map((self) => {
@@ -77,10 +77,10 @@ test("events are what changed, and each is told once for the cluster", () => {
     return events.latest;
   });
   expect(mergedEvents(seen, 20).map(({ text }) => text)).toEqual([
-    "n1 stood still for 0.7 s",
+    "n1 stalled for 0.7 s",
     "n2 leads in term 3",
     "n2 removed",
-    "n2 stood still for 0.7 s",
+    "n2 stalled for 0.7 s",
     "Alarm NOSPACE of n2 disarmed",
     "n2 cannot be reached",
     "The leader was lost",

@@ -1,9 +1,10 @@
 /**
- * The figures of one member for the last hour, one point every five seconds. They are
- * always recorded, and take 64 KB.
+ * The figures of one member in ring buffers: an hour with a point every five seconds, and a day with one
+ * every minute. They are always recorded, and take 170 KB.
  */
 import { Type } from "@sinclair/typebox";
 
+/** Members exchange points as lists in this order, so new names go to the end. */
 export const seriesNames = [
   "requestsPerSecond",
   "requestP99Ms",
@@ -15,78 +16,128 @@ export const seriesNames = [
   "databaseBytes",
   "memoryBytes",
   "term",
+  "marks",
+  "cpuPercent",
+  "stallMs",
+  "rangePerSecond",
+  "putPerSecond",
+  "txnPerSecond",
+  "deletePerSecond",
+  "otherPerSecond",
 ] as const;
 export type SeriesName = (typeof seriesNames)[number];
+export type Figures = Readonly<Partial<Record<SeriesName, number | null | undefined>>>;
+
+/** The bits of the figure `marks`: what happened since the point before. */
+export const marks = { election: 1, snapshot: 2, membership: 4 } as const;
 
 export const seriesStepMs = 5_000;
 export const seriesPoints = 720;
+export const rings = {
+  hour: { stepMs: seriesStepMs, points: seriesPoints },
+  day: { stepMs: 60_000, points: 1_440 },
+} as const;
+export type RingName = keyof typeof rings;
 
 /** The figures of one point, in the order of `seriesNames`. A figure that was not measured is null. */
 type SeriesPoint = readonly (number | null)[];
 
-/** Consecutive points, one for each step of `seriesStepMs`. A step for which there is no point is null. */
+/** Consecutive points, one for each step. A step for which there is no point is null. */
 interface SeriesPiece {
-  /** The number of the first point's step: milliseconds since 1970, divided by `seriesStepMs`. */
+  /** The number of the first point's step: milliseconds since 1970, divided by the length of a step. */
   readonly from: number;
-  readonly points: readonly (SeriesPoint | null)[];
+  readonly points: readonly unknown[];
 }
-export const SeriesPieceShape = Type.Object({
-  from: Type.Integer(),
-  points: Type.Array(Type.Union([Type.Array(Type.Union([Type.Number(), Type.Null()])), Type.Null()])),
-});
+/** {@link Series.take} checks the points, because a schema takes too long for thousands of numbers. */
+export const SeriesPieceShape = Type.Object({ from: Type.Integer({ minimum: 0 }), points: Type.Array(Type.Unknown()) });
+
+const width = seriesNames.length;
 
 export class Series {
-  readonly #steps = new Float64Array(seriesPoints).fill(-1);
-  readonly #points: (SeriesPoint | null)[] = Array.from({ length: seriesPoints }, () => null);
+  readonly stepMs: number;
+  readonly points: number;
+  readonly #steps: Int32Array;
+  /** NaN where nothing was measured. */
+  readonly #figures: Float32Array;
   #last = -1;
+
+  constructor(ring: RingName = "hour") {
+    ({ stepMs: this.stepMs, points: this.points } = rings[ring]);
+    this.#steps = new Int32Array(this.points).fill(-1);
+    this.#figures = new Float32Array(this.points * width);
+  }
 
   /** The latest step that has a point, or -1 if there is none yet. */
   get last(): number {
     return this.#last;
   }
 
-  add(wallMs: number, figures: Readonly<Partial<Record<SeriesName, number>>>): void {
-    this.put(
-      Math.floor(wallMs / seriesStepMs),
-      seriesNames.map((name) => {
-        const figure = figures[name];
-        // Four digits are enough for a plot, and keep the messages between members small.
-        return figure === undefined || !Number.isFinite(figure) ? null : Number(figure.toPrecision(4));
-      }),
-    );
+  add(wallMs: number, figures: Figures): void {
+    this.#put(Math.floor(wallMs / this.stepMs), seriesNames.map((name) => figures[name]));
   }
 
-  put(step: number, point: SeriesPoint): void {
-    const slot = step % seriesPoints;
+  /** Adds the point of one step, combined from the points of a series with shorter steps. */
+  addFrom(finer: Series, step: number): void {
+    const count = this.stepMs / finer.stepMs;
+    this.#put(step, seriesNames.map((name) => finer.column(name, step * count, (step + 1) * count - 1, count)[0]));
+  }
+
+  #put(step: number, point: readonly unknown[]): void {
+    const slot = step % this.points;
     this.#steps[slot] = step;
-    this.#points[slot] = point;
-    this.#last = Math.max(this.#last, step);
+    for (let at = 0; at < width; at++) {
+      const figure = point[at];
+      this.#figures[slot * width + at] = typeof figure === "number" && Number.isFinite(figure) ? figure : NaN;
+    }
+    this.#last = step;
+  }
+
+  #has(step: number): boolean {
+    return this.#steps[step % this.points] === step && step > this.#last - this.points;
   }
 
   at(step: number): SeriesPoint | null {
-    const slot = step % seriesPoints;
-    return this.#steps[slot] === step && step > this.#last - seriesPoints ? this.#points[slot]! : null;
+    if (!this.#has(step)) return null;
+    const first = (step % this.points) * width;
+    // Three decimals are enough for a plot, and keep the messages between members small.
+    return Array.from(this.#figures.subarray(first, first + width), (figure) =>
+      Number.isNaN(figure) ? null : Math.round(figure * 1_000) / 1_000,
+    );
   }
 
-  /** Returns the points after a step, at most those of the last hour. */
+  /** Returns the points after a step, as far as they are kept. */
   after(step: number): SeriesPiece {
-    const from = Math.max(step + 1, this.#last - seriesPoints + 1, 0);
+    const from = Math.max(step + 1, this.#last - this.points + 1, 0);
     const points: (SeriesPoint | null)[] = [];
     for (let at = from; at <= this.#last; at++) points.push(this.at(at));
     return { from, points };
   }
 
   take({ from, points }: SeriesPiece): void {
-    points.slice(-seriesPoints).forEach((point, at, kept) => {
-      if (point !== null) this.put(from + points.length - kept.length + at, point);
+    points.forEach((point, at) => {
+      if (Array.isArray(point)) this.#put(from + at, point);
     });
   }
 
-  /** Returns one figure for each step from `from` to `to`. Steps without it are null. */
-  column(name: SeriesName, from: number, to: number): (number | null)[] {
+  /**
+   * Returns one figure for each `together` steps from `from` to `to`, or null where there is none. Rates are
+   * averaged. Of the others the highest is taken, so that short peaks remain visible.
+   */
+  column(name: SeriesName, from: number, to: number, together = 1): (number | null)[] {
     const column = seriesNames.indexOf(name);
+    const isRate = name.endsWith("PerSecond") || name === "cpuPercent";
     const values: (number | null)[] = [];
-    for (let step = from; step <= to; step++) values.push(this.at(step)?.[column] ?? null);
+    for (let first = from; first <= to; first += together) {
+      let value = 0;
+      let count = 0;
+      for (let step = first; step < first + together; step++) {
+        const figure = this.#has(step) ? this.#figures[(step % this.points) * width + column]! : NaN;
+        if (Number.isNaN(figure)) continue;
+        count++;
+        value = isRate ? value + figure : name === "marks" ? value | figure : Math.max(value, figure);
+      }
+      values.push(count === 0 ? null : isRate ? value / count : value);
+    }
     return values;
   }
 }

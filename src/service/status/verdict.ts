@@ -2,9 +2,11 @@
  * Sums up the state of the cluster in one word and one sentence. The result depends only on the given
  * figures. A member's figures that are older than three seconds count as unknown.
  */
+import { fullSight, type Sight } from "./activity/sight";
+import { type Pace, type Slowness, slownessOf } from "./slowness";
 
-export type VerdictKind =
-  "healthy" | "at-risk" | "degraded" | "read-only" | "no-quorum" | "isolated" | "corrupt" | "unknown";
+export const verdictKinds = ["healthy", "slow", "at-risk", "degraded", "read-only", "no-quorum", "isolated", "corrupt", "unknown"] as const;
+export type VerdictKind = (typeof verdictKinds)[number];
 
 export interface Verdict {
   readonly kind: VerdictKind;
@@ -14,6 +16,8 @@ export interface Verdict {
   readonly sentence: string;
   /** What the operator should take care of, most urgent first. */
   readonly reasons: readonly string[];
+  /** The likeliest cause, if the cluster is slow. A degraded one can be slow too. */
+  readonly slowness?: Slowness;
 }
 
 /** What the verdict needs to know about one member. Figures are undefined if the member has not sent them. */
@@ -35,6 +39,7 @@ export interface JudgedMember {
   readonly diskFreeBytes?: number | undefined;
   readonly databaseBytes?: number | undefined;
   readonly quotaBytes?: number | undefined;
+  readonly pace?: Pace | undefined;
 }
 
 interface Judged {
@@ -52,7 +57,7 @@ const diskFreeWarningBytes = 1024 ** 3;
 const quotaWarningShare = 0.8;
 
 const words: Readonly<Record<VerdictKind, string>> = {
-  healthy: "Healthy",
+  healthy: "Healthy", slow: "Slow",
   "at-risk": "At risk",
   degraded: "Degraded",
   "read-only": "Read-only",
@@ -82,19 +87,26 @@ function counted(count: number, noun: string): string {
  * Returns the verdict. A learner that was added but has never started is only mentioned, because the
  * cluster does not depend on it yet.
  */
-export function judge({ self, members, alarms }: Judged): Verdict {
+export function judge({ self, members, alarms }: Judged, sight: Sight = fullSight): Verdict {
   const awaited = members.filter(({ learner, name }) => learner && name === "");
-  const found = judgeStarted({
-    self,
-    members: members.filter((member) => !awaited.includes(member)),
-    alarms,
-  });
+  const started = members.filter((member) => !awaited.includes(member));
+  const found = withSpeed(judgeStarted({ self, members: started, alarms }), slownessOf(started.filter(isFresh), sight));
   if (awaited.length === 0) return found;
   const sentence =
     awaited.length === 1
       ? "A learner that was added has not been started yet."
       : `${awaited.length} learners that were added have not been started yet.`;
   return { ...found, reasons: [...found.reasons, sentence] };
+}
+
+/** Slowness hurts now, so it comes before a risk. Where writes fail, it is only a symptom. */
+function withSpeed(found: Verdict, [slowness, ...further]: readonly Slowness[]): Verdict {
+  if (slowness === undefined) return found;
+  if (found.kind === "degraded") return { ...found, slowness, reasons: [...found.reasons, slowness.sentence] };
+  if (found.kind !== "healthy" && found.kind !== "at-risk") return found;
+  const risks = found.kind === "at-risk" ? [found.sentence] : [];
+  const reasons = [slowness.fix, ...further.slice(0, 2).map(({ sentence }) => sentence), ...risks];
+  return { ...verdict("slow", slowness.sentence, reasons), slowness };
 }
 
 function judgeStarted({ self, members, alarms }: Judged): Verdict {
@@ -162,11 +174,8 @@ function judgeStarted({ self, members, alarms }: Judged): Verdict {
     );
   }
   if (own.leader === undefined || dangers.length > 0) {
-    return verdict(
-      "at-risk",
-      dangers[0] ?? reasons[0]!,
-      [...reasons, ...dangers].slice(dangers.length > 0 ? 0 : 1),
-    );
+    const [first, ...further] = [...dangers, ...reasons];
+    return verdict("at-risk", first!, further);
   }
   if (voters.length === 1) {
     return verdict("at-risk", "Can lose 0 of 1: one member keeps no copy elsewhere.", [

@@ -1,0 +1,154 @@
+/** The verdict and the figures of all members, for `keelson status` and `keelson doctor`. */
+import { type Static, type TSchema, Type } from "@sinclair/typebox";
+import type { ClusterView, MemberView } from "../../service/status/cluster-status";
+import type { Machine } from "../../service/status/member-status";
+import { causes } from "../../service/status/slowness";
+import { freshMs, verdictKinds } from "../../service/status/verdict";
+import { json } from "../../transport/http/answer";
+import { operation, type Operation } from "../operation";
+import { flag } from "../parameters";
+import { Decimal, HexId, named } from "../schemas";
+
+const orNull = <Schema extends TSchema>(schema: Schema, description?: string) =>
+  Type.Union([schema, Type.Null()], description === undefined ? {} : { description });
+const oneOf = <Word extends string>(words: readonly Word[]) => Type.Unsafe<Word>(Type.Union(words.map((word) => Type.Literal(word))));
+const Time = Type.String({ format: "date-time" });
+const Texts = Type.Array(Type.String());
+
+const MemberShape = named("OverviewMember", {
+  id: HexId,
+  name: Type.String({ description: "Empty until it has started." }),
+  learner: Type.Boolean(),
+  peerUrls: Texts,
+  clientUrls: Texts,
+  figures: orNull(
+    named("MemberFigures", {
+      version: Type.String(),
+      settingsHash: Type.String({ description: "Of the settings that should be the same on all members." }),
+      uptimeSeconds: Type.Number(),
+      lagEntries: Type.Number(),
+      clockAheadMs: Type.Number({ description: "Compared with the member that answers." }),
+      keys: Type.Number(),
+      databaseBytes: Type.Number(),
+      quotaBytes: orNull(Type.Number()),
+      diskFreeBytes: orNull(Type.Number()),
+      requestsPerSecond: orNull(Type.Number()),
+      requestP99Ms: orNull(Type.Number(), "Of the last minute."),
+      fsyncP99Ms: orNull(Type.Number(), "Of the last minute."),
+      reaches: Type.Array(HexId, { description: "The members to which it has a connection." }),
+      openWithoutTls: Type.Boolean({ description: "Clients on other machines can connect unencrypted." }),
+    }),
+    "Null if it does not answer.",
+  ),
+  machine: Type.Optional(
+    named("MemberMachine", {
+      openFiles: Type.Number(),
+      openFilesMax: Type.Number(),
+      autoCompaction: Type.Boolean(),
+      syncs: Type.Boolean({ description: "False with --unsafe-no-fsync." }),
+      fsyncP99Ms: orNull(Type.Number(), "Since its start."),
+      certificates: Type.Array(named("CertificateEnd", { file: Type.String(), expiresAt: Time })),
+    }),
+  ),
+});
+
+const OverviewShape = named("Overview", {
+  clusterId: HexId,
+  memberId: HexId,
+  time: Time,
+  leader: orNull(HexId),
+  term: Decimal,
+  revision: Decimal,
+  compactedRevision: orNull(Decimal),
+  verdict: named("Verdict", {
+    kind: oneOf(verdictKinds),
+    word: Type.String(),
+    sentence: Type.String(),
+    reasons: Texts,
+    slowness: Type.Optional(named("Slowness", { cause: oneOf(causes), member: HexId, sentence: Type.String(), fix: Type.String() })),
+  }),
+  members: Type.Array(MemberShape),
+  alarms: Type.Array(named("OverviewAlarm", { type: oneOf(["nospace", "corrupt"]), member: HexId })),
+  lastBackup: orNull(named("LastBackup", { takenAt: Time, revision: Decimal, place: Type.String() })),
+});
+export type OverviewJson = Static<typeof OverviewShape>;
+
+const iso = (atMs: number): string => new Date(atMs).toISOString();
+const rounded = (value: number | undefined): number | null => (value === undefined ? null : Number(value.toPrecision(3)));
+
+function memberJson(member: MemberView, machine: Machine | undefined): Static<typeof MemberShape> {
+  const { id, name, learner, status, ageMs = Infinity } = member;
+  return {
+    id,
+    name,
+    learner,
+    peerUrls: [...member.peerUrls],
+    clientUrls: [...member.clientUrls],
+    figures:
+      status === undefined || ageMs > freshMs
+        ? null
+        : {
+            version: status.version,
+            settingsHash: status.settingsHash,
+            uptimeSeconds: Math.round(status.uptimeMs / 1_000),
+            lagEntries: member.lagEntries ?? 0,
+            clockAheadMs: Math.round(member.skewMs ?? 0),
+            keys: status.keys,
+            databaseBytes: status.databaseBytes,
+            quotaBytes: status.quotaBytes ?? null,
+            diskFreeBytes: status.diskFreeBytes ?? null,
+            requestsPerSecond: rounded(status.requestsPerSecond),
+            requestP99Ms: rounded(status.requestP99Ms),
+            fsyncP99Ms: rounded(status.fsyncP99Ms),
+            reaches: Object.keys(status.roundTripsMs),
+            openWithoutTls: !status.posture.loopbackOnly && !status.posture.clientTls,
+          },
+    ...(machine && {
+      machine: {
+        ...machine,
+        fsyncP99Ms: rounded(machine.fsyncP99Ms),
+        certificates: machine.certificates.map(({ file, atMs }) => ({ file, expiresAt: iso(atMs) })),
+      },
+    }),
+  };
+}
+
+function overviewJson(view: ClusterView, machines: ReadonlyMap<string, Machine> | undefined, compacted: number): OverviewJson {
+  const { verdict, lastBackup } = view;
+  return {
+    clusterId: view.clusterId,
+    memberId: view.self,
+    time: iso(Date.now()),
+    leader: view.leader ?? null,
+    term: String(view.term),
+    revision: String(view.revision),
+    compactedRevision: compacted < 0 ? null : String(compacted),
+    verdict: { ...verdict, reasons: [...verdict.reasons] },
+    members: view.members.map((member) => memberJson(member, machines?.get(member.id))),
+    alarms: [...view.alarms],
+    lastBackup:
+      lastBackup === undefined ? null : { takenAt: iso(lastBackup.takenAtMs), revision: String(lastBackup.revision), place: lastBackup.place },
+  };
+}
+
+export const getOverview: Operation = operation({
+  id: "getOverview",
+  method: "GET",
+  path: "/overview",
+  tag: "cluster",
+  summary: "Cluster status",
+  description: "The verdict of the console, and the figures of each member. All are asked now, for up to 1.5 s.",
+  rules: { permission: "user", learner: "serve" },
+  write: "no",
+  query: { machines: flag("Also file descriptors, certificates and other facts of each member's machine.") },
+  answers: {
+    200: { description: "This member's view; no quorum is needed for it.", content: [{ kind: "json", schema: OverviewShape }] },
+  },
+  problems: ["bad-parameter"],
+  examples: [{ summary: "Everything", target: "/overview?machines=true", status: 200 }],
+  async handle(request, { status, store }) {
+    const call = request.call();
+    const [view, machines] = await Promise.all([status.askedView(call), request.query.machines === true ? status.machines(call) : undefined]);
+    return json(200, overviewJson(view, machines, store.compactedRevision));
+  },
+});

@@ -1,0 +1,95 @@
+/** Passes the requests of all doors on to the metrics, the latency of the console, the sampler and the log. */
+import type { Method } from "../api/methods";
+import type { GrpcObserver, HttpObserver } from "../api/observer";
+import { GrpcCode, grpcCodeNames } from "../errors";
+import type { Histogram } from "../metrics/instruments";
+import type { MethodCounter, MethodKind, Sampler } from "../service/status/activity/sampler";
+import type { SlowCallLog } from "./slow-calls";
+
+const kinds: Readonly<Record<string, MethodKind>> = {
+  Range: "range",
+  RangeStream: "range",
+  getKey: "range",
+  listKeys: "range",
+  Put: "put",
+  putKey: "put",
+  Txn: "txn",
+  transact: "txn",
+  DeleteRange: "delete",
+  deleteKey: "delete",
+  deleteKeys: "delete",
+};
+/** These wait for other clients, so their duration says nothing about the server. */
+const waiting: ReadonlySet<string> = new Set(["Lock", "Campaign"]);
+/** Whoever watches the figures should not see mostly himself. */
+const uncounted: ReadonlySet<string> = new Set(["getActivity", "getOverview"]);
+const noSizes = { requestBytes: 0, answerBytes: 0 };
+
+export interface MeterParts {
+  readonly sampler: Sampler;
+  /** Durations of requests that read or write keys, in seconds. Others, such as Defragment, take long by nature. */
+  readonly latency: Histogram;
+  readonly slowCalls: SlowCallLog;
+}
+
+/** For gRPC and the gateway. On a stream in both directions, each message of the client counts as a request. */
+export function rpcMeter(counts: Required<GrpcObserver>, { sampler, latency, slowCalls }: MeterParts): GrpcObserver {
+  const rows = new Map<Method, { readonly counter: MethodCounter; readonly timed: boolean }>();
+  const rowOf = (method: Method) => {
+    let row = rows.get(method);
+    if (row === undefined) {
+      const { name } = method.desc;
+      row = { counter: sampler.counter(name, kinds[name]), timed: method.kind === "unary" && !waiting.has(name) };
+      rows.set(method, row);
+    }
+    return row;
+  };
+  return {
+    started: (method) => counts.started(method),
+    received(method, bytes, stream) {
+      counts.received(method, bytes);
+      if (stream === undefined || method.kind !== "bidi_streaming") return;
+      sampler.count(rowOf(method).counter, stream, { requestBytes: bytes, answerBytes: 0 }, undefined, undefined);
+    },
+    sent: (method, bytes) => counts.sent(method, bytes),
+    clientRequest: (type, version) => counts.clientRequest(type, version),
+    streamFailed: (method, direction) => counts.streamFailed(method, direction),
+    handled(method, code, durationMs, unary, call) {
+      counts.handled(method, code, durationMs);
+      if (call === undefined || method.kind === "bidi_streaming") return;
+      const { counter, timed } = rowOf(method);
+      if (timed && call.trace.keys !== undefined) latency.observe(durationMs / 1_000);
+      const error = code === GrpcCode.ok ? undefined : grpcCodeNames[code];
+      sampler.count(counter, call, unary ?? noSizes, timed ? durationMs : undefined, error);
+      if (unary !== undefined && durationMs >= slowCalls.warningMs) slowCalls.rpc(method, code, durationMs, unary);
+    },
+  };
+}
+
+/** For REST. */
+export function restMeter({ sampler, latency, slowCalls }: MeterParts): HttpObserver {
+  const counters = new Map<string, MethodCounter>();
+  return (operation, request, durationMs, status) => {
+    let counter = counters.get(operation);
+    if (counter === undefined) {
+      if (uncounted.has(operation)) return;
+      const name = operation.replace(/(?:Base)?64$/, "");
+      counters.set(operation, (counter = sampler.counter(`REST ${name}`, kinds[name])));
+    }
+    sampler.count(counter, request, request, durationMs, errorOf(status));
+    if (durationMs === undefined || request.trace.keys === undefined) return;
+    latency.observe(durationMs / 1_000);
+    if (durationMs >= slowCalls.warningMs) slowCalls.rest(counter.name, status, durationMs, request);
+  };
+}
+
+/** For the console. A page may wait for other members, so it does not count for the latency. */
+export function consoleMeter({ sampler }: MeterParts): HttpObserver {
+  return (name, request, durationMs, status) =>
+    sampler.count(sampler.counter(name), request, request, request.trace.keys && durationMs, errorOf(status));
+}
+
+/** A missing key and a condition that does not hold are answers, as they are over gRPC. */
+function errorOf(status: number): string | undefined {
+  return status < 400 || status === 404 || status === 412 ? undefined : `HTTP ${status}`;
+}

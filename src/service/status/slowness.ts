@@ -1,0 +1,132 @@
+/** Decides whether a member is slow, and names the cause. It depends only on the given figures. */
+import { type Static, Type } from "@sinclair/typebox";
+import { fromBinaryString } from "../../bytes";
+import { type Row, RowShape } from "./activity/report";
+import type { Sight } from "./activity/sight";
+
+/**
+ * A member's speed in the last 15 seconds. Each figure is the middle one of three measurements, so that one
+ * hiccup or an election does not make a cluster slow.
+ */
+export const PaceShape = Type.Object({
+  requestP99Ms: Type.Number(),
+  fsyncP99Ms: Type.Number(),
+  stallMs: Type.Number(),
+  /** To the nearest member: the others need not be waited for. */
+  roundTripMs: Type.Number(),
+  /** 100 is one processor. */
+  cpuPercent: Type.Number(),
+  requestsPerSecond: Type.Number(),
+  /** The load that took the most time, and the time that its figures cover. */
+  heaviest: Type.Optional(Type.Object({ load: RowShape, coveredMs: Type.Number() })),
+});
+export type Pace = Readonly<Static<typeof PaceShape>>;
+
+export const slowRequestMs = 100;
+export const slowFsyncMs = 100;
+export const slowStallMs = 500;
+export const slowRoundTripMs = 50;
+const busyCpuPercent = 80;
+/** A load of large requests is named from this share of a member's time on. */
+const suspectShare = 0.1;
+/** From this share on, everybody waits for it, and less latency is enough to say so. */
+const hogShare = 0.3;
+const hoggedRequestMs = 20;
+
+/** In the order in which they are blamed: a busy event loop also makes syncs and round trips look slow. */
+export const causes = ["load", "stall", "disk", "processor", "network", "unknown"] as const;
+
+export interface Slowness {
+  readonly cause: (typeof causes)[number];
+  /** The member's id. */
+  readonly member: string;
+  readonly sentence: string;
+  readonly fix: string;
+}
+
+const counted = (count: number): string => String(Math.round(count)).replace(/\B(?=(?:\d{3})+$)/g, ",");
+const duration = (ms: number): string => (ms < 999.5 ? `${Math.round(ms)} ms` : `${(ms / 1_000).toFixed(1)} s`);
+
+function often(perSecond: number): string {
+  if (perSecond >= 1.5) return `${counted(perSecond)} times a second`;
+  return perSecond > 2 / 3 ? "once a second" : `every ${Math.round(1 / perSecond)} s`;
+}
+
+const isList = ({ found, requests, writes }: Row): boolean => writes === 0 && found >= 2 * requests;
+
+/** Says what a client does. A reader who may not see its address or its keys gets the rest. */
+function loadWords({ load, coveredMs }: NonNullable<Pace["heaviest"]>, sight: Sight): string {
+  const { method, client = "", user = "", key } = load.of;
+  const address = client === "@" ? "a Unix socket" : client;
+  const who = sight.sees({ client, user }) ? ` (${user === "" ? "" : `${user} at `}${address})` : "";
+  const prefix = key && sight.sees({ key, isPrefix: true }) ? Buffer.from(fromBinaryString(key)).toString() : "";
+  const does = isList(load)
+    ? `lists ${counted(load.found / Math.max(1, load.requests - load.failed))} keys${prefix && ` of ${prefix}`}`
+    : `calls ${method}${prefix && ` on ${prefix}`}`;
+  return `One client${who} ${does} ${often((1_000 * load.requests) / coveredMs)}.`;
+}
+
+function findingsOf(name: string, pace: Pace, othersWait: boolean, sight: Sight): Omit<Slowness, "member">[] {
+  const found: Omit<Slowness, "member">[] = [];
+  const { heaviest, requestP99Ms } = pace;
+  const waits = requestP99Ms >= slowRequestMs;
+  if (heaviest !== undefined && heaviest.load.busyMs >= heaviest.load.requests) {
+    const share = heaviest.load.busyMs / heaviest.coveredMs;
+    if ((othersWait && share >= suspectShare) || (share >= hogShare && requestP99Ms >= hoggedRequestMs)) {
+      const cure = isList(heaviest.load) ? "Have it list once and then watch, or read in pages." : "Have it send smaller or fewer requests.";
+      const fix = `That takes ${Math.min(100, Math.round(100 * share))} % of ${name}'s time. ${cure}`;
+      found.push({ cause: "load", sentence: loadWords(heaviest, sight), fix });
+    }
+  }
+  if (pace.stallMs >= slowStallMs) {
+    found.push({
+      cause: "stall",
+      sentence: `${name} keeps stalling, for ${duration(pace.stallMs)} at a time.`,
+      fix: "Check its machine for CPU limits, swapping and busy neighbours.",
+    });
+  }
+  if (pace.fsyncP99Ms >= slowFsyncMs || (waits && pace.fsyncP99Ms >= requestP99Ms / 2)) {
+    found.push({
+      cause: "disk",
+      sentence: `The disk of ${name} takes ${duration(pace.fsyncP99Ms)} for an fsync (p99).`,
+      fix: "Writes wait for it. Move other work off that disk, or use a faster one.",
+    });
+  }
+  if (waits && pace.cpuPercent >= busyCpuPercent) {
+    found.push({
+      cause: "processor",
+      sentence: `${name} is out of processor time at ${counted(pace.requestsPerSecond)} requests a second.`,
+      fix: `${heaviest === undefined ? "" : `${loadWords(heaviest, sight)} `}Send less, or spread the clients over more members.`,
+    });
+  }
+  if (waits && pace.roundTripMs >= slowRoundTripMs) {
+    found.push({
+      cause: "network",
+      sentence: `A round trip from ${name} to the nearest member takes ${duration(pace.roundTripMs)}.`,
+      fix: "Every write and linearizable read needs one. Check the network between the members.",
+    });
+  }
+  if (waits) {
+    found.push({
+      cause: "unknown",
+      sentence: `Requests on ${name} take ${duration(requestP99Ms)} (p99).`,
+      fix: "The stages of the slow requests show where they wait.",
+    });
+  }
+  return found;
+}
+
+/** What makes these members slow, the likeliest cause first. Empty if none is slow. */
+export function slownessOf(
+  members: readonly { readonly id: string; readonly name: string; readonly pace?: Pace | undefined }[],
+  sight: Sight,
+): Slowness[] {
+  // A load on the leader may only show in the latency of its followers.
+  const anyWaits = members.some(({ pace }) => (pace?.requestP99Ms ?? 0) >= slowRequestMs);
+  return members
+    .toSorted((a, b) => (b.pace?.requestP99Ms ?? 0) - (a.pace?.requestP99Ms ?? 0))
+    .flatMap(({ id, name, pace }) =>
+      pace === undefined ? [] : findingsOf(name || id, pace, anyWaits, sight).map((found) => ({ ...found, member: id })),
+    )
+    .sort((a, b) => causes.indexOf(a.cause) - causes.indexOf(b.cause));
+}
