@@ -22,17 +22,34 @@ export class Trace {
   endedAtMs = 0;
   /** How long it kept the event loop busy. Long work pauses between slices, so this can be much less. */
   busyMs = 0;
-  /** The number of keys that a range returned or counted. */
+  /** The number of keys that it has read. */
   found = 0;
   /** Bytes of a response that was sent in parts. */
   streamedBytes = 0;
 
   constructor(readonly startedAtMs: number) {}
 
+  touches(keys: TracedKeys | undefined): void {
+    this.keys = keys;
+  }
+
+  proposed(atMs: number): void {
+    this.writes = true;
+    this.askedAtMs = atMs;
+  }
+
   applied(beganAtMs: number, tookMs: number): void {
     this.agreedAtMs = this.beganAtMs = beganAtMs;
-    this.endedAtMs = beganAtMs + tookMs;
+    this.worked(beganAtMs, tookMs, 0);
+  }
+
+  /** Notes the work, or one slice of it. `beganAtMs` is undefined if its duration is only an estimate. */
+  worked(beganAtMs: number | undefined, tookMs: number, found: number): void {
     this.busyMs += tookMs;
+    this.found += found;
+    if (beganAtMs === undefined) return;
+    this.beganAtMs ||= beganAtMs;
+    this.endedAtMs = beganAtMs + tookMs;
   }
 }
 

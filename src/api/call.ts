@@ -6,6 +6,7 @@ import { type DescMessage, fromBinary, type MessageShape } from "@bufbuild/proto
 import { concatBytes } from "../bytes";
 import type { Idempotency } from "../idempotency";
 import { EncodedMessage } from "../proto/encoded-message";
+import type { Trace } from "../trace";
 import type { Caller } from "./caller";
 
 /** The response of a service: a message, or one that is already encoded. */
@@ -24,12 +25,22 @@ export interface Call {
   readonly caller: Caller;
   /** The client's address, such as "127.0.0.1:33188"; "@" on a Unix socket. Absent for the member's own calls. */
   readonly remote?: string | undefined;
+  /** The User-Agent header. */
+  readonly userAgent?: string | undefined;
+  /** Where services note what the request has done. Absent for the member's own calls. */
+  readonly trace?: Trace | undefined;
   /** A write with this key is applied only once, even if it is sent again. */
   readonly idempotency?: Idempotency | undefined;
   /** True after the caller cancelled, its deadline passed, its connection closed, or the server stops. */
   readonly canceled: boolean;
   /** Calls `listener` once when the call is canceled, or immediately if it already is. */
   onCancel(listener: () => void): void;
+}
+
+/** A request of a client, as those see it who count requests. */
+export interface TracedCall extends Pick<Call, "caller" | "userAgent"> {
+  readonly remote: string;
+  readonly trace: Trace;
 }
 
 export type UnaryHandler<Input extends DescMessage, Output extends DescMessage> = (

@@ -1,7 +1,7 @@
 /** What APIs report about their calls, for metrics and logs. */
 import type { DescMessage, Message } from "@bufbuild/protobuf";
 import type { GrpcCode } from "../errors";
-import type { Answer } from "./call";
+import type { Answer, TracedCall } from "./call";
 import type { Method } from "./methods";
 
 /** The properties of a unary call that has ended. */
@@ -16,6 +16,32 @@ export interface HandledCall {
   readonly answerBytes: number;
 }
 
+/** A request to REST or the console that has ended. */
+export interface HttpRequest extends TracedCall {
+  readonly requestBytes: number;
+  readonly answerBytes: number;
+}
+
+/** `durationMs` is undefined for streams and waits, because the client decides how long they last. */
+export type HttpObserver = (
+  operation: string,
+  request: HttpRequest,
+  durationMs: number | undefined,
+  status: number,
+) => void;
+
+/** An open gRPC connection. */
+export interface ConnectionFacts {
+  readonly remote: string;
+  readonly userAgent: string | undefined;
+  readonly ageMs: number;
+  /** Calls since it was opened. */
+  readonly callsBegun: number;
+  readonly activeCalls: number;
+  /** Bytes of responses that wait for the client. */
+  readonly unreadBytes: number;
+}
+
 /** Receives the events of gRPC calls. These functions run for every call, so they must be fast. */
 export interface GrpcObserver {
   /** A call of a known method has started. */
@@ -24,9 +50,9 @@ export interface GrpcObserver {
    * The call has ended with this status. `durationMs` does not include the time that the
    * client took to read the response.
    */
-  handled?(method: Method, code: GrpcCode, durationMs: number, call?: HandledCall): void;
+  handled?(method: Method, code: GrpcCode, durationMs: number, unary?: HandledCall, call?: TracedCall): void;
   /** A complete message was received. `bytes` does not include the five-byte prefix. */
-  received?(method: Method, bytes: number): void;
+  received?(method: Method, bytes: number, stream?: TracedCall): void;
   /** A message was passed to the connection. `bytes` does not include the five-byte prefix. */
   sent?(method: Method, bytes: number): void;
   /**

@@ -9,9 +9,17 @@ export class PlainCall extends Cancelable implements Call {
     readonly caller: Caller,
     readonly idempotency?: Idempotency,
     /** The request, which is only asked for its address when somebody needs that. */
-    private readonly request?: Pick<Call, "remote">,
+    private readonly request?: Pick<Call, "remote" | "userAgent" | "trace">,
   ) {
     super();
+  }
+
+  get trace(): Call["trace"] {
+    return this.request?.trace;
+  }
+
+  get userAgent(): string | undefined {
+    return this.request?.userAgent;
   }
 
   get remote(): string | undefined {

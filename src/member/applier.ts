@@ -144,6 +144,7 @@ export class Applier {
       this.slowCount++;
       this.#parts.host.slow(slowCommand(work.command, tookMs, warningApplyMs));
     }
+    work.proposal?.trace?.applied(work.startedAtMs, tookMs);
     work.proposal?.resolve(result);
     return "done";
   }

@@ -2,13 +2,15 @@
  * Figures that the console shows but the member itself does not know. They come from metrics, the operating
  * system and flags.
  */
+import { readdir, readFile } from "node:fs/promises";
 import { hasTls, isLoopback, type ServerOptions } from "../server-options";
 import { quotaBytesDefault } from "../limits";
 import type { Disk } from "../ports";
-import type { Measures, Posture } from "../service/status/member-status";
-import type { Buckets } from "../service/status/series";
+import type { Machine, Measures, Posture } from "../service/status/member-status";
+import { type Buckets, quantileMs } from "../service/status/series";
 import { Histogram } from "./instruments";
 import type { Metrics } from "./metrics";
+import { parseLimit } from "./process";
 
 const diskAgeMsMax = 5_000;
 const memoryAgeMsMax = 1_000;
@@ -57,6 +59,7 @@ export function consoleMeasures(
   disk: Disk,
   requests: Histogram,
   roundTripMs: Measures["roundTripMs"],
+  certificates: () => Readonly<Machine["certificates"]>,
 ): Measures {
   const settings = Object.entries(options.effectiveFlags).map(([name, value]) => ({
     name,
@@ -79,6 +82,22 @@ export function consoleMeasures(
       }
     }),
     roundTripMs,
+    cpuMs() {
+      const { user, system } = process.cpuUsage();
+      return (user + system) / 1_000;
+    },
+    snapshotsTaken: () => metrics.backend.snapshot.counts.reduce((sum, count) => sum + count, 0),
+    async machine() {
+      const fsyncP99Ms = quantileMs(metrics.wal.fsync.bounds, metrics.wal.fsync.counts, 0.99);
+      return {
+        openFiles: (await readdir("/proc/self/fd")).length,
+        openFilesMax: parseLimit(await readFile("/proc/self/limits", "utf8"), "Max open files"),
+        autoCompaction: options.autoCompaction !== undefined,
+        syncs: !options.unsafeNoFsync,
+        ...(fsyncP99Ms === undefined ? {} : { fsyncP99Ms }),
+        certificates: certificates().map(({ file, atMs }) => ({ file, atMs })),
+      };
+    },
     wallMs: () => Date.now(),
   };
 }

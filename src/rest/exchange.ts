@@ -5,6 +5,7 @@
 import { createHash } from "node:crypto";
 import type { DescMethod } from "@bufbuild/protobuf";
 import type { Idempotency } from "../idempotency";
+import { Trace } from "../trace";
 import { type Caller, nobody } from "../api/caller";
 import { PlainCall } from "../api/plain-call";
 import { basePath } from "../api/paths";
@@ -38,6 +39,9 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
   tail: Uint8Array = noBytes;
   /** True if the body of the response is a stream. */
   streaming = false;
+  readonly trace = new Trace(performance.now());
+  requestBytes = 0;
+  answerBytes = 0;
   readonly #calls: PlainCall[] = [];
   /** The RPCs that were called with the idempotency key so far. */
   readonly #steps: DescMethod[] = [];
@@ -57,6 +61,14 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
     this.url = `http://keelson${path}`;
     this.#rawPath = path.slice(basePath.length);
     this.#rawQuery = query;
+  }
+
+  get remote(): string {
+    return this.plain.remote ?? "@";
+  }
+
+  get userAgent(): string | undefined {
+    return this.header("user-agent");
   }
 
   header(name: string): string | undefined {
@@ -87,6 +99,7 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
       if (body.kind === "json") this.#checkMediaType(body.optional === true);
       if (this.header("content-range") !== undefined) throw partialBody();
       bytes = await this.plain.readBody(bytesMax);
+      this.requestBytes = bytes.length;
       const coding = this.header("content-encoding");
       if (coding !== undefined) bytes = await decompressed(bytes, coding, bytesMax);
       if (body.kind === "raw") this.body = bytes;
@@ -163,7 +176,7 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
   }
 
   call(rpc?: DescMethod): PlainCall {
-    const call = new PlainCall(this.caller, this.#stepIdempotency(rpc), this.plain);
+    const call = new PlainCall(this.caller, this.#stepIdempotency(rpc), this);
     this.#calls.push(call);
     if (this.#gone) call.cancel();
     return call;

@@ -6,6 +6,7 @@ import { StoreError } from "../errors";
 import { requestBytesMaxDefault } from "../limits";
 import type { Logger } from "../log";
 import { Admission } from "../api/admission";
+import type { HttpObserver } from "../api/observer";
 import { type Caller, nobody } from "../api/caller";
 import { type Answer, jsonBody, jsonHeaders } from "../transport/http/answer";
 import { bodyCheck } from "./body-checks";
@@ -36,8 +37,8 @@ interface RestOptions {
   readonly requestIdPrefix?: string;
   /** Called after an internal error after which the process must end. */
   readonly onFatal?: (error: Error) => void;
-  /** Called with the duration of each request, successful or not, except for streams. */
-  readonly answered?: (durationMs: number) => void;
+  /** Called for each request of an operation when it has ended, successful or not. */
+  readonly answered?: HttpObserver;
 }
 
 /** Elysia must return the operation's response unchanged, and not convert it to a `Response`. */
@@ -115,14 +116,16 @@ export class RestApi {
    * not use the API. Never rejects.
    */
   async ask(plain: PlainRequest, callerOf: () => Caller = () => nobody): Promise<Answer> {
-    const startedAtMs = performance.now();
     const exchange = new Exchange(plain, this.#requestId(plain), callerOf);
     const answer = (await this.#app.fetch(exchange as unknown as Request)) as unknown as Answer;
     if (!exchange.streaming) {
       this.#open.delete(exchange);
-      // Streams and waiting requests are not measured, because the client decides how long they last.
-      if (exchange.operation !== undefined && exchange.operation.endless !== true)
-        this.#options.answered?.(performance.now() - startedAtMs);
+      const { operation, trace } = exchange;
+      if (operation !== undefined) {
+        if (typeof answer.body !== "function") exchange.answerBytes = answer.body?.length ?? 0;
+        const durationMs = operation.endless === true ? undefined : performance.now() - trace.startedAtMs;
+        this.#options.answered?.(operation.id, exchange, durationMs, answer.status);
+      }
     }
     return { ...answer, headers: { ...answer.headers, "x-request-id": exchange.requestId } };
   }
@@ -180,6 +183,7 @@ export class RestApi {
     const end = (): void => {
       if (ended) return;
       ended = true;
+      this.#options.answered?.(operation.id, exchange, undefined, answer.status);
       this.#streams--;
       this.#open.delete(exchange);
     };

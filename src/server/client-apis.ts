@@ -17,7 +17,11 @@ import { clientNameOf } from "../transport/tls/client-check";
 import { GrpcServer } from "../transport/grpc/server";
 import { createHttpDoor } from "../transport/http/door";
 import { RestApi } from "../rest/rest";
-import { slowCallReporter } from "./slow-calls";
+import { hex16 } from "../ids";
+import { Sampler } from "../service/status/activity/sampler";
+import { slowRequestMs } from "../service/status/slowness";
+import { rpcMeter } from "./request-meter";
+import { SlowCallLog } from "./slow-calls";
 import { createHttpApis, type HttpApiBasics, httpApiBasics } from "./http-apis";
 import type { ServerPorts } from "./ports";
 import { createServices } from "./services";
@@ -64,7 +68,16 @@ export async function openClientApis(
   becomesReady: Promise<void> | undefined,
 ): Promise<Server> {
   const { services, methods, health, lease, access, logins } = createServices(member, options, log);
-  const observer = slowCallReporter(metrics.grpc, options.warningUnaryRequestMs, log, requests);
+  const slowMs = Math.min(slowRequestMs, options.warningUnaryRequestMs);
+  const sampler = new Sampler({ member: hex16(member.id), slowMs, clock: systemClock });
+  const meter = {
+    sampler,
+    latency: requests,
+    slowCalls: new SlowCallLog(options.warningUnaryRequestMs, log),
+  };
+  const observer = rpcMeter(metrics.grpc, meter);
+  const openConnections = (): number => ports.client.connections + (ports.http?.connections ?? 0);
+  let stallMs = 0;
   const view = {
     leaderKnown: () => member.keepsUp,
     isLearner: () => member.isLearner,
@@ -100,7 +113,18 @@ export async function openClientApis(
     logins,
     gateway,
     metrics,
-    requests,
+    meter,
+    activity: {
+      sampler,
+      watchStreams: () => services.watch.streams,
+      grpcConnections: () => grpc.connections(),
+      connections: openConnections,
+      takeStallMs() {
+        const takenMs = stallMs;
+        stallMs = 0;
+        return takenMs;
+      },
+    },
     measures,
     adminToken: ports.adminToken,
   });
@@ -123,9 +147,8 @@ export async function openClientApis(
   metrics.onScrape(() => {
     const counts = grpc.counts();
     metrics.lease.renewed.value = lease.renewed;
-    const connections = ports.client.connections + (ports.http?.connections ?? 0);
     metrics.keelson.connections.of("grpc").set(counts.connections);
-    metrics.keelson.connections.of("http").set(Math.max(0, connections - counts.connections));
+    metrics.keelson.connections.of("http").set(Math.max(0, openConnections() - counts.connections));
     metrics.keelson.watchQueuedBytes.set(services.watch.queuedBytes);
     metrics.keelson.responseBytesInFlight.set(
       counts.responseBytesInFlight + (gateway?.counts().answerBytes ?? 0),
@@ -141,7 +164,8 @@ export async function openClientApis(
     longest: metrics.keelson.longestStall,
     // A leader that was blocked for longer than a heartbeat interval sent its heartbeats too late.
     reportMs: options.heartbeatIntervalMs,
-    onStall: () => {
+    onStall: (lastedMs) => {
+      stallMs = Math.max(stallMs, lastedMs);
       if (member.isLeader) metrics.server.heartbeatSendFailures.inc();
     },
   });

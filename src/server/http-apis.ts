@@ -5,8 +5,9 @@ import { hex16, hexId } from "../ids";
 import { type Logger } from "../log";
 import { Member } from "../member/member";
 import { systemClock } from "../member/system";
-import { Histogram } from "../metrics/instruments";
 import { type Metrics } from "../metrics/metrics";
+import { Activity } from "../service/status/activity/activity";
+import type { ActivitySources } from "../service/status/activity/own-report";
 import { ClusterStatus } from "../service/status/cluster-status";
 import type { HttpLogins } from "../service/http-logins";
 import { HistoryService } from "../service/history";
@@ -26,6 +27,7 @@ import { RestApi } from "../rest/rest";
 import type { Gateway } from "../transport/gateway/gateway";
 import type { Admission } from "../api/admission";
 import { healthSource } from "./health-source";
+import { type MeterParts, restMeter } from "./request-meter";
 import type { Services } from "./services";
 
 export interface HttpApiBasics {
@@ -42,7 +44,8 @@ interface HttpApiParts extends HttpApiBasics {
   readonly services: Services;
   readonly logins: HttpLogins;
   readonly gateway: Gateway | undefined;
-  readonly requests: Histogram;
+  readonly meter: MeterParts;
+  readonly activity: ActivitySources;
   readonly measures: Measures;
   readonly adminToken: string | undefined;
 }
@@ -64,7 +67,7 @@ export function httpApiBasics({ options, log, member, metrics }: HttpApiBasics) 
 
 export function createHttpApis(parts: HttpApiParts) {
   const { options, log, fatal, member, admission, services, logins, gateway } = parts;
-  const { requests, measures, adminToken } = parts;
+  const { meter, activity, measures, adminToken } = parts;
   const snapshots = new Snapshots(member, () => systemClock.wallMs());
   const bootId = `${hexId(member.id)}-${Date.now().toString(36)}`;
   const wallMs = () => systemClock.wallMs();
@@ -73,6 +76,8 @@ export function createHttpApis(parts: HttpApiParts) {
     store: member.state,
     history: new HistoryService(member),
     browser: new KeyBrowser(member),
+    status: new ClusterStatus(member, systemClock, measures, activity, snapshots),
+    activity: new Activity(member, activity),
     overview: new Overview(member),
     snapshots,
     jobs: new Jobs(`${hex16(member.id)}-${Date.now().toString(36)}`, wallMs),
@@ -88,7 +93,7 @@ export function createHttpApis(parts: HttpApiParts) {
       requestBytesMax: options.requestBytesMax,
       requestIdPrefix: bootId,
       onFatal: fatal,
-      answered: (durationMs) => requests.observe(durationMs / 1_000),
+      answered: restMeter(meter),
     }),
     access,
     rate,
@@ -96,7 +101,7 @@ export function createHttpApis(parts: HttpApiParts) {
     explorerPage,
   );
   const pages = new Console({
-    services: { ...restServices, status: new ClusterStatus(member, systemClock, measures, snapshots) },
+    services: restServices,
     admission,
     access,
     log,

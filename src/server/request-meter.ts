@@ -33,13 +33,19 @@ export interface MeterParts {
 }
 
 /** For gRPC and the gateway. On a stream in both directions, each message of the client counts as a request. */
-export function rpcMeter(counts: Required<GrpcObserver>, { sampler, latency, slowCalls }: MeterParts): GrpcObserver {
+export function rpcMeter(
+  counts: Required<GrpcObserver>,
+  { sampler, latency, slowCalls }: MeterParts,
+): GrpcObserver {
   const rows = new Map<Method, { readonly counter: MethodCounter; readonly timed: boolean }>();
   const rowOf = (method: Method) => {
     let row = rows.get(method);
     if (row === undefined) {
       const { name } = method.desc;
-      row = { counter: sampler.counter(name, kinds[name]), timed: method.kind === "unary" && !waiting.has(name) };
+      row = {
+        counter: sampler.counter(name, kinds[name]),
+        timed: method.kind === "unary" && !waiting.has(name),
+      };
       rows.set(method, row);
     }
     return row;
@@ -49,7 +55,13 @@ export function rpcMeter(counts: Required<GrpcObserver>, { sampler, latency, slo
     received(method, bytes, stream) {
       counts.received(method, bytes);
       if (stream === undefined || method.kind !== "bidi_streaming") return;
-      sampler.count(rowOf(method).counter, stream, { requestBytes: bytes, answerBytes: 0 }, undefined, undefined);
+      sampler.count(
+        rowOf(method).counter,
+        stream,
+        { requestBytes: bytes, answerBytes: 0 },
+        undefined,
+        undefined,
+      );
     },
     sent: (method, bytes) => counts.sent(method, bytes),
     clientRequest: (type, version) => counts.clientRequest(type, version),
@@ -61,7 +73,8 @@ export function rpcMeter(counts: Required<GrpcObserver>, { sampler, latency, slo
       if (timed && call.trace.keys !== undefined) latency.observe(durationMs / 1_000);
       const error = code === GrpcCode.ok ? undefined : grpcCodeNames[code];
       sampler.count(counter, call, unary ?? noSizes, timed ? durationMs : undefined, error);
-      if (unary !== undefined && durationMs >= slowCalls.warningMs) slowCalls.rpc(method, code, durationMs, unary);
+      if (unary !== undefined && durationMs >= slowCalls.warningMs)
+        slowCalls.rpc(method, code, durationMs, unary);
     },
   };
 }

@@ -77,7 +77,7 @@ async function startLocked(
 ): Promise<Server> {
   const metrics = createMetrics({ extensive: options.metrics === "extensive" });
   const opened: { member?: Member } = {};
-  /** Durations of the unary calls of all APIs, in seconds. */
+  /** Durations of the requests that read or write keys, through all APIs, in seconds. */
   const requests = new Histogram(doublingBounds(0.0001, 17));
   const { fatal } = ends;
   const peers = openPeers(options, log, fatal, metrics, () => opened.member, tls);
@@ -118,7 +118,14 @@ async function startLocked(
     ]);
     const late = !known;
     if (late) log.warn("timed out waiting for the ready notification: serving what needs no leader");
-    const measures = consoleMeasures(options, metrics, disk, requests, (to) => peers.roundTripMs(to));
+    const measures = consoleMeasures(
+      options,
+      metrics,
+      disk,
+      requests,
+      (to) => peers.roundTripMs(to),
+      tls.expiries,
+    );
     const server = await openClientApis(
       options,
       log,

@@ -7,7 +7,8 @@ import type { GrpcCode } from "../errors";
 import {
   DeleteRangeResponseSchema,
   KV,
-RangeRequestSchema,  RangeResponseSchema,
+  RangeRequestSchema,
+  RangeResponseSchema,
   RequestOpSchema,
   type TxnRequest,
   TxnResponseSchema,
@@ -39,7 +40,12 @@ export class SlowCallLog {
   }
 
   /** REST requests of keys get the same line. */
-  rest(name: string, status: number, durationMs: number, { trace, remote, requestBytes, answerBytes }: HttpRequest): void {
+  rest(
+    name: string,
+    status: number,
+    durationMs: number,
+    { trace, remote, requestBytes, answerBytes }: HttpRequest,
+  ): void {
     const { key = emptyBytes, rangeEnd = emptyBytes } = trace.keys ?? {};
     this.#report(() => ({
       ...timesOf(durationMs),
@@ -64,13 +70,19 @@ export class SlowCallLog {
       this.#leftOut++;
       return;
     }
-    this.log.warn("request stats", this.#leftOut === 0 ? fields() : { ...fields(), suppressed: this.#leftOut });
+    this.log.warn(
+      "request stats",
+      this.#leftOut === 0 ? fields() : { ...fields(), suppressed: this.#leftOut },
+    );
     this.#leftOut = 0;
   }
 }
 
 function timesOf(durationMs: number): LogFields {
-  return { "start time": new Date(Date.now() - durationMs).toISOString(), "time spent": goDuration(durationMs) };
+  return {
+    "start time": new Date(Date.now() - durationMs).toISOString(),
+    "time spent": goDuration(durationMs),
+  };
 }
 
 /**
@@ -81,7 +93,8 @@ function statsOf({ desc, path }: Method, durationMs: number, call: HandledCall):
   const known = desc.parent === KV && desc !== KV.method.compact;
   const counted = known ? countsOf(desc, call) : undefined;
   return {
-...timesOf(durationMs), remote: call.remote,
+    ...timesOf(durationMs),
+    remote: call.remote,
     "response type": path,
     "request count": counted?.written ?? -1,
     "request size": counted?.requestBytes ?? -1,

@@ -12,6 +12,8 @@ const warningDays = 30;
 export interface ServerTls {
   readonly client: TlsFiles | undefined;
   readonly peer: TlsFiles | undefined;
+  /** When the certificates end, in milliseconds since 1970. */
+  readonly expiries: () => readonly { readonly file: string; readonly atMs: number }[];
   showIn(metrics: Metrics): void;
 }
 
@@ -29,6 +31,7 @@ export function openTls(options: ServerOptions, log: Logger): ServerTls {
       (files?.current().expiries ?? []).map(({ file, atMs }) => ({
         endpoint,
         file,
+        atMs,
         days: (atMs - Date.now()) / dayMs,
       })),
     );
@@ -56,6 +59,7 @@ export function openTls(options: ServerOptions, log: Logger): ServerTls {
   return {
     client,
     peer,
+    expiries,
     showIn: (metrics) =>
       metrics.onScrape(() => {
         for (const { endpoint, file, days } of expiries()) {

@@ -27,6 +27,7 @@ import { Gate } from "../api/gate";
 import type { JobContext } from "./jobs";
 import { checkRead, checkReadTxn } from "./permissions";
 import { type Found, RangeMeter } from "./range-meter";
+import { firstKeysOf, keysIn, TracedReadIndex } from "./tracing";
 import { RangeStreams, refuseUnstreamable } from "./range-stream";
 
 /**
@@ -75,6 +76,7 @@ export class KvService {
   #rangeBytes = 0;
   readonly #streams: RangeStreams;
   readonly #meter: RangeMeter;
+  readonly #readIndex: TracedReadIndex;
   /** Bytes read in this turn of the event loop. */
   #turnBytes = 0;
   #nextTurn: Promise<void> | undefined;
@@ -83,6 +85,7 @@ export class KvService {
     this.#member = member;
     this.#options = options;
     this.#streams = new RangeStreams(member, options.requestBytesMax);
+    this.#readIndex = new TracedReadIndex(member);
     this.#meter = new RangeMeter(member, options.slowRead ?? (() => {}));
   }
 
@@ -93,11 +96,12 @@ export class KvService {
 
   async range(request: RangeRequest, call: Call): Promise<EncodedMessage> {
     checkRange(request);
-    if (!request.serializable) await this.#member.linearizable();
+    call.trace?.touches(request);
+    if (!request.serializable) this.#readIndex.passed(call, await this.#readIndex.wait(call));
     while (this.#turnBytes > turnBytesMax) await this.#turn(call);
     if (call.canceled) throw refuse("canceled");
     checkRead(this.#member, call, request.key, request.rangeEnd);
-    const answer = this.#rangeAtOnce(request);
+    const answer = this.#rangeAtOnce(request, call);
     if (answer === undefined) return this.#largeRanges.pass(() => this.#rangeInSlices(request, call), call);
     const { revision, records, more, count } = answer;
     const chunks = [this.#member.headers.field(revision)];
@@ -129,13 +133,15 @@ export class KvService {
   }
 
   /** Undefined if the range is so large that it has to be read in slices. */
-  #rangeAtOnce(request: RangeRequest): RangeAnswer | undefined {
+  #rangeAtOnce(request: RangeRequest, { trace }: Call): RangeAnswer | undefined {
     this.#member.consistency.refuseWhenDamaged();
     const beganAtMs = this.#meter.begins(request);
     try {
       const answer = this.#readAtOnce(request);
       // A range that is read in slices is measured when it ends.
-      if (answer !== undefined) this.#meter.ended(request, beganAtMs, answer);
+      if (answer === undefined) return undefined;
+      const tookMs = this.#meter.ended(request, beganAtMs, answer);
+      trace?.worked(beganAtMs, tookMs, answer.records.length);
       return answer;
     } catch (error) {
       if (error instanceof StoreError) this.#meter.ended(request, beganAtMs, error);
@@ -186,6 +192,7 @@ export class KvService {
     try {
       const chunks = [this.#member.headers.field(sliced.revision)];
       let sinceMs = this.#member.monotonicMs();
+      let slicedAtMs = sinceMs;
       for (;;) {
         const { records, done, more, count } = sliced.next(sliceKeysMax, sliceBytesMax);
         if (records.length > 0) {
@@ -196,13 +203,16 @@ export class KvService {
           this.#rangeBytes += encoded.length;
           if (this.#rangeBytes > bytesMax && this.#rangeBytes > bytes) throw refuse("overloaded");
         }
+        const nowMs = this.#member.monotonicMs();
+        call.trace?.worked(slicedAtMs, nowMs - slicedAtMs, records.length);
+        slicedAtMs = nowMs;
         if (done) {
           chunks.push(encodeRangeEnd(more, count));
           return { chunks, found: { keys, bytes } };
         }
-        if (this.#member.monotonicMs() - sinceMs < sliceMs) continue;
+        if (nowMs - sinceMs < sliceMs) continue;
         await this.#yieldToOthers(call);
-        sinceMs = this.#member.monotonicMs();
+        slicedAtMs = sinceMs = this.#member.monotonicMs();
       }
     } finally {
       sliced.close();
@@ -229,7 +239,8 @@ export class KvService {
     for await (const request of stream.requests) {
       checkRange(request);
       refuseUnstreamable(request);
-      if (!request.serializable) await this.#member.linearizable();
+      call.trace?.touches(request);
+      if (!request.serializable) this.#readIndex.passed(call, await this.#readIndex.wait(call));
       checkRead(this.#member, call, request.key, request.rangeEnd);
       this.#member.consistency.refuseWhenDamaged();
       await this.#streams.answer(request, stream, call);
@@ -238,6 +249,7 @@ export class KvService {
 
   async put(request: PutRequest, call: Call): Promise<EncodedMessage> {
     checkPut(request);
+    call.trace?.touches(request);
     const result = await this.#member.write({ case: "put", value: request }, "put", call);
     return encodePut(this.#member.headers.field(result.revision), result.previous);
   }
@@ -247,10 +259,11 @@ export class KvService {
    */
   async getKey(request: RangeRequest, call: Call): Promise<{ revision: number; kv: KeyParts | undefined }> {
     checkRange(request);
-    if (!request.serializable) await this.#member.linearizable();
+    call.trace?.touches(request);
+    if (!request.serializable) this.#readIndex.passed(call, await this.#readIndex.wait(call));
     while (this.#turnBytes > turnBytesMax) await this.#turn(call);
     checkRead(this.#member, call, request.key);
-    const { revision, records } = this.#rangeAtOnce(request)!;
+    const { revision, records } = this.#rangeAtOnce(request, call)!;
     const record = records[0];
     if (record === undefined) return { revision, kv: undefined };
     this.#spend(record.length);
@@ -274,11 +287,13 @@ export class KvService {
    */
   async putVersion(request: PutRequest, call: Call): Promise<{ revision: number; version: number }> {
     checkPut(request);
+    call.trace?.touches(request);
     return this.#member.write({ case: "put", value: request }, "put", call);
   }
 
   async deleteRange(request: DeleteRangeRequest, call: Call): Promise<EncodedMessage> {
     checkDeleteRange(request);
+    call.trace?.touches(request);
     const result = await this.#member.write({ case: "deleteRange", value: request }, "delete-range", call);
     return encodeDeleteRange(this.#member.headers.field(result.revision), result.deleted, result.previous);
   }
@@ -295,8 +310,9 @@ export class KvService {
   /** Like {@link txn}, but always returns a message, even for a large response. */
   async txnResponse(request: TxnRequest, call: Call): Promise<TxnResponse> {
     checkTxn(request, this.#options.txnOpsMax);
+    call.trace?.touches(firstKeysOf(request));
     if (isReadOnlyTxn(request)) {
-      if (!isSerializableTxn(request)) await this.#member.linearizable();
+      if (!isSerializableTxn(request)) this.#readIndex.passed(call, await this.#readIndex.wait(call));
       checkReadTxn(this.#member, call, request);
       const response = await this.#readTxn(request, call);
       this.#member.options.observer?.txnRead(request, response);
@@ -333,7 +349,7 @@ export class KvService {
     const { revision } = this.#member;
     const sliced = this.#member.state.readTxnSliced(request);
     try {
-      const response = sliced.next();
+      const response = this.#nextSlice(sliced, call);
       if (response === undefined) return undefined;
       this.#spend(sizeOf(response).bytes);
       return this.#withHeader(response, revision);
@@ -349,13 +365,24 @@ export class KvService {
     const sliced = this.#member.state.readTxnSliced(request);
     try {
       for (;;) {
-        const response = sliced.next();
+        const response = this.#nextSlice(sliced, call);
         if (response !== undefined) return this.#withHeader(response, revision);
         await this.#yieldToOthers(call);
       }
     } finally {
       sliced.close();
     }
+  }
+
+  #nextSlice(sliced: { next(): TxnResponse | undefined }, { trace }: Call): TxnResponse | undefined {
+    const beganAtMs = this.#member.monotonicMs();
+    const response = sliced.next();
+    trace?.worked(
+      beganAtMs,
+      this.#member.monotonicMs() - beganAtMs,
+      response === undefined ? 0 : keysIn(response),
+    );
+    return response;
   }
 
   #withHeader(response: TxnResponse, revision: Revision): TxnResponse {

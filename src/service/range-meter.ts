@@ -34,14 +34,16 @@ export class RangeMeter {
     return this.#member.monotonicMs();
   }
 
-  ended(request: RangeRequest, beganAtMs: number | undefined, outcome: RangeAnswer | Found | Error): void {
+  /** Returns the duration. */
+  ended(request: RangeRequest, beganAtMs: number | undefined, outcome: RangeAnswer | Found | Error): number {
     const tookMs = beganAtMs === undefined ? this.#keyMs : this.#member.monotonicMs() - beganAtMs;
     if (request.rangeEnd.length === 0) this.#keyMs = tookMs;
     const { observer, warningApplyMs } = this.#member.options;
     observer?.ranged(tookMs, !(outcome instanceof Error));
-    if (beganAtMs === undefined || tookMs < warningApplyMs) return;
+    if (beganAtMs === undefined || tookMs < warningApplyMs) return tookMs;
     const found = "records" in outcome ? sumOf(outcome.records) : outcome;
     this.#slow(slowRange(request, tookMs, warningApplyMs, found));
+    return tookMs;
   }
 }
 

@@ -72,6 +72,7 @@ export class RangeStreams {
       if (records.length > 0) {
         if (held !== undefined && !stream.send(part([held]))) await this.#drained(stream, at);
         held = encodeRecords(rangeRecordTag, records);
+        if (call.trace !== undefined) call.trace.streamedBytes += held.length;
         if (held.length < partBytes / 2) keysMax = Math.min(keysMax * 2, partKeysMax);
         else if (held.length > partBytes * 2) keysMax = Math.max(1, keysMax >> 1);
       }
@@ -88,7 +89,9 @@ export class RangeStreams {
     return this.#parts.pass(async () => {
       if (call.canceled) throw refuse("canceled");
       if (this.#member.stopping) throw refuse("stopped");
+      const beganAtMs = this.#member.monotonicMs();
       const slice = sliced.next(keysMax, bytesMax);
+      call.trace?.worked(beganAtMs, this.#member.monotonicMs() - beganAtMs, slice.records.length);
       if (!slice.done) await this.#member.yield();
       return slice;
     });

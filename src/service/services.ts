@@ -7,6 +7,8 @@ import type { KvService } from "./kv";
 import type { LeaseService } from "./lease";
 import type { LockService } from "./lock";
 import type { MaintenanceService } from "./maintenance";
+import type { Activity } from "./status/activity/activity";
+import type { ClusterStatus } from "./status/cluster-status";
 import type { Overview } from "./status/overview";
 import type { Snapshots } from "./snapshots";
 import type { WatchService } from "./watch";
@@ -28,6 +30,8 @@ export interface ApiServices {
   readonly maintenance: MaintenanceService;
   readonly history: HistoryService;
   readonly browser: KeyBrowser;
+  readonly status: ClusterStatus;
+  readonly activity: Activity;
   readonly overview: Overview;
   readonly snapshots: Snapshots;
   readonly jobs: Jobs;

@@ -14,6 +14,8 @@ export class WatchService {
   queuedBytes = 0;
   /** The open streams, each with the caller who created its newest watch. */
   readonly #open = new Map<WatchStream, Caller>();
+  /** The open streams with their calls, to tell who watches. */
+  readonly streams = new Map<WatchStream, Call>();
 
   constructor(backend: WatchBackend) {
     this.#backend = backend;
@@ -55,6 +57,7 @@ export class WatchService {
       },
       backend.monotonicMs(),
     );
+    this.streams.set(watching, call);
     let removeStop = () => {};
     try {
       await new Promise<void>((_resolve, reject) => {
@@ -64,6 +67,7 @@ export class WatchService {
       });
     } finally {
       removeStop();
+      this.streams.delete(watching);
       this.#open.delete(watching);
       watching.close();
       queued(0);

@@ -38,6 +38,7 @@ export function Tag({ children }: { readonly children?: Child }): Html {
 
 const toneOfVerdict: Readonly<Record<VerdictKind, Tone>> = {
   healthy: "ok",
+  slow: "warn",
   "at-risk": "warn",
   degraded: "warn",
   "read-only": "warn",

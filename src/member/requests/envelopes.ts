@@ -3,11 +3,13 @@ import { emptyBytes } from "../../bytes";
 import type { Idempotency } from "../../idempotency";
 import type { MemberId } from "../../ids";
 import type { Identity } from "../../state/auth/auth-table";
+import type { Trace } from "../../trace";
 import type { Command } from "../../proto/gen/keelson/command_pb";
 
 /** Who makes a write. Services pass the call. */
 export interface Author {
   readonly caller: Identity;
+  readonly trace?: Trace | undefined;
   readonly idempotency?: Idempotency | undefined;
 }
 

@@ -11,6 +11,7 @@ import { type LogIndex, type MemberId, noMember, type Term } from "../../ids";
 import { appendBytesMax, forwardedBatchesMax, forwardedBytesMax, uncommittedBytesMax } from "../../limits";
 import type { Command, RequestId } from "../../proto/gen/keelson/command_pb";
 import type { ApplyResult } from "../../state/results";
+import type { Trace } from "../../trace";
 import { encodeCommand } from "./command-codec";
 
 /** A proposal that has no result yet. Its times are monotonic. */
@@ -21,6 +22,7 @@ export interface Proposal {
    */
   readonly command: Command | undefined;
   readonly submittedAtMs: number;
+  readonly trace?: Trace | undefined;
   /** The term in which it was proposed. It can be committed only in this term. */
   term: Term;
   resolve(result: ApplyResult): void;
@@ -99,17 +101,19 @@ export class Proposals {
    * `requestTooManyRequests` if the queue is full. With `onlyInTerm` it rejects with `leaderChanged` unless
    * this member leads in that term.
    */
-  submit(command: Command, nowMs: number, onlyInTerm?: Term): Promise<ApplyResult> {
+  submit(command: Command, nowMs: number, onlyInTerm?: Term, trace?: Trace): Promise<ApplyResult> {
     const payload = encodeCommand(command);
     if (payload.length > this.#requestBytesMax) throw refuse("requestTooLarge");
     if (this.#queuedBytes > uncommittedBytesMax) throw refuse("requestTooManyRequests");
     this.#anyBound ||= onlyInTerm !== undefined;
+    trace?.proposed(nowMs);
     return new Promise((resolve, reject) => {
       this.#queued.push({
         command,
         payload,
         onlyInTerm,
         submittedAtMs: nowMs,
+        trace,
         term: 0,
         batch: undefined,
         resolve,

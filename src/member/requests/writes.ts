@@ -15,6 +15,7 @@ import { decodeCommand, encodeCommand, stampedAgain } from "./command-codec";
 import type { Author, Envelopes } from "./envelopes";
 import type { LogClock } from "../log-clock";
 import { PeerCallError, type PeerCalls } from "./peer-calls";
+import type { Trace } from "../../trace";
 import type { Clock } from "../../ports";
 import type { Proposals } from "./proposals";
 import type { SpaceGuard } from "../space/space-guard";
@@ -70,16 +71,18 @@ export class Writes {
       hasPortableResult(operation);
     if (!viaLeader) member.space.admit(operation);
     const command = envelopes.wrap(operation, logClock.nowMs(), author);
-    return viaLeader ? this.#writeViaLeader(member.leader, command) : this.#submit(command, term);
+    return viaLeader
+      ? this.#writeViaLeader(member.leader, command)
+      : this.#submit(command, term, author?.trace);
   }
 
   #refuseBacklog(): void {
     if (this.#parts.backlog() > committedUnappliedMax) throw refuse("requestTooManyRequests");
   }
 
-  #submit(command: Command, term: Term | undefined): Promise<ApplyResult> {
+  #submit(command: Command, term: Term | undefined, trace?: Trace): Promise<ApplyResult> {
     const { proposals, clock, wake } = this.#parts;
-    const result = proposals.submit(command, clock.monotonicMs(), term);
+    const result = proposals.submit(command, clock.monotonicMs(), term, trace);
     wake();
     return result;
   }

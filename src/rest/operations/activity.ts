@@ -22,7 +22,9 @@ const subject = {
 };
 const RowShape = named("ActivityRow", {
   ...subject,
-  oneByOne: Type.Optional(Type.Boolean({ description: "Of a load: its requests have single keys, not ranges." })),
+  oneByOne: Type.Optional(
+    Type.Boolean({ description: "Of a load: its requests have single keys, not ranges." }),
+  ),
   requests: Type.Number(),
   samples: figure("How many requests were looked at. If they are fewer, the figures are estimates."),
   perSecond: Type.Number(),
@@ -39,7 +41,9 @@ const Rows = Type.Array(RowShape);
 const ActivityShape = named("Activity", {
   seconds: figure("The time that the figures cover."),
   members: Type.Array(named("ActivityMember", { id: HexId, name: Type.String(), answered: Type.Boolean() })),
-  restricted: Type.Boolean({ description: "The caller sees only his own requests, and keys that he may read." }),
+  restricted: Type.Boolean({
+    description: "The caller sees only his own requests, and keys that he may read.",
+  }),
   total: RowShape,
   methods: Rows,
   clients: Rows,
@@ -55,7 +59,9 @@ const ActivityShape = named("Activity", {
       durationMs: Type.Number(),
       stagesMs: named("Stages", {
         receive: figure("Reading and checking the request."),
-        consensus: figure("A write: until a majority has synced it and its turn comes. A read: its read index."),
+        consensus: figure(
+          "A write: until a majority has synced it and its turn comes. A read: its read index.",
+        ),
         queue: figure("Waiting behind other reads."),
         execute: figure("Reading or applying."),
         respond: figure("Encoding the response, and handing it to the connection."),
@@ -120,7 +126,9 @@ function rowJson(row: ActivityRow): Static<typeof RowShape> {
     keysFound: row.found,
     bytesPerSecond: Math.round(row.bytesPerSecond),
     busyShare: rounded(row.busyShare),
-    ...(row.timed === 0 ? {} : { meanMs: rounded(row.totalMs / row.timed), longestMs: rounded(row.longestMs) }),
+    ...(row.timed === 0
+      ? {}
+      : { meanMs: rounded(row.totalMs / row.timed), longestMs: rounded(row.longestMs) }),
   };
 }
 
@@ -151,7 +159,11 @@ function activityJson(view: ActivityView): ActivityJson {
       keysFound: found,
     })),
     slowWatchers: view.slowWatchers.map(({ of, ...rest }) => ({ ...subjectJson(of), ...rest })),
-    connections: view.connections.map(({ of, ageMs, ...rest }) => ({ ...subjectJson(of), ...rest, ageSeconds: Math.round(ageMs / 1_000) })),
+    connections: view.connections.map(({ of, ageMs, ...rest }) => ({
+      ...subjectJson(of),
+      ...rest,
+      ageSeconds: Math.round(ageMs / 1_000),
+    })),
     counts: view.counts,
   };
 }

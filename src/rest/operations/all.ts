@@ -1,11 +1,13 @@
 /** The table of all operations. */
 import type { Operation } from "../operation";
+import { getActivity } from "./activity";
 import { clusterOperations } from "./cluster";
 import { historyOperations } from "./history";
 import { keysOperations } from "./keys";
 import { kvOperations } from "./kv";
 import { leaseOperations, lockOperations } from "./leases";
 import { maintenanceOperations } from "./maintenance";
+import { getOverview } from "./overview";
 import { txnOperations } from "./txn";
 import { watchOperations } from "./watch";
 
@@ -18,5 +20,7 @@ export const operations: readonly Operation[] = [
   ...leaseOperations,
   ...lockOperations,
   ...clusterOperations,
+  getOverview,
+  getActivity,
   ...maintenanceOperations,
 ];

@@ -11,7 +11,8 @@ import { Decimal, HexId, named } from "../schemas";
 
 const orNull = <Schema extends TSchema>(schema: Schema, description?: string) =>
   Type.Union([schema, Type.Null()], description === undefined ? {} : { description });
-const oneOf = <Word extends string>(words: readonly Word[]) => Type.Unsafe<Word>(Type.Union(words.map((word) => Type.Literal(word))));
+const oneOf = <Word extends string>(words: readonly Word[]) =>
+  Type.Unsafe<Word>(Type.Union(words.map((word) => Type.Literal(word))));
 const Time = Type.String({ format: "date-time" });
 const Texts = Type.Array(Type.String());
 
@@ -65,7 +66,9 @@ const OverviewShape = named("Overview", {
     word: Type.String(),
     sentence: Type.String(),
     reasons: Texts,
-    slowness: Type.Optional(named("Slowness", { cause: oneOf(causes), member: HexId, sentence: Type.String(), fix: Type.String() })),
+    slowness: Type.Optional(
+      named("Slowness", { cause: oneOf(causes), member: HexId, sentence: Type.String(), fix: Type.String() }),
+    ),
   }),
   members: Type.Array(MemberShape),
   alarms: Type.Array(named("OverviewAlarm", { type: oneOf(["nospace", "corrupt"]), member: HexId })),
@@ -74,7 +77,8 @@ const OverviewShape = named("Overview", {
 export type OverviewJson = Static<typeof OverviewShape>;
 
 const iso = (atMs: number): string => new Date(atMs).toISOString();
-const rounded = (value: number | undefined): number | null => (value === undefined ? null : Number(value.toPrecision(3)));
+const rounded = (value: number | undefined): number | null =>
+  value === undefined ? null : Number(value.toPrecision(3));
 
 function memberJson(member: MemberView, machine: Machine | undefined): Static<typeof MemberShape> {
   const { id, name, learner, status, ageMs = Infinity } = member;
@@ -113,7 +117,11 @@ function memberJson(member: MemberView, machine: Machine | undefined): Static<ty
   };
 }
 
-function overviewJson(view: ClusterView, machines: ReadonlyMap<string, Machine> | undefined, compacted: number): OverviewJson {
+function overviewJson(
+  view: ClusterView,
+  machines: ReadonlyMap<string, Machine> | undefined,
+  compacted: number,
+): OverviewJson {
   const { verdict, lastBackup } = view;
   return {
     clusterId: view.clusterId,
@@ -127,7 +135,13 @@ function overviewJson(view: ClusterView, machines: ReadonlyMap<string, Machine> 
     members: view.members.map((member) => memberJson(member, machines?.get(member.id))),
     alarms: [...view.alarms],
     lastBackup:
-      lastBackup === undefined ? null : { takenAt: iso(lastBackup.takenAtMs), revision: String(lastBackup.revision), place: lastBackup.place },
+      lastBackup === undefined
+        ? null
+        : {
+            takenAt: iso(lastBackup.takenAtMs),
+            revision: String(lastBackup.revision),
+            place: lastBackup.place,
+          },
   };
 }
 
@@ -137,18 +151,25 @@ export const getOverview: Operation = operation({
   path: "/overview",
   tag: "cluster",
   summary: "Cluster status",
-  description: "The verdict of the console, and the figures of each member. All are asked now, for up to 1.5 s.",
+  description:
+    "The verdict of the console, and the figures of each member. All are asked now, for up to 1.5 s.",
   rules: { permission: "user", learner: "serve" },
   write: "no",
   query: { machines: flag("Also file descriptors, certificates and other facts of each member's machine.") },
   answers: {
-    200: { description: "This member's view; no quorum is needed for it.", content: [{ kind: "json", schema: OverviewShape }] },
+    200: {
+      description: "This member's view; no quorum is needed for it.",
+      content: [{ kind: "json", schema: OverviewShape }],
+    },
   },
   problems: ["bad-parameter"],
   examples: [{ summary: "Everything", target: "/overview?machines=true", status: 200 }],
   async handle(request, { status, store }) {
     const call = request.call();
-    const [view, machines] = await Promise.all([status.askedView(call), request.query.machines === true ? status.machines(call) : undefined]);
+    const [view, machines] = await Promise.all([
+      status.askedView(call),
+      request.query.machines === true ? status.machines(call) : undefined,
+    ]);
     return json(200, overviewJson(view, machines, store.compactedRevision));
   },
 });

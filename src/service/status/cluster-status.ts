@@ -1,7 +1,7 @@
 /**
  * What this member knows about all members, and how old each figure is. It asks the others
  * once a second while the console is open, and otherwise not at all. Each member always
- * records its own figures of the last hour.
+ * records its own figures of the last day.
  */
 import { Type } from "@sinclair/typebox";
 import type { Call } from "../../api/call";
@@ -11,6 +11,8 @@ import type { Member } from "../../member/member";
 import { decodeJson, encodeJson } from "../../member/requests/peer-json";
 import type { Clock } from "../../ports";
 import {
+  type Machine,
+  MachineShape,
   type Measures,
   type MemberStatus,
   MemberStatusShape,
@@ -18,8 +20,10 @@ import {
   type Setting,
   SettingsShape,
 } from "./member-status";
-import { type ClusterEvent, mergedEvents } from "./recent-events";
-import { Series, SeriesPieceShape, seriesStepMs } from "./series";
+import { type ClusterEvent, mergedEvents, withNames } from "./recent-events";
+import { type RingName, Series, SeriesPieceShape } from "./series";
+import type { ActivitySources } from "./activity/own-report";
+import { sightOf } from "./activity/sight";
 import type { Snapshots } from "../snapshots";
 import { judge, type Verdict } from "./verdict";
 
@@ -58,12 +62,16 @@ export interface ClusterView {
   readonly members: readonly MemberView[];
   readonly alarms: readonly { readonly type: "nospace" | "corrupt"; readonly member: string }[];
   readonly verdict: Verdict;
+  /** The newest snapshot that a member knows of. */
+  readonly lastBackup:
+    { readonly takenAtMs: number; readonly revision: number; readonly place: string } | undefined;
   /** The latest events of all members, newest first. */
   readonly events: readonly ClusterEvent[];
 }
 
 const statusMethod = "console-status";
-const seriesMethod = "console-series";
+const seriesMethods = { hour: "console-series", day: "console-day" } as const;
+const machineMethod = "console-machine";
 const settingsMethod = "console-settings";
 const SeriesQuestion = Type.Object({ after: Type.Integer() });
 const askEveryMs = 1_000;
@@ -76,6 +84,7 @@ const refreshWaitMs = 1_000;
 /** Statuses that were requested within this time of each other count as taken at the same moment. */
 const sameRoundMs = 100;
 const snapshotLookMs = 15_000;
+const snapshotWaitMs = 200;
 const eventsShown = 20;
 
 interface Heard {
@@ -85,6 +94,13 @@ interface Heard {
   skewMs: number;
   /** The commit index of this member when it sent the request. */
   commit: number;
+}
+
+/** The figures of another member, as far as they have been fetched. */
+interface Copy {
+  readonly series: Series;
+  askedAtMs: number;
+  fetched: Promise<void>;
 }
 
 const nothing = new Uint8Array(0);
@@ -100,26 +116,35 @@ export class ClusterStatus {
   readonly #asking = new Map<MemberId, Promise<void>>();
   /** For each member that does not answer: when the first unanswered request was sent. */
   readonly #silentSince = new Map<MemberId, number>();
-  readonly #series = new Map<MemberId, Series>();
+  readonly #series = new Map<MemberId, Partial<Record<RingName, Copy>>>();
   #cancel: (() => void) | undefined;
   #lookers = 0;
   #snapshotsSeenAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor(member: Member, clock: Clock, measures: Measures, snapshots: Snapshots) {
+  constructor(
+    member: Member,
+    clock: Clock,
+    measures: Measures,
+    activity: ActivitySources,
+    snapshots: Snapshots,
+  ) {
     this.#member = member;
     this.#clock = clock;
-    this.#own = new OwnStatus(member, measures);
+    this.#own = new OwnStatus(member, measures, activity);
     this.#settings = measures.settings;
     this.#snapshots = snapshots;
     this.clusterId = hex16(member.clusterId);
-    member.calls.answer(statusMethod, () => {
-      this.#lookForSnapshots();
-      return Promise.resolve(encodeJson(this.#own.read()));
+    member.calls.answer(statusMethod, async () => {
+      await this.#lookForSnapshots();
+      return encodeJson(this.#own.read());
     });
-    member.calls.answer(seriesMethod, (_from, body) => {
-      const { after } = decodeJson(SeriesQuestion, body);
-      return Promise.resolve(encodeJson(this.#own.series.after(after)));
-    });
+    for (const ring of ["hour", "day"] as const) {
+      member.calls.answer(seriesMethods[ring], (_from, body) => {
+        const { after } = decodeJson(SeriesQuestion, body);
+        return Promise.resolve(encodeJson(this.#ownSeries(ring).after(after)));
+      });
+    }
+    member.calls.answer(machineMethod, async () => encodeJson(await measures.machine()));
     member.calls.answer(settingsMethod, () => Promise.resolve(encodeJson(this.#settings)));
     member.onStop(() => this.#cancel?.());
     this.#tick();
@@ -133,7 +158,7 @@ export class ClusterStatus {
   }
 
   /** Returns what is known now, without asking other members. */
-  view(_call: Call): ClusterView {
+  view(call: Call): ClusterView {
     const { state, id, leader, term, revision } = this.#member;
     const nowMs = this.#clock.monotonicMs();
     const self = hex16(id);
@@ -171,20 +196,31 @@ export class ClusterStatus {
       };
     });
     const alarms = members.find((member) => member.id === self)?.status?.alarms ?? [];
-    const verdict = judge({
-      self,
-      alarms,
-      members: members.map(({ status, ...member }) => ({
-        ...member,
-        leader: status?.leader,
-        term: status?.term,
-        diskFreeBytes: status?.diskFreeBytes,
-        databaseBytes: status?.databaseBytes,
-        quotaBytes: status?.quotaBytes,
-      })),
-    });
+    const verdict = judge(
+      {
+        self,
+        alarms,
+        members: members.map(({ status, ...member }) => ({
+          ...member,
+          leader: status?.leader,
+          term: status?.term,
+          diskFreeBytes: status?.diskFreeBytes,
+          databaseBytes: status?.databaseBytes,
+          quotaBytes: status?.quotaBytes,
+          pace: status?.pace,
+        })),
+      },
+      sightOf(state.auth, call.caller),
+    );
+    const nameOf = (unnamed: string): string =>
+      members.find((member) => member.id === unnamed)?.name || "A new member";
+    const [lastBackup] = members
+      .flatMap(({ name, status }) =>
+        status?.lastSnapshot === undefined ? [] : [{ ...status.lastSnapshot, place: `on ${name}` }],
+      )
+      .sort((a, b) => b.takenAtMs - a.takenAtMs);
     const events = mergedEvents(
-      members.map(({ status }) => status?.events ?? []),
+      members.map(({ status }) => status?.events.map((event) => withNames(event, nameOf)) ?? []),
       eventsShown,
     );
     return {
@@ -196,6 +232,7 @@ export class ClusterStatus {
       members,
       alarms,
       verdict,
+      lastBackup,
       events,
     };
   }
@@ -222,6 +259,26 @@ export class ClusterStatus {
     cancel();
   }
 
+  /** Asks all members, and waits until each has answered or counts as silent. For callers who look only once. */
+  async askedView(call: Call): Promise<ClusterView> {
+    await Promise.all([this.#lookForSnapshots(), ...this.#others().map((id) => this.#ask(id))]);
+    return this.view(call);
+  }
+
+  /** Returns the facts of the machines of all members that tell them, by id. */
+  async machines(_call: Call): Promise<ReadonlyMap<string, Machine>> {
+    const found = new Map<string, Machine>();
+    await Promise.allSettled(
+      this.#member.state.members().map(async ({ ID }) => {
+        found.set(
+          hex16(ID),
+          decodeJson(MachineShape, await this.#member.call(ID, machineMethod, nothing, answerTimeoutMs)),
+        );
+      }),
+    );
+    return found;
+  }
+
   /** Asks all members once a second until the returned function is called. */
   keepAsking(_call: Call): () => void {
     this.#lookers++;
@@ -241,7 +298,7 @@ export class ClusterStatus {
   }
 
   #askAll(): void {
-    this.#lookForSnapshots();
+    void this.#lookForSnapshots();
     const others = this.#others();
     for (const id of others) void this.#ask(id);
     for (const id of this.#heard.keys()) if (!others.includes(id)) this.#forget(id);
@@ -264,7 +321,9 @@ export class ClusterStatus {
       .then((body) => {
         const status = decodeJson(MemberStatusShape, body);
         const tripMs = this.#clock.monotonicMs() - askedAtMs;
-        const skewMs = status.wallMs - (this.#clock.wallMs() - tripMs / 2);
+        // The other clock was read at some time during the trip. Only what that cannot explain is skew.
+        const aheadMs = status.wallMs - this.#clock.wallMs();
+        const skewMs = aheadMs > 0 ? aheadMs : Math.min(0, aheadMs + tripMs);
         this.#heard.set(id, { status, atMs: askedAtMs, skewMs, commit });
         this.#silentSince.delete(id);
       })
@@ -277,14 +336,14 @@ export class ClusterStatus {
   }
 
   /**
-   * Reads the list of this member's snapshots from time to time, so that a request for the status does
-   * not have to wait for the disk.
+   * Reads the list of this member's snapshots from time to time. Waits for it only briefly, because a member
+   * whose disk hangs should still tell its status.
    */
-  #lookForSnapshots(): void {
+  async #lookForSnapshots(): Promise<void> {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#snapshotsSeenAtMs < snapshotLookMs) return;
     this.#snapshotsSeenAtMs = nowMs;
-    void this.#snapshots.own(ownCall).then(
+    const looked = this.#snapshots.own(ownCall).then(
       (infos) => {
         const latest = infos.reduce<(typeof infos)[number] | undefined>(
           (found, info) => (found === undefined || info.takenAtMs > found.takenAtMs ? info : found),
@@ -297,33 +356,48 @@ export class ClusterStatus {
       },
       () => {},
     );
+    await Promise.race([looked, this.#member.pause(snapshotWaitMs)]);
   }
 
-  /**
-   * Returns the figures of the last hour for every member that answers, by id. Only new points
-   * are requested from the others.
-   */
-  async series(_call: Call): Promise<ReadonlyMap<string, Series>> {
-    const found = new Map<string, Series>();
+  #ownSeries(ring: RingName): Series {
+    return ring === "hour" ? this.#own.series : this.#own.day;
+  }
+
+  /** Returns the recorded figures of every member, by id. Only new points are requested from the others. */
+  async series(_call: Call, ring: RingName = "hour"): Promise<ReadonlyMap<string, Series>> {
+    const found = new Map([[hex16(this.#member.id), this.#ownSeries(ring)]]);
     await Promise.all(
-      this.#member.state.members().map(async ({ ID }) => {
-        if (ID === this.#member.id) {
-          found.set(hex16(ID), this.#own.series);
-          return;
-        }
-        const series = this.#series.get(ID) ?? new Series();
-        this.#series.set(ID, series);
-        found.set(hex16(ID), series);
-        // Do not ask if there can be no new point yet: members add one only every few seconds.
-        if (series.last >= Math.floor(this.#clock.wallMs() / seriesStepMs)) return;
-        const question = encodeJson({ after: series.last });
-        await this.#member.call(ID, seriesMethod, question, longAnswerTimeoutMs).then(
-          (body) => series.take(decodeJson(SeriesPieceShape, body)),
-          () => {},
-        );
+      this.#others().map(async (id) => {
+        const { series, fetched } = this.#copyOf(id, ring);
+        found.set(hex16(id), series);
+        if (!this.#silentSince.has(id)) await fetched;
       }),
     );
     return found;
+  }
+
+  #copyOf(id: MemberId, ring: RingName): Copy {
+    const copies = this.#series.get(id) ?? {};
+    this.#series.set(id, copies);
+    const copy = (copies[ring] ??= {
+      series: new Series(ring),
+      askedAtMs: -Infinity,
+      fetched: Promise.resolve(),
+    });
+    const { series } = copy;
+    const nowMs = this.#clock.monotonicMs();
+    // All members add a point within the same second, so there is none to ask for before this one has it.
+    if (
+      (series.last === this.#ownSeries(ring).last && series.last >= 0) ||
+      nowMs - copy.askedAtMs < askEveryMs / 2
+    )
+      return copy;
+    copy.askedAtMs = nowMs;
+    copy.fetched = this.#member
+      .call(id, seriesMethods[ring], encodeJson({ after: series.last }), longAnswerTimeoutMs)
+      .then((body) => series.take(decodeJson(SeriesPieceShape, body)))
+      .catch(() => {});
+    return copy;
   }
 
   /** Returns the settings of a member. Rejects like {@link Member.call}. */

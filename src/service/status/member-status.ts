@@ -8,7 +8,19 @@ import { etcdLevel, keelsonVersion } from "../../version";
 import { CommitTimes } from "./commit-times";
 import { oneOf } from "../../member/requests/peer-json";
 import { ClusterEventShape, RecentEvents } from "./recent-events";
-import { type Buckets, BucketWindow, quantileMs, Series, seriesStepMs } from "./series";
+import {
+  type Buckets,
+  BucketWindow,
+  type Figures,
+  quantileMs,
+  Series,
+  type SeriesName,
+  seriesStepMs,
+} from "./series";
+import type { ActivitySources } from "./activity/own-report";
+import { methodKinds } from "./activity/sampler";
+import { byBusyTime } from "./activity/tally";
+import { type Pace, PaceShape } from "./slowness";
 
 /** The settings with which a member runs. */
 export const SettingsShape = Type.Array(
@@ -94,8 +106,21 @@ export const MemberStatusShape = Type.Object({
   receiving: Type.Optional(Type.Object({ from: Type.String(), stage: Type.String(), ...bytesDone })),
   alarms: Type.Array(Type.Object({ type: oneOf("nospace", "corrupt"), member: Type.String() })),
   events: Type.Array(ClusterEventShape),
+  pace: Type.Optional(PaceShape),
 });
 export type MemberStatus = Readonly<Static<typeof MemberStatusShape>>;
+
+/** Facts that take some work to find, and are only asked for by `keelson doctor`. */
+export const MachineShape = Type.Object({
+  openFiles: Type.Number(),
+  openFilesMax: Type.Number(),
+  autoCompaction: Type.Boolean(),
+  syncs: Type.Boolean(),
+  /** Since the start. */
+  fsyncP99Ms: Type.Optional(Type.Number()),
+  certificates: Type.Array(Type.Object({ file: Type.String(), atMs: Type.Number() })),
+});
+export type Machine = Readonly<Static<typeof MachineShape>>;
 
 /** Figures from other parts of the server: the transport, the APIs, the operating system. */
 export interface Measures {
@@ -109,6 +134,10 @@ export interface Measures {
   diskFreeBytes(): number | undefined;
   roundTripMs(to: MemberId): number | undefined;
   wallMs(): number;
+  /** The processor time of the process since its start. */
+  cpuMs(): number;
+  snapshotsTaken(): number;
+  machine(): Promise<Machine>;
 }
 
 /** Settings that may differ between members. */
@@ -118,12 +147,6 @@ const p99 = 0.99;
 /** How many points, of five seconds each, the recent percentiles cover. */
 const latelyPoints = 12;
 const eventsTold = 20;
-
-function sum(counts: ArrayLike<number> | undefined): number {
-  let total = 0;
-  for (let at = 0; at < (counts?.length ?? 0); at++) total += counts![at]!;
-  return total;
-}
 
 /** Computes a percentile over the last minute, by adding up the counts of the last points. */
 class Lately {
@@ -149,6 +172,8 @@ class Lately {
 export class OwnStatus {
   readonly commits = new CommitTimes();
   readonly series = new Series();
+  readonly day = new Series("day");
+  readonly #activity: ActivitySources;
   readonly #member: Member;
   readonly #measures: Measures;
   readonly #self: string;
@@ -159,8 +184,12 @@ export class OwnStatus {
   readonly #fsyncs = new Lately();
   readonly #applies = new BucketWindow();
   #requestsPerSecond: number | undefined;
-  #commit: number | undefined;
-  #watchEvents: number | undefined;
+  /** Counters as they were at the last point. */
+  readonly #counts = new Map<SeriesName, number>();
+  /** The last three points. */
+  #recent: Figures[] = [];
+  #pace: Pace | undefined;
+  /** The longest stall since the last point. */
   #stallMs = 0;
   #sampledAtMs = Number.NEGATIVE_INFINITY;
   #leader = 0n;
@@ -168,7 +197,8 @@ export class OwnStatus {
   #leaderSinceMs: number | undefined;
   lastSnapshot: MemberStatus["lastSnapshot"];
 
-  constructor(member: Member, measures: Measures) {
+  constructor(member: Member, measures: Measures, activity: ActivitySources) {
+    this.#activity = activity;
     this.#member = member;
     this.#measures = measures;
     this.#self = hex16(member.id);
@@ -190,7 +220,8 @@ export class OwnStatus {
       this.#term = term;
       this.#leaderSinceMs = leader === 0n ? undefined : wallMs;
     }
-    const longestMs = this.#measures.longestStallMs();
+    this.#activity.sampler.tick();
+    const stallMs = this.#activity.takeStallMs();
     this.#events.observe(
       {
         leader: leader === 0n ? undefined : hex16(leader),
@@ -202,20 +233,25 @@ export class OwnStatus {
         reached: new Set(Object.keys(this.#roundTrips())),
         compactedRevision: state.compactedRevision,
         snapshotsInstalled: this.#member.snapshots.receiver.succeeded,
-        stallMs: longestMs > this.#stallMs ? longestMs : 0,
+        snapshotsTaken: this.#measures.snapshotsTaken(),
+        stallMs,
       },
       wallMs,
     );
-    this.#stallMs = longestMs;
-    if (nowMs - this.#sampledAtMs >= seriesStepMs - 100) this.#samplePoint(nowMs, wallMs);
+    this.#stallMs = Math.max(this.#stallMs, stallMs);
+    if (Math.floor(wallMs / seriesStepMs) !== this.series.last) this.#samplePoint(nowMs, wallMs);
   }
 
   #samplePoint(nowMs: number, wallMs: number): void {
     const measures = this.#measures;
     const { hub, state, term } = this.#member;
     const seconds = (nowMs - this.#sampledAtMs) / 1_000;
-    const perSecond = (count: number | undefined): number | undefined =>
-      count === undefined || !Number.isFinite(seconds) ? undefined : count / seconds;
+    const rates: Partial<Record<SeriesName, number>> = {};
+    const rate = (name: SeriesName, count: number): void => {
+      const before = this.#counts.get(name);
+      this.#counts.set(name, count);
+      if (before !== undefined) rates[name] = (count - before) / seconds;
+    };
     this.#sampledAtMs = nowMs;
     const requests = measures.requests();
     const fsyncs = measures.fsyncs();
@@ -223,27 +259,54 @@ export class OwnStatus {
     const requestCounts = this.#requests.next(requests);
     const fsyncCounts = this.#fsyncs.next(fsyncs);
     const applyCounts = this.#applies.next(applies);
-    this.#requestsPerSecond = requestCounts === undefined ? undefined : perSecond(sum(requestCounts));
-    const { commit } = this.#member.status();
-    const commits = this.#commit === undefined ? undefined : commit - this.#commit;
-    this.#commit = commit;
-    const events = hub.stats.eventsSent;
-    const watchEvents = this.#watchEvents === undefined ? undefined : events - this.#watchEvents;
-    this.#watchEvents = events;
+    const byKind = this.#activity.sampler.requests;
+    for (const kind of methodKinds) rate(`${kind}PerSecond`, byKind[kind]);
+    rate(
+      "requestsPerSecond",
+      methodKinds.reduce((sum, kind) => sum + byKind[kind], 0),
+    );
+    rate("commitsPerSecond", this.#member.status().commit);
+    rate("watchEventsPerSecond", hub.stats.eventsSent);
+    rate("cpuPercent", measures.cpuMs() / 10);
+    this.#requestsPerSecond = rates.requestsPerSecond;
     const trips = Object.values(this.#roundTrips());
     const figures = {
-      requestsPerSecond: this.#requestsPerSecond,
+      ...rates,
       requestP99Ms: requestCounts && quantileMs(requests.bounds, requestCounts, p99),
       fsyncP99Ms: fsyncCounts && quantileMs(fsyncs.bounds, fsyncCounts, p99),
       applyP99Ms: applyCounts && quantileMs(applies.bounds, applyCounts, p99),
-      commitsPerSecond: perSecond(commits),
       roundTripMs: trips.length === 0 ? undefined : Math.max(...trips),
-      watchEventsPerSecond: perSecond(watchEvents),
+      marks: this.#events.takeMarks(),
+      stallMs: this.#stallMs,
       databaseBytes: state.sizes().totalBytes,
       memoryBytes: measures.memoryBytes(),
       term,
     };
-    this.series.add(wallMs, figures as Partial<Record<keyof typeof figures, number>>);
+    const minute = Math.floor((this.series.last * seriesStepMs) / this.day.stepMs);
+    if (minute >= 0 && minute !== Math.floor(wallMs / this.day.stepMs)) this.day.addFrom(this.series, minute);
+    this.series.add(wallMs, figures);
+    this.#recent = [
+      ...this.#recent.slice(-2),
+      { ...figures, roundTripMs: trips.length === 0 ? 0 : Math.min(...trips) },
+    ];
+    this.#stallMs = 0;
+    this.#pace = undefined;
+  }
+
+  #measurePace(): Pace {
+    const middle = (name: SeriesName): number =>
+      this.#recent.map((point) => point[name] ?? 0).sort((a, b) => b - a)[1] ?? 0;
+    const { tally, coveredMs } = this.#activity.sampler.sum(2 * seriesStepMs);
+    const [load] = [...tally.tables.loads.values()].sort(byBusyTime);
+    return {
+      requestP99Ms: middle("requestP99Ms"),
+      fsyncP99Ms: middle("fsyncP99Ms"),
+      stallMs: middle("stallMs"),
+      roundTripMs: middle("roundTripMs"),
+      cpuPercent: middle("cpuPercent"),
+      requestsPerSecond: middle("requestsPerSecond"),
+      ...(load === undefined ? {} : { heaviest: { load, coveredMs } }),
+    };
   }
 
   #alarms(): MemberStatus["alarms"] {
@@ -350,6 +413,7 @@ export class OwnStatus {
       ),
       alarms: this.#alarms(),
       events: this.#events.latest.slice(0, eventsTold),
+      pace: (this.#pace ??= this.#measurePace()),
     };
   }
 }

@@ -28,7 +28,7 @@ export interface Observed {
   readonly reached: ReadonlySet<string>;
   readonly compactedRevision: number;
   readonly snapshotsInstalled: number;
-readonly snapshotsTaken: number;
+  readonly snapshotsTaken: number;
   /** The longest time in the last second that the event loop was blocked, in milliseconds. */
   readonly stallMs: number;
 }
@@ -70,7 +70,7 @@ export class RecentEvents {
       before?.members.find((member) => member.id === id)?.name ||
       id;
     const tell = (tone: EventTone, text: string, mark = 0): void => {
-this.#marks |= mark;
+      this.#marks |= mark;
       this.#events = [{ atMs, seenBy: this.#self, tone, text }, ...this.#events.slice(0, keptMax - 1)];
     };
     if (before === undefined) {
@@ -85,11 +85,14 @@ this.#marks |= mark;
     if (earlierOf(this.#self)?.name && now.snapshotsInstalled === before.snapshotsInstalled) {
       for (const { id, learner } of now.members) {
         const earlier = earlierOf(id);
-        if (earlier === undefined) tell("muted", `${nameOf(id)} added as a ${learner ? "learner" : "voter"}`, marks.membership);
-        else if (earlier.learner && !learner) tell("muted", `${nameOf(id)} promoted to voter`, marks.membership);
+        if (earlier === undefined)
+          tell("muted", `${nameOf(id)} added as a ${learner ? "learner" : "voter"}`, marks.membership);
+        else if (earlier.learner && !learner)
+          tell("muted", `${nameOf(id)} promoted to voter`, marks.membership);
       }
       for (const { id } of before.members) {
-        if (!now.members.some((member) => member.id === id)) tell("warn", `${nameOf(id)} removed`, marks.membership);
+        if (!now.members.some((member) => member.id === id))
+          tell("warn", `${nameOf(id)} removed`, marks.membership);
       }
     }
     if (now.leader === undefined) {
@@ -119,10 +122,11 @@ this.#marks |= mark;
     if (now.snapshotsInstalled > before.snapshotsInstalled) {
       tell("muted", `${nameOf(this.#self)} installed a snapshot of the leader`, marks.snapshot);
     }
-    if (now.snapshotsTaken > before.snapshotsTaken) tell("muted", `${nameOf(this.#self)} took a snapshot`, marks.snapshot);
+    if (now.snapshotsTaken > before.snapshotsTaken)
+      tell("muted", `${nameOf(this.#self)} took a snapshot`, marks.snapshot);
     const isNews = atMs - this.#toldStall.atMs >= stallPauseMs || now.stallMs >= 2 * this.#toldStall.stallMs;
     if (now.stallMs >= stallWorthTellingMs && isNews) {
-this.#toldStall = { atMs, stallMs: now.stallMs };
+      this.#toldStall = { atMs, stallMs: now.stallMs };
       tell("warn", `${nameOf(this.#self)} stalled for ${(now.stallMs / 1_000).toFixed(1)} s`);
     }
   }

@@ -63,7 +63,8 @@ test("events are what changed, and each is told once for the cluster", () => {
     alarms: [],
     reached: new Set(["2"]),
     compactedRevision: -1,
-    snapshotsInstalled: 0, snapshotsTaken: 0,
+    snapshotsInstalled: 0,
+    snapshotsTaken: 0,
     stallMs: 0,
   };
   const seen = ["1", "2"].map((self) => {

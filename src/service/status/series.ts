@@ -49,7 +49,10 @@ interface SeriesPiece {
   readonly points: readonly unknown[];
 }
 /** {@link Series.take} checks the points, because a schema takes too long for thousands of numbers. */
-export const SeriesPieceShape = Type.Object({ from: Type.Integer({ minimum: 0 }), points: Type.Array(Type.Unknown()) });
+export const SeriesPieceShape = Type.Object({
+  from: Type.Integer({ minimum: 0 }),
+  points: Type.Array(Type.Unknown()),
+});
 
 const width = seriesNames.length;
 
@@ -73,13 +76,19 @@ export class Series {
   }
 
   add(wallMs: number, figures: Figures): void {
-    this.#put(Math.floor(wallMs / this.stepMs), seriesNames.map((name) => figures[name]));
+    this.#put(
+      Math.floor(wallMs / this.stepMs),
+      seriesNames.map((name) => figures[name]),
+    );
   }
 
   /** Adds the point of one step, combined from the points of a series with shorter steps. */
   addFrom(finer: Series, step: number): void {
     const count = this.stepMs / finer.stepMs;
-    this.#put(step, seriesNames.map((name) => finer.column(name, step * count, (step + 1) * count - 1, count)[0]));
+    this.#put(
+      step,
+      seriesNames.map((name) => finer.column(name, step * count, (step + 1) * count - 1, count)[0]),
+    );
   }
 
   #put(step: number, point: readonly unknown[]): void {

@@ -45,7 +45,8 @@ export interface Slowness {
 }
 
 const counted = (count: number): string => String(Math.round(count)).replace(/\B(?=(?:\d{3})+$)/g, ",");
-const duration = (ms: number): string => (ms < 999.5 ? `${Math.round(ms)} ms` : `${(ms / 1_000).toFixed(1)} s`);
+const duration = (ms: number): string =>
+  ms < 999.5 ? `${Math.round(ms)} ms` : `${(ms / 1_000).toFixed(1)} s`;
 
 function often(perSecond: number): string {
   if (perSecond >= 1.5) return `${counted(perSecond)} times a second`;
@@ -59,7 +60,8 @@ function loadWords({ load, coveredMs }: NonNullable<Pace["heaviest"]>, sight: Si
   const { method, client = "", user = "", key } = load.of;
   const address = client === "@" ? "a Unix socket" : client;
   const who = sight.sees({ client, user }) ? ` (${user === "" ? "" : `${user} at `}${address})` : "";
-  const prefix = key && sight.sees({ key, isPrefix: true }) ? Buffer.from(fromBinaryString(key)).toString() : "";
+  const prefix =
+    key && sight.sees({ key, isPrefix: true }) ? Buffer.from(fromBinaryString(key)).toString() : "";
   const does = isList(load)
     ? `lists ${counted(load.found / Math.max(1, load.requests - load.failed))} keys${prefix && ` of ${prefix}`}`
     : `calls ${method}${prefix && ` on ${prefix}`}`;
@@ -73,7 +75,9 @@ function findingsOf(name: string, pace: Pace, othersWait: boolean, sight: Sight)
   if (heaviest !== undefined && heaviest.load.busyMs >= heaviest.load.requests) {
     const share = heaviest.load.busyMs / heaviest.coveredMs;
     if ((othersWait && share >= suspectShare) || (share >= hogShare && requestP99Ms >= hoggedRequestMs)) {
-      const cure = isList(heaviest.load) ? "Have it list once and then watch, or read in pages." : "Have it send smaller or fewer requests.";
+      const cure = isList(heaviest.load)
+        ? "Have it list once and then watch, or read in pages."
+        : "Have it send smaller or fewer requests.";
       const fix = `That takes ${Math.min(100, Math.round(100 * share))} % of ${name}'s time. ${cure}`;
       found.push({ cause: "load", sentence: loadWords(heaviest, sight), fix });
     }
@@ -126,7 +130,9 @@ export function slownessOf(
   return members
     .toSorted((a, b) => (b.pace?.requestP99Ms ?? 0) - (a.pace?.requestP99Ms ?? 0))
     .flatMap(({ id, name, pace }) =>
-      pace === undefined ? [] : findingsOf(name || id, pace, anyWaits, sight).map((found) => ({ ...found, member: id })),
+      pace === undefined
+        ? []
+        : findingsOf(name || id, pace, anyWaits, sight).map((found) => ({ ...found, member: id })),
     )
     .sort((a, b) => causes.indexOf(a.cause) - causes.indexOf(b.cause));
 }

@@ -5,7 +5,17 @@
 import { fullSight, type Sight } from "./activity/sight";
 import { type Pace, type Slowness, slownessOf } from "./slowness";
 
-export const verdictKinds = ["healthy", "slow", "at-risk", "degraded", "read-only", "no-quorum", "isolated", "corrupt", "unknown"] as const;
+export const verdictKinds = [
+  "healthy",
+  "slow",
+  "at-risk",
+  "degraded",
+  "read-only",
+  "no-quorum",
+  "isolated",
+  "corrupt",
+  "unknown",
+] as const;
 export type VerdictKind = (typeof verdictKinds)[number];
 
 export interface Verdict {
@@ -57,7 +67,8 @@ const diskFreeWarningBytes = 1024 ** 3;
 const quotaWarningShare = 0.8;
 
 const words: Readonly<Record<VerdictKind, string>> = {
-  healthy: "Healthy", slow: "Slow",
+  healthy: "Healthy",
+  slow: "Slow",
   "at-risk": "At risk",
   degraded: "Degraded",
   "read-only": "Read-only",
@@ -90,7 +101,10 @@ function counted(count: number, noun: string): string {
 export function judge({ self, members, alarms }: Judged, sight: Sight = fullSight): Verdict {
   const awaited = members.filter(({ learner, name }) => learner && name === "");
   const started = members.filter((member) => !awaited.includes(member));
-  const found = withSpeed(judgeStarted({ self, members: started, alarms }), slownessOf(started.filter(isFresh), sight));
+  const found = withSpeed(
+    judgeStarted({ self, members: started, alarms }),
+    slownessOf(started.filter(isFresh), sight),
+  );
   if (awaited.length === 0) return found;
   const sentence =
     awaited.length === 1
@@ -102,7 +116,8 @@ export function judge({ self, members, alarms }: Judged, sight: Sight = fullSigh
 /** Slowness hurts now, so it comes before a risk. Where writes fail, it is only a symptom. */
 function withSpeed(found: Verdict, [slowness, ...further]: readonly Slowness[]): Verdict {
   if (slowness === undefined) return found;
-  if (found.kind === "degraded") return { ...found, slowness, reasons: [...found.reasons, slowness.sentence] };
+  if (found.kind === "degraded")
+    return { ...found, slowness, reasons: [...found.reasons, slowness.sentence] };
   if (found.kind !== "healthy" && found.kind !== "at-risk") return found;
   const risks = found.kind === "at-risk" ? [found.sentence] : [];
   const reasons = [slowness.fix, ...further.slice(0, 2).map(({ sentence }) => sentence), ...risks];

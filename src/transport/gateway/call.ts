@@ -19,6 +19,7 @@ import type { BoundMethod } from "../../api/methods";
 import { httpStatus, metadataOf, parseGatewayTimeout } from "./headers";
 import { JsonSyntaxError } from "./json-scanner";
 import { isDenial } from "../../api/audit";
+import { Trace } from "../../trace";
 import { remoteAddress } from "../remote-address";
 
 /** What all calls of a gateway share. */
@@ -88,7 +89,7 @@ export abstract class GatewayCall extends Cancelable implements Call, ClientMeta
   deadlineAtMs: number | undefined;
   /** Set once the status of the call is decided. Nothing is sent after that. */
   protected over = false;
-  readonly #startedAtMs = performance.now();
+  readonly trace = new Trace(performance.now());
   #answeredAtMs: number | undefined;
   #deadlineTicket = 0;
   #caller: Caller | undefined;
@@ -105,6 +106,10 @@ export abstract class GatewayCall extends Cancelable implements Call, ClientMeta
 
   get method(): DescMethod {
     return this.bound.method.desc;
+  }
+
+  get userAgent(): string | undefined {
+    return this.request.headers["user-agent"];
   }
 
   get remote(): string {
@@ -174,7 +179,7 @@ export abstract class GatewayCall extends Cancelable implements Call, ClientMeta
         return;
       }
       if (timeoutMs !== undefined) {
-        this.deadlineAtMs = this.#startedAtMs + timeoutMs;
+        this.deadlineAtMs = this.trace.startedAtMs + timeoutMs;
         if (timeoutMs < 0.001) {
           this.expire();
           return;
@@ -236,8 +241,8 @@ export abstract class GatewayCall extends Cancelable implements Call, ClientMeta
     this.core.calls.delete(this);
     this.core.leaderWatch.delete(this);
     if (this.#deadlineTicket !== 0) this.core.deadlines.disarm(this, this.#deadlineTicket);
-    const durationMs = (this.#answeredAtMs ?? performance.now()) - this.#startedAtMs;
-    this.core.observer.handled?.(this.bound.method, code, durationMs, this.handled);
+    const durationMs = (this.#answeredAtMs ?? performance.now()) - this.trace.startedAtMs;
+    this.core.observer.handled?.(this.bound.method, code, durationMs, this.handled, this);
     return true;
   }
 

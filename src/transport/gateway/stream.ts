@@ -195,7 +195,7 @@ export class StreamGatewayCall extends GatewayCall implements ServerStream<DescM
     const { input } = this.method;
     const message = value.length === 0 ? create(input) : readMessage(input, value);
     checkSize(this.core, input, message, value.length);
-    this.core.observer.received?.(this.bound.method, value.length);
+    this.core.observer.received?.(this.bound.method, value.length, this);
     this.#queue.push(message, value.length);
     if (this.bound.method.kind === "server_streaming") {
       this.#queue.end();

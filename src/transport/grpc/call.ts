@@ -19,7 +19,7 @@ import { Encoder } from "../../proto/codec/encode";
 import { encodeGrpcMessage } from "./metadata";
 import { wireProblem } from "./wire-check";
 import { isDenial } from "../../api/audit";
-import { remoteAddress } from "../remote-address";
+import { Trace } from "../../trace";
 
 const ignoreUnknownFields = { readUnknownFields: false } as const;
 const encoder = new Encoder();
@@ -67,6 +67,8 @@ export function decodeRequest(
 export interface CallConnection {
   readonly core: ServerCore;
   readonly session: Http2Session;
+  readonly remote: string;
+  readonly userAgent: string | undefined;
   activeCalls: number;
   /** Bytes of received requests that are incomplete or not handled yet. */
   bufferedBytes: number;
@@ -79,7 +81,7 @@ export interface CallConnection {
 export abstract class GrpcCall extends Cancelable implements Call, StreamReceiver {
   deadlineAtMs: number | undefined;
   protected readonly core: ServerCore;
-  protected readonly startedAtMs: number;
+  readonly trace: Trace;
   /** Set once the status of the call is decided. Nothing is sent after that. */
   protected over = false;
   protected reader: FrameReader | undefined;
@@ -102,7 +104,7 @@ export abstract class GrpcCall extends Cancelable implements Call, StreamReceive
   ) {
     super();
     this.core = connection.core;
-    this.startedAtMs = connection.session.chunkAtMs;
+    this.trace = new Trace(connection.session.chunkAtMs);
   }
 
   get method(): DescMethod {
@@ -114,7 +116,11 @@ export abstract class GrpcCall extends Cancelable implements Call, StreamReceive
   }
 
   get remote(): string {
-    return remoteAddress(this.connection.session.socket);
+    return this.connection.remote;
+  }
+
+  get userAgent(): string | undefined {
+    return this.connection.userAgent;
   }
 
   /** Details for metrics and logs. Only unary calls have them. */
@@ -137,7 +143,7 @@ export abstract class GrpcCall extends Cancelable implements Call, StreamReceive
     this.core.settings.observer.started?.(this.row);
     const { timeoutMs } = this.head;
     if (timeoutMs !== undefined) {
-      this.deadlineAtMs = this.startedAtMs + timeoutMs;
+      this.deadlineAtMs = this.trace.startedAtMs + timeoutMs;
       this.#deadlineTicket = this.core.deadlines.arm(this, this.deadlineAtMs);
     }
   }
@@ -284,7 +290,13 @@ export abstract class GrpcCall extends Cancelable implements Call, StreamReceive
     if (this.#deadlineTicket !== 0) this.core.deadlines.disarm(this, this.#deadlineTicket);
     if (this.#accounted !== 0) this.hold(0);
     this.reader = undefined;
-    this.core.settings.observer.handled?.(this.row, code, endedAtMs - this.startedAtMs, this.handled);
+    this.core.settings.observer.handled?.(
+      this.row,
+      code,
+      endedAtMs - this.trace.startedAtMs,
+      this.handled,
+      this,
+    );
   }
 
   protected override listenerFailed(error: unknown): void {

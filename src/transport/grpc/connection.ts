@@ -1,5 +1,7 @@
 /** One connection. Creates calls from its requests and limits the client's pings. */
 import type { Duplex } from "node:stream";
+import type { ConnectionFacts } from "../../api/observer";
+import { remoteAddress } from "../remote-address";
 import { errorCode } from "../../proto/http2/protocol";
 import type { RequestHeaders } from "../http2/request";
 import { Http2Session, type SessionHandler } from "../http2/session";
@@ -11,8 +13,14 @@ import { PingPolicy } from "./pings";
 import { StreamCall } from "./stream";
 import { UnaryCall } from "./unary";
 
-export class Connection implements CallConnection, SessionHandler {
+export class Connection implements CallConnection, SessionHandler, ConnectionFacts {
   readonly session: Http2Session;
+  /** Read at the start, because a socket that the client has closed does not tell any more. */
+  readonly remote: string;
+  /** That of the first call. */
+  userAgent: string | undefined;
+  callsBegun = 0;
+  readonly #openedAtMs = performance.now();
   activeCalls = 0;
   /** When the last call ended. If there was none yet: when the connection began. */
   lastCallMs = performance.now();
@@ -29,6 +37,7 @@ export class Connection implements CallConnection, SessionHandler {
     readonly whenClosed: (connection: Connection) => void,
   ) {
     const { settings, budget } = core;
+    this.remote = remoteAddress(socket);
     this.#pings = new PingPolicy(settings.keepaliveMinTimeMs);
     this.session = new Http2Session(socket, {
       maxConcurrentStreams: settings.maxConcurrentStreams,
@@ -36,6 +45,14 @@ export class Connection implements CallConnection, SessionHandler {
       budget,
       failed: (error) => settings.log("debug", "a connection failed", { error }),
     });
+  }
+
+  get ageMs(): number {
+    return performance.now() - this.#openedAtMs;
+  }
+
+  get unreadBytes(): number {
+    return this.session.queuedBytes;
   }
 
   start(): void {
@@ -111,6 +128,7 @@ export class Connection implements CallConnection, SessionHandler {
 
   request(stream: Http2Stream, headers: RequestHeaders): void {
     const { settings } = this.core;
+    if (this.callsBegun++ === 0) this.userAgent = headers.get("user-agent");
     let head = headers.derived as CallHead | undefined;
     if (head === undefined) headers.derived = head = new CallHead(settings.methods, headers, this);
     const { bound, contentType, refusal } = head;

@@ -2,6 +2,7 @@
  * The gRPC server. It takes HTTP/2 connections and passes their calls to the handlers in the method table.
  */
 import type { Duplex } from "node:stream";
+import type { ConnectionFacts } from "../../api/observer";
 import { refuse } from "../../errors";
 import type { GrpcCall } from "./call";
 import { Connection } from "./connection";
@@ -81,6 +82,10 @@ export class GrpcServer {
       return true;
     }
     return false;
+  }
+
+  connections(): ConnectionFacts[] {
+    return [...this.#connections];
   }
 
   /** What the server has open or in memory now. All numbers are zero when no client is connected. */

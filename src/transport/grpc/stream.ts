@@ -240,7 +240,7 @@ export class StreamCall extends GrpcCall implements ServerStream<DescMessage, De
   }
 
   #receive(message: Uint8Array): void {
-    this.core.settings.observer.received?.(this.row, message.length);
+    this.core.settings.observer.received?.(this.row, message.length, this);
     const request = decodeRequest(this.method.input, message, "failed to unmarshal the received message");
     const single = this.row.kind === "server_streaming";
     if (this.#waiting !== undefined) {

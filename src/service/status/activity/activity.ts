@@ -5,8 +5,17 @@ import { refuse } from "../../../errors";
 import { hex16, type MemberId } from "../../../ids";
 import type { Member } from "../../../member/member";
 import { decodeJson, encodeJson } from "../../../member/requests/peer-json";
-import { type ActivitySources, byUrgency, ownReport } from "./own-report";
-import { type Report, reportRowsMax, ReportShape, type Row, type Subject, type TableName, type WindowName, windowsMs } from "./report";
+import { type ActivitySources, ownReport } from "./own-report";
+import {
+  type Report,
+  reportRowsMax,
+  ReportShape,
+  type Row,
+  type Subject,
+  type TableName,
+  type WindowName,
+  windowsMs,
+} from "./report";
 import { type Sight, sightOf } from "./sight";
 import { addRow, byBusyTime, emptyRow, leading, slowest } from "./tally";
 
@@ -62,8 +71,15 @@ export class Activity {
     const reports = await Promise.all(members.map(({ ID }) => this.#reportOf(ID, windowsMs[window])));
     const sight = sightOf(this.#member.state.auth, call.caller);
     return {
-      ...merged(reports.filter((report) => report !== undefined), sight),
-      members: members.map(({ ID, name }, at) => ({ id: hex16(ID), name, answered: reports[at] !== undefined })),
+      ...merged(
+        reports.filter((report) => report !== undefined),
+        sight,
+      ),
+      members: members.map(({ ID, name }, at) => ({
+        id: hex16(ID),
+        name,
+        answered: reports[at] !== undefined,
+      })),
       restricted: !sight.seesAll,
     };
   }
@@ -78,7 +94,9 @@ export class Activity {
       this.#asked.set(name, (asked = { atMs: nowMs, report: this.#ask(id, windowMs) }));
     }
     // Nobody waits for a member that did not answer last time.
-    return this.#silent.has(id) ? Promise.race([asked.report, this.#member.pause(50).then(() => undefined)]) : asked.report;
+    return this.#silent.has(id)
+      ? Promise.race([asked.report, this.#member.pause(50).then(() => undefined)])
+      : asked.report;
   }
 
   async #ask(id: MemberId, windowMs: number): Promise<Report | undefined> {
@@ -100,7 +118,8 @@ export class Activity {
  * rate is the sum of their rates.
  */
 export function merged(reports: readonly Report[], sight: Sight) {
-  const seen = <Item extends { readonly of: Subject }>(items: readonly Item[]): Item[] => items.filter(({ of }) => sight.sees(of));
+  const seen = <Item extends { readonly of: Subject }>(items: readonly Item[]): Item[] =>
+    items.filter(({ of }) => sight.sees(of));
   const rated = (rowsOf: (report: Report) => readonly Row[]): ActivityRow[] => {
     const sums = new Map<string, ActivityRow>();
     for (const report of reports) {
@@ -118,7 +137,8 @@ export function merged(reports: readonly Report[], sight: Sight) {
     return leading(sums.values(), reportRowsMax);
   };
   const table = (name: TableName): ActivityRow[] => rated((report) => report[name]);
-  const count = (name: keyof Report["counts"]): number => reports.reduce((sum, { counts }) => sum + counts[name], 0);
+  const count = (name: keyof Report["counts"]): number =>
+    reports.reduce((sum, { counts }) => sum + counts[name], 0);
   return {
     coveredMs: Math.max(0, ...reports.map(({ coveredMs }) => coveredMs)),
     slowMs: Math.max(0, ...reports.map(({ slowMs }) => slowMs)),
@@ -132,7 +152,9 @@ export function merged(reports: readonly Report[], sight: Sight) {
     slowWatchers: seen(reports.flatMap(({ slowWatchers }) => slowWatchers))
       .sort((a, b) => b.revisionsBehind - a.revisionsBehind)
       .slice(0, reportRowsMax),
-    connections: seen(reports.flatMap(({ connections }) => connections)).sort(byUrgency).slice(0, reportRowsMax),
+    connections: seen(reports.flatMap(({ connections }) => connections))
+      .sort((a, b) => b.unreadBytes - a.unreadBytes || b.calls - a.calls)
+      .slice(0, reportRowsMax),
     counts: {
       slowRequests: count("slowRequests"),
       watchers: count("watchers"),
@@ -143,4 +165,9 @@ export function merged(reports: readonly Report[], sight: Sight) {
   };
 }
 
-const unrated = (of: Subject): ActivityRow => ({ ...emptyRow(of), perSecond: 0, bytesPerSecond: 0, busyShare: 0 });
+const unrated = (of: Subject): ActivityRow => ({
+  ...emptyRow(of),
+  perSecond: 0,
+  bytesPerSecond: 0,
+  busyShare: 0,
+});

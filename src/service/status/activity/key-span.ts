@@ -17,7 +17,8 @@ const cut = (bytes: Uint8Array): string =>
 
 export function spanOfKeys({ key, rangeEnd }: TracedKeys): KeySpan {
   const low = cut(key);
-  if (rangeEnd === undefined || rangeEnd.length === 0) return { key: low, isPrefix: key.length > keyBytesMax };
+  if (rangeEnd === undefined || rangeEnd.length === 0)
+    return { key: low, isPrefix: key.length > keyBytesMax };
   const high = cut(rangeEnd);
   let shared = 0;
   while (shared < low.length && low[shared] === high[shared]) shared++;

@@ -16,16 +16,19 @@ export interface ActivitySources {
   grpcConnections(): readonly ConnectionFacts[];
   /** The number of connections of all protocols. */
   connections(): number;
+  /** The longest stall of the event loop since the last call. 0 if none lasted a heartbeat interval. */
+  takeStallMs(): number;
 }
 
 /** A key that a few samples met by chance is not hot, though each of them stands for many requests. */
 const isTelling = ({ samples, requests }: Row): boolean => samples >= 3 || samples === requests;
 
-type Urgent = Pick<ConnectionFacts, "unreadBytes" | "openCalls" | "calls">;
-export const byUrgency = (a: Urgent, b: Urgent): number =>
-  b.unreadBytes - a.unreadBytes || b.calls - a.calls || b.openCalls - a.openCalls;
-
-export function ownReport(sources: ActivitySources, windowMs: number, member: string, revision: number): Report {
+export function ownReport(
+  sources: ActivitySources,
+  windowMs: number,
+  member: string,
+  revision: number,
+): Report {
   const { tally, coveredMs } = sources.sampler.sum(windowMs);
   const { methods, clients, prefixes, keys, loads } = tally.tables;
   const connections = sources.grpcConnections();
@@ -42,14 +45,14 @@ export function ownReport(sources: ActivitySources, windowMs: number, member: st
     slowRequests: tally.slowRequests,
     slowWatchers: watching.slowest,
     connections: connections
-      .toSorted(byUrgency)
+      .toSorted((a, b) => b.unreadBytes - a.unreadBytes || b.callsBegun - a.callsBegun)
       .slice(0, reportRowsMax)
-      .map(({ remote, userAgent, ageMs, calls, openCalls, unreadBytes }) => ({
+      .map(({ remote, userAgent, ageMs, callsBegun, activeCalls, unreadBytes }) => ({
         of: { client: remote, agent: agentName(userAgent) },
         member,
         ageMs,
-        calls,
-        openCalls,
+        calls: callsBegun,
+        openCalls: activeCalls,
         unreadBytes,
       })),
     counts: {
@@ -79,9 +82,17 @@ function slowWatchers(sources: ActivitySources, member: string, revision: number
     .slice(0, reportRowsMax)
     .map(({ stream, call, last }): SlowWatcher => {
       const { start, end = "" } = last.group.interest;
-      const keys = { key: fromBinaryString(start), rangeEnd: fromBinaryString(end === endOfKeys ? "\0" : end) };
+      const keys = {
+        key: fromBinaryString(start),
+        rangeEnd: fromBinaryString(end === endOfKeys ? "\0" : end),
+      };
       return {
-        of: { client: call.remote ?? "", user: userName(call.caller.user), agent: agentName(call.userAgent), ...spanOfKeys(keys) },
+        of: {
+          client: call.remote ?? "",
+          user: userName(call.caller.user),
+          agent: agentName(call.userAgent),
+          ...spanOfKeys(keys),
+        },
         member,
         watchers: stream.unsynced.size,
         revisionsBehind: revision - last.next + 1,

@@ -47,16 +47,24 @@ export class Periods {
   /** Adds up the periods that reach into the window. So it covers up to one period more than was asked. */
   sum(windowMs: number, nowMs: number): { readonly tally: Tally; readonly coveredMs: number } {
     const tier = this.#tiers.find(({ keptMs }) => keptMs >= windowMs) ?? this.#tiers.at(-1)!;
-    const sinceMs = Math.max(0, Math.floor((nowMs - Math.min(windowMs, tier.keptMs)) / tier.periodMs) * tier.periodMs);
-    const notPassedOn = this.#tiers.slice(0, this.#tiers.indexOf(tier)).flatMap(({ periods }) => periods.slice(-1));
+    const sinceMs = Math.max(
+      0,
+      Math.floor((nowMs - Math.min(windowMs, tier.keptMs)) / tier.periodMs) * tier.periodMs,
+    );
+    const notPassedOn = this.#tiers
+      .slice(0, this.#tiers.indexOf(tier))
+      .flatMap(({ periods }) => periods.slice(-1));
     const tally = new Tally();
-    for (const period of [...tier.periods, ...notPassedOn]) if (period.fromMs >= sinceMs) tally.add(period.tally);
+    for (const period of [...tier.periods, ...notPassedOn])
+      if (period.fromMs >= sinceMs) tally.add(period.tally);
     return { tally, coveredMs: nowMs - sinceMs };
   }
 
   /** The number of rows in memory. */
   get rows(): number {
-    const tables = this.#tiers.flatMap(({ periods }) => periods.flatMap(({ tally }) => Object.values(tally.tables)));
+    const tables = this.#tiers.flatMap(({ periods }) =>
+      periods.flatMap(({ tally }) => Object.values(tally.tables)),
+    );
     return tables.reduce((sum, { size }) => sum + size, 0);
   }
 }

@@ -11,9 +11,13 @@ const client = {
 };
 
 /** What the requests of a row have in common. Keys are binary strings. */
-const SubjectShape = Type.Object({ method: Type.Optional(Type.String()), ...client, ...span,
-/** Set for a load of requests that each have one key below the prefix, and not a range. */
-oneByOne: Type.Optional(Type.Boolean()) });
+const SubjectShape = Type.Object({
+  method: Type.Optional(Type.String()),
+  ...client,
+  ...span,
+  /** Set for a load of requests that each have one key below the prefix, and not a range. */
+  oneByOne: Type.Optional(Type.Boolean()),
+});
 export type Subject = Readonly<Static<typeof SubjectShape>>;
 
 export const RowShape = Type.Object({

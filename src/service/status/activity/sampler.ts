@@ -87,7 +87,13 @@ export class Sampler {
   }
 
   /** Counts a request that has ended. `durationMs` is undefined where the client decides how long it lasts. */
-  count(method: MethodCounter, call: TracedCall, sizes: Sizes, durationMs: number | undefined, error: string | undefined): void {
+  count(
+    method: MethodCounter,
+    call: TracedCall,
+    sizes: Sizes,
+    durationMs: number | undefined,
+    error: string | undefined,
+  ): void {
     if (durationMs !== undefined && durationMs >= this.slowMs) {
       this.#slowCount++;
       if (durationMs > this.#slowFloorMs) this.#keepSlow(method, call, sizes, durationMs, error);
@@ -112,7 +118,13 @@ export class Sampler {
     method.left = method.gap = 1 + Math.floor(random() * (2 * method.stride - 1));
   }
 
-  #keepSlow(method: MethodCounter, call: TracedCall, sizes: Sizes, durationMs: number, error: string | undefined): void {
+  #keepSlow(
+    method: MethodCounter,
+    call: TracedCall,
+    sizes: Sizes,
+    durationMs: number,
+    error: string | undefined,
+  ): void {
     const { trace } = call;
     this.#slow.push({
       of: subjectOf(method.name, call, call.remote),
@@ -180,7 +192,13 @@ function subjectOf(method: string, { trace, caller, userAgent }: TracedCall, cli
   return { method, client, user, agent, key, isPrefix };
 }
 
-function rowOf(method: MethodCounter, call: TracedCall, sizes: Sizes, durationMs: number | undefined, error: string | undefined): Row {
+function rowOf(
+  method: MethodCounter,
+  call: TracedCall,
+  sizes: Sizes,
+  durationMs: number | undefined,
+  error: string | undefined,
+): Row {
   const { trace, remote } = call;
   const port = remote.lastIndexOf(":");
   return {

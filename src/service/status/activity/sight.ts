@@ -14,7 +14,6 @@ export interface Sight {
 
 export const fullSight: Sight = { seesAll: true, sees: () => true };
 
-/** The member itself gets no exception here: what it renders in its own name may be sent to any reader. */
 export function sightOf(auth: AuthTable, caller: Caller): Sight {
   if (!auth.enabled || auth.refusalOfRoot(caller) === undefined) return fullSight;
   return {

@@ -1,9 +1,28 @@
 /** Adds requests up by method, client, prefix and key, for one period. */
 import { groupOf } from "./key-span";
-import { reportRowsMax, type Row, type SlowRequest, type Subject, type TableName, tableNames } from "./report";
+import {
+  reportRowsMax,
+  type Row,
+  type SlowRequest,
+  type Subject,
+  type TableName,
+  tableNames,
+} from "./report";
 
 export function emptyRow(of: Subject = {}): Row {
-  return { of, requests: 0, samples: 0, writes: 0, failed: 0, found: 0, bytes: 0, busyMs: 0, timed: 0, totalMs: 0, longestMs: 0 };
+  return {
+    of,
+    requests: 0,
+    samples: 0,
+    writes: 0,
+    failed: 0,
+    found: 0,
+    bytes: 0,
+    busyMs: 0,
+    timed: 0,
+    totalMs: 0,
+    longestMs: 0,
+  };
 }
 
 /** Adds `row` to `sum`, as if its requests had been made `times` as often. */
@@ -55,7 +74,8 @@ export class Tally {
   addSample(sample: Row, weight: number): void {
     const { method = "", client = "", user = "", agent = "", key, isPrefix } = sample.of;
     const { methods, clients, prefixes, keys, loads } = this.tables;
-    const add = (table: Map<string, Row>, id: string, of: Subject): void => addRow(rowIn(table, id, of), sample, weight);
+    const add = (table: Map<string, Row>, id: string, of: Subject): void =>
+      addRow(rowIn(table, id, of), sample, weight);
     const who = `${client} ${agent} ${user.length} ${user}`;
     addRow(this.total, sample, weight);
     add(methods, method, { method });
@@ -65,7 +85,15 @@ export class Tally {
     add(prefixes, group, { key: group, isPrefix: true });
     if (isPrefix === true) return add(loads, `${method} ${who}*${key}`, sample.of);
     add(keys, key, { key });
-    add(loads, `${method} ${who}=${group}`, { method, client, user, agent, key: group, isPrefix: true, oneByOne: true });
+    add(loads, `${method} ${who}=${group}`, {
+      method,
+      client,
+      user,
+      agent,
+      key: group,
+      isPrefix: true,
+      oneByOne: true,
+    });
   }
 
   add(other: Tally): void {
