@@ -86,7 +86,7 @@ export function restMeter({ sampler, latency, slowCalls }: MeterParts): HttpObse
     let counter = counters.get(operation);
     if (counter === undefined) {
       if (uncounted.has(operation)) return;
-      const name = operation.replace(/(?:Base)?64$/, "");
+      const name = operation.replace(/64$/, "");
       counters.set(operation, (counter = sampler.counter(`REST ${name}`, kinds[name])));
     }
     sampler.count(counter, request, request, durationMs, errorOf(status));

@@ -51,6 +51,7 @@ test("every public method of every service is told who calls", () => {
     snapshots: "all",
     jobs: "all",
     status: "all",
+    activity: "all",
     auth: "all",
     election: "all",
     health: "all",
