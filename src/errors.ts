@@ -167,6 +167,22 @@ export const refusals = {
     code: GrpcCode.failedPrecondition,
     text: "keelson: there are too many of these: remove some first",
   },
+  /** Not errors of etcd: protected prefixes, named moments and rollbacks. */
+  protectedPrefix: {
+    code: GrpcCode.failedPrecondition,
+    text: "keelson: the range reaches a protected prefix; to delete it, send keelson-confirm",
+  },
+  momentExists: { code: GrpcCode.alreadyExists, text: "keelson: a moment with this name exists" },
+  momentNotFound: { code: GrpcCode.notFound, text: "keelson: no moment has this name" },
+  momentLost: {
+    code: GrpcCode.failedPrecondition,
+    text: "keelson: this moment was given up, because moments needed more than a tenth of the quota",
+  },
+  keyChanged: { code: GrpcCode.aborted, text: "keelson: the key was changed meanwhile" },
+  rollbackNotFound: {
+    code: GrpcCode.notFound,
+    text: "keelson: no rollback is pending: the value was kept, rolled back or replaced already",
+  },
   /** Not an error of etcd: an idempotency key was used again for a different request. */
   idempotencyKeyReused: {
     code: GrpcCode.invalidArgument,
@@ -220,6 +236,12 @@ export function afterEffect(error: unknown): unknown {
 export function refuse(name: RefusalName, definite = !indefinite.has(name)): StoreError {
   const { code, text } = refusals[name];
   return new StoreError(code, text, definite, name);
+}
+
+/** The error for a command that was refused when it was applied. */
+export function refuseApplied({ name, detail }: { name: RefusalName; detail?: string }): StoreError {
+  const { code, text } = refusals[name];
+  return detail === undefined ? refuse(name) : new StoreError(code, `${text}: ${detail}`, true, name);
 }
 
 /** Whether an error is one of the named refusals, made by this process. */

@@ -5,9 +5,9 @@
 import { assert } from "../assert";
 import type { BriefStatus, Raft, Status } from "../consensus/raft";
 import { newestLevel } from "../feature-level";
-import { refuse, type RefusalName } from "../errors";
+import { refuse, refuseApplied, type RefusalName } from "../errors";
 import { type ClusterId, type LeaseId, type MemberId, noMember, type Revision, type Term } from "../ids";
-import { committedUnappliedMax } from "../limits";
+import { committedUnappliedMax, quotaBytesDefault } from "../limits";
 import { type AlarmMember, AlarmType, type Member as MemberRecord } from "../proto/gen/etcd/rpc_pb";
 import type { Command } from "../proto/gen/keelson/command_pb";
 import type { ApplyResult, AuthResult } from "../state/results";
@@ -19,6 +19,7 @@ import { ClusterChanges } from "./membership/cluster-changes";
 import { connect } from "./connect";
 import { consensusOf } from "./consensus-of";
 import { keepRoomForStart, type OpenedData, openMemberData } from "./data-directory";
+import { Deadlines } from "./deadlines";
 import { Consistency } from "./consistency";
 import { type Author, Envelopes } from "./requests/envelopes";
 import { PeerRouter } from "./requests/peer-router";
@@ -315,7 +316,17 @@ export class Member {
     });
     this.#timers.every(100, () => this.hub.tick(clock.monotonicMs()));
     this.#timers.every(500, () => this.#sweep());
+    const { state, options } = this;
+    state.moments.bytesMax = Math.floor(
+      (options.quotaBytes < 0 ? quotaBytesDefault : options.quotaBytes) / 10,
+    );
+    // A deleted moment leaves rows behind.
+    state.onRecordChange(() => {
+      if (state.compactionPending) this.housekeeping.compact();
+    });
+    const deadlines = new Deadlines(state, (operation) => this.#proposeQuietly(operation, this.#term));
     this.#timers.every(1_000, () => {
+      if (this.isLeader) deadlines.check(this.#logClock.nowMs());
       this.space.measure();
       this.#shortage.check();
       this.#featureLevel.check();
@@ -368,7 +379,7 @@ export class Member {
       await this.#refuseForbidden(operation, author);
     }
     const result = await this.propose(operation, author);
-    if (result.kind === "refused") throw refuse(result.name);
+    if (result.kind === "refused") throw refuseApplied(result);
     return result as Extract<ApplyResult, { kind: Kind }>;
   }
 

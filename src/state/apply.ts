@@ -25,6 +25,9 @@ import type { LeaseTable } from "./lease/lease-table";
 import { keyRange } from "./mvcc/key-range";
 import { SortedRuns } from "./mvcc/sorted-runs";
 import type { MvccStore } from "./mvcc/store";
+import type { Moments } from "./moments";
+import { missingConfirmation } from "./protected-prefixes";
+import type { Rollbacks } from "./rollbacks";
 import type { RecordTable } from "./record-table";
 import type { ApplyResult } from "./results";
 import type { TimeMarks } from "./time-marks";
@@ -36,6 +39,8 @@ export interface ApplyContext {
   readonly cluster: ClusterTable;
   readonly auth: AuthTable;
   readonly records: RecordTable;
+  readonly moments: Moments;
+  readonly rollbacks: Rollbacks;
   readonly kept: KeptResults;
   readonly times: TimeMarks;
   readonly slice: Slice;
@@ -93,6 +98,9 @@ function applyOperation(
   const { store, leases, cluster } = context;
   const forbidden = forbiddenBy(cluster, operation);
   if (forbidden !== undefined) return refused(store, forbidden);
+  const detail = missingConfirmation(context.records, command);
+  if (detail !== undefined)
+    return { kind: "refused", name: "protectedPrefix", revision: store.revision, detail };
   switch (operation.case) {
     case "put":
       return put(store, operation.value);
@@ -128,6 +136,17 @@ function applyOperation(
       return changeAuth(context, operation.value);
     case "record":
       return changeRecord(context, operation.value);
+    case "nameMoment": {
+      const refusal = context.moments.name(operation.value, command.user, Number(command.proposedAtMs));
+      return orRefused(
+        store,
+        refusal ?? { kind: "record", revision: store.revision, version: context.records.version },
+      );
+    }
+    case "putWithRollback":
+      return orRefused(store, context.rollbacks.put(operation.value, Number(command.proposedAtMs)));
+    case "endRollback":
+      return orRefused(store, context.rollbacks.end(operation.value));
   }
 }
 
@@ -149,6 +168,10 @@ function changeAuth({ store, auth, cluster }: ApplyContext, request: AuthChange)
   return { kind: "login", revision, user: name, token: `${tokenPrefix}.${index}` };
 }
 
+function orRefused(store: MvccStore, outcome: ApplyResult | RefusalName): ApplyResult {
+  return typeof outcome === "string" ? refused(store, outcome) : outcome;
+}
+
 function refused(store: MvccStore, name: RefusalName): ApplyResult {
   return { kind: "refused", name, revision: store.revision };
 }
@@ -157,6 +180,7 @@ function refused(store: MvccStore, name: RefusalName): ApplyResult {
 function forbiddenBy(cluster: ClusterTable, operation: Command["operation"]): RefusalName | undefined {
   switch (operation.case) {
     case "put":
+    case "putWithRollback":
     case "leaseGrant":
       if (cluster.isRaised(AlarmType.CORRUPT)) return "corrupt";
       return cluster.isRaised(AlarmType.NOSPACE) ? "noSpace" : undefined;
@@ -165,6 +189,7 @@ function forbiddenBy(cluster: ClusterTable, operation: Command["operation"]): Re
       return cluster.isRaised(AlarmType.NOSPACE) && puts(operation.value) ? "noSpace" : undefined;
     case "deleteRange":
     case "compaction":
+    case "endRollback":
     case "leaseRevoke":
       return cluster.isRaised(AlarmType.CORRUPT) ? "corrupt" : undefined;
     default:

@@ -8,13 +8,16 @@ import { ClusterTable } from "./cluster-table";
 import { DamagedStateError } from "./damage";
 import { KeptResults } from "./kept-results";
 import { LeaseTable } from "./lease/lease-table";
+import { Moments } from "./moments";
 import { type History, MvccHistory } from "./mvcc/history";
 import { MvccStore } from "./mvcc/store";
 import { Sweep } from "./mvcc/sweep";
 import { Journal } from "./position";
 import { RecordTable } from "./record-table";
+import { Rollbacks } from "./rollbacks";
 import { RowSum } from "../row-sum";
 import { TimeMarks } from "./time-marks";
+import { Writers } from "./writers";
 
 /** An entry whose time is this much before log time shows that log time was too far ahead. */
 const steppedBackMs = 2 * 3_600_000;
@@ -28,6 +31,9 @@ export class Generation {
   readonly kept: KeptResults;
   readonly times: TimeMarks;
   readonly store: MvccStore;
+  readonly writers: Writers;
+  readonly moments: Moments;
+  readonly rollbacks: Rollbacks;
   readonly sweep: Sweep;
   readonly history: History;
   #pageBytes = 0;
@@ -41,7 +47,11 @@ export class Generation {
     this.kept = new KeptResults(this.journal);
     this.times = new TimeMarks(this.journal);
     this.store = new MvccStore(this.journal, this.leases);
-    const sweep = new Sweep(this.store);
+    const { settings } = this.cluster;
+    this.writers = new Writers(settings.bulk, this.store);
+    this.moments = new Moments(this.records, settings, this.store);
+    this.rollbacks = new Rollbacks(this.records, settings.bulk, this.store);
+    const sweep = new Sweep(this.store, this.moments, this.writers);
     this.sweep = sweep;
     this.history = new MvccHistory(this.store, () => sweep.reached);
   }
@@ -85,6 +95,8 @@ export class Generation {
     this.cluster.load(found);
     this.auth.load();
     this.records.load();
+    this.moments.load();
+    yield* this.cluster.settings.bulk.load(found, (name) => this.writers.found(name));
     yield* this.kept.load(found);
     yield* this.times.load(found);
     yield* this.store.load(found);

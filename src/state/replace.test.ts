@@ -84,6 +84,10 @@ test("what was being applied is dropped with the state that it was applied to", 
     idempotencyKey: new Uint8Array(0),
     requestHash: new Uint8Array(0),
     proposedAtMs: 0n,
+    clientIpv4: 0,
+    clientAddress: "",
+    byAdminToken: false,
+    confirm: "",
     operation: {
       case: "deleteRange",
       value: {

@@ -10,7 +10,13 @@ import type { RevisionChanges } from "./mvcc/changes";
  * mvccpb.KeyValue messages. A refused command has changed nothing.
  */
 export type ApplyResult =
-  | { readonly kind: "refused"; readonly name: RefusalName; readonly revision: Revision }
+  | {
+      readonly kind: "refused";
+      readonly name: RefusalName;
+      readonly revision: Revision;
+      /** Follows the text of the refusal. */
+      readonly detail?: string;
+    }
   | {
       readonly kind: "put";
       readonly revision: Revision;

@@ -2,27 +2,28 @@
  * Single values by name, such as the cluster version. Releases skip settings that they do not know, so a new
  * one needs no new database format.
  */
-import { eq } from "drizzle-orm";
+import { eq, lt } from "drizzle-orm";
 import type { BunSQLiteDatabase } from "drizzle-orm/bun-sqlite";
-import { type RowSum, rowChecksum } from "../row-sum";
-import { DamagedStateError } from "./damage";
+import type { RowSum } from "../row-sum";
+import { bulkPrefix, BulkSettings, checked, settingChecksum } from "./bulk-settings";
 import type { Journal } from "./position";
 import { settings } from "./schema";
 
 export class SettingsTable {
+  readonly bulk: BulkSettings;
   readonly #values = new Map<string, string>();
 
   constructor(
     readonly journal: Journal,
     readonly tables: BunSQLiteDatabase,
-  ) {}
+  ) {
+    this.bulk = new BulkSettings(journal);
+  }
 
-  /** Reads the stored rows, checks them and adds them to `sum`. */
+  /** Reads the stored rows except those of {@link bulk}, checks them and adds them to `sum`. */
   load(sum: RowSum): void {
-    for (const { name, value, checksum } of this.tables.select().from(settings).all()) {
-      if (checksum !== checksumOf(name, value)) {
-        throw new DamagedStateError(`the row of the setting ${name} does not match its checksum`);
-      }
+    for (const row of this.tables.select().from(settings).where(lt(settings.name, bulkPrefix)).all()) {
+      const { name, value, checksum } = checked(row);
       sum.add(checksum);
       this.#values.set(name, value);
     }
@@ -38,8 +39,9 @@ export class SettingsTable {
   }
 
   set(name: string, value: string): void {
+    if (name.startsWith(bulkPrefix)) return this.bulk.set(name, value);
     this.#forget(name);
-    const checksum = checksumOf(name, value);
+    const checksum = settingChecksum(name, value);
     this.journal.position.rows.add(checksum);
     this.journal.write(value.length + 32);
     const row = { name, value, checksum };
@@ -50,6 +52,7 @@ export class SettingsTable {
   }
 
   remove(name: string): void {
+    if (name.startsWith(bulkPrefix)) return this.bulk.remove(name);
     if (!this.#forget(name)) return;
     this.journal.write(32);
     this.#write(this.tables.delete(settings).where(eq(settings.name, name)));
@@ -60,7 +63,7 @@ export class SettingsTable {
   #forget(name: string): boolean {
     const before = this.#values.get(name);
     if (before === undefined) return false;
-    this.journal.position.rows.subtract(checksumOf(name, before));
+    this.journal.position.rows.subtract(settingChecksum(name, before));
     return true;
   }
 
@@ -68,8 +71,4 @@ export class SettingsTable {
     statement.run();
     this.journal.kept?.wrote(() => void statement.run());
   }
-}
-
-function checksumOf(name: string, value: string): number {
-  return rowChecksum(Buffer.from(`${name}\0${value}`), 0);
 }

@@ -30,6 +30,10 @@ import type { AuthTable, Identity } from "./auth/auth-table";
 import { refusalOfLease, refusalOfOperation } from "./auth/judge";
 import { type ApplyContext, applyCommand } from "./apply";
 import { Generation, LoadingState, RetiredState } from "./generation";
+import type { Moments } from "./moments";
+import type { KeyIndex } from "./mvcc/key-index";
+import type { Rollbacks } from "./rollbacks";
+import type { Writer } from "./writers";
 import { HashRun, type SlicedHash } from "./mvcc/hash-kv";
 import { keyRange } from "./mvcc/key-range";
 import { type ListingQuery, ListingRun, type SlicedListing } from "./mvcc/listing";
@@ -81,6 +85,7 @@ export class StateMachine {
   #guard: CommitGuard = { isRefusal: () => false, mayTry: () => true, committed: () => {} };
   /** When the entry that is being applied was proposed, by the proposer's clock. */
   #proposedAtMs = 0;
+  #command: Command | undefined;
   readonly #recordListeners = new Set<() => void>();
   /** The version of the records that their listeners know. */
   #recordsVersion: number;
@@ -128,6 +133,7 @@ export class StateMachine {
     );
     const retired = new RetiredState(this.#now);
     loaded.generation.journal.careful = this.#now.journal.careful;
+    loaded.generation.moments.bytesMax = this.#now.moments.bytesMax;
     this.#pending = undefined;
     this.#now = loaded.generation;
     this.#context = contextOf(loaded.generation, this.#sliceKeys);
@@ -191,6 +197,7 @@ export class StateMachine {
     const level = command?.version ?? firstLevel;
     if (level > this.#newestLevel)
       throw new UnknownLevelError(`log entry ${index}`, level, this.#newestLevel);
+    this.#command = command;
     this.#proposedAtMs = Number(command?.proposedAtMs ?? 0n);
     if (level >= timeGoesBackLevel) this.#now.proposedAt(this.#proposedAtMs);
     const outcome =
@@ -238,7 +245,9 @@ export class StateMachine {
     );
     if (changes !== undefined) {
       this.#now.times.written(changes.revision, this.#proposedAtMs, position.compactedRevision);
+      this.#now.writers.written(changes.revision, this.#command!);
     }
+    this.#command = undefined;
     position.appliedIndex = index;
     position.appliedTerm = term;
     if (this.#now.journal.bytes >= applyCommitBytes) this.flush();
@@ -261,6 +270,8 @@ export class StateMachine {
     const { journal } = this.#now;
     const guard = this.#guard;
     if (this.writesAgain || (journal.refused && !guard.mayTry())) return;
+    this.#now.writers.save();
+    this.#now.moments.save();
     if (!journal.writes) return journal.commit();
     if (this.#aroundCommit === undefined) journal.commit(guard.isRefusal);
     else this.#aroundCommit(() => journal.commit(guard.isRefusal));
@@ -437,7 +448,7 @@ export class StateMachine {
 
   /** True when rows wait to be removed physically. */
   get compactionPending(): boolean {
-    return this.#now.sweep.pending;
+    return this.#now.sweep.pending || this.#now.moments.hasLeftovers;
   }
 
   /**
@@ -445,7 +456,14 @@ export class StateMachine {
    */
   compactionStep(rowsMax: number): SweepStep {
     if (this.#pending !== undefined || this.writesAgain) return { done: false, waiting: true, removed: 0 };
-    return this.#now.sweep.step(rowsMax);
+    const { sweep, moments, writers } = this.#now;
+    // These go first, because the sweep may need their space for other moments.
+    if (moments.hasLeftovers) {
+      moments.removeLeftovers(Math.ceil(rowsMax / 2));
+      return { done: false, waiting: false, removed: 0 };
+    }
+    const step = sweep.step(rowsMax);
+    return { ...step, done: step.done && writers.thin(Math.ceil(rowsMax / 32)) && !moments.hasLeftovers };
   }
 
   /** Returns up to `pagesMax` free pages to the file system. True when none is left. */
@@ -476,6 +494,23 @@ export class StateMachine {
    */
   versions(key: string, before: Revision, versionsMax: number, bytesMax: number): KeyVersions {
     return versionsOf(this.#now.store, key, before, versionsMax, bytesMax);
+  }
+
+  /** Who wrote a revision. Undefined when that is not known. */
+  writerOf(revision: Revision): Writer | undefined {
+    return this.#now.writers.of(revision);
+  }
+  /** For counting space. It may include a part of the entry that is being applied. */
+  get keyIndex(): Pick<KeyIndex, "usage" | "walk" | "countEntries"> {
+    return this.#now.store.index;
+  }
+  /** Named moments. Ask again when the state was replaced. */
+  get moments(): Pick<Moments, "list" | "usageOf" | "read" | "bytesMax"> {
+    return this.#now.moments;
+  }
+  /** Puts that wait for their confirmation. Ask again when the state was replaced. */
+  get rollbacks(): Pick<Rollbacks, "get" | "list" | "applies"> {
+    return this.#now.rollbacks;
   }
 
   lease(id: LeaseId): LeaseInfo | undefined {
@@ -570,8 +605,19 @@ export class StateMachine {
 }
 
 function contextOf(generation: Generation, keys: number): ApplyContext {
-  const { store, leases, cluster, auth, records, kept, times } = generation;
-  return { store, leases, cluster, auth, records, kept, times, slice: { keys, left: keys } };
+  const { store, leases, cluster, auth, records, moments, rollbacks, kept, times } = generation;
+  return {
+    store,
+    leases,
+    cluster,
+    auth,
+    records,
+    moments,
+    rollbacks,
+    kept,
+    times,
+    slice: { keys, left: keys },
+  };
 }
 
 function nothing(revision: Revision): ApplyResult {

@@ -5,10 +5,13 @@ import type { MemberId } from "../../ids";
 import type { Identity } from "../../state/auth/auth-table";
 import type { Trace } from "../../trace";
 import type { Command } from "../../proto/gen/keelson/command_pb";
+import { hostOf, ipv4Of } from "./client-address";
 
 /** Who makes a write. Services pass the call. */
 export interface Author {
-  readonly caller: Identity;
+  readonly caller: Identity & { readonly kind?: string };
+  readonly remote?: string | undefined;
+  readonly confirm?: string | undefined;
   readonly trace?: Trace | undefined;
   readonly idempotency?: Idempotency | undefined;
 }
@@ -30,6 +33,9 @@ export class Envelopes {
   /** Returns a command. `wallMs` is the only time that is known when the command is applied. */
   wrap(operation: Command["operation"], wallMs: number, author?: Author): Command {
     const raisedTo = operation.case === "clusterVersion" ? operation.value.featureLevel : 0;
+    const remote = author?.remote ?? "";
+    const clientIpv4 = ipv4Of(remote);
+    const mayDelete = operation.case === "deleteRange" || operation.case === "txn";
     return {
       $typeName: "keelson.Command",
       version: Math.max(this.#level(), raisedTo),
@@ -44,6 +50,10 @@ export class Envelopes {
       idempotencyKey: author?.idempotency?.key ?? emptyBytes,
       requestHash: author?.idempotency?.requestHash ?? emptyBytes,
       proposedAtMs: BigInt(Math.round(wallMs)),
+      clientIpv4,
+      clientAddress: clientIpv4 === 0 ? hostOf(remote) : "",
+      byAdminToken: author?.caller.kind === "admin",
+      confirm: mayDelete ? (author?.confirm ?? "") : "",
       operation,
     };
   }

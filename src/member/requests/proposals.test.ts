@@ -25,6 +25,10 @@ function command(sequence: number, valueBytes = 1): Command {
     idempotencyKey: new Uint8Array(0),
     requestHash: new Uint8Array(0),
     proposedAtMs: 0n,
+    clientIpv4: 0,
+    clientAddress: "",
+    byAdminToken: false,
+    confirm: "",
     operation: {
       case: "put",
       value: create(PutRequestSchema, { key: new Uint8Array(1), value: new Uint8Array(valueBytes) }),

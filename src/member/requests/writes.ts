@@ -3,7 +3,7 @@
  * leader to propose its clients' writes and to return the results.
  */
 import { assert } from "../../assert";
-import { refuse } from "../../errors";
+import { refuse, refuseApplied } from "../../errors";
 import { writesForOthersLevel } from "../../feature-level";
 import type { MemberId, Term } from "../../ids";
 import { committedUnappliedMax } from "../../limits";
@@ -109,7 +109,7 @@ export class Writes {
     this.#refuseBacklog();
     member.space.admit(command.operation);
     const result = await this.#submit(command, member.term);
-    if (result.kind === "refused") throw refuse(result.name);
+    if (result.kind === "refused") throw refuseApplied(result);
     const encoded = encodeResult(result);
     assert(encoded !== undefined, `a result of kind ${result.kind} cannot be encoded`);
     return encoded;

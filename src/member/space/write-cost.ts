@@ -10,6 +10,10 @@ export function operationCost(operation: Command["operation"]): number {
   switch (operation.case) {
     case "put":
       return putOverheadBytes + operation.value.key.length + operation.value.value.length;
+    case "putWithRollback":
+      return operation.value.put === undefined
+        ? 0
+        : operationCost({ case: "put", value: operation.value.put });
     case "leaseGrant":
       return leaseGrantBytes;
     case "txn":
@@ -25,6 +29,8 @@ export function isFromClient(operation: Command["operation"]): boolean {
     case "put":
     case "deleteRange":
     case "txn":
+    case "putWithRollback":
+    case "nameMoment":
     case "compaction":
     case "leaseGrant":
       return true;

@@ -6,11 +6,13 @@ import type { Command } from "../../proto/gen/keelson/command_pb";
 import type { LeaseId } from "../../ids";
 import type { LeaseTable } from "../lease/lease-table";
 import { keyRange } from "../mvcc/key-range";
+import type { Rollbacks } from "../rollbacks";
 import type { AuthTable, Identity } from "./auth-table";
 
 interface JudgeContext {
   readonly auth: AuthTable;
   readonly leases: LeaseTable;
+  readonly rollbacks: Pick<Rollbacks, "get">;
 }
 
 /**
@@ -36,6 +38,18 @@ export function refusalOfOperation(
     }
     case "auth":
       return operation.value.change.case === "login" ? undefined : auth.refusalOfRoot(caller);
+    case "putWithRollback": {
+      // It reads the key too: its revision for the guard, and its value to write it again.
+      const { put } = operation.value;
+      return put && refusalOfPut(context, caller, { ...put, prevKv: true });
+    }
+    case "endRollback": {
+      const key = context.rollbacks.get(Number(operation.value.revision))?.key;
+      if (key === undefined || operation.value.byMember) return undefined;
+      return auth.refusalOf(caller, { low: key, high: `${key}\0` }, "write");
+    }
+    case "nameMoment":
+      return auth.refusalOfRoot(caller);
     case "record":
       return operation.value.byMember ? undefined : auth.refusalOfRoot(caller);
     default:

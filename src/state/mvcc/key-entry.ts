@@ -2,14 +2,22 @@
 import type { Revision } from "../../ids";
 import type { Lease } from "../lease/lease-table";
 
+/** Positions in the array of a key with older versions. */
+const bytesAt = 1;
+const olderBytesAt = 2;
+const firstPairAt = 3;
+
 /**
  * The newest version is stored in fields, older ones in one flat array of numbers, oldest first. So a key
  * with one version needs no array, and each further version takes 16 bytes. A version consists of its main
  * revision and the sequence number of its row, which is negative for a tombstone.
  */
 export class KeyEntry {
-  /** [start, main, sequence, main, sequence, …]. The pairs before position `start` are no longer valid. */
-  #older: number[] | undefined = undefined;
+  /**
+   * [start, bytes, olderBytes, main, sequence, main, sequence, …]. The pairs before position `start` are no
+   * longer valid. Without older versions only `bytes`: a field of its own would add 16 bytes to every key.
+   */
+  #older: number[] | number;
 
   constructor(
     /** Revision of the newest version. */
@@ -21,7 +29,20 @@ export class KeyEntry {
     /** Number of puts since the key was created; 0 for a tombstone. */
     public version: number,
     public lease: Lease | undefined,
-  ) {}
+    bytes = 0,
+  ) {
+    this.#older = bytes;
+  }
+
+  /** Bytes of the newest version's record. */
+  get bytes(): number {
+    return typeof this.#older === "number" ? this.#older : this.#older[bytesAt]!;
+  }
+
+  /** Bytes of the records of all older versions. */
+  get olderBytes(): number {
+    return typeof this.#older === "number" ? 0 : this.#older[olderBytesAt]!;
+  }
 
   get live(): boolean {
     return this.sequence > 0;
@@ -29,7 +50,7 @@ export class KeyEntry {
 
   /** Number of retained versions, including the newest. */
   get retained(): number {
-    return this.#older === undefined ? 1 : (this.#older.length - this.#older[0]!) / 2 + 1;
+    return typeof this.#older === "number" ? 1 : (this.#older.length - this.#older[0]!) / 2 + 1;
   }
 
   /** Adds a new version. The newest one so far becomes an older one. */
@@ -39,9 +60,15 @@ export class KeyEntry {
     create: Revision,
     version: number,
     lease: Lease | undefined,
+    bytes = 0,
   ): void {
-    if (this.#older === undefined) this.#older = [1, this.main, this.sequence];
-    else this.#older.push(this.main, this.sequence);
+    const older = this.#older;
+    if (typeof older === "number") this.#older = [firstPairAt, bytes, older, this.main, this.sequence];
+    else {
+      older.push(this.main, this.sequence);
+      older[olderBytesAt]! += older[bytesAt]!;
+      older[bytesAt] = bytes;
+    }
     this.main = main;
     this.sequence = sequence;
     this.create = create;
@@ -53,7 +80,7 @@ export class KeyEntry {
   sequenceAt(revision: Revision): number {
     if (this.main <= revision) return this.sequence > 0 ? this.sequence : 0;
     const older = this.#older;
-    if (older === undefined) return 0;
+    if (typeof older === "number") return 0;
     // Most readers need the newest of the older versions, so that one is tried first.
     let low = older[0]!;
     let high = older.length;
@@ -78,7 +105,7 @@ export class KeyEntry {
   *below(before: Revision): Generator<readonly [main: Revision, sequence: number]> {
     if (this.main < before) yield [this.main, this.sequence];
     const older = this.#older;
-    if (older === undefined) return;
+    if (typeof older === "number") return;
     for (let at = older.length - 2; at >= older[0]!; at -= 2) {
       if (older[at]! < before) yield [older[at]!, older[at + 1]!];
     }
@@ -86,17 +113,39 @@ export class KeyEntry {
 
   /** Row number of the oldest retained version, negative for a tombstone. */
   get oldestSequence(): number {
-    return this.#older === undefined ? this.sequence : this.#older[this.#older[0]! + 1]!;
+    return typeof this.#older === "number" ? this.sequence : this.#older[this.#older[0]! + 1]!;
   }
 
-  /** Removes the oldest version. There must be a newer one. */
-  dropOldest(): void {
-    const older = this.#older!;
+  /** The revision of a retained version; 0 is the oldest one. */
+  mainOf(version: number): Revision {
+    const older = this.#older;
+    if (typeof older === "number") return this.main;
+    const at = older[0]! + 2 * version;
+    return at < older.length ? older[at]! : this.main;
+  }
+
+  /** Number of retained versions up to and including a revision. */
+  retainedUpTo(revision: Revision): number {
+    let high = this.retained;
+    if (this.main <= revision) return high;
+    let low = 0;
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if (this.mainOf(middle) <= revision) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  /** Removes the oldest version, whose record has this many bytes. There must be a newer one. */
+  dropOldest(bytes = 0): void {
+    const older = this.#older as number[];
+    older[olderBytesAt]! -= bytes;
     const start = older[0]! + 2;
-    if (start >= older.length) this.#older = undefined;
+    if (start >= older.length) this.#older = older[bytesAt]!;
     else if (start > 64 && start * 2 > older.length) {
-      older.splice(1, start - 1);
-      older[0] = 1;
+      older.splice(firstPairAt, start - firstPairAt);
+      older[0] = firstPairAt;
     } else older[0] = start;
   }
 }

@@ -4,16 +4,18 @@
  * a million keys.
  */
 import type { KeyEntry } from "./key-entry";
+import { Usage } from "./usage";
 
 const leafKeysMax = 512;
 
 interface Leaf {
   readonly keys: string[];
   readonly entries: KeyEntry[];
+  readonly usage: Usage;
 }
 
 export class KeyIndex {
-  readonly #leaves: Leaf[] = [{ keys: [], entries: [] }];
+  readonly #leaves: Leaf[] = [{ keys: [], entries: [], usage: new Usage() }];
   /**
    * For each leaf a string that is above all keys of the leaf before and not above its own. The first one is
    * not used.
@@ -55,6 +57,7 @@ export class KeyIndex {
       leaf.entries.splice(this.#slotAt, 0, entry);
     }
     this.#size++;
+    leaf.usage.count(entry, 1);
     if (entry.live) this.adjustLive(1);
     if (leaf.keys.length > leafKeysMax) this.#split(leaf);
   }
@@ -62,6 +65,7 @@ export class KeyIndex {
   /** Removes the deleted key that `find` has just found. */
   remove(): void {
     const leaf = this.#leaves[this.#leafAt]!;
+    leaf.usage.count(leaf.entries[this.#slotAt]!, -1);
     leaf.keys.splice(this.#slotAt, 1);
     leaf.entries.splice(this.#slotAt, 1);
     this.#size--;
@@ -76,6 +80,26 @@ export class KeyIndex {
   adjustLive(by: 1 | -1): void {
     this.#liveCounts[this.#leafAt]! += by;
     this.#live += by;
+  }
+
+  /** Call this with -1 before the entry that `find` has just found is changed, and with 1 afterwards. */
+  account(entry: KeyEntry, sign: 1 | -1): void {
+    this.#leaves[this.#leafAt]!.usage.count(entry, sign);
+  }
+
+  /** The space that the keys in [low, high) take. Visits only the keys of the first and the last leaf. */
+  usage(low: string, high: string | undefined): Usage {
+    const total = new Usage();
+    const first = this.#leafOf(low);
+    const last = this.#lastLeafOf(low, high);
+    for (let at = first; at <= last; at++) {
+      const { keys, entries, usage } = this.#leaves[at]!;
+      const start = at === first ? lowerBound(keys, low) : 0;
+      const end = at === last && high !== undefined ? lowerBound(keys, high) : keys.length;
+      if (start === 0 && end === keys.length) total.add(usage);
+      else for (let slot = start; slot < end; slot++) total.count(entries[slot]!, 1);
+    }
+    return total;
   }
 
   /** Number of keys in [low, high) that are not deleted. Without `high` the range has no end. */
@@ -160,9 +184,16 @@ export class KeyIndex {
     // others starts a new leaf.
     const last = this.#leafAt === this.#leaves.length - 1 && this.#slotAt === leaf.keys.length - 1;
     const cut = last ? leaf.keys.length - 1 : leaf.keys.length >> 1;
-    const right: Leaf = { keys: leaf.keys.splice(cut), entries: leaf.entries.splice(cut) };
-    let live = 0;
-    for (const entry of right.entries) if (entry.live) live++;
+    const right: Leaf = {
+      keys: leaf.keys.splice(cut),
+      entries: leaf.entries.splice(cut),
+      usage: new Usage(),
+    };
+    for (const entry of right.entries) {
+      leaf.usage.count(entry, -1);
+      right.usage.count(entry, 1);
+    }
+    const live = right.usage.keys;
     this.#leaves.splice(this.#leafAt + 1, 0, right);
     this.#firsts.splice(this.#leafAt + 1, 0, right.keys[0]!);
     this.#liveCounts.splice(this.#leafAt + 1, 0, live);

@@ -34,6 +34,7 @@ export class RevisionRows {
   readonly #page: Statement;
   readonly #pageBytes: Statement;
   readonly #next: Statement;
+  readonly #mains: Statement;
   readonly #length: Statement;
   readonly #remove: Statement;
 
@@ -53,8 +54,13 @@ export class RevisionRows {
     this.#next = database.prepare(
       "SELECT sequence, main FROM revisions WHERE sequence >= ?1 ORDER BY sequence LIMIT 1",
     );
+    this.#mains = database.prepare(
+      "SELECT main FROM revisions WHERE sequence >= ?1 ORDER BY sequence LIMIT ?2",
+    );
     this.#length = database.prepare("SELECT length(record) FROM revisions WHERE sequence = ?1");
-    this.#remove = database.prepare("DELETE FROM revisions WHERE sequence = ?1 RETURNING checksum");
+    this.#remove = database.prepare(
+      "DELETE FROM revisions WHERE sequence = ?1 RETURNING checksum, length(record)",
+    );
   }
 
   /**
@@ -213,13 +219,24 @@ export class RevisionRows {
     return found?.[0] ?? this.#journal.lost?.firstFrom(main);
   }
 
-  /** Removes a row for good. */
-  remove(sequence: number): void {
+  /** The main revisions of the first `rowsMax` rows of the revisions [from, to). */
+  revisionsIn(from: Revision, to: Revision, rowsMax: number): Revision[] {
+    const first = this.firstFrom(from);
+    if (first === undefined) return [];
+    for (let rows = Math.min(rowsMax, 16); ; rows = Math.min(rowsMax, rows * 8)) {
+      const found = (this.#mains.values(first, rows) as [Revision][]).flat().filter((main) => main < to);
+      if (found.length < rows || rows === rowsMax) return found;
+    }
+  }
+
+  /** Removes a row for good. Returns the bytes of its record. */
+  remove(sequence: number): number {
     this.#journal.write(64);
-    const row = this.#remove.values(sequence)[0] as [number] | undefined;
+    const row = this.#remove.values(sequence)[0] as [checksum: number, bytes: number] | undefined;
     if (row === undefined) throw new DamagedStateError(`row ${sequence} is missing`);
     if (this.#journal.kept !== undefined) this.#keepRemoval(sequence);
     this.#journal.position.rows.subtract(row[0]);
+    return row[1] - sealOverheadBytes;
   }
 
   /** A method of its own, so that {@link remove} does not create a closure for every row. */

@@ -94,7 +94,16 @@ export class MvccStore {
       const key = Buffer.prototype.latin1Slice.call(record, fields.keyStart, fields.keyEnd);
       const lease = fields.lease === 0n ? undefined : this.leases.get(fields.lease);
       const place = fields.version === 0 ? -sequence : sequence;
-      this.#place(this.index.find(key), key, place, main, fields.create, fields.version, lease);
+      this.#place(
+        this.index.find(key),
+        key,
+        place,
+        main,
+        fields.create,
+        fields.version,
+        lease,
+        record.length - start,
+      );
       rows++;
       bytes += record.length;
       if (rows < loadSliceRows && bytes < loadSliceBytes) continue;
@@ -116,14 +125,17 @@ export class MvccStore {
     create: Revision,
     version: number,
     lease: Lease | undefined,
+    bytes: number,
   ): void {
     if (entry === undefined) {
-      this.index.insert(key, new KeyEntry(main, sequence, create, version, lease));
+      this.index.insert(key, new KeyEntry(main, sequence, create, version, lease, bytes));
     } else {
       const alive = sequence > 0;
       if (entry.live !== alive) this.index.adjustLive(alive ? 1 : -1);
       if (entry.lease !== undefined && entry.lease !== lease) entry.lease.keys.delete(key);
-      entry.supersede(main, sequence, create, version, lease);
+      this.index.account(entry, -1);
+      entry.supersede(main, sequence, create, version, lease, bytes);
+      this.index.account(entry, 1);
     }
     lease?.keys.add(key);
   }
@@ -173,7 +185,7 @@ export class MvccStore {
     const version = live ? entry.version + 1 : 1;
     const record = encodeRecord(keyBytes, create, main, version, value, lease?.encodedId);
     const sequence = this.rows.append(main, sub, record);
-    this.#place(entry, key, sequence, main, create, version, lease);
+    this.#place(entry, key, sequence, main, create, version, lease, record.length);
     this.#changes.push({ type: "put", key, revision: main, sub, created: version === 1, record });
     return version;
   }
@@ -184,7 +196,7 @@ export class MvccStore {
     const sub = this.#changes.length;
     const record = encodeTombstone(fromBinaryString(key), main);
     const sequence = this.rows.append(main, sub, record);
-    this.#place(this.index.find(key), key, -sequence, main, 0, 0, undefined);
+    this.#place(this.index.find(key), key, -sequence, main, 0, 0, undefined, record.length);
     this.#changes.push({ type: "delete", key, revision: main, sub, created: false, record });
   }
 

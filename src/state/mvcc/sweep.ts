@@ -6,12 +6,17 @@
  */
 import type { Revision } from "../../ids";
 import { DamagedStateError } from "../damage";
+import type { Moments } from "../moments";
+import type { Writers } from "../writers";
+import type { KeyEntry } from "./key-entry";
 import { parseRecord, RecordFields } from "./record";
 import type { MvccStore } from "./store";
 
 const pageRows = 128;
 /** Bytes of rows after which a step ends, however few rows these are. */
 const stepBytesMax = 2 * 1024 ** 2;
+/** Keeping a version for a moment takes as long as going through this many bytes, besides its own. */
+const keptRowBytes = 16 * 1024;
 
 export interface SweepStep {
   /** Nothing is left to remove. */
@@ -30,8 +35,15 @@ export class Sweep {
   readonly #fields = new RecordFields();
   /** Below this revision rows may already be removed. */
   #reached: Revision;
+  /** What the step under way has done. */
+  #removed = 0;
+  #bytes = 0;
 
-  constructor(readonly store: MvccStore) {
+  constructor(
+    readonly store: MvccStore,
+    readonly moments: Pick<Moments, "keep">,
+    readonly writers: Pick<Writers, "removed">,
+  ) {
     // An earlier process run may have removed rows up to here.
     this.#reached = store.compactedRevision;
   }
@@ -54,9 +66,9 @@ export class Sweep {
     if (target <= position.sweptRevision) return { done: false, waiting: true, removed: 0 };
     if (target > this.#reached) this.#reached = target;
     journal.write(0);
-    const before = position.rows.count;
-    let bytes = 0;
-    for (let left = rowsMax; left > 0 && bytes < stepBytesMax;) {
+    this.#removed = 0;
+    this.#bytes = 0;
+    for (let left = rowsMax; left > 0 && this.#bytes < stepBytesMax;) {
       const page = rows.page(position.sweptSequence, Math.min(left, pageRows));
       let ended = page.length === 0;
       for (const { sequence, main, sub, record } of page) {
@@ -66,7 +78,8 @@ export class Sweep {
         }
         this.#sweep(sequence, main, sub, record, target);
         position.sweptSequence = sequence;
-        bytes += record.length;
+        this.#bytes += record.length;
+        if (this.#bytes >= stepBytesMax) break;
       }
       if (ended) {
         // A tombstone at the target revision stays until the next compaction, which must begin with its row.
@@ -74,28 +87,41 @@ export class Sweep {
         if (again !== undefined) position.sweptSequence = again - 1;
         position.sweptRevision = target;
         const waiting = target < position.compactedRevision;
-        return { done: !waiting, waiting, removed: before - position.rows.count };
+        return { done: !waiting, waiting, removed: this.#removed };
       }
       left -= page.length;
     }
-    return { done: false, waiting: false, removed: before - position.rows.count };
+    return { done: false, waiting: false, removed: this.#removed };
   }
 
   #sweep(sequence: number, main: Revision, sub: number, record: Uint8Array, target: Revision): void {
-    const { index, rows, trail } = this.store;
+    const { index, trail } = this.store;
     const { keyStart, keyEnd, version } = parseRecord(record, this.#fields);
     trail?.see(sequence, main, sub, record, version === 0);
     const key = Buffer.prototype.latin1Slice.call(record, keyStart, keyEnd);
     const entry = index.find(key);
     if (entry === undefined) throw new DamagedStateError(`row ${sequence} belongs to no key`);
     while (Math.abs(entry.oldestSequence) < sequence) {
-      rows.remove(Math.abs(entry.oldestSequence));
-      entry.dropOldest();
+      const { oldestSequence: oldest } = entry;
+      const copies = oldest > 0 ? this.moments.keep(key, oldest, entry.mainOf(0), entry.mainOf(1)) : 0;
+      const bytes = this.#removeOldest(entry);
+      this.#bytes += copies * (keptRowBytes + bytes);
     }
-    if (version === 0 && main < target) {
-      rows.remove(sequence);
-      if (entry.retained > 1) entry.dropOldest();
-      else index.remove();
+    if (version === 0 && main < target) this.#removeOldest(entry);
+  }
+
+  /** Removes the oldest version of the key that the index has just found. Returns its bytes. */
+  #removeOldest(entry: KeyEntry): number {
+    const { index, rows } = this.store;
+    const bytes = rows.remove(Math.abs(entry.oldestSequence));
+    this.writers.removed(entry.mainOf(0));
+    this.#removed++;
+    if (entry.retained === 1) index.remove();
+    else {
+      index.account(entry, -1);
+      entry.dropOldest(bytes);
+      index.account(entry, 1);
     }
+    return bytes;
   }
 }

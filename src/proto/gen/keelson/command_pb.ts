@@ -37,7 +37,7 @@ import type { Message } from "@bufbuild/protobuf";
 export const file_keelson_command: GenFile =
   /*@__PURE__*/
   fileDesc(
-    "ChVrZWVsc29uL2NvbW1hbmQucHJvdG8SB2tlZWxzb24itwYKB0NvbW1hbmQSDwoHdmVyc2lvbhgBIAEoDRImCgpyZXF1ZXN0X2lkGAIgASgLMhIua2VlbHNvbi5SZXF1ZXN0SWQSDAoEdXNlchgDIAEoCRIVCg1hdXRoX3JldmlzaW9uGAQgASgEEhcKD2lkZW1wb3RlbmN5X2tleRgFIAEoDBIWCg5wcm9wb3NlZF9hdF9tcxgGIAEoAxIUCgxyZXF1ZXN0X2hhc2gYByABKAwSJwoDcHV0GBAgASgLMhguZXRjZHNlcnZlcnBiLlB1dFJlcXVlc3RIABI4CgxkZWxldGVfcmFuZ2UYESABKAsyIC5ldGNkc2VydmVycGIuRGVsZXRlUmFuZ2VSZXF1ZXN0SAASJwoDdHhuGBIgASgLMhguZXRjZHNlcnZlcnBiLlR4blJlcXVlc3RIABI1Cgpjb21wYWN0aW9uGBMgASgLMh8uZXRjZHNlcnZlcnBiLkNvbXBhY3Rpb25SZXF1ZXN0SAASNgoLbGVhc2VfZ3JhbnQYFCABKAsyHy5ldGNkc2VydmVycGIuTGVhc2VHcmFudFJlcXVlc3RIABIsCgxsZWFzZV9yZXZva2UYFSABKAsyFC5rZWVsc29uLkxlYXNlUmV2b2tlSAASQAoQbGVhc2VfY2hlY2twb2ludBgWIAEoCzIkLmV0Y2RzZXJ2ZXJwYi5MZWFzZUNoZWNrcG9pbnRSZXF1ZXN0SAASKwoFYWxhcm0YFyABKAsyGi5ldGNkc2VydmVycGIuQWxhcm1SZXF1ZXN0SAASMAoOcHVibGlzaF9tZW1iZXIYGCABKAsyFi5rZWVsc29uLlB1Ymxpc2hNZW1iZXJIABIyCg9jbHVzdGVyX3ZlcnNpb24YGSABKAsyFy5rZWVsc29uLkNsdXN0ZXJWZXJzaW9uSAASLgoNdXBkYXRlX21lbWJlchgaIAEoCzIVLmtlZWxzb24uVXBkYXRlTWVtYmVySAASIwoEYXV0aBgbIAEoCzITLmtlZWxzb24uQXV0aENoYW5nZUgAEicKBnJlY29yZBgcIAEoCzIVLmtlZWxzb24uUmVjb3JkQ2hhbmdlSABCCwoJb3BlcmF0aW9uIkUKCVJlcXVlc3RJZBIRCgltZW1iZXJfaWQYASABKAYSEwoLaW5jYXJuYXRpb24YAiABKAQSEAoIc2VxdWVuY2UYAyABKAQiMgoLTGVhc2VSZXZva2USCgoCaWQYASABKAMSFwoPZXhwaXJlZF9pbl90ZXJtGAIgASgEIkUKDVB1Ymxpc2hNZW1iZXISEQoJbWVtYmVyX2lkGAEgASgGEgwKBG5hbWUYAiABKAkSEwoLY2xpZW50X3VybHMYAyADKAkiNAoMVXBkYXRlTWVtYmVyEhEKCW1lbWJlcl9pZBgBIAEoBhIRCglwZWVyX3VybHMYAiADKAki+AUKCkF1dGhDaGFuZ2USMQoGZW5hYmxlGAEgASgLMh8uZXRjZHNlcnZlcnBiLkF1dGhFbmFibGVSZXF1ZXN0SAASMwoHZGlzYWJsZRgCIAEoCzIgLmV0Y2RzZXJ2ZXJwYi5BdXRoRGlzYWJsZVJlcXVlc3RIABI0Cgh1c2VyX2FkZBgDIAEoCzIgLmV0Y2RzZXJ2ZXJwYi5BdXRoVXNlckFkZFJlcXVlc3RIABI6Cgt1c2VyX2RlbGV0ZRgEIAEoCzIjLmV0Y2RzZXJ2ZXJwYi5BdXRoVXNlckRlbGV0ZVJlcXVlc3RIABJLChR1c2VyX2NoYW5nZV9wYXNzd29yZBgFIAEoCzIrLmV0Y2RzZXJ2ZXJwYi5BdXRoVXNlckNoYW5nZVBhc3N3b3JkUmVxdWVzdEgAEkEKD3VzZXJfZ3JhbnRfcm9sZRgGIAEoCzImLmV0Y2RzZXJ2ZXJwYi5BdXRoVXNlckdyYW50Um9sZVJlcXVlc3RIABJDChB1c2VyX3Jldm9rZV9yb2xlGAcgASgLMicuZXRjZHNlcnZlcnBiLkF1dGhVc2VyUmV2b2tlUm9sZVJlcXVlc3RIABI0Cghyb2xlX2FkZBgIIAEoCzIgLmV0Y2RzZXJ2ZXJwYi5BdXRoUm9sZUFkZFJlcXVlc3RIABI6Cgtyb2xlX2RlbGV0ZRgJIAEoCzIjLmV0Y2RzZXJ2ZXJwYi5BdXRoUm9sZURlbGV0ZVJlcXVlc3RIABJNChVyb2xlX2dyYW50X3Blcm1pc3Npb24YCiABKAsyLC5ldGNkc2VydmVycGIuQXV0aFJvbGVHcmFudFBlcm1pc3Npb25SZXF1ZXN0SAASTwoWcm9sZV9yZXZva2VfcGVybWlzc2lvbhgLIAEoCzItLmV0Y2RzZXJ2ZXJwYi5BdXRoUm9sZVJldm9rZVBlcm1pc3Npb25SZXF1ZXN0SAASHwoFbG9naW4YDCABKAsyDi5rZWVsc29uLkxvZ2luSABCCAoGY2hhbmdlIisKBUxvZ2luEgwKBG5hbWUYASABKAkSFAoMdG9rZW5fcHJlZml4GAIgASgJIoMBCgxSZWNvcmRDaGFuZ2USDAoEa2luZBgBIAEoCRIMCgRuYW1lGAIgASgJEhIKBXZhbHVlGAMgASgJSACIAQESFwoKaWZfdmVyc2lvbhgEIAEoBEgBiAEBEhEKCWJ5X21lbWJlchgFIAEoCEIICgZfdmFsdWVCDQoLX2lmX3ZlcnNpb24iOAoOQ2x1c3RlclZlcnNpb24SDwoHdmVyc2lvbhgBIAEoCRIVCg1mZWF0dXJlX2xldmVsGAIgASgNIuYECgpLZXB0UmVzdWx0EiYKA3B1dBgBIAEoCzIXLmtlZWxzb24uS2VwdFJlc3VsdC5QdXRIABI3CgxkZWxldGVfcmFuZ2UYAiABKAsyHy5rZWVsc29uLktlcHRSZXN1bHQuRGVsZXRlUmFuZ2VIABImCgN0eG4YAyABKAsyFy5rZWVsc29uLktlcHRSZXN1bHQuVHhuSAASNQoLbGVhc2VfZ3JhbnQYBCABKAsyHi5rZWVsc29uLktlcHRSZXN1bHQuTGVhc2VHcmFudEgAEjcKDGxlYXNlX3Jldm9rZRgFIAEoCzIfLmtlZWxzb24uS2VwdFJlc3VsdC5MZWFzZVJldm9rZUgAGkwKA1B1dBIQCghyZXZpc2lvbhgBIAEoAxIPCgd2ZXJzaW9uGAIgASgDEhUKCHByZXZpb3VzGAMgASgMSACIAQFCCwoJX3ByZXZpb3VzGkIKC0RlbGV0ZVJhbmdlEhAKCHJldmlzaW9uGAEgASgDEg8KB2RlbGV0ZWQYAiABKAMSEAoIcHJldmlvdXMYAyADKAwaRAoDVHhuEhAKCHJldmlzaW9uGAEgASgDEisKCHJlc3BvbnNlGAIgASgLMhkuZXRjZHNlcnZlcnBiLlR4blJlc3BvbnNlGj8KCkxlYXNlR3JhbnQSEAoIcmV2aXNpb24YASABKAMSCgoCaWQYAiABKAMSEwoLdHRsX3NlY29uZHMYAyABKAMaPAoLTGVhc2VSZXZva2USEAoIcmV2aXNpb24YASABKAMSCgoCaWQYAiABKAMSDwoHZGVsZXRlZBgDIAEoA0IICgZyZXN1bHRiBnByb3RvMw",
+    "ChVrZWVsc29uL2NvbW1hbmQucHJvdG8SB2tlZWxzb24inggKB0NvbW1hbmQSDwoHdmVyc2lvbhgBIAEoDRImCgpyZXF1ZXN0X2lkGAIgASgLMhIua2VlbHNvbi5SZXF1ZXN0SWQSDAoEdXNlchgDIAEoCRIVCg1hdXRoX3JldmlzaW9uGAQgASgEEhcKD2lkZW1wb3RlbmN5X2tleRgFIAEoDBIWCg5wcm9wb3NlZF9hdF9tcxgGIAEoAxIUCgxyZXF1ZXN0X2hhc2gYByABKAwSEwoLY2xpZW50X2lwdjQYCCABKA0SFgoOY2xpZW50X2FkZHJlc3MYCSABKAkSFgoOYnlfYWRtaW5fdG9rZW4YCiABKAgSDwoHY29uZmlybRgLIAEoCRInCgNwdXQYECABKAsyGC5ldGNkc2VydmVycGIuUHV0UmVxdWVzdEgAEjgKDGRlbGV0ZV9yYW5nZRgRIAEoCzIgLmV0Y2RzZXJ2ZXJwYi5EZWxldGVSYW5nZVJlcXVlc3RIABInCgN0eG4YEiABKAsyGC5ldGNkc2VydmVycGIuVHhuUmVxdWVzdEgAEjUKCmNvbXBhY3Rpb24YEyABKAsyHy5ldGNkc2VydmVycGIuQ29tcGFjdGlvblJlcXVlc3RIABI2CgtsZWFzZV9ncmFudBgUIAEoCzIfLmV0Y2RzZXJ2ZXJwYi5MZWFzZUdyYW50UmVxdWVzdEgAEiwKDGxlYXNlX3Jldm9rZRgVIAEoCzIULmtlZWxzb24uTGVhc2VSZXZva2VIABJAChBsZWFzZV9jaGVja3BvaW50GBYgASgLMiQuZXRjZHNlcnZlcnBiLkxlYXNlQ2hlY2twb2ludFJlcXVlc3RIABIrCgVhbGFybRgXIAEoCzIaLmV0Y2RzZXJ2ZXJwYi5BbGFybVJlcXVlc3RIABIwCg5wdWJsaXNoX21lbWJlchgYIAEoCzIWLmtlZWxzb24uUHVibGlzaE1lbWJlckgAEjIKD2NsdXN0ZXJfdmVyc2lvbhgZIAEoCzIXLmtlZWxzb24uQ2x1c3RlclZlcnNpb25IABIuCg11cGRhdGVfbWVtYmVyGBogASgLMhUua2VlbHNvbi5VcGRhdGVNZW1iZXJIABIjCgRhdXRoGBsgASgLMhMua2VlbHNvbi5BdXRoQ2hhbmdlSAASJwoGcmVjb3JkGBwgASgLMhUua2VlbHNvbi5SZWNvcmRDaGFuZ2VIABIqCgtuYW1lX21vbWVudBgdIAEoCzITLmtlZWxzb24uTmFtZU1vbWVudEgAEjUKEXB1dF93aXRoX3JvbGxiYWNrGB4gASgLMhgua2VlbHNvbi5QdXRXaXRoUm9sbGJhY2tIABIsCgxlbmRfcm9sbGJhY2sYHyABKAsyFC5rZWVsc29uLkVuZFJvbGxiYWNrSABCCwoJb3BlcmF0aW9uIkUKCVJlcXVlc3RJZBIRCgltZW1iZXJfaWQYASABKAYSEwoLaW5jYXJuYXRpb24YAiABKAQSEAoIc2VxdWVuY2UYAyABKAQiMgoLTGVhc2VSZXZva2USCgoCaWQYASABKAMSFwoPZXhwaXJlZF9pbl90ZXJtGAIgASgEIkUKDVB1Ymxpc2hNZW1iZXISEQoJbWVtYmVyX2lkGAEgASgGEgwKBG5hbWUYAiABKAkSEwoLY2xpZW50X3VybHMYAyADKAkiNAoMVXBkYXRlTWVtYmVyEhEKCW1lbWJlcl9pZBgBIAEoBhIRCglwZWVyX3VybHMYAiADKAki+AUKCkF1dGhDaGFuZ2USMQoGZW5hYmxlGAEgASgLMh8uZXRjZHNlcnZlcnBiLkF1dGhFbmFibGVSZXF1ZXN0SAASMwoHZGlzYWJsZRgCIAEoCzIgLmV0Y2RzZXJ2ZXJwYi5BdXRoRGlzYWJsZVJlcXVlc3RIABI0Cgh1c2VyX2FkZBgDIAEoCzIgLmV0Y2RzZXJ2ZXJwYi5BdXRoVXNlckFkZFJlcXVlc3RIABI6Cgt1c2VyX2RlbGV0ZRgEIAEoCzIjLmV0Y2RzZXJ2ZXJwYi5BdXRoVXNlckRlbGV0ZVJlcXVlc3RIABJLChR1c2VyX2NoYW5nZV9wYXNzd29yZBgFIAEoCzIrLmV0Y2RzZXJ2ZXJwYi5BdXRoVXNlckNoYW5nZVBhc3N3b3JkUmVxdWVzdEgAEkEKD3VzZXJfZ3JhbnRfcm9sZRgGIAEoCzImLmV0Y2RzZXJ2ZXJwYi5BdXRoVXNlckdyYW50Um9sZVJlcXVlc3RIABJDChB1c2VyX3Jldm9rZV9yb2xlGAcgASgLMicuZXRjZHNlcnZlcnBiLkF1dGhVc2VyUmV2b2tlUm9sZVJlcXVlc3RIABI0Cghyb2xlX2FkZBgIIAEoCzIgLmV0Y2RzZXJ2ZXJwYi5BdXRoUm9sZUFkZFJlcXVlc3RIABI6Cgtyb2xlX2RlbGV0ZRgJIAEoCzIjLmV0Y2RzZXJ2ZXJwYi5BdXRoUm9sZURlbGV0ZVJlcXVlc3RIABJNChVyb2xlX2dyYW50X3Blcm1pc3Npb24YCiABKAsyLC5ldGNkc2VydmVycGIuQXV0aFJvbGVHcmFudFBlcm1pc3Npb25SZXF1ZXN0SAASTwoWcm9sZV9yZXZva2VfcGVybWlzc2lvbhgLIAEoCzItLmV0Y2RzZXJ2ZXJwYi5BdXRoUm9sZVJldm9rZVBlcm1pc3Npb25SZXF1ZXN0SAASHwoFbG9naW4YDCABKAsyDi5rZWVsc29uLkxvZ2luSABCCAoGY2hhbmdlIisKBUxvZ2luEgwKBG5hbWUYASABKAkSFAoMdG9rZW5fcHJlZml4GAIgASgJIoMBCgxSZWNvcmRDaGFuZ2USDAoEa2luZBgBIAEoCRIMCgRuYW1lGAIgASgJEhIKBXZhbHVlGAMgASgJSACIAQESFwoKaWZfdmVyc2lvbhgEIAEoBEgBiAEBEhEKCWJ5X21lbWJlchgFIAEoCEIICgZfdmFsdWVCDQoLX2lmX3ZlcnNpb24iTgoKTmFtZU1vbWVudBIMCgRuYW1lGAEgASgJEhAKCHJldmlzaW9uGAIgASgDEg4KBnByZWZpeBgDIAEoDBIQCgh1bnRpbF9tcxgEIAEoAyJ7Cg9QdXRXaXRoUm9sbGJhY2sSJQoDcHV0GAEgASgLMhguZXRjZHNlcnZlcnBiLlB1dFJlcXVlc3QSHAoPaWZfbW9kX3JldmlzaW9uGAIgASgDSACIAQESDwoHc2Vjb25kcxgDIAEoDUISChBfaWZfbW9kX3JldmlzaW9uIkAKC0VuZFJvbGxiYWNrEhAKCHJldmlzaW9uGAEgASgDEgwKBGtlZXAYAiABKAgSEQoJYnlfbWVtYmVyGAMgASgIIjgKDkNsdXN0ZXJWZXJzaW9uEg8KB3ZlcnNpb24YASABKAkSFQoNZmVhdHVyZV9sZXZlbBgCIAEoDSLmBAoKS2VwdFJlc3VsdBImCgNwdXQYASABKAsyFy5rZWVsc29uLktlcHRSZXN1bHQuUHV0SAASNwoMZGVsZXRlX3JhbmdlGAIgASgLMh8ua2VlbHNvbi5LZXB0UmVzdWx0LkRlbGV0ZVJhbmdlSAASJgoDdHhuGAMgASgLMhcua2VlbHNvbi5LZXB0UmVzdWx0LlR4bkgAEjUKC2xlYXNlX2dyYW50GAQgASgLMh4ua2VlbHNvbi5LZXB0UmVzdWx0LkxlYXNlR3JhbnRIABI3CgxsZWFzZV9yZXZva2UYBSABKAsyHy5rZWVsc29uLktlcHRSZXN1bHQuTGVhc2VSZXZva2VIABpMCgNQdXQSEAoIcmV2aXNpb24YASABKAMSDwoHdmVyc2lvbhgCIAEoAxIVCghwcmV2aW91cxgDIAEoDEgAiAEBQgsKCV9wcmV2aW91cxpCCgtEZWxldGVSYW5nZRIQCghyZXZpc2lvbhgBIAEoAxIPCgdkZWxldGVkGAIgASgDEhAKCHByZXZpb3VzGAMgAygMGkQKA1R4bhIQCghyZXZpc2lvbhgBIAEoAxIrCghyZXNwb25zZRgCIAEoCzIZLmV0Y2RzZXJ2ZXJwYi5UeG5SZXNwb25zZRo/CgpMZWFzZUdyYW50EhAKCHJldmlzaW9uGAEgASgDEgoKAmlkGAIgASgDEhMKC3R0bF9zZWNvbmRzGAMgASgDGjwKC0xlYXNlUmV2b2tlEhAKCHJldmlzaW9uGAEgASgDEgoKAmlkGAIgASgDEg8KB2RlbGV0ZWQYAyABKANCCAoGcmVzdWx0YgZwcm90bzM",
     [file_etcd_rpc],
   );
 
@@ -92,6 +92,30 @@ export type Command = Message<"keelson.Command"> & {
    * @generated from field: bytes request_hash = 7;
    */
   requestHash: Uint8Array;
+
+  /**
+   * Where the client is: an IPv4 address as a number, which is shorter, or any other one as text. Earlier releases skip them.
+   *
+   * @generated from field: uint32 client_ipv4 = 8;
+   */
+  clientIpv4: number;
+
+  /**
+   * @generated from field: string client_address = 9;
+   */
+  clientAddress: string;
+
+  /**
+   * @generated from field: bool by_admin_token = 10;
+   */
+  byAdminToken: boolean;
+
+  /**
+   * The call's keelson-confirm: the protected prefixes in which it may delete ranges.
+   *
+   * @generated from field: string confirm = 11;
+   */
+  confirm: string;
 
   /**
    * @generated from oneof keelson.Command.operation
@@ -187,6 +211,27 @@ export type Command = Message<"keelson.Command"> & {
          */
         value: RecordChange;
         case: "record";
+      }
+    | {
+        /**
+         * @generated from field: keelson.NameMoment name_moment = 29;
+         */
+        value: NameMoment;
+        case: "nameMoment";
+      }
+    | {
+        /**
+         * @generated from field: keelson.PutWithRollback put_with_rollback = 30;
+         */
+        value: PutWithRollback;
+        case: "putWithRollback";
+      }
+    | {
+        /**
+         * @generated from field: keelson.EndRollback end_rollback = 31;
+         */
+        value: EndRollback;
+        case: "endRollback";
       }
     | { case: undefined; value?: undefined };
 };
@@ -475,6 +520,103 @@ export const RecordChangeSchema: GenMessage<RecordChange> =
   messageDesc(file_keelson_command, 7);
 
 /**
+ * Keeps the keys of a revision readable until a time, whatever is compacted.
+ *
+ * @generated from message keelson.NameMoment
+ */
+export type NameMoment = Message<"keelson.NameMoment"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * 0 = the newest one.
+   *
+   * @generated from field: int64 revision = 2;
+   */
+  revision: bigint;
+
+  /**
+   * @generated from field: bytes prefix = 3;
+   */
+  prefix: Uint8Array;
+
+  /**
+   * @generated from field: int64 until_ms = 4;
+   */
+  untilMs: bigint;
+};
+
+/**
+ * Describes the message keelson.NameMoment.
+ * Use `create(NameMomentSchema)` to create a new message.
+ */
+export const NameMomentSchema: GenMessage<NameMoment> = /*@__PURE__*/ messageDesc(file_keelson_command, 8);
+
+/**
+ * A put that is rolled back after some time, unless it is confirmed.
+ *
+ * @generated from message keelson.PutWithRollback
+ */
+export type PutWithRollback = Message<"keelson.PutWithRollback"> & {
+  /**
+   * @generated from field: etcdserverpb.PutRequest put = 1;
+   */
+  put?: PutRequest | undefined;
+
+  /**
+   * The mod revision that the key must have; 0 = it must not exist. Absent for any.
+   *
+   * @generated from field: optional int64 if_mod_revision = 2;
+   */
+  ifModRevision?: bigint | undefined;
+
+  /**
+   * @generated from field: uint32 seconds = 3;
+   */
+  seconds: number;
+};
+
+/**
+ * Describes the message keelson.PutWithRollback.
+ * Use `create(PutWithRollbackSchema)` to create a new message.
+ */
+export const PutWithRollbackSchema: GenMessage<PutWithRollback> =
+  /*@__PURE__*/
+  messageDesc(file_keelson_command, 9);
+
+/**
+ * Confirms the PutWithRollback of this revision, or rolls it back.
+ *
+ * @generated from message keelson.EndRollback
+ */
+export type EndRollback = Message<"keelson.EndRollback"> & {
+  /**
+   * @generated from field: int64 revision = 1;
+   */
+  revision: bigint;
+
+  /**
+   * @generated from field: bool keep = 2;
+   */
+  keep: boolean;
+
+  /**
+   * Set by the leader when the time is up.
+   *
+   * @generated from field: bool by_member = 3;
+   */
+  byMember: boolean;
+};
+
+/**
+ * Describes the message keelson.EndRollback.
+ * Use `create(EndRollbackSchema)` to create a new message.
+ */
+export const EndRollbackSchema: GenMessage<EndRollback> = /*@__PURE__*/ messageDesc(file_keelson_command, 10);
+
+/**
  * @generated from message keelson.ClusterVersion
  */
 export type ClusterVersion = Message<"keelson.ClusterVersion"> & {
@@ -497,7 +639,7 @@ export type ClusterVersion = Message<"keelson.ClusterVersion"> & {
  */
 export const ClusterVersionSchema: GenMessage<ClusterVersion> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 8);
+  messageDesc(file_keelson_command, 11);
 
 /**
  * The result of a write with an idempotency key, stored to answer the same request again. Records are encoded
@@ -554,7 +696,7 @@ export type KeptResult = Message<"keelson.KeptResult"> & {
  * Describes the message keelson.KeptResult.
  * Use `create(KeptResultSchema)` to create a new message.
  */
-export const KeptResultSchema: GenMessage<KeptResult> = /*@__PURE__*/ messageDesc(file_keelson_command, 9);
+export const KeptResultSchema: GenMessage<KeptResult> = /*@__PURE__*/ messageDesc(file_keelson_command, 12);
 
 /**
  * @generated from message keelson.KeptResult.Put
@@ -582,7 +724,7 @@ export type KeptResult_Put = Message<"keelson.KeptResult.Put"> & {
  */
 export const KeptResult_PutSchema: GenMessage<KeptResult_Put> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 9, 0);
+  messageDesc(file_keelson_command, 12, 0);
 
 /**
  * @generated from message keelson.KeptResult.DeleteRange
@@ -610,7 +752,7 @@ export type KeptResult_DeleteRange = Message<"keelson.KeptResult.DeleteRange"> &
  */
 export const KeptResult_DeleteRangeSchema: GenMessage<KeptResult_DeleteRange> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 9, 1);
+  messageDesc(file_keelson_command, 12, 1);
 
 /**
  * @generated from message keelson.KeptResult.Txn
@@ -633,7 +775,7 @@ export type KeptResult_Txn = Message<"keelson.KeptResult.Txn"> & {
  */
 export const KeptResult_TxnSchema: GenMessage<KeptResult_Txn> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 9, 2);
+  messageDesc(file_keelson_command, 12, 2);
 
 /**
  * @generated from message keelson.KeptResult.LeaseGrant
@@ -661,7 +803,7 @@ export type KeptResult_LeaseGrant = Message<"keelson.KeptResult.LeaseGrant"> & {
  */
 export const KeptResult_LeaseGrantSchema: GenMessage<KeptResult_LeaseGrant> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 9, 3);
+  messageDesc(file_keelson_command, 12, 3);
 
 /**
  * @generated from message keelson.KeptResult.LeaseRevoke
@@ -689,4 +831,4 @@ export type KeptResult_LeaseRevoke = Message<"keelson.KeptResult.LeaseRevoke"> &
  */
 export const KeptResult_LeaseRevokeSchema: GenMessage<KeptResult_LeaseRevoke> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 9, 4);
+  messageDesc(file_keelson_command, 12, 4);

@@ -1,0 +1,48 @@
+/**
+ * Finds what the leader has to end because its time is up: unconfirmed puts and named moments. The deadlines
+ * are replicated, so a new leader needs nothing from the one before.
+ */
+import { create } from "@bufbuild/protobuf";
+import { type Command, EndRollbackSchema, RecordChangeSchema } from "../proto/gen/keelson/command_pb";
+import { momentKind } from "../state/moments";
+import type { StateMachine } from "../state/state-machine";
+
+export class Deadlines {
+  readonly #state: StateMachine;
+  readonly #propose: (operation: Command["operation"]) => Promise<void>;
+  #proposing = false;
+
+  /** `propose` never rejects. */
+  constructor(state: StateMachine, propose: (operation: Command["operation"]) => Promise<void>) {
+    this.#state = state;
+    this.#propose = propose;
+  }
+
+  /** Call this every second while this member leads. Proposing something twice does no harm. */
+  check(logTimeMs: number): void {
+    if (this.#proposing || this.#state.records.version === 0) return;
+    const due = [...this.#due(logTimeMs)];
+    if (due.length === 0) return;
+    this.#proposing = true;
+    void Promise.all(due.map((operation) => this.#propose(operation))).then(() => (this.#proposing = false));
+  }
+
+  *#due(nowMs: number): Generator<Command["operation"], void> {
+    const { rollbacks, moments, records } = this.#state;
+    for (const rollback of rollbacks.list()) {
+      if (rollback.untilMs > nowMs && rollbacks.applies(rollback)) continue;
+      yield {
+        case: "endRollback",
+        value: create(EndRollbackSchema, { revision: BigInt(rollback.revision), byMember: true }),
+      };
+    }
+    for (const { name, untilMs } of moments.list()) {
+      if (untilMs > nowMs) continue;
+      const ifVersion = BigInt(records.get(momentKind, name)!.version);
+      yield {
+        case: "record",
+        value: create(RecordChangeSchema, { kind: momentKind, name, ifVersion, byMember: true }),
+      };
+    }
+  }
+}

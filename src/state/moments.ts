@@ -1,0 +1,250 @@
+/**
+ * Named moments: revisions that stay readable after compaction. Naming one copies nothing. When physical
+ * compaction removes a version that a moment has, the version is kept apart for it. So a moment's keys are those
+ * that the store still has for its revision, and those that were kept.
+ *
+ * A moment is a named record. What is kept differs between members, because each compacts at its own pace.
+ */
+import { toBinaryString } from "../bytes";
+import { type RefusalName, refuse } from "../errors";
+import type { Revision } from "../ids";
+import type { NameMoment } from "../proto/gen/keelson/command_pb";
+import { open, seal } from "../seal";
+import type { MvccStore } from "./mvcc/store";
+import type { RecordTable } from "./record-table";
+import type { SettingsTable } from "./settings-table";
+
+export const momentKind = "moment";
+/** Rows of kept versions: this prefix, the moment's id, a colon and the key in hex. */
+export const keptVersionPrefix = "~moment:";
+/** One setting for each moment that has kept something. */
+export const momentUsagePrefix = "moment:";
+/** Each one may add a write to each row that compaction removes. */
+export const momentsMax = 32;
+
+const sliceKeys = 256;
+const sliceBytes = 1024 ** 2;
+/** What SQLite adds to a row and its index entry, about. */
+const rowOverheadBytes = 32;
+
+export interface Moment {
+  readonly name: string;
+  /** Differs from that of every earlier moment with the same name. */
+  readonly id: number;
+  readonly revision: Revision;
+  /** Only keys with this prefix belong to the moment. A binary string. */
+  readonly prefix: string;
+  readonly user: string;
+  readonly namedAtMs: number;
+  readonly untilMs: number;
+}
+
+interface Usage {
+  readonly id: number;
+  bytes: number;
+  /** Set when the moment was given up because too much was kept. */
+  lost: boolean;
+}
+
+interface MomentSlice {
+  /** Encoded mvccpb.KeyValue messages, in key order. */
+  readonly records: Uint8Array[];
+  /** The key at which the next slice begins; undefined at the end. */
+  readonly next: string | undefined;
+}
+
+export class Moments {
+  /** The most bytes that are kept for all moments together. */
+  bytesMax = Infinity;
+  readonly #records: RecordTable;
+  readonly #settings: SettingsTable;
+  readonly #store: MvccStore;
+  readonly #usage = new Map<number, Usage>();
+  readonly #unsaved = new Set<Usage>();
+  #parsed: { readonly version: number; readonly moments: readonly Moment[] } | undefined;
+
+  constructor(records: RecordTable, settings: SettingsTable, store: MvccStore) {
+    this.#records = records;
+    this.#settings = settings;
+    this.#store = store;
+  }
+
+  /** The settings must be loaded. */
+  load(): void {
+    for (const row of this.#settings.valuesOf(momentUsagePrefix)) {
+      const usage = JSON.parse(row) as Usage;
+      this.#usage.set(usage.id, usage);
+    }
+  }
+
+  list(): readonly Moment[] {
+    const { version } = this.#records;
+    if (this.#parsed?.version !== version) {
+      const moments = this.#records.list(momentKind).map(({ value }) => JSON.parse(value) as Moment);
+      this.#parsed = { version, moments };
+    }
+    return this.#parsed.moments;
+  }
+
+  usageOf({ id }: Moment): Readonly<Usage> {
+    return this.#usage.get(id) ?? { id, bytes: 0, lost: false };
+  }
+
+  /** Applies a command. Returns the reason if it is refused. */
+  name(request: NameMoment, user: string, nowMs: number): RefusalName | undefined {
+    const { name } = request;
+    const records = this.#records;
+    const revision = request.revision > 0n ? Number(request.revision) : this.#store.revision;
+    if (records.get(momentKind, name) !== undefined) return "momentExists";
+    if (revision > this.#store.revision) return "futureRev";
+    if (revision < this.#store.compactedRevision) return "compacted";
+    if (records.count(momentKind) >= momentsMax) return "tooManyRecords";
+    const prefix = toBinaryString(request.prefix);
+    const moment: Moment = {
+      name,
+      id: records.version + 1,
+      revision,
+      prefix,
+      user,
+      namedAtMs: nowMs,
+      untilMs: Number(request.untilMs),
+    };
+    const value = JSON.stringify(moment);
+    return records.refusalOf(momentKind, name, value) ?? void records.put(momentKind, name, value);
+  }
+
+  /**
+   * Physical compaction is about to remove this row, which was the key's value from revision `from` until just
+   * before `to`. Returns for how many moments it was kept.
+   */
+  keep(key: string, sequence: number, from: Revision, to: Revision): number {
+    let copies = 0;
+    let value: string | undefined;
+    for (const { id, revision, prefix } of this.list()) {
+      if (revision < from || revision >= to || !key.startsWith(prefix)) continue;
+      const usage = this.#usage.get(id) ?? { id, bytes: 0, lost: false };
+      if (usage.lost) continue;
+      this.#usage.set(id, usage);
+      this.#unsaved.add(usage);
+      const name = rowsOf(id) + hexOf(key);
+      value ??= seal(this.#store.rows.read(sequence)).toBase64();
+      const bytes = storedBytes(name, value);
+      if (!this.#makeRoom(usage, bytes)) continue;
+      this.#settings.bulk.set(name, value);
+      usage.bytes += bytes;
+      copies++;
+    }
+    return copies;
+  }
+
+  /** Gives up the largest moments until the bytes fit. False if `growing` is one of them. */
+  #makeRoom(growing: Usage, bytes: number): boolean {
+    const sizeOf = (usage: Usage) => usage.bytes + (usage === growing ? bytes : 0);
+    while (!growing.lost) {
+      let total = 0;
+      let largest = growing;
+      for (const usage of this.#usage.values()) {
+        if (usage.lost) continue;
+        total += sizeOf(usage);
+        if (sizeOf(usage) > sizeOf(largest)) largest = usage;
+      }
+      if (total <= this.bytesMax) return true;
+      largest.lost = true;
+      this.#unsaved.add(largest);
+    }
+    return false;
+  }
+
+  /** Call this before each commit. */
+  save(): void {
+    if (this.#unsaved.size === 0) return;
+    for (const usage of this.#unsaved)
+      this.#settings.set(momentUsagePrefix + usage.id, JSON.stringify(usage));
+    this.#unsaved.clear();
+  }
+
+  /** True when rows of deleted or lost moments wait to be removed. */
+  get hasLeftovers(): boolean {
+    return this.#usage.size > 0 && this.#leftover() !== undefined;
+  }
+
+  #leftover(): Usage | undefined {
+    return this.#usage.values().find(({ id, lost, bytes }) => (lost && bytes > 0) || !this.#exists(id));
+  }
+
+  #exists(id: number): boolean {
+    return this.list().some((moment) => moment.id === id);
+  }
+
+  /** Removes up to `rowsMax` rows that no moment needs. */
+  removeLeftovers(rowsMax: number): void {
+    const usage = this.#leftover();
+    if (usage === undefined) return;
+    const { bulk } = this.#settings;
+    const rows = bulk.page(rowsOf(usage.id), "", rowsMax);
+    for (const { name, value } of rows) {
+      bulk.remove(name);
+      usage.bytes -= storedBytes(name, value);
+    }
+    this.#unsaved.add(usage);
+    if (rows.length > 0) return;
+    usage.bytes = 0;
+    if (this.#exists(usage.id)) return;
+    this.#unsaved.delete(usage);
+    this.#usage.delete(usage.id);
+    this.#settings.remove(momentUsagePrefix + usage.id);
+  }
+
+  /**
+   * Reads one slice of the moment's keys in [low, high), which must lie within its prefix. Compaction may go on
+   * between slices. Throws the refusals `momentNotFound` and `momentLost`.
+   */
+  read(moment: Moment, low: string, high: string | undefined): MomentSlice {
+    if (!this.#exists(moment.id)) throw refuse("momentNotFound");
+    if (this.usageOf(moment).lost) throw refuse("momentLost");
+    const { index, rows } = this.#store;
+    const prefix = rowsOf(moment.id);
+    // Both sources are read only in part. The slice ends where the first of them ends.
+    let end = high;
+    const found: [key: string, source: string | number][] = this.#settings.bulk
+      .page(prefix, hexOf(low), sliceKeys)
+      .map(({ name, value }) => [Buffer.from(name.slice(prefix.length), "hex").toString("latin1"), value]);
+    const lastKept = found.at(-1)?.[0];
+    if (lastKept !== undefined && (high === undefined || lastKept < high)) end = `${lastKept}\0`;
+    let visits = 0;
+    index.walk(low, end, (key, entry) => {
+      if (visits++ === sliceKeys) {
+        end = key;
+        return false;
+      }
+      const sequence = entry.sequenceAt(moment.revision);
+      if (sequence > 0) found.push([key, sequence]);
+      return true;
+    });
+    const records: Uint8Array[] = [];
+    let bytes = 0;
+    for (const [key, source] of found.sort(([a], [b]) => (a < b ? -1 : 1))) {
+      if (end !== undefined && key >= end) break;
+      if (bytes >= sliceBytes) return { records, next: key };
+      const record =
+        typeof source === "number" ? rows.readSome([source], 0)[0]! : open(Uint8Array.fromBase64(source));
+      records.push(record);
+      bytes += record.length;
+    }
+    return { records, next: end === high ? undefined : end };
+  }
+}
+
+function rowsOf(id: number): string {
+  return `${keptVersionPrefix}${id}:`;
+}
+
+/** Hex digits sort as the bytes do. */
+function hexOf(key: string): string {
+  return Buffer.from(key, "latin1").toString("hex");
+}
+
+/** The name is in the index too. */
+function storedBytes(name: string, value: string): number {
+  return 2 * name.length + value.length + rowOverheadBytes;
+}

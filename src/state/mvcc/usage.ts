@@ -1,0 +1,30 @@
+/** How much space some keys take. Bytes are those of the stored records: key, value and revisions. */
+import type { KeyEntry } from "./key-entry";
+
+export class Usage {
+  /** Keys that exist. */
+  keys = 0;
+  /** Bytes of their current versions. */
+  bytes = 0;
+  /** All stored versions: current ones, older ones and deletions. */
+  versions = 0;
+  /** Bytes of older versions and deletions, which compaction can remove. */
+  historyBytes = 0;
+
+  /** Adds a key with all its versions, or takes it away again. */
+  count(entry: KeyEntry, sign: 1 | -1): void {
+    this.versions += sign * entry.retained;
+    this.historyBytes += sign * entry.olderBytes;
+    if (entry.live) {
+      this.keys += sign;
+      this.bytes += sign * entry.bytes;
+    } else this.historyBytes += sign * entry.bytes;
+  }
+
+  add(other: Usage): void {
+    this.keys += other.keys;
+    this.bytes += other.bytes;
+    this.versions += other.versions;
+    this.historyBytes += other.historyBytes;
+  }
+}

@@ -1,0 +1,115 @@
+/**
+ * Puts that are rolled back unless somebody confirms them in time. A pending rollback is a named record, with
+ * the put's revision for its name. The replaced version is stored beside it, where compaction does not reach it.
+ */
+import { fromBinaryString, toBinaryString } from "../bytes";
+import type { RefusalName } from "../errors";
+import type { Revision } from "../ids";
+import type { EndRollback, PutWithRollback } from "../proto/gen/keelson/command_pb";
+import { open, seal } from "../seal";
+import type { BulkSettings } from "./bulk-settings";
+import { parseRecord, recordValue } from "./mvcc/record";
+import type { MvccStore } from "./mvcc/store";
+import type { NamedRecord, RecordTable } from "./record-table";
+import type { ApplyResult } from "./results";
+import { resolvePut } from "./txn";
+
+export const rollbackKind = "rollback";
+export const rollbackPrefix = "~rollback:";
+
+export interface Rollback {
+  /** The revision of the put. */
+  readonly revision: Revision;
+  /** A binary string. */
+  readonly key: string;
+  /** The log time at which the put is rolled back. */
+  readonly untilMs: number;
+  /** The revision of the version that returns; 0 if the key did not exist, and is deleted again. */
+  readonly previousRevision: Revision;
+}
+
+export class Rollbacks {
+  readonly #records: RecordTable;
+  readonly #rows: BulkSettings;
+  readonly #store: MvccStore;
+
+  constructor(records: RecordTable, rows: BulkSettings, store: MvccStore) {
+    this.#records = records;
+    this.#rows = rows;
+    this.#store = store;
+  }
+
+  get(revision: Revision): Rollback | undefined {
+    const record = this.#records.get(rollbackKind, String(revision));
+    return record && rollbackOf(record);
+  }
+
+  list(): Rollback[] {
+    return this.#records.list(rollbackKind).map(rollbackOf);
+  }
+
+  /** False once the key was written again. A rollback never replaces a later write. */
+  applies({ key, revision }: Rollback): boolean {
+    return this.#store.index.find(key)?.main === revision;
+  }
+
+  put({ put: request, ifModRevision, seconds }: PutWithRollback, nowMs: number): ApplyResult | RefusalName {
+    if (request === undefined) return "emptyKey";
+    const store = this.#store;
+    const key = toBinaryString(request.key);
+    const current = store.view(store.index.find(key), store.revision);
+    const currentRevision = current?.mod ?? 0;
+    if (ifModRevision !== undefined && ifModRevision !== BigInt(currentRevision)) return "keyChanged";
+    const resolved = resolvePut(store, request, key);
+    if (resolved.refused !== undefined) return resolved.refused;
+    // A second attempt goes back to the last confirmed value, not to the first attempt.
+    const earlier = this.get(currentRevision);
+    const revision = store.revision + 1;
+    const previousRevision = earlier?.previousRevision ?? currentRevision;
+    const value = JSON.stringify({
+      revision,
+      key,
+      untilMs: nowMs + seconds * 1_000,
+      previousRevision,
+    } satisfies Rollback);
+    const refusal = this.#records.refusalOf(rollbackKind, String(earlier?.revision ?? revision), value);
+    if (refusal !== undefined) return refusal;
+    const previous = earlier === undefined ? store.record(key, store.revision) : this.#take(earlier);
+    if (previous !== undefined) this.#rows.set(rollbackPrefix + revision, seal(previous).toBase64());
+    this.#records.put(rollbackKind, String(revision), value);
+    const version = store.put(key, request.key, resolved.value, resolved.lease);
+    return { kind: "put", revision, version, previous: resolved.previous };
+  }
+
+  end({ revision, keep, byMember }: EndRollback): ApplyResult | RefusalName {
+    const rollback = this.get(Number(revision));
+    if (rollback === undefined) return "rollbackNotFound";
+    const applies = this.applies(rollback);
+    if (!applies && !byMember) return "rollbackNotFound";
+    const previous = this.#take(rollback);
+    if (applies && !keep) this.#restore(rollback.key, previous);
+    return { kind: "record", revision: this.#store.writingRevision, version: 0 };
+  }
+
+  /** Removes a rollback, and returns the record that it would have restored. */
+  #take({ revision }: Rollback): Uint8Array | undefined {
+    const stored = this.#rows.get(rollbackPrefix + revision);
+    this.#rows.remove(rollbackPrefix + revision);
+    this.#records.remove(rollbackKind, String(revision));
+    return stored === undefined ? undefined : open(Uint8Array.fromBase64(stored));
+  }
+
+  #restore(key: string, previous: Uint8Array | undefined): void {
+    const store = this.#store;
+    if (previous === undefined) return store.delete(key);
+    const { lease: id } = parseRecord(previous);
+    const lease = store.leases.get(id);
+    // Without the put, the key would have ended with its lease.
+    if (id !== 0n && lease === undefined) store.delete(key);
+    else store.put(key, fromBinaryString(key), recordValue(previous), lease);
+  }
+}
+
+function rollbackOf({ value }: NamedRecord): Rollback {
+  return JSON.parse(value) as Rollback;
+}

@@ -1,0 +1,182 @@
+/**
+ * Who wrote each revision, which etcd does not store. One row describes a block of revisions: it names each
+ * writer once, and then lists runs of revisions with the same writer. A write only sets a number in memory; the
+ * newest block is stored with each commit. A writer is known for as long as a version that it wrote is stored.
+ */
+import { recordsLevel } from "../feature-level";
+import type { Revision } from "../ids";
+import type { Command } from "../proto/gen/keelson/command_pb";
+import type { BulkSettings } from "./bulk-settings";
+import type { MvccStore } from "./mvcc/store";
+
+export interface Writer {
+  /** Empty while authentication is off. */
+  readonly user: string;
+  /** The client's IP address, or "unix". Empty for writes of the cluster itself. */
+  readonly address: string;
+  readonly by: "client" | "admin-token" | "lease-expiry" | "rollback";
+}
+
+export const writersPrefix = "~writers:";
+const blockRevisions = 512;
+/** Longer user names are cut, which limits the size of a block. */
+const userCharactersMax = 128;
+/** A block whose revisions have this many rows is small beside them, so it is left as it is. */
+const thinnedRowsMax = 1_024;
+
+type StoredWriter = [user: string, address: string, by: Writer["by"]];
+/** A run is the number of a writer, from 1 on or 0 for none, and then a count of revisions. */
+type StoredBlock = [writers: StoredWriter[], runs: number[]];
+
+class Block {
+  readonly writers: StoredWriter[];
+  /** For each revision the number of its writer. */
+  readonly slots = new Uint16Array(blockRevisions);
+
+  constructor(
+    readonly number: number,
+    stored: string | undefined,
+  ) {
+    const [writers, runs] = stored === undefined ? [[], []] : (JSON.parse(stored) as StoredBlock);
+    this.writers = writers;
+    for (let run = 0, at = 0; run < runs.length; run += 2)
+      this.slots.fill(runs[run]!, at, (at += runs[run + 1]!));
+  }
+
+  /** Leaves out the writers that no revision has. */
+  encode(): string {
+    const { slots } = this;
+    const writers: StoredWriter[] = [];
+    const runs: number[] = [];
+    const renumbered = [0];
+    for (let at = 0; at < blockRevisions;) {
+      const first = at;
+      const writer = slots[at]!;
+      while (at < blockRevisions && slots[at] === writer) at++;
+      runs.push((renumbered[writer] ??= writers.push(this.writers[writer - 1]!)), at - first);
+    }
+    return JSON.stringify([writers, runs] satisfies StoredBlock);
+  }
+}
+
+export class Writers {
+  readonly #rows: BulkSettings;
+  readonly #store: MvccStore;
+  /** The block of the newest write. */
+  #open: Block | undefined;
+  #unsaved = false;
+  /** The numbers of the open block's writers, by address. */
+  readonly #numbers = new Map<number | string, number[]>();
+  /** Blocks that have lost rows to compaction. */
+  readonly #stale = new Set<number>();
+
+  constructor(rows: BulkSettings, store: MvccStore) {
+    this.#rows = rows;
+    this.#store = store;
+  }
+
+  /** Call this at the start with the name of each stored row. */
+  found(name: string): void {
+    if (!name.startsWith(writersPrefix)) return;
+    // An earlier process may have removed rows without thinning their blocks. The next compaction looks.
+    const number = Number(name.slice(writersPrefix.length));
+    if (number <= blockOf(this.#store.compactedRevision)) this.#stale.add(number);
+  }
+
+  /** Call this when a command has written a revision. */
+  written(revision: Revision, command: Command): void {
+    const address = command.clientIpv4 || command.clientAddress;
+    const by = causeOf(command);
+    if (address === "" && by === "client") return;
+    let block = this.#open;
+    if (block?.number !== blockOf(revision)) {
+      this.save();
+      this.#open = block = this.#read(blockOf(revision));
+      this.#numbers.clear();
+    }
+    block.slots[revision % blockRevisions] = this.#numberOf(block, command.user, address, by);
+    this.#unsaved = true;
+  }
+
+  #numberOf({ writers }: Block, fullUser: string, address: number | string, by: Writer["by"]): number {
+    const user = fullUser.length > userCharactersMax ? `${fullUser.slice(0, userCharactersMax)}…` : fullUser;
+    let numbers = this.#numbers.get(address);
+    if (numbers === undefined) this.#numbers.set(address, (numbers = []));
+    for (const number of numbers) {
+      const writer = writers[number - 1]!;
+      if (writer[0] === user && writer[2] === by) return number;
+    }
+    numbers.push(writers.push([user, typeof address === "string" ? address : dotted(address), by]));
+    return writers.length;
+  }
+
+  /** Call this before each commit. */
+  save(): void {
+    if (!this.#unsaved) return;
+    this.#unsaved = false;
+    this.#rows.set(nameOf(this.#open!.number), this.#open!.encode());
+  }
+
+  /** Undefined when that is not known. */
+  of(revision: Revision): Writer | undefined {
+    const block = this.#read(blockOf(revision));
+    const writer = block.writers[block.slots[revision % blockRevisions]! - 1];
+    return writer && { user: writer[0], address: writer[1], by: writer[2] };
+  }
+
+  /** Physical compaction has removed a row of this revision. */
+  removed(revision: Revision): void {
+    this.#stale.add(blockOf(revision));
+  }
+
+  /** Forgets the writers of revisions without rows, in up to `blocksMax` blocks. True when none is left. */
+  thin(blocksMax: number): boolean {
+    let left = blocksMax;
+    for (const number of this.#stale) {
+      if (left-- === 0) return false;
+      this.#stale.delete(number);
+      this.#thin(this.#read(number));
+    }
+    return true;
+  }
+
+  #thin(block: Block): void {
+    if (block.writers.length === 0) return;
+    // The row of a single writer would only get longer with gaps, so all that matters is whether it is needed.
+    const rowsMax = block.writers.length === 1 ? 1 : thinnedRowsMax;
+    const first = block.number * blockRevisions;
+    const stored = this.#store.rows.revisionsIn(first, first + blockRevisions, rowsMax);
+    if (stored.length === rowsMax) return;
+    const before = block.slots.slice();
+    block.slots.fill(0);
+    for (const revision of stored) block.slots[revision - first] = before[revision - first]!;
+    if (before.every((writer, at) => writer === block.slots[at])) return;
+    if (block === this.#open) this.#unsaved = false;
+    if (stored.length === 0) this.#rows.remove(nameOf(block.number));
+    else this.#rows.set(nameOf(block.number), block.encode());
+  }
+
+  #read(number: number): Block {
+    return this.#open?.number === number ? this.#open : new Block(number, this.#rows.get(nameOf(number)));
+  }
+}
+
+function blockOf(revision: Revision): number {
+  return Math.floor(revision / blockRevisions);
+}
+
+function nameOf(block: number): string {
+  return writersPrefix + String(block).padStart(10, "0");
+}
+
+function causeOf({ operation, byAdminToken, version }: Command): Writer["by"] {
+  if (byAdminToken) return "admin-token";
+  if (operation.case === "endRollback" && operation.value.byMember) return "rollback";
+  const expired = operation.case === "leaseRevoke" && operation.value.expiredInTerm !== 0n;
+  // Entries of earlier releases must give the rows that they gave there.
+  return expired && version >= recordsLevel ? "lease-expiry" : "client";
+}
+
+function dotted(ipv4: number): string {
+  return `${ipv4 >>> 24}.${(ipv4 >>> 16) & 255}.${(ipv4 >>> 8) & 255}.${ipv4 & 255}`;
+}
