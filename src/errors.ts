@@ -150,6 +150,11 @@ export const refusals = {
   canceled: { code: GrpcCode.canceled, text: "etcdserver: request canceled" },
   /** For limits that etcd does not have. Clients know this text, and the code tells them to retry later. */
   overloaded: { code: GrpcCode.resourceExhausted, text: "etcdserver: too many requests" },
+  /** Not an error of etcd: the password was not compared. */
+  tooManyLogins: {
+    code: GrpcCode.resourceExhausted,
+    text: "keelson: too many failed logins of this user from this address",
+  },
   /** Not an error of etcd: a member of an earlier release could not follow a change of users or roles. */
   noUsers: {
     code: GrpcCode.unimplemented,

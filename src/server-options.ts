@@ -2,6 +2,7 @@
  * The settings of a member, after flags, variables and the configuration file were read and checked. The
  * names are those of etcd's flags in full words, with the unit last.
  */
+import { join } from "node:path";
 
 /** An address where a listener binds, or that a member advertises, already parsed. */
 export interface Endpoint {
@@ -222,6 +223,9 @@ export interface ServerOptions {
    * may use the REST API.
    */
   readonly adminTokenFile: string | undefined;
+  /** A file, or "default", "stdout", "stderr" or "off". */
+  readonly auditLog: string;
+  readonly auditLogRotation: LogRotation;
   /** Set if users get signed tokens when they log in, and not simple ones. */
   readonly jwt: JwtFiles | undefined;
   /** How long a simple token lives after its last use. */
@@ -268,4 +272,10 @@ export interface ServerOptions {
    * file, under etcd's flag name.
    */
   readonly settingOrigins: Readonly<Record<string, string>>;
+}
+
+/** The file of the audit log. Undefined if it is off or goes to a stream. */
+export function auditFileOf({ auditLog, dataDirectory }: ServerOptions): string | undefined {
+  if (auditLog === "default") return join(dataDirectory, "audit", "audit.log");
+  return ["off", "stdout", "stderr"].includes(auditLog) ? undefined : auditLog;
 }

@@ -185,6 +185,8 @@ export function buildOptions(
     corsOrigins: settings.byFlag.has("cors") ? anyWhenEmpty(values.cors) : undefined,
     hostWhitelist: settings.byFlag.has("host-whitelist") ? anyWhenEmpty(values["host-whitelist"]) : undefined,
     adminTokenFile: values["admin-token-file"] === "" ? undefined : values["admin-token-file"],
+    auditLog: values["audit-log"] || "default",
+    auditLogRotation: values["audit-log-rotation-config-json"],
     namesUsers: values["client-cert-auth"],
     jwt: values["auth-token"],
     tokenTtlMs: 1_000 * values["auth-token-ttl"],

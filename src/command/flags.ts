@@ -528,6 +528,16 @@ const flags = {
     "",
     "file with the token that opens the REST API; without it only callers on this machine are answered",
   ),
+  "audit-log": security(
+    text,
+    "default",
+    "file for administrative changes, logins and refusals, or stdout, stderr, off; default is in the data directory",
+  ),
+  "audit-log-rotation-config-json": security(
+    logRotation,
+    `{"maxsize": 10, "maxbackups": 9}`,
+    "like --log-rotation-config-json, for the file of --audit-log",
+  ),
   "rest-requests-per-second": security(
     integer({ min: 0, max: 10_000_000 }),
     "10000",

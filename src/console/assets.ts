@@ -13,6 +13,8 @@ import streamScript from "htmx.org/dist/ext/hx-sse.min.js" with { type: "text" }
 import htmxScript from "htmx.org/dist/htmx.min.js" with { type: "text" };
 import consoleScript from "../../web/console.client.js" with { type: "text" };
 import styleSheet from "../../web/console.css" with { type: "text" };
+import accessScript from "../../web/access.client.js" with { type: "text" };
+import accessSheet from "../../web/access.css" with { type: "text" };
 import keysSheet from "../../web/keys.css" with { type: "text" };
 import keysScript from "../../web/keys.client.js" with { type: "text" };
 import paletteScript from "../../web/palette.client.js" with { type: "text" };
@@ -25,9 +27,9 @@ import { securityHeaders } from "./headers";
 export const assetsPath = "/ui/assets/";
 
 /** The style sheets by subject. They are served as one, behind the common one. */
-const sheets = [keysSheet];
+const sheets = [accessSheet, keysSheet];
 /** The scripts by subject. Each runs in a block of its own behind the common one, and may use its functions. */
-const scripts = [keysScript, paletteScript];
+const scripts = [accessScript, keysScript, paletteScript];
 
 const types = {
   css: "text/css; charset=utf-8",

@@ -3,13 +3,12 @@
  * document. GET requests never write. POST requests are only accepted from a form of the same session.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
-import type { TLSSocket } from "node:tls";
 import type { Admission } from "../api/admission";
 import type { Call } from "../api/call";
-import { admin, type Caller, nobody } from "../api/caller";
+import { nobody } from "../api/caller";
 import { ownCall, PlainCall } from "../api/plain-call";
 import { InvariantError } from "../assert";
-import { isRefusal, StoreError } from "../errors";
+import { refuse, StoreError } from "../errors";
 import type { Logger } from "../log";
 import type { RestHandler } from "../transport/http/door";
 import type { AdminAccess } from "../transport/http/admin-access";
@@ -36,9 +35,15 @@ import type {
 } from "./page";
 import { actions, pages } from "./pages";
 import { address, Query } from "./query";
-import { cookiesOf, isFormOf, type Session, Sessions } from "./session";
-import { document, errorPage, Strip, stripTarget } from "./shell";
+import { cookiesOf, isFormOf, originOf, type Session, Sessions } from "./session";
+import { document, Strip, stripTarget } from "./shell";
 import { themeCookie } from "./theme";
+import { deniesAccess, requestEvent } from "../transport/http/audit-event";
+import { Clicks, ClicksBySession } from "./clicks";
+import { errorPage } from "./error-page";
+import { type AskRest, sessionApiAnswer, sessionApiPath } from "./explorer/session-api";
+import { type Use, withoutForbidden } from "./permitted-links";
+import { SignIn } from "./sign-in";
 
 const consolePath = "/ui";
 const bodyBytesMaxDefault = 2 * 1024 * 1024;
@@ -55,12 +60,17 @@ const statusBarOnly: ReadonlySet<Section> = new Set([
   "help",
   "kit",
 ]);
+/** The pages that warn of an unprotected member. */
+const warningPaths: ReadonlySet<string> = new Set(["/", "/members", "/users"]);
 const stripAgeMsMax = 2_000;
 
 interface ConsoleOptions {
   readonly services: ConsoleServices;
   readonly admission: Admission;
   readonly access: AdminAccess;
+  readonly askRest: AskRest;
+  /** Whether other machines can use or overhear this member. */
+  readonly exposure: () => { readonly risk: string; readonly fix: string } | undefined;
   readonly log: Logger;
   readonly wallMs: () => number;
   /** Identifies this run of the process: in request ids, and for open pages, which then notice a restart. */
@@ -115,6 +125,7 @@ interface Visit {
   readonly requestId: string;
   /** Anonymous until the caller has been identified. */
   call: Call;
+  isAdmitted: boolean;
 }
 
 /**
@@ -128,6 +139,8 @@ const unguardedText =
 export class Console implements RestHandler {
   readonly #options: ConsoleOptions;
   readonly #sessions: Sessions;
+  readonly #signIn: SignIn;
+  readonly #clicks = new ClicksBySession();
   readonly #notices = new Notices();
   readonly #rooms: LiveRooms;
   readonly #pages = routesOf(pages);
@@ -138,6 +151,7 @@ export class Console implements RestHandler {
   constructor(options: ConsoleOptions) {
     this.#options = options;
     this.#sessions = new Sessions(options.access, options.services.status.clusterId, options.wallMs);
+    this.#signIn = new SignIn(options.access, this.#sessions, options.services.audit);
     this.#rooms = new LiveRooms({
       bootId: options.bootId,
       render: (target, call) => this.#renderLive(target, call),
@@ -179,10 +193,11 @@ export class Console implements RestHandler {
       node,
       target,
       path: target.path === consolePath ? "/" : target.path.slice(consolePath.length),
-      session: this.#sessions.of(cookies, isEncrypted(node.message)),
+      session: this.#sessions.of(cookies, originOf(node)),
       theme: given === "light" || given === "dark" ? given : "system",
       requestId: `${this.#options.bootId}-ui${(++this.#requests).toString(36)}`,
       call: new PlainCall(nobody, undefined, node),
+      isAdmitted: false,
     };
     const answer = await this.#visited(visit);
     const headers: Record<string, string> = { ...answer.headers, "x-request-id": visit.requestId };
@@ -193,6 +208,15 @@ export class Console implements RestHandler {
   async #visited(visit: Visit): Promise<Answer> {
     const { node, path, target } = visit;
     if (target.path === consolePath) return redirect(`${consolePath}/`);
+    if (path !== livePath) this.#sessions.touch(visit.session);
+    if (path.startsWith(sessionApiPath)) {
+      return sessionApiAnswer(
+        this.#options.askRest,
+        node,
+        visit.session,
+        this.#sessions.callerOf(visit.session),
+      );
+    }
     try {
       const denied = await this.#admit(visit);
       if (denied !== undefined) return denied;
@@ -206,7 +230,7 @@ export class Console implements RestHandler {
         const query = new Query(target.query);
         const shown = this.#livePage(query.text("page") ?? "");
         const permitted = (): Call => {
-          if (shown !== undefined) this.#checkPermission(visit, shown.row);
+          if (shown !== undefined) this.#checkPermission(visit.call, shown.row, query.text("page"));
           return visit.call;
         };
         return await liveAnswer(this.#rooms, query, {
@@ -219,13 +243,15 @@ export class Console implements RestHandler {
       if (found === undefined) {
         throw new Problem("not-found", "There is no such page.", { fix: "Choose one from the menu." });
       }
-      this.#checkPermission(visit, found.row);
+      this.#checkPermission(visit.call, found.row, node.target);
       const request = this.#request(visit, found.parameters);
       // Asks the other members for their current state. A member that did not answer last time is not waited
       // for.
       const { status } = this.#options.services;
       await status.refresh(request.call, statusBarOnly.has(found.row.section) ? stripAgeMsMax : undefined);
-      return this.#page(visit, request, found.row, await found.row.render(request));
+      const content = await found.row.render(request);
+      if (found.row.audited === true) this.#options.services.audit.record(visit.call, requestEvent(node));
+      return this.#page(visit, request, found.row, content);
     } catch (error) {
       return this.#failed(visit, error);
     }
@@ -242,13 +268,8 @@ export class Console implements RestHandler {
       return access.needsToken || access.needsUser ? undefined : redirect(`${consolePath}/`);
     }
     try {
-      const { headers, httpVersion, socket } = node.message;
-      const visitor = { remoteAddress: socket.remoteAddress, httpVersion, headers };
-      visit.call = new PlainCall(
-        (await this.#signedIn(session)) ?? (await access.settledCallerOf(visitor)),
-        undefined,
-        node,
-      );
+      visit.call = new PlainCall(await this.#signIn.callerOf(session, node), undefined, node);
+      visit.isAdmitted = true;
       return undefined;
     } catch (error) {
       const mayLogIn = error instanceof Problem && error.kind === "unauthorized";
@@ -259,111 +280,120 @@ export class Console implements RestHandler {
     }
   }
 
-  /** The caller who has signed in. Undefined without a session, or when it has ended. */
-  async #signedIn({ proven, userToken }: Session): Promise<Caller | undefined> {
-    const { access } = this.#options;
-    const { logins, needsUser } = access;
-    if (proven && access.needsToken) return needsUser ? logins?.root : admin;
-    if (!needsUser || userToken === undefined) return undefined;
-    await logins?.settle(`Bearer ${userToken}`);
-    return logins?.callerOfToken(userToken);
-  }
-
   /**
-   * Throws when the caller lacks the permission for this page or action. The console also works on a learner.
+   * Throws when the caller may not use this page or action, at `url` if that is given. The console also works on
+   * a learner.
    */
-  #checkPermission({ call }: Visit, { permission }: Page | Action): void {
+  #checkPermission(call: Call, row: Pick<Page, "permission" | "allows">, url?: string): void {
+    const { permission } = row;
     this.#options.admission.admit({ permission, learner: "serve" }, call.caller);
+    const may = this.#options.services.rights.of(call);
+    if (may.root) return;
+    const writesNothing = permission === "write" && may.ranges("write").length === 0;
+    const isAllowed =
+      url === undefined || row.allows?.(may, new Query(rawTarget(url)?.query ?? "")) !== false;
+    if (writesNothing || !isAllowed) throw refuse("permissionDenied");
   }
 
-  #mayOpen(href: string, { caller }: Call): boolean {
-    const page = find(this.#pages, href.slice(consolePath.length).split("?")[0]!)?.row;
-    if (page === undefined) return false;
+  /** Undefined if the console has nothing at this URL. */
+  #mayUse(use: Use, url: string, call: Call): boolean | undefined {
+    if (!url.startsWith(`${consolePath}/`)) return undefined;
+    const path = url.slice(consolePath.length).split(/[?#]/)[0]!;
+    const found = use === "action" ? find(this.#actions, path) : find(this.#pages, path);
+    if (found === undefined) return undefined;
     try {
-      this.#options.admission.admit({ permission: page.permission, learner: "serve" }, caller);
+      this.#checkPermission(call, found.row, use === "link" ? url.split("#")[0] : undefined);
       return true;
     } catch (error) {
-      if (error instanceof StoreError) return false;
+      if (error instanceof StoreError || error instanceof Problem) return false;
       throw error;
     }
+  }
+
+  #permitted(markup: string, { may, call }: PageRequest): string {
+    if (may.root || !markup.includes(`"${consolePath}/`)) return markup;
+    return withoutForbidden(markup, (use, url) => this.#mayUse(use, url, call) !== false);
   }
 
   async #act(visit: Visit): Promise<Answer> {
     const { node, path, session } = visit;
     const found = find(this.#actions, path);
     if (found === undefined) throw new Problem("not-found", "There is no such action.");
-    this.#checkPermission(visit, found.row);
+    this.#checkPermission(visit.call, found.row);
     const bytes = await node.readBody(found.row.bodyBytesMax ?? bodyBytesMaxDefault);
     const form = await Form.read(node.header("content-type"), bytes);
     if (!isFormOf(session, form.text("form-token"))) {
       throw new Problem("forbidden", "This form was not made for this browser's session.", {
-        fix: "Load the page anew and send the form again. Cookies have to be on.",
+        fix: "Reload the page and send the form again. Cookies have to be on.",
       });
     }
     const request = { ...this.#request(visit, found.parameters), form };
     if (path === loginPath) return await this.#logIn(visit, request);
     if (path === "/logout") {
-      return redirect(consolePath + loginPath, [this.#sessions.ended(isEncrypted(node.message))]);
+      this.#clicks.forget(session.id);
+      return redirect(consolePath + loginPath, [this.#sessions.end(session, originOf(node))]);
     }
     return this.#finished(visit, request, found.row, await found.row.run(request));
   }
 
   async #logIn(visit: Visit, request: PageRequest & { readonly form: Form }): Promise<Answer> {
-    const { form, needsUser } = request;
+    const { form } = request;
     const to = localTarget(form.text("to"));
-    const user = needsUser ? (form.text("user") ?? "") : "";
-    const secret = form.text("token") ?? "";
-    const session = user === "" ? this.#withToken(secret, visit) : await this.#withUser(user, secret, visit);
-    if (session !== undefined) return redirect(to, [session.cookie!]);
-    const problem = needsUser ? "User and password do not fit." : "This is not the token.";
-    return this.#document(visit, request, loginPage(request, to, needsUser, problem), { known: false });
-  }
-
-  #withToken(token: string, { node }: Visit): Session | undefined {
-    if (!this.#options.access.isToken(token.trim())) return undefined;
-    return this.#sessions.proven(isEncrypted(node.message));
-  }
-
-  async #withUser(user: string, password: string, { node, call }: Visit): Promise<Session | undefined> {
-    try {
-      const { token } = await this.#options.access.logins!.logIn(user, password, call);
-      return this.#sessions.ofUser(token, isEncrypted(node.message));
-    } catch (error) {
-      if (isRefusal(error, "authFailed", "noPasswordUser")) return undefined;
-      throw error;
-    }
+    const user = form.text("user") ?? "";
+    const result = await this.#signIn.attempt(user, form.text("token") ?? "", visit.node);
+    if (!(result instanceof Problem)) return redirect(to, [result.cookie!]);
+    return this.#document(visit, request, loginPage(request, to, user, result), { known: false });
   }
 
   #finished(visit: Visit, request: PageRequest, action: Action, outcome: Outcome): Answer {
     if (outcome.kind === "page")
       return this.#document(visit, request, outcome.content, { section: action.section });
     const to = localTarget(outcome.to);
-    if (outcome.notice === undefined) return redirect(to, outcome.cookies);
-    const id = this.#notices.keep(outcome.notice, this.#options.wallMs());
+    const { signIn, notice, command } = outcome;
+    const session = signIn === undefined ? visit.session : this.#sessions.ofUser(request.origin, signIn);
+    const cookies = signIn === undefined ? outcome.cookies : [session.cookie!];
+    if (action.personal !== true) {
+      this.#options.services.audit.record(visit.call, { ...requestEvent(visit.node), detail: notice?.text });
+      request.clicks.add({ atMs: request.nowMs, text: notice?.text ?? visit.target.path, command });
+      this.#clicks.forget(visit.session.id);
+      this.#clicks.keep(session.id, request.clicks);
+    }
+    if (notice === undefined) return redirect(to, cookies);
+    const id = this.#notices.keep(notice, this.#options.wallMs());
     const [path, query = ""] = to.split("?");
-    return redirect(`${path}?${query === "" ? "" : `${query}&`}done=${id}`, outcome.cookies);
+    return redirect(`${path}?${query === "" ? "" : `${query}&`}done=${id}`, cookies);
   }
 
   #request(
     { node, target, session, theme, requestId, call }: Visit,
     path: Record<string, string>,
   ): PageRequest {
-    const encrypted = isEncrypted(node.message);
     return {
       path,
       query: new Query(target.query),
       target: target.query === "" ? target.path : `${target.path}?${target.query}`,
-      services: this.#options.services,
-      call,
-      needsUser: this.#options.access.needsUser,
+      ...this.#reader(call),
       formToken: session.formToken,
       theme,
-      origin: `${encrypted ? "https" : "http"}://${node.header("host") ?? "127.0.0.1:2379"}`,
+      origin: originOf(node),
+      clicks: this.#clicks.of(session.id),
       nowMs: this.#options.wallMs(),
       partial: node.header("hx-request-type") === "partial",
       requestId,
       header: (name) => node.header(name),
-      mayOpen: (href) => this.#mayOpen(href, call),
+    };
+  }
+
+  /** What a request says of its reader. */
+  #reader(call: Call) {
+    const { services, access } = this.#options;
+    return {
+      services,
+      call,
+      needsUser: access.needsUser,
+      hasAdminToken: access.needsToken,
+      may: services.rights.of(call),
+      mayOpen: (href: string) => this.#mayUse("link", href, call) === true,
     };
   }
 
@@ -392,7 +422,9 @@ export class Console implements RestHandler {
           section,
           live,
           notice: known ? this.#notices.find(request.query.text("done"), request.nowMs) : undefined,
-          mayLogOut: this.#mayLogOut(visit.session),
+          mayLogOut: this.#sessions.callerOf(visit.session) !== undefined,
+          exposure:
+            known && request.may.root && warningPaths.has(visit.path) ? this.#options.exposure() : undefined,
           view: known ? this.#options.services.status.view(request.call) : undefined,
           bootId: this.#options.bootId,
           posted: visit.node.method === "POST",
@@ -400,13 +432,8 @@ export class Console implements RestHandler {
     return {
       status: content.status ?? 200,
       headers: { ...pageHeaders, vary: "HX-Request-Type, Cookie", ...content.headers },
-      body: body.text,
+      body: known ? this.#permitted(body.text, request) : body.text,
     };
-  }
-
-  #mayLogOut({ proven, userToken }: Session): boolean {
-    const { needsToken, needsUser } = this.#options.access;
-    return (proven && needsToken) || (userToken !== undefined && needsUser);
   }
 
   /** The page at this URL, if it has live cells. */
@@ -427,30 +454,33 @@ export class Console implements RestHandler {
       path: found.parameters,
       query: new Query(rawTarget(target)!.query),
       target,
-      services: this.#options.services,
-      call,
-      needsUser: this.#options.access.needsUser,
+      ...this.#reader(call),
       formToken: "",
       theme: "system",
       origin: "",
+      clicks: new Clicks(),
       nowMs: this.#options.wallMs(),
       partial: false,
       requestId: "",
       header: () => undefined,
-      mayOpen: (href) => this.#mayOpen(href, call),
     };
     const content = await found.row.render(request);
     if (!("title" in content)) return undefined;
-    return join([strip, content.actions, content.body]).cells;
+    return join([strip, content.actions, content.body]).cells.map((cell) => ({
+      ...cell,
+      text: this.#permitted(cell.text, request),
+    }));
   }
 
   #failed(visit: Visit, error: unknown): Answer {
     const problem = this.#problemOf(error, visit);
     const request = this.#request({ ...visit, target: { ...visit.target, query: "" } }, {});
-    const unsure = visit.node.method === "POST" && !problem.definite;
-    const content = errorPage(problem, visit.requestId, unsure, request.nowMs);
+    const posted = visit.node.method === "POST";
+    if (posted || deniesAccess(problem))
+      request.services.audit.record(visit.call, requestEvent(visit.node, problem));
+    const content = errorPage(problem, request, posted);
     // Callers without access see nothing about the cluster.
-    const known = problem.kind !== "forbidden" && problem.kind !== "unauthorized";
+    const known = visit.isAdmitted && problem.kind !== "forbidden" && problem.kind !== "unauthorized";
     const headers = problem.details.headers ?? {};
     return this.#document(visit, request, { ...content, headers }, { known });
   }
@@ -467,10 +497,6 @@ export class Console implements RestHandler {
     if (unexpected instanceof InvariantError) this.#options.onFatal?.(unexpected);
     return new Problem("internal", "The server met a fault of its own.");
   }
-}
-
-function isEncrypted(message: IncomingMessage): boolean {
-  return (message.socket as Partial<TLSSocket>).encrypted === true;
 }
 
 /**

@@ -1,81 +1,68 @@
 /** @jsxImportSource #console */
 /** The login page, where the admin token is entered, or user and password while authentication is on. */
+import { ownCall } from "../api/plain-call";
+import type { Problem } from "../transport/http/problem";
 import { Button } from "./components/button";
 import { Field, Form, TextInput } from "./components/form";
 import type { Page, PageContent, PageRequest } from "./page";
 
 export const loginPath = "/login";
 
-/** The page with its form. After a wrong token, `problem` says what is wrong. */
-export function loginPage(
-  request: PageRequest,
-  to: string,
-  needsUser: boolean,
-  problem?: string,
-): PageContent {
+/** The page with its form. After a failed attempt, `problem` says what is wrong. */
+export function loginPage(request: PageRequest, to: string, user = "", problem?: Problem): PageContent {
+  const { needsUser } = request;
+  const { clusterId, self, members } = request.services.status.view(ownCall);
   return {
     title: "Sign in",
-    status: problem === undefined ? 200 : 401,
+    status: problem?.status ?? 200,
     body: (
-      <Form request={request} action={loginPath} class="narrow">
+      <Form request={request} action={loginPath} class="narrow sign-in">
+        <p class="muted">
+          Cluster <code>{clusterId.slice(0, 8)}</code>, member {members.find(({ id }) => id === self)?.name}
+        </p>
         <input type="hidden" name="to" value={to} />
-        {needsUser ? <UserFields problem={problem} /> : <TokenField problem={problem} />}
+        {needsUser && (
+          <Field label="User" for="user" help="To sign in with the admin token, leave this empty.">
+            <TextInput
+              id="user"
+              name="user"
+              value={user}
+              width={36}
+              autocomplete="username"
+              autofocus={user === ""}
+            />
+          </Field>
+        )}
+        <Field
+          label={needsUser ? "Password" : "Admin token"}
+          for="token"
+          help={
+            needsUser
+              ? undefined
+              : "The line in the file that the server was started with: --admin-token-file."
+          }
+          problem={problem?.message}
+        >
+          <TextInput
+            id="token"
+            name="token"
+            type="password"
+            width={36}
+            autocomplete="current-password"
+            required={!needsUser}
+            autofocus={!needsUser || user !== ""}
+            invalid={problem !== undefined}
+          />
+        </Field>
         <Button kind="primary">Sign in</Button>
       </Form>
     ),
   };
 }
 
-interface FieldsProps {
-  readonly problem: string | undefined;
-}
-
-function TokenField({ problem }: FieldsProps) {
-  return (
-    <Field
-      label="Admin token"
-      for="token"
-      help="The line in the file that the server was started with: --admin-token-file."
-      problem={problem}
-    >
-      <TextInput
-        id="token"
-        name="token"
-        type="password"
-        mono
-        width={36}
-        autocomplete="current-password"
-        required
-        autofocus
-        invalid={problem !== undefined}
-      />
-    </Field>
-  );
-}
-
-function UserFields({ problem }: FieldsProps) {
-  return (
-    <>
-      <Field label="User" for="user" help="To sign in with the admin token, leave this empty.">
-        <TextInput id="user" name="user" width={36} autocomplete="username" autofocus />
-      </Field>
-      <Field label="Password" for="token" problem={problem}>
-        <TextInput
-          id="token"
-          name="token"
-          type="password"
-          width={36}
-          autocomplete="current-password"
-          invalid={problem !== undefined}
-        />
-      </Field>
-    </>
-  );
-}
-
 export const login: Page = {
   path: loginPath,
   section: "overview",
   permission: "open",
-  render: (request) => loginPage(request, request.query.text("to") ?? "/ui/", request.needsUser),
+  render: (request) => loginPage(request, request.query.text("to") ?? "/ui/"),
 };

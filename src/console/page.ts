@@ -9,6 +9,10 @@ import type { Form } from "./form";
 import type { Query } from "./query";
 import type { Notice } from "./notices";
 import type { Section } from "./navigation";
+import type { AuditReader } from "../service/audit/audit-reader";
+import type { AuthService } from "../service/auth";
+import type { Rights, RightsService } from "../service/rights";
+import type { Clicks } from "./clicks";
 
 export type { Section };
 
@@ -16,6 +20,9 @@ export type Theme = "light" | "dark" | "system";
 
 /** The services that pages use. */
 export interface ConsoleServices extends ApiServices {
+  readonly auth: AuthService;
+  readonly rights: RightsService;
+  readonly auditReader: AuditReader;
   readonly status: ClusterStatus;
 }
 
@@ -34,6 +41,12 @@ export interface PageRequest extends StoreAccess {
   readonly target: string;
   /** Whether visitors sign in with user and password. */
   readonly needsUser: boolean;
+  /** Whether this member has an admin token. */
+  readonly hasAdminToken: boolean;
+  /** What the reader may do. Links and forms that he may not use are removed without a page's help. */
+  readonly may: Rights;
+  /** The changes that this session has made. */
+  readonly clicks: Clicks;
   /** The token that every form must contain. The Form component adds it. */
   readonly formToken: string;
   readonly theme: Theme;
@@ -76,6 +89,8 @@ export interface Page {
   readonly path: string;
   readonly section: Section;
   readonly permission: Permission;
+  /** Whether a user without the role root may open the page with these parameters. Default true. */
+  allows?(may: Rights, query: Query): boolean;
   /** Whether the live cells are updated once per second while the page is open. Default false. */
   readonly live?: boolean;
   /** Whether the audit log gets each visit, because the page hands out the store. */
@@ -93,6 +108,8 @@ export type Outcome =
       readonly notice?: Notice;
       /** Shell commands that make the same change, for the script of the session. They contain no secret. */
       readonly command?: string;
+      /** Starts a session of this user, whose password the form contained. */
+      readonly signIn?: string | undefined;
       readonly cookies?: readonly string[];
     }
   /** A page is shown instead: the form with its errors, or a preview. */
@@ -103,6 +120,8 @@ export interface Action {
   readonly path: string;
   readonly section: Section;
   readonly permission: Permission;
+  /** True if only the session is changed. Neither the audit log nor the script get such an action. */
+  readonly personal?: boolean;
   /** The largest size of the form in bytes. Default 2 MiB. */
   readonly bodyBytesMax?: number;
   /** May throw Problems and StoreErrors, which are shown on an error page. */

@@ -1,27 +1,54 @@
 /**
  * Sessions of browsers. A session is a random id in a cookie, and forms are only valid for the session that
- * requested them. With a token file, the cookie also proves that the token was entered. The server stores
- * nothing, so a session is valid on every member with the same token. While authentication is on, the cookie
- * contains the token that the user got at the login. It ends when it is not used for a while, or when the
- * password changes.
+ * requested them.
+ *
+ * While authentication is off, a signature in the cookie proves that the admin token was entered. The server stores
+ * nothing, so such a session is valid on every member with the same token.
+ *
+ * While it is on, the member remembers who has signed in. The cookie is then worth nothing at another origin or
+ * another API, and signing out ends the session for copies of the cookie too.
  */
-import { createHmac, randomBytes, timingSafeEqual } from "node:crypto";
+import { createHmac, hash, randomBytes, timingSafeEqual } from "node:crypto";
+import type { TLSSocket } from "node:tls";
+import { admin, type Caller } from "../api/caller";
+import { remember } from "../service/remember";
 import type { AdminAccess } from "../transport/http/admin-access";
+import type { NodeRequest } from "../transport/http/node-request";
 
 const idBytes = 18;
 const idPattern = /^[\w-]{24}$/;
 const sessionSeconds = 12 * 3_600;
+/** A login ends after this long without a click, and after `loginMs` in any case. */
+const idleMs = 30 * 60_000;
+const loginMs = 8 * 3_600_000;
+const loginsMax = 10_000;
+/** So that one user cannot push out the sessions of others. */
+const loginsOfUserMax = 100;
 
 export interface Session {
   readonly id: string;
-  /** Whether the token was entered and the login has not expired. Has no meaning without a token file. */
-  readonly proven: boolean;
-  /** The user's token, as programs get it from Authenticate. */
-  readonly userToken?: string;
+  /** Until when the entered token counts, while authentication is off. 0 if it was not entered. */
+  readonly provenUntilMs: number;
   /** The token that every form of this session contains. */
   readonly formToken: string;
   /** The Set-Cookie header that starts the session. Absent when the browser already has it. */
   readonly cookie?: string;
+}
+
+interface Login {
+  readonly origin: string;
+  /** Undefined for the holder of the admin token. */
+  readonly user: string | undefined;
+  /** Stands for the user's password at the login. */
+  readonly stamp: string | undefined;
+  readonly beganAtMs: number;
+  usedAtMs: number;
+}
+
+/** The URL that the browser uses, such as http://127.0.0.1:2379. */
+export function originOf(node: NodeRequest): string {
+  const encrypted = (node.message.socket as Partial<TLSSocket>).encrypted === true;
+  return `${encrypted ? "https" : "http"}://${node.header("host") ?? "127.0.0.1:2379"}`;
 }
 
 function sameText(one: string, other: string): boolean {
@@ -52,6 +79,7 @@ export class Sessions {
   readonly #access: AdminAccess;
   readonly #name: string;
   readonly #wallMs: () => number;
+  readonly #logins = new Map<string, Login>();
 
   /** The cookie's name contains the cluster id, because clusters on the same host share their cookies. */
   constructor(access: AdminAccess, clusterId: string, wallMs: () => number) {
@@ -61,57 +89,93 @@ export class Sessions {
   }
 
   /** The session of a request. Creates a new one if the request has none. */
-  of(cookies: ReadonlyMap<string, string>, encrypted: boolean): Session {
-    const [id = "", expires = "", signature = "", token] = (cookies.get(this.#name) ?? "").split(".");
-    if (!idPattern.test(id)) return this.#fresh(encrypted);
-    const proven =
-      /^\d{1,12}$/.test(expires) &&
-      Number(expires) * 1_000 > this.#wallMs() &&
-      sameText(signature, this.#sign(id, expires));
-    const userToken = token === undefined ? {} : { userToken: Buffer.from(token, "base64url").toString() };
-    return { id, proven, formToken: formTokenOf(id), ...userToken };
+  of(cookies: ReadonlyMap<string, string>, origin: string): Session {
+    const loginId = cookies.get(this.#loginName(origin)) ?? "";
+    if (this.#loginOf(loginId)?.origin === origin) return sessionOf(loginId);
+    const [id = "", expires = "", signature = ""] = (cookies.get(this.#name) ?? "").split(".");
+    if (!idPattern.test(id) || this.#logins.has(id)) return fresh(this.#name, origin);
+    const isSigned = /^\d{1,12}$/.test(expires) && sameText(signature, this.#sign(id, expires));
+    return sessionOf(id, isSigned ? Number(expires) * 1_000 : 0);
   }
 
-  /**
-   * Starts a session after the token was entered. It gets a new id, so that an
-   * attacker cannot have chosen it.
-   */
-  proven(encrypted: boolean): Session {
-    const { id, formToken } = this.#fresh(encrypted);
+  /** Who has signed in. Undefined if nobody has, or the session has ended. */
+  callerOf({ id, provenUntilMs }: Session): Caller | undefined {
+    const { logins, needsUser, needsToken } = this.#access;
+    if (!needsUser) return needsToken && provenUntilMs > this.#wallMs() ? admin : undefined;
+    const login = this.#loginOf(id);
+    if (login === undefined) return undefined;
+    return login.user === undefined ? logins!.root : logins!.userOf(login.user);
+  }
+
+  /** Call for what the user does, and not for what an open page asks by itself. */
+  touch({ id }: Session): void {
+    const login = this.#loginOf(id);
+    if (login !== undefined) login.usedAtMs = this.#wallMs();
+  }
+
+  /** Starts a session after the token was entered. It gets a new id, so that an attacker cannot have chosen it. */
+  ofToken(origin: string): Session {
+    if (this.#access.needsUser) return this.#begin(origin, undefined, undefined);
+    const { id } = fresh(this.#name, origin);
     const expires = String(Math.floor(this.#wallMs() / 1_000) + sessionSeconds);
-    return {
-      id,
-      proven: true,
-      formToken,
-      cookie: this.#cookie(`${id}.${expires}.${this.#sign(id, expires)}`, encrypted),
-    };
+    const cookie = cookieOf(this.#name, `${id}.${expires}.${this.#sign(id, expires)}`, origin);
+    return { ...sessionOf(id, Number(expires) * 1_000), cookie };
   }
 
-  /** Starts the session of a user, as {@link proven} does for the admin token. */
-  ofUser(userToken: string, encrypted: boolean): Session {
-    const { id, formToken } = this.#fresh(encrypted);
-    const cookie = this.#cookie(`${id}.0..${Buffer.from(userToken).toString("base64url")}`, encrypted);
-    return { id, proven: false, formToken, userToken, cookie };
+  /** Starts the session of a user who has shown the password. */
+  ofUser(origin: string, user: string, stamp = this.#access.logins?.stampOf(user)): Session {
+    return this.#begin(origin, user, stamp);
   }
 
-  /** The Set-Cookie header that ends a session. */
-  ended(encrypted: boolean): string {
-    return `${this.#cookie("", encrypted)}; Max-Age=0`;
+  /** Ends a session. Returns the Set-Cookie header that tells the browser. */
+  end({ id }: Session, origin: string): string {
+    const name = this.#logins.delete(id) ? this.#loginName(origin) : this.#name;
+    return `${cookieOf(name, "", origin)}; Max-Age=0`;
   }
 
-  #fresh(encrypted: boolean): Session {
-    const id = randomBytes(idBytes).toString("base64url");
-    return { id, proven: false, formToken: formTokenOf(id), cookie: this.#cookie(id, encrypted) };
+  #begin(origin: string, user: string | undefined, stamp: string | undefined): Session {
+    const own = [...this.#logins].filter(([, login]) => login.user === user);
+    if (own.length >= loginsOfUserMax) this.#logins.delete(own[0]![0]);
+    const session = fresh(this.#loginName(origin), origin);
+    const nowMs = this.#wallMs();
+    remember(this.#logins, loginsMax, session.id, { origin, user, stamp, beganAtMs: nowMs, usedAtMs: nowMs });
+    return session;
+  }
+
+  #loginOf(id: string): Login | undefined {
+    const login = this.#logins.get(id);
+    if (login === undefined) return undefined;
+    const { logins, needsUser } = this.#access;
+    const nowMs = this.#wallMs();
+    const isInTime = nowMs - login.usedAtMs < idleMs && nowMs - login.beganAtMs < loginMs;
+    if (needsUser && isInTime && (login.user === undefined || logins!.stampOf(login.user) === login.stamp))
+      return login;
+    this.#logins.delete(id);
+    return undefined;
+  }
+
+  /** Members on one host share their cookies, and must not overwrite each other's. */
+  #loginName(origin: string): string {
+    return `${this.#name}-${hash("sha256", origin).slice(0, 8)}`;
   }
 
   #sign(id: string, expires: string): string {
     const key = this.#access.signingKey("console session");
     return createHmac("sha256", key).update(`${id}.${expires}`).digest("base64url");
   }
+}
 
-  #cookie(value: string, encrypted: boolean): string {
-    return `${this.#name}=${value}; Path=/ui; HttpOnly; SameSite=Strict${encrypted ? "; Secure" : ""}`;
-  }
+function sessionOf(id: string, provenUntilMs = 0): Session {
+  return { id, provenUntilMs, formToken: formTokenOf(id) };
+}
+
+function fresh(name: string, origin: string): Session {
+  const id = randomBytes(idBytes).toString("base64url");
+  return { ...sessionOf(id), cookie: cookieOf(name, id, origin) };
+}
+
+function cookieOf(name: string, value: string, origin: string): string {
+  return `${name}=${value}; Path=/ui; HttpOnly; SameSite=Strict${origin.startsWith("https:") ? "; Secure" : ""}`;
 }
 
 /** Whether a form was made for this session. */

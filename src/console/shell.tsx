@@ -3,14 +3,12 @@
 import type { IconName } from "../../web/icons";
 import type { ClusterView } from "../service/status/cluster-status";
 import { keelsonVersion } from "../version";
-import { type Problem, type ProblemKind, problemKinds } from "../transport/http/problem";
 import { assetPaths, assetsVersion } from "./assets";
 import { NoticeBox } from "./components/boxes";
 import { Form } from "./components/form";
 import { Icon } from "./components/icon";
 import { Live } from "./components/live";
 import { State, verdictTone } from "./components/state";
-import { Fact, Facts, Time } from "./components/values";
 import { Html } from "./html";
 import type { Notice } from "./notices";
 import type { PageContent, PageRequest, Section, Theme } from "./page";
@@ -25,6 +23,8 @@ interface ShellInput {
   readonly live: boolean;
   readonly notice: Notice | undefined;
   readonly mayLogOut: boolean;
+  /** Set if other machines can use or overhear this member. */
+  readonly exposure: { readonly risk: string; readonly fix: string } | undefined;
   /** Undefined when the reader may not see the cluster. */
   readonly view: ClusterView | undefined;
   readonly bootId: string;
@@ -103,6 +103,15 @@ export function document(input: ShellInput): Html {
             </div>
             {content.actions !== undefined && <div class="actions">{content.actions}</div>}
           </header>
+          {input.exposure !== undefined && (
+            <NoticeBox tone="warn" title="This member is not protected from other machines">
+              <p>{input.exposure.risk}</p>
+              <p>
+                {input.exposure.fix} See <a href="/ui/help/access">users</a> and{" "}
+                <a href="/ui/help/tls">TLS</a> in the manual.
+              </p>
+            </NoticeBox>
+          )}
           {content.body}
         </main>
         {view !== undefined && <Palette />}
@@ -258,6 +267,14 @@ function Rail({
             API explorer
           </a>
         </li>
+        {request.needsUser && (
+          <li>
+            <a href="/ui/account" class="account" title="What I may do">
+              <Icon name="users" />
+              <span>{request.call.caller.kind === "admin" ? "Admin token" : request.call.caller.user}</span>
+            </a>
+          </li>
+        )}
         {mayLogOut && (
           <li>
             <Form request={request} action="/logout" class="bare">
@@ -327,55 +344,4 @@ function Palette(): Html {
       <ul id="palette-list" role="listbox" aria-label="Places"></ul>
     </dialog>
   );
-}
-
-/** Advice for the console, where it differs from the advice for users of the REST API. */
-const fixesHere: Partial<Record<ProblemKind, string>> = {
-  "no-space":
-    "The overview has the cure step by step: delete or compact, give the space back, disarm the alarm.",
-  corrupt: "The overview names the member that differs, and the cure step by step.",
-};
-
-/** The error page. It says what failed, when, whether anything was changed, and what to do. */
-export function errorPage(problem: Problem, requestId: string, unsure: boolean, nowMs: number): PageContent {
-  const { title, fix } = problemKinds[problem.kind];
-  return {
-    title,
-    status: problem.status,
-    body: (
-      <>
-        <NoticeBox tone={problem.status >= 500 ? "bad" : "warn"} title={problem.message} role="alert">
-          <p>
-            {unsure
-              ? "It is not known whether the change happened: look at its effect before you repeat it."
-              : "Nothing was changed."}
-          </p>
-          <p>{problem.details.fix ?? fixesHere[problem.kind] ?? fix}</p>
-        </NoticeBox>
-        <Facts class="list narrow-page">
-          <Fact label="When">
-            <Time atMs={nowMs} nowMs={nowMs} />
-          </Fact>
-          <Fact label="Request">
-            <code>{requestId}</code>
-          </Fact>
-          {problem.details.cause !== undefined && (
-            <Fact label="etcd's words">
-              <code>{problem.details.cause.message}</code>
-            </Fact>
-          )}
-        </Facts>
-        {problem.kind !== "forbidden" && (
-          <p class="actions decide">
-            <button class="button secondary needs-script" type="button" data-back>
-              Go back
-            </button>
-            <a class="button secondary" href="/ui/">
-              Go to the overview
-            </a>
-          </p>
-        )}
-      </>
-    ),
-  };
 }

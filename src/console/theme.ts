@@ -12,6 +12,7 @@ export const chooseTheme: Action = {
   path: "/theme",
   section: "overview",
   permission: "open",
+  personal: true,
   run({ form }) {
     const theme = form.text("theme");
     if (theme !== "light" && theme !== "dark" && theme !== "system") {

@@ -7,6 +7,7 @@ import { keelsonVersion } from "../version";
 export function greeting(
   options: ServerOptions,
   { name, clientUrls, consoleUrls }: Pick<Server, "name" | "clientUrls" | "consoleUrls">,
+  hasUsers = false,
 ): string {
   const [url] = clientUrls;
   const rows = [
@@ -14,7 +15,7 @@ export function greeting(
     ["Data", resolve(options.dataDirectory)],
     ["Console", consoleAddress(consoleUrls)],
     ["etcdctl", `etcdctl --endpoints=${dialable(url!)}${certificateFlags(options, url!)} put greeting hello`],
-    ...access(options).map((line, at) => [at === 0 ? "Access" : "", line]),
+    ...access(options, hasUsers).map((line, at) => [at === 0 ? "Access" : "", line]),
   ];
   const lines = rows.map(([label = "", text = ""]) => `  ${label.padEnd(9)}${text}\n`);
   return `\nKeelson ${keelsonVersion}\n\n${lines.join("")}\n`;
@@ -38,7 +39,7 @@ function dialable(url: string): string {
   return url.replace(/\/\/(?:0\.0\.0\.0|\[::\])(?=:)/, "//127.0.0.1");
 }
 
-function access(options: ServerOptions): string[] {
+function access(options: ServerOptions, hasUsers: boolean): string[] {
   const endpoints = [...options.listenClientEndpoints, ...options.listenClientHttpEndpoints];
   const open = endpoints.filter((endpoint) => !isLoopback(endpoint));
   const where = open.some(isUnspecified) ? "this machine" : open.map(({ url }) => url).join(" or ");
@@ -48,10 +49,11 @@ function access(options: ServerOptions): string[] {
   const isLocked = clientTls?.needsClientCertificate === true && endpoints.every(hasTls);
   const authorities = clientTls?.trustedCaFile ?? "the system";
   const who = isLocked ? `whoever has a certificate of an authority in ${authorities}` : someone;
+  if (hasUsers) return [who, "They have to log in, and may do what their roles permit."];
   const token = options.adminTokenFile;
   return [
     who,
-    "They may read and write everything: this release has no users.",
+    "They may read and write everything: authentication is off.",
     ...(token !== undefined ? [`Console and REST ask for the token in ${token}.`] : []),
     ...(token === undefined && open.length > 0
       ? ["Console and REST answer this machine only, unless --admin-token-file is given."]

@@ -1,6 +1,6 @@
 /** Runs a server as a process: sets up its log, systemd notifications and signals, and ends the process. */
 import type { ServerOptions } from "../server-options";
-import { loggerOver, type ProcessLogger } from "../log";
+import { loggerOver, type LogOutput, type ProcessLogger } from "../log";
 import { startServer } from "../server/server";
 import { BadBeginning } from "../start/beginning";
 import { whyNoLibc } from "../storage/libc";
@@ -9,6 +9,7 @@ import { greeting } from "./greeting";
 import { openLogOutputs } from "./log-outputs";
 import type { StopSignals } from "./stop-signals";
 import { supervisorOf } from "./supervisor";
+import { openAuditOutput } from "./audit-output";
 
 /** A stop that takes longer than this is aborted. */
 const stopDeadlineMs = 10_000;
@@ -29,17 +30,20 @@ export async function serve(
   signals: StopSignals,
 ): Promise<void> {
   let log: ProcessLogger;
+  let auditOutput: LogOutput | undefined;
   try {
     log = loggerOver(openLogOutputs(options.logOutputs, options.logRotation), {
       level: options.logLevel,
       format: options.logFormat,
     });
+    auditOutput = openAuditOutput(options);
   } catch (error) {
     process.stderr.write(`keelson: ${describe(error, false)}\n`);
     process.exitCode = 1;
     return;
   }
   const end = (code: number): never => {
+    auditOutput?.finish?.();
     log.finish();
     process.exit(code);
   };
@@ -95,9 +99,13 @@ export async function serve(
     const problem = whyNoLibc();
     if (problem !== undefined) throw new Error(problem);
     // A removed member ends with exit code 0, as etcd does, so that a supervisor does not restart it.
-    server = await startServer(options, log, { fatal, removed: () => stop("removed from the cluster") });
+    server = await startServer(options, log, {
+      auditOutput,
+      fatal,
+      removed: () => stop("removed from the cluster"),
+    });
     log.info("ready to serve client requests", { clientUrls: server.clientUrls });
-    log.tellTerminal(greeting(options, server));
+    log.tellTerminal(greeting(options, server, server.member.state.auth.enabled));
     supervisor.ready();
   } catch (error) {
     log[asEtcd ? "fatal" : "error"]("could not start", { error: describe(error, false) });

@@ -8,7 +8,7 @@ import type { Denial } from "../transport/http/access";
 import type { RestHandler } from "../transport/http/door";
 import { smallAnswerBytesMax, tooManyWaiting, type WaitingAnswers } from "../transport/http/waiting-answers";
 import type { LaneHandler, LaneRequest } from "../transport/http1/key-lane";
-import type { AdminAccess } from "../transport/http/admin-access";
+import { type AdminAccess, visitorOf } from "../transport/http/admin-access";
 import type { Answer } from "../transport/http/answer";
 import type { PlainRequest } from "../transport/http/plain-request";
 import { type BodyBudget, NodeRequest, send, tooLarge } from "../transport/http/node-request";
@@ -65,24 +65,17 @@ export class HttpRestHandler implements RestHandler, BodyBudget {
   }
 
   #answer(request: NodeRequest): Promise<Answer> | Answer {
-    const { message } = request;
     // The explorer's files contain no data of the store, so everybody may read them. The requests that they
     // make are checked like all others.
     const page = this.explorerPage(rawTarget(request.target)?.path ?? "");
     if (page !== undefined) return page;
-    const { remoteAddress } = message.socket;
-    const { headers, httpVersion } = message;
+    const visitor = visitorOf(request);
     const ask = () =>
       this.api.ask(request, () => {
-        this.rate.count(remoteAddress);
-        return this.access.callerOf({ remoteAddress, httpVersion, headers });
+        this.rate.count(visitor.remoteAddress);
+        return this.access.callerOf(visitor);
       });
-    return settled(
-      this.api,
-      this.access.needsUser ? this.access.settle({ headers }) : undefined,
-      request,
-      ask,
-    );
+    return settled(this.api, this.access.needsUser ? this.access.settle(visitor) : undefined, request, ask);
   }
 }
 
@@ -117,16 +110,16 @@ export class KeyRequestHandler implements LaneHandler {
     };
     const ask = () =>
       this.api.ask(plain, () => {
-        const { remoteAddress } = request;
+        const { remoteAddress, remote, socket } = request;
         this.rate.count(remoteAddress);
         const { needsUser } = this.access;
         if (request.caller !== undefined && !needsUser) return request.caller;
-        const caller = this.access.callerOf({ remoteAddress, httpVersion: "1.1", headers });
+        const caller = this.access.callerOf({ remoteAddress, httpVersion: "1.1", headers, remote, socket });
         // The login of a user may end before the connection does.
         if (!needsUser) request.admit(caller);
         return caller;
       });
-    const waiting = this.access.needsUser ? this.access.settle({ headers }) : undefined;
+    const waiting = this.access.needsUser ? this.access.settle(request) : undefined;
     let answer = await settled(this.api, waiting, plain, ask);
     if (isLarge(answer)) answer = await unlessTooMuch(plain, answer, this.api, this.waiting);
     const { status, headers: answerHeaders, body: answerBody } = answer;

@@ -18,6 +18,8 @@ import { operations } from "./operations/all";
 import { basePath } from "../api/paths";
 import { Problem, problemDocument, problemHeaders, problemOf } from "../transport/http/problem";
 import type { ApiServices } from "../service/services";
+import type { Audit } from "../api/audit";
+import { deniesAccess, requestEvent } from "../transport/http/audit-event";
 
 /** The most requests that are handled at the same time, without streams. */
 const requestsMaxDefault = 4_096;
@@ -29,6 +31,7 @@ interface RestOptions {
   readonly log: Logger;
   /** Decides which calls are served. Absent in tests of a single voter. */
   readonly admission?: Admission;
+  readonly audit?: Audit;
   /** The size limit of a body, etcd's --max-request-bytes. */
   readonly requestBytesMax?: number;
   readonly requestsMax?: number;
@@ -56,6 +59,12 @@ function routeOf({ path, tail }: Operation): string {
 
 function onlyReads({ method }: PlainRequest): boolean {
   return method === "GET" || method === "HEAD";
+}
+
+const auditedFields = ["name", "id", "member", "to", "peerUrls", "learner", "revision", "prefix", "dryRun"];
+
+function isAudited({ audited, write, rules: { permission } }: Operation): boolean {
+  return audited ?? (write !== "no" && (permission === "root" || permission === "alarm"));
 }
 
 export class RestApi {
@@ -161,6 +170,7 @@ export class RestApi {
       exchange as Parameters<Operation["handle"]>[0],
       this.#options.services,
     );
+    if (isAudited(operation)) this.#report(exchange);
     if (typeof answer.body !== "function") return answer;
     if (exchange.plain.method === "HEAD") {
       // A HEAD request gets no body, so the work that would produce it is canceled.
@@ -205,7 +215,16 @@ export class RestApi {
     };
   }
 
-  #refusal({ plain, operation, requestId }: Exchange, error: unknown): Answer {
+  #report({ plain, caller, body }: Exchange, problem?: Problem): void {
+    const event = requestEvent(plain, problem);
+    // Only fields that cannot hold a secret.
+    const shown = body instanceof Uint8Array ? undefined : JSON.stringify(body, auditedFields);
+    const detail = [event.detail, shown === "{}" ? "" : shown].join(" ").trim();
+    this.#options.audit?.record({ caller, remote: plain.remote }, { ...event, detail });
+  }
+
+  #refusal(exchange: Exchange, error: unknown): Answer {
+    const { plain, operation, requestId } = exchange;
     let problem: Problem;
     if (error instanceof Problem) problem = error;
     else if (error instanceof StoreError) problem = problemOf(error);
@@ -219,6 +238,8 @@ export class RestApi {
       const oldestRevision = String(Math.max(1, this.#options.services.store.compactedRevision));
       problem = new Problem("compacted", problem.message, { ...problem.details, more: { oldestRevision } });
     }
+    if (deniesAccess(problem) || (operation !== undefined && isAudited(operation)))
+      this.#report(exchange, problem);
     // If the request was refused before its operation was known, it may have been a write.
     const writes = operation === undefined ? !onlyReads(plain) : operation.write !== "no";
     const document = problemDocument(problem, requestId, writes);

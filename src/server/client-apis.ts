@@ -25,6 +25,11 @@ import { SlowCallLog } from "./slow-calls";
 import { createHttpApis, type HttpApiBasics, httpApiBasics } from "./http-apis";
 import type { ServerPorts } from "./ports";
 import { createServices } from "./services";
+import type { MemberView } from "../api/member-view";
+import { AuditLog } from "../service/audit/audit-log";
+import { rpcEvent } from "../service/audit/audited-rpcs";
+import { exposureOf } from "./exposure";
+import type { ServerEnds } from "./start-member";
 
 /** How long unary calls may take to finish when the server stops. The whole stop may take 10 s. */
 const stopGraceMs = 7_000;
@@ -57,7 +62,7 @@ export function openMetricsPort(parts: HttpApiBasics, ports: ServerPorts): void 
 export async function openClientApis(
   options: ServerOptions,
   log: Logger,
-  fatal: (error: unknown) => void,
+  { fatal, auditOutput }: ServerEnds,
   lock: DirectoryLock,
   member: Member,
   ports: ServerPorts,
@@ -67,7 +72,20 @@ export async function openClientApis(
   /** Resolves when the cluster knows this member. Undefined when it already does. */
   becomesReady: Promise<void> | undefined,
 ): Promise<Server> {
-  const { services, methods, health, lease, access, logins } = createServices(member, options, log);
+  const audit = new AuditLog({
+    clock: systemClock,
+    log,
+    output: auditOutput,
+    memberName: () => ownName(member),
+  });
+  const { auth, services, methods, health, lease, access, logins } = createServices(
+    member,
+    options,
+    log,
+    audit,
+  );
+  const exposure = exposureOf(options, access.enabled);
+  if (exposure !== undefined) log.warn("this member is not protected from other machines", exposure);
   const slowMs = Math.min(slowRequestMs, options.warningUnaryRequestMs);
   const sampler = new Sampler({ member: hex16(member.id), slowMs, clock: systemClock });
   const meter = {
@@ -78,10 +96,11 @@ export async function openClientApis(
   const observer = rpcMeter(metrics.grpc, meter);
   const openConnections = (): number => ports.client.connections + (ports.http?.connections ?? 0);
   let stallMs = 0;
-  const view = {
+  const view: MemberView = {
     leaderKnown: () => member.keepsUp,
     isLearner: () => member.isLearner,
     callers: access,
+    denied: (method, call, error, request) => audit.record(call, { ...rpcEvent(method, request), error }),
     refusal: access.refusal.bind(access),
   };
   const admission = new Admission(view, observer);
@@ -111,6 +130,8 @@ export async function openClientApis(
     admission,
     services,
     logins,
+    auth,
+    audit,
     gateway,
     metrics,
     meter,
@@ -187,6 +208,7 @@ export async function openClientApis(
         grpc.stop(stopGraceMs),
         Promise.race([Promise.all([gateway?.stop(), rest.stop()]), grace]),
       ]);
+      audit.flush();
       await member.stop();
       await ports.close();
       lock.release();

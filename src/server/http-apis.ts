@@ -1,6 +1,6 @@
 /** The APIs over HTTP/1.1: REST, console, gateway, health checks and metrics. */
 import { hostname } from "node:os";
-import type { ServerOptions } from "../server-options";
+import { auditFileOf, type ServerOptions } from "../server-options";
 import { hex16, hexId } from "../ids";
 import { type Logger } from "../log";
 import { Member } from "../member/member";
@@ -29,6 +29,11 @@ import type { Admission } from "../api/admission";
 import { healthSource } from "./health-source";
 import { type MeterParts, restMeter } from "./request-meter";
 import type { Services } from "./services";
+import type { AuditLog } from "../service/audit/audit-log";
+import { AuditReader } from "../service/audit/audit-reader";
+import type { AuthService } from "../service/auth";
+import { RightsService } from "../service/rights";
+import { exposureOf } from "./exposure";
 
 export interface HttpApiBasics {
   readonly options: ServerOptions;
@@ -43,6 +48,8 @@ interface HttpApiParts extends HttpApiBasics {
   readonly admission: Admission;
   readonly services: Services;
   readonly logins: HttpLogins;
+  readonly auth: AuthService;
+  readonly audit: AuditLog;
   readonly gateway: Gateway | undefined;
   readonly meter: MeterParts;
   readonly activity: ActivitySources;
@@ -88,6 +95,7 @@ export function createHttpApis(parts: HttpApiParts) {
   const rest = new HttpRestHandler(
     new RestApi({
       services: restServices,
+      audit: parts.audit,
       log,
       admission,
       requestBytesMax: options.requestBytesMax,
@@ -101,7 +109,14 @@ export function createHttpApis(parts: HttpApiParts) {
     explorerPage,
   );
   const pages = new Console({
-    services: restServices,
+    askRest: (request, callerOf) => rest.api.ask(request, callerOf),
+    exposure: () => exposureOf(options, logins.enabled),
+    services: {
+      ...restServices,
+      auth: parts.auth,
+      rights: new RightsService(member),
+      auditReader: new AuditReader(member, parts.audit, auditFileOf(options)),
+    },
     admission,
     access,
     log,

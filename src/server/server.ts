@@ -129,7 +129,7 @@ async function startLocked(
     const server = await openClientApis(
       options,
       log,
-      fatal,
+      ends,
       lock,
       member,
       ports,

@@ -4,7 +4,7 @@ import type { Call } from "../api/call";
 import type { Caller } from "../api/caller";
 import type { WatchedRange } from "../watch/stream";
 import { refuse } from "../errors";
-import type { WatchCreateRequest } from "../proto/gen/etcd/rpc_pb";
+import { type WatchCreateRequest, WatchCreateRequestSchema } from "../proto/gen/etcd/rpc_pb";
 import type { JwtFiles, ServerOptions } from "../server-options";
 import { type Logger, silentLogger } from "../log";
 import { Member } from "../member/member";
@@ -23,12 +23,19 @@ import { WatchService } from "../service/watch";
 import { HealthService } from "../service/grpc-health";
 import { bindMethods } from "../api/methods";
 import { ReflectionService } from "../service/reflection";
+import { type Audit, noAudit } from "../api/audit";
+import { described, withAudit } from "../service/audit/audited-rpcs";
 
 /** A watch without a key begins at the first one. */
 const firstKey = Uint8Array.of(0);
 
 /** Creates the services, and the method table that gRPC and the gateway use. */
-export function createServices(member: Member, options: ServerOptions, log: Logger = silentLogger) {
+export function createServices(
+  member: Member,
+  options: ServerOptions,
+  log: Logger = silentLogger,
+  audit: Audit = noAudit,
+) {
   const health = new HealthService();
   const kv = new KvService(member, {
     txnOpsMax: options.txnOpsMax,
@@ -37,6 +44,7 @@ export function createServices(member: Member, options: ServerOptions, log: Logg
   });
   const lease = new LeaseService(member);
   const access = new Access(member, {
+    audit,
     tokenTtlMs: options.tokenTtlMs,
     jwt: options.jwt === undefined ? undefined : jwtOptions(options.jwt),
   });
@@ -47,9 +55,13 @@ export function createServices(member: Member, options: ServerOptions, log: Logg
       return member.stopping;
     },
     onStop: (listener: () => void) => member.onStop(listener),
-    refusal: ({ key, rangeEnd }: WatchCreateRequest, call: Pick<Call, "caller">) => {
+    refusal: ({ key, rangeEnd }: WatchCreateRequest, call: Pick<Call, "caller" | "remote">) => {
       const refusal = refusalOfRead(member, call, key.length === 0 ? firstKey : key, rangeEnd);
-      return refusal === undefined ? undefined : refuse(refusal);
+      if (refusal === undefined) return undefined;
+      const error = refuse(refusal);
+      const detail = described(WatchCreateRequestSchema, { key, rangeEnd });
+      audit.record(call, { action: "Watch/Watch", detail, error });
+      return error;
     },
     onAuthChange: (listener: () => void) =>
       member.onAuthChange((result) => {
@@ -66,7 +78,9 @@ export function createServices(member: Member, options: ServerOptions, log: Logg
     txn: kv.txn.bind(kv),
     leaseGrant: lease.leaseGrant.bind(lease),
   };
+  const auth = new AuthService(member, access, options.bcryptCost);
   const services = {
+    audit,
     kv,
     lease,
     watch: new WatchService(watching),
@@ -76,13 +90,21 @@ export function createServices(member: Member, options: ServerOptions, log: Logg
   };
   const methods = bindMethods({
     ...services,
-    auth: new AuthService(member, access, options.bcryptCost),
+    auth,
     election: new ElectionService(programs, watching),
     health,
     reflection: new ReflectionService(),
   });
 
-  return { services, methods, health, lease, access, logins: new HttpLogins(member, access) };
+  return {
+    auth,
+    services,
+    methods: withAudit(methods, audit),
+    health,
+    lease,
+    access,
+    logins: new HttpLogins(member, access, options.namesUsers),
+  };
 }
 
 function jwtOptions({ method, publicKeyFile, privateKeyFile, ttlMs }: JwtFiles): JwtOptions {

@@ -1,6 +1,6 @@
 /** Starts a member with the options of the command line. */
 import type { ServerOptions } from "../server-options";
-import { type Logger } from "../log";
+import { type Logger, type LogOutput } from "../log";
 import type { InitialMember } from "../member/membership/bootstrap";
 import { type JoinPlan } from "../member/membership/join-plan";
 import { Member } from "../member/member";
@@ -19,6 +19,8 @@ export interface ServerEnds {
   fatal(error: unknown): void;
   /** The member was removed from its cluster. The server should finish running calls and stop. */
   removed(): void;
+  /** Where the audit log goes. Without one, its newest entries are only kept in memory. */
+  readonly auditOutput?: LogOutput | undefined;
 }
 
 export function startMember(

@@ -1,5 +1,6 @@
 /** Who calls, and what the method alone demands of a caller, while authentication is on. */
 import { randomBytes } from "node:crypto";
+import { type Audit, noAudit } from "../api/audit";
 import type { Call } from "../api/call";
 import { type Caller, type Credentials, nobody } from "../api/caller";
 import type { Identification, MemberView } from "../api/member-view";
@@ -10,7 +11,8 @@ import type { Member } from "../member/member";
 import type { AuthTable } from "../state/auth/auth-table";
 import type { AuthResult } from "../state/results";
 import { Jwt, type JwtOptions } from "./jwt";
-import { isPassword } from "./passwords";
+import { LoginThrottle } from "./login-throttle";
+import { systemClock } from "../member/system";
 import { SimpleTokens, type Tokens } from "./tokens";
 
 export interface AccessOptions {
@@ -18,6 +20,7 @@ export interface AccessOptions {
   readonly tokenTtlMs: number;
   /** Set if tokens are signed instead of remembered. */
   readonly jwt: JwtOptions | undefined;
+  readonly audit?: Audit;
 }
 
 const unknownToken: Caller = { ...nobody, hasBadToken: true };
@@ -29,11 +32,14 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
   readonly #simple: SimpleTokens;
   readonly #jwt: Jwt | undefined;
   readonly #tokens: Tokens;
+  readonly #audit: Audit;
+  readonly #throttle = new LoginThrottle(systemClock);
   /** Users and roles as they were known last. A snapshot from the leader brings another table. */
   #auth: AuthTable;
 
   constructor(member: Member, options: AccessOptions) {
     this.#member = member;
+    this.#audit = options.audit ?? noAudit;
     this.#simple = new SimpleTokens(options.tokenTtlMs, () => member.monotonicMs());
     this.#jwt = options.jwt === undefined ? undefined : new Jwt(options.jwt);
     this.#tokens = this.#jwt ?? this.#simple;
@@ -83,14 +89,15 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
   async logIn(
     name: string,
     password: string,
-    call: Pick<Call, "canceled">,
+    call: Pick<Call, "canceled" | "remote">,
   ): Promise<{ token: string; revision: number }> {
     const member = this.#member;
+    const { remote } = call;
     await member.linearizable();
     for (;;) {
       const { auth } = member.state;
       const { revision } = auth;
-      await this.#checkPassword(name, password);
+      await this.checkPassword(name, password, remote, "Auth/Authenticate");
       if (call.canceled) throw refuse("canceled");
       const login =
         this.#jwt === undefined
@@ -101,13 +108,43 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
     }
   }
 
-  async #checkPassword(name: string, password: string): Promise<void> {
+  /** Checks a password, and tells the audit log of the login by this `action`. Throws etcd's refusals. */
+  async checkPassword(
+    name: string,
+    password: string,
+    remote: string | undefined,
+    action: string,
+  ): Promise<void> {
     const { auth } = this.#member.state;
     if (!auth.enabled) throw refuse("authNotEnabled");
     const user = auth.user(name);
-    if (user === undefined) throw refuse("authFailed");
-    if (user.options?.noPassword === true) throw refuse("noPasswordUser");
-    if (!(await isPassword(password, user.password))) throw refuse("authFailed");
+    try {
+      if (!(await this.#throttle.check(this.#attempt(name, password, remote)))) {
+        throw refuse(user?.options?.noPassword === true ? "noPasswordUser" : "authFailed");
+      }
+    } catch (error) {
+      // A name that no user has may be a password in the wrong field.
+      const caller = { ...nobody, user: user === undefined ? "" : name };
+      const detail = user === undefined ? "no such user" : undefined;
+      this.#audit.record({ caller, remote }, { kind: "login", action, detail, error });
+      throw error;
+    }
+    this.#audit.record({ caller: this.userOf(name), remote }, { kind: "login", action });
+  }
+
+  /** Whether {@link checkPassword} has accepted this password from this address, and it is still the user's. */
+  knowsPassword(name: string, password: string, remote: string | undefined): boolean {
+    return this.#throttle.knows(this.#attempt(name, password, remote));
+  }
+
+  #attempt(name: string, password: string, remote: string | undefined) {
+    const user = this.#member.state.auth.user(name);
+    return {
+      remote,
+      user: name,
+      password,
+      hash: user?.options?.noPassword === true ? undefined : user?.password,
+    };
   }
 
   async #remembered(name: string): Promise<{ token: string; revision: number }> {

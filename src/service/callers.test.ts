@@ -39,6 +39,7 @@ type Told<Service> = [Forgetful<Service>] extends [never] ? "all" : Forgetful<Se
 test("every public method of every service is told who calls", () => {
   const told: { readonly [Key in keyof AllServices]: Told<AllServices[Key]> } = {
     store: "all",
+    audit: "all",
     kv: "all",
     lease: "all",
     lock: "all",

@@ -1,14 +1,7 @@
-/** Logins by the Authorization header of HTTP: user and password (Basic), or a token of Authenticate (Bearer). */
-import { createHash } from "node:crypto";
-import type { Call } from "../api/call";
+/** Logins over HTTP: by user and password (Basic), a token of Authenticate (Bearer), or a client certificate. */
 import type { Caller } from "../api/caller";
 import type { Member } from "../member/member";
 import type { Access } from "./access";
-import { isPassword } from "./passwords";
-
-/** How many compared passwords are remembered, because programs send theirs with every request. */
-const rightMax = 1_000;
-const wrongMax = 100;
 
 interface Basic {
   readonly user: string;
@@ -18,11 +11,13 @@ interface Basic {
 export class HttpLogins {
   readonly #member: Member;
   readonly #access: Access;
-  /** The stored hash with which a header was compared, by the header's digest. */
-  readonly #right = new Map<string, Uint8Array>();
-  readonly #wrong = new Map<string, Uint8Array | undefined>();
 
-  constructor(member: Member, access: Access) {
+  constructor(
+    member: Member,
+    access: Access,
+    /** Whether the common name of a client certificate stands for a user. */
+    readonly namesUsers = false,
+  ) {
     this.#member = member;
     this.#access = access;
   }
@@ -37,67 +32,53 @@ export class HttpLogins {
     return this.#access.root;
   }
 
-  /** Checks a password and returns a token. Throws etcd's refusals. */
-  logIn(name: string, password: string, call: Pick<Call, "canceled">): Promise<{ readonly token: string }> {
-    return this.#access.logIn(name, password, call);
+  /**
+   * Checks a password for a session of the console, and returns its {@link stampOf}. Needs no leader, because
+   * operators sign in when the cluster is in trouble. Throws etcd's refusals.
+   */
+  async signIn(user: string, password: string, remote: string | undefined): Promise<string> {
+    const stamp = this.stampOf(user);
+    await this.#access.checkPassword(user, password, remote, "Console sign-in");
+    return stamp!;
+  }
+
+  /** A text that changes whenever the user's password is set. Undefined if there is no such user. */
+  stampOf(user: string): string | undefined {
+    const hash = this.#member.state.auth.user(user)?.password;
+    return hash === undefined ? undefined : Buffer.from(hash).toString("latin1");
+  }
+
+  /** The user of this name, who has proven in another way who he is. Undefined if there is none. */
+  userOf(name: string): Caller | undefined {
+    return this.#member.state.auth.user(name) === undefined ? undefined : this.#access.userOf(name);
   }
 
   /** Who sends this header. Undefined if nobody may log in with it. */
-  callerOf(authorization: string | undefined): Caller | undefined {
-    const token = tokenOf(authorization);
-    if (token !== undefined) return this.callerOfToken(token);
+  callerOf(authorization: string, remote: string | undefined): Caller | undefined {
+    const token = bearerOf(authorization);
+    if (token !== undefined) {
+      // A token that was signed before users or roles changed is not valid any more.
+      const caller = this.#access.identify({ token });
+      return caller.authRevision === this.#member.state.auth.revision ? caller : undefined;
+    }
     const basic = basicOf(authorization);
-    if (basic === undefined) return undefined;
-    const hash = this.#right.get(digest(authorization!));
-    return hash !== undefined && hash === this.#hashOf(basic.user)
-      ? this.#access.userOf(basic.user)
-      : undefined;
+    const isKnown = basic !== undefined && this.#access.knowsPassword(basic.user, basic.password, remote);
+    return isKnown ? this.#access.userOf(basic.user) : undefined;
   }
 
-  /** Who holds this token. Undefined if it is not valid, or was signed before users or roles changed. */
-  callerOfToken(token: string): Caller | undefined {
-    const caller = this.#access.identify({ token });
-    return caller.authRevision === this.#member.state.auth.revision ? caller : undefined;
-  }
-
-  /** What has to be awaited before {@link callerOf} knows this header. */
-  settle(authorization: string | undefined): Promise<void> | undefined {
+  /** What has to be awaited before {@link callerOf} knows this header. It rejects for a wrong password. */
+  settle(authorization: string | undefined, remote: string | undefined): Promise<void> | undefined {
     if (!this.enabled) return undefined;
-    const token = tokenOf(authorization);
+    const token = bearerOf(authorization);
     if (token !== undefined) return this.#access.settle({ token });
     const basic = basicOf(authorization);
-    if (basic === undefined) return undefined;
-    const name = digest(authorization!);
-    const hash = this.#hashOf(basic.user);
-    const isKnown =
-      (hash !== undefined && this.#right.get(name) === hash) ||
-      (this.#wrong.has(name) && this.#wrong.get(name) === hash);
-    return isKnown ? undefined : this.#compare(name, basic, hash);
-  }
-
-  async #compare(name: string, { password }: Basic, hash: Uint8Array | undefined): Promise<void> {
-    if (hash !== undefined && (await isPassword(password, hash))) remember(this.#right, rightMax, name, hash);
-    else remember(this.#wrong, wrongMax, name, hash);
-  }
-
-  /** The stored hash of a user's password. Undefined if the user has none. */
-  #hashOf(name: string): Uint8Array | undefined {
-    const user = this.#member.state.auth.user(name);
-    return user?.options?.noPassword === true ? undefined : user?.password;
+    if (basic === undefined || this.#access.knowsPassword(basic.user, basic.password, remote))
+      return undefined;
+    return this.#access.checkPassword(basic.user, basic.password, remote, "HTTP Basic");
   }
 }
 
-function remember<Value>(known: Map<string, Value>, sizeMax: number, name: string, value: Value): void {
-  known.delete(name);
-  if (known.size >= sizeMax) known.delete(known.keys().next().value!);
-  known.set(name, value);
-}
-
-function digest(text: string): string {
-  return createHash("sha256").update(text).digest("base64");
-}
-
-function tokenOf(authorization: string | undefined): string | undefined {
+export function bearerOf(authorization: string | undefined): string | undefined {
   return /^Bearer +([\x21-\x7e]+) *$/i.exec(authorization ?? "")?.[1];
 }
 

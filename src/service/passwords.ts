@@ -3,7 +3,7 @@ import { refuse } from "../errors";
 import { Gate } from "../api/gate";
 
 /** bcrypt uses no further bytes of a password. */
-const passwordBytesMax = 72;
+export const passwordBytesMax = 72;
 /**
  * How many passwords are hashed at the same time, and how many callers may wait. Each takes about 50 ms of
  * processor time, which the rest of the server needs as well.

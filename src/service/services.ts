@@ -1,4 +1,5 @@
 /** The services that REST and the console use. */
+import type { Audit } from "../api/audit";
 import type { ClusterService } from "./cluster";
 import type { HistoryService } from "./history";
 import type { Jobs } from "./jobs";
@@ -22,6 +23,7 @@ interface StoreView {
 
 export interface ApiServices {
   readonly store: StoreView;
+  readonly audit: Audit;
   readonly kv: KvService;
   readonly lease: LeaseService;
   readonly lock: LockService;

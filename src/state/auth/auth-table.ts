@@ -137,8 +137,13 @@ export class AuthTable {
     if (hasBadToken === true) return "invalidAuthToken";
     if (authRevision === 0n) return "userEmpty";
     if (authRevision < this.revision) return "authOldRevision";
+    return this.permits(user, range, access) ? undefined : "permissionDenied";
+  }
+
+  /** Whether the roles of a user permit this, whether authentication is on or not. */
+  permits(user: string, range: Pick<KeyRange, "low" | "high">, access: "read" | "write"): boolean {
     const rights = this.#rightsOf(user);
-    return rights === "all" || rights?.[access].covers(range) === true ? undefined : "permissionDenied";
+    return rights === "all" || rights?.[access].covers(range) === true;
   }
 
   #rightsOf(name: string): Rights | undefined {

@@ -9,8 +9,12 @@ import { createHash, createHmac, timingSafeEqual } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
 import { readSavedText } from "../../saved-text";
 import { admin, type Caller, nobody } from "../../api/caller";
-import type { HttpLogins } from "../../service/http-logins";
+import { bearerOf, type HttpLogins } from "../../service/http-logins";
 import { Problem } from "./problem";
+import type { Duplex } from "node:stream";
+import { isRefusal, type StoreError } from "../../errors";
+import { clientNameOf } from "../tls/client-check";
+import type { NodeRequest } from "./node-request";
 
 /** Headers that proxies add. Any of them shows that the request came through a proxy. */
 const forwardingHeaders = [
@@ -34,6 +38,32 @@ interface Visitor {
   readonly remoteAddress: string | undefined;
   readonly httpVersion: string;
   readonly headers: IncomingHttpHeaders;
+  /** The address with its port. */
+  readonly remote?: string;
+  readonly socket?: Duplex;
+}
+
+export function visitorOf({ message: { headers, httpVersion, socket }, remote }: NodeRequest): Visitor {
+  return { remoteAddress: socket.remoteAddress, httpVersion, headers, remote, socket };
+}
+
+/** Reading a certificate takes longer than a request, so it is done once for each connection. */
+const certificateNames = new WeakMap<Duplex, string | undefined>();
+
+/** The common name of the client's certificate. That of a proxy says nothing about who is behind it. */
+function certificateNameOf(visitor: Visitor): string | undefined {
+  const { socket } = visitor;
+  if (socket === undefined || proxySign(visitor) !== undefined) return undefined;
+  if (!certificateNames.has(socket)) certificateNames.set(socket, clientNameOf(socket));
+  return certificateNames.get(socket);
+}
+
+function noUser(detail: string, cause?: StoreError): Problem {
+  return new Problem("unauthorized", detail, {
+    fix: "Send Authorization: Basic with user and password, or Bearer with a token of /v3/auth/authenticate.",
+    headers: { "www-authenticate": 'Bearer realm="keelson"' },
+    ...(cause !== undefined && { cause }),
+  });
 }
 
 /**
@@ -87,10 +117,6 @@ function tokenProblem(token: string): string | undefined {
   return odd === undefined ? undefined : `there is ${JSON.stringify(odd)} in it`;
 }
 
-function bearerOf(authorization: string | undefined): string | undefined {
-  return /^Bearer +([\x21-\x7e]+) *$/i.exec(authorization ?? "")?.[1];
-}
-
 export class AdminAccess {
   readonly #tokenDigest: Buffer | undefined;
   #wrong = 0;
@@ -110,31 +136,40 @@ export class AdminAccess {
   }
 
   /** What has to be awaited before {@link callerOf} can tell. Undefined almost always. */
-  settle({ headers }: Pick<Visitor, "headers">): Promise<void> | undefined {
-    const { authorization } = headers;
+  settle({
+    headers: { authorization },
+    remote,
+  }: Pick<Visitor, "headers" | "remote">): Promise<void> | undefined {
     const token = bearerOf(authorization);
-    return token !== undefined && this.#isAdminToken(token) ? undefined : this.logins?.settle(authorization);
+    if (token !== undefined && this.#isAdminToken(token)) return undefined;
+    return this.logins?.settle(authorization, remote)?.catch((error: unknown) => {
+      throw isRefusal(error, "authFailed", "noPasswordUser")
+        ? noUser("User and password are not right.", error)
+        : error;
+    });
   }
 
-  #userOf(logins: HttpLogins, authorization: string | undefined): Caller {
+  #userOf(logins: HttpLogins, visitor: Visitor): Caller {
+    const { authorization } = visitor.headers;
+    if (authorization === undefined) {
+      const name = logins.namesUsers ? certificateNameOf(visitor) : undefined;
+      const caller = name === undefined ? undefined : logins.userOf(name);
+      if (caller !== undefined) return caller;
+      throw noUser(
+        name === undefined ? "No user was named." : `The certificate is for ${name}, who is no user.`,
+      );
+    }
     const token = bearerOf(authorization);
     if (token !== undefined && this.#isAdminToken(token)) return logins.root;
-    const caller = logins.callerOf(authorization);
+    const caller = logins.callerOf(authorization, visitor.remote);
     if (caller !== undefined) return caller;
-    if (authorization !== undefined) this.#countWrong();
-    throw new Problem(
-      "unauthorized",
-      authorization === undefined ? "No user was named." : "User and password, or the token, are not right.",
-      {
-        fix: "Send Authorization: Basic with user and password, or Bearer with a token of /v3/auth/authenticate.",
-        headers: { "www-authenticate": 'Bearer realm="keelson"' },
-      },
-    );
+    this.#countWrong();
+    throw noUser("The Authorization header has neither a valid token nor user and password.");
   }
 
   /** Identifies the caller. Throws a Problem when this caller may not use REST. */
   callerOf(visitor: Visitor): Caller {
-    if (this.logins?.enabled === true) return this.#userOf(this.logins, visitor.headers.authorization);
+    if (this.logins?.enabled === true) return this.#userOf(this.logins, visitor);
     if (this.#tokenDigest === undefined) {
       const passedOn = proxySign(visitor);
       if (isLoopback(visitor.remoteAddress) && passedOn === undefined) return nobody;
@@ -142,7 +177,7 @@ export class AdminAccess {
         "forbidden",
         passedOn === undefined
           ? "Without a token, REST and console answer callers on this machine only."
-          : `Without a token, REST and console answer nobody whose request was passed on (${passedOn}).`,
+          : `Requests through a proxy need a token. This one was passed on: ${passedOn}.`,
       );
     }
     const given = bearerOf(visitor.headers.authorization);

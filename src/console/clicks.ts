@@ -1,0 +1,68 @@
+/** The changes that each session has made, as shell commands. They are only kept in memory. */
+import { remember } from "../service/remember";
+
+const sessionsMax = 64;
+const stepsMax = 500;
+/** For all commands of one session. */
+const charactersMax = 256 * 1024;
+
+export interface Step {
+  readonly atMs: number;
+  /** What the console said of the result. */
+  readonly text: string;
+  /** Undefined if no command does the same, or it is too long to keep. */
+  readonly command: string | undefined;
+}
+
+/** The steps of one session. */
+export class Clicks {
+  steps: Step[] = [];
+  /** How many of the oldest steps had to go. */
+  dropped = 0;
+
+  add(step: Step): void {
+    const sizeOf = ({ command = "" }: Step): number => command.length;
+    this.steps.push(sizeOf(step) > charactersMax / 2 ? { ...step, command: undefined } : step);
+    let characters = this.steps.reduce((sum, one) => sum + sizeOf(one), 0);
+    while (this.steps.length > stepsMax || characters > charactersMax) {
+      characters -= sizeOf(this.steps.shift()!);
+      this.dropped++;
+    }
+  }
+
+  clear(): void {
+    this.steps = [];
+    this.dropped = 0;
+  }
+
+  /** The script stops where a step is missing, because later ones may depend on it. */
+  script(): string {
+    const stop = (why: string): string => `echo '${why}' >&2; exit 1`;
+    const parts = [
+      "#!/usr/bin/env bash\n# Changes made in the Keelson console. Read them before you run this.\nset -euo pipefail",
+    ];
+    if (this.dropped > 0) parts.push(stop(`The first ${this.dropped} steps were not kept.`));
+    for (const { atMs, text, command } of this.steps) {
+      // Keys and names may contain line ends, which would end the comment.
+      const comment = `# ${new Date(atMs).toISOString().slice(0, 19)}Z ${text.replace(/\p{C}/gu, " ")}`;
+      parts.push(`${comment}\n${command ?? stop("This step has no command: do it in the console.")}`);
+    }
+    return `${parts.join("\n\n")}\n`;
+  }
+}
+
+export class ClicksBySession {
+  readonly #kept = new Map<string, Clicks>();
+
+  of(sessionId: string): Clicks {
+    return this.#kept.get(sessionId) ?? new Clicks();
+  }
+
+  keep(sessionId: string, clicks: Clicks): void {
+    remember(this.#kept, sessionsMax, sessionId, clicks);
+  }
+
+  forget(sessionId: string): void {
+    this.#kept.delete(sessionId);
+  }
+}

@@ -1,0 +1,81 @@
+/** @jsxImportSource #console */
+/** The error page. It says what failed, when, whether anything was changed, and what to do. */
+import { type Problem, type ProblemKind, problemKinds } from "../transport/http/problem";
+import { NoticeBox } from "./components/boxes";
+import { LinkButton } from "./components/button";
+import { Commands, Fact, Facts, Time } from "./components/values";
+import type { PageContent, PageRequest } from "./page";
+
+/** Advice for the console, where it differs from the advice for users of the REST API. */
+const fixesHere: Partial<Record<ProblemKind, string>> = {
+  "no-space": "The overview has the cure step by step: delete or compact, defragment, disarm the alarm.",
+  corrupt: "The overview names the member that differs, and the cure step by step.",
+};
+
+const tokenCommands = [
+  { tool: "shell", text: "(umask 077; head -c 24 /dev/urandom | base64 > token)" },
+  { tool: "keelson", text: "keelson --admin-token-file token" },
+];
+
+export function errorPage(problem: Problem, request: PageRequest, posted: boolean): PageContent {
+  const { title, fix } = problemKinds[problem.kind];
+  const { requestId, nowMs } = request;
+  const back = pageBefore(request);
+  const lacksToken = problem.kind === "forbidden" && problem.details.fix === undefined;
+  return {
+    title,
+    status: problem.status,
+    body: (
+      <>
+        <NoticeBox tone={problem.status >= 500 ? "bad" : "warn"} title={problem.message} role="alert">
+          <p>
+            {posted && !problem.definite
+              ? "It is not known whether the change happened: look at its effect before you repeat it."
+              : "Nothing was changed."}
+          </p>
+          <p>{problem.details.fix ?? fixesHere[problem.kind] ?? fix}</p>
+        </NoticeBox>
+        {lacksToken && (
+          <Commands
+            title="On the member's machine: make a token, and restart with one more flag"
+            of={tokenCommands}
+          />
+        )}
+        <Facts class="list narrow-page">
+          <Fact label="When">
+            <Time atMs={nowMs} nowMs={nowMs} />
+          </Fact>
+          <Fact label="Request">
+            <code>{requestId}</code>
+          </Fact>
+          {problem.details.cause !== undefined && (
+            <Fact label="etcd's words">
+              <code>{problem.details.cause.message}</code>
+            </Fact>
+          )}
+        </Facts>
+        {!lacksToken && (
+          <p class="decide">
+            {back !== undefined && (
+              <a class="button primary" href={back} data-back={problem.kind !== "forbidden"}>
+                {posted ? "Back to the form" : "Go back"}
+              </a>
+            )}
+            {problem.kind === "permission-denied" && (
+              <LinkButton href="/ui/account">What I may do</LinkButton>
+            )}
+            <LinkButton href="/ui/">Go to the overview</LinkButton>
+          </p>
+        )}
+      </>
+    ),
+  };
+}
+
+/** The page from which the reader came, if it can be opened again. */
+function pageBefore(request: PageRequest): string | undefined {
+  const url = URL.parse(request.header("referer") ?? "");
+  if (url === null || url.host !== request.header("host") || !url.pathname.startsWith("/ui/"))
+    return undefined;
+  return request.mayOpen(url.pathname + url.search) ? url.pathname + url.search : undefined;
+}

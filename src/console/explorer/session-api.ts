@@ -1,0 +1,51 @@
+/**
+ * Lets the API explorer call REST as whoever has signed in to the console. The session's cookie only reaches paths
+ * below /ui, so the calls go to /ui/api/v1.
+ */
+import type { Caller } from "../../api/caller";
+import { type Answer, jsonHeaders } from "../../transport/http/answer";
+import type { PlainRequest } from "../../transport/http/plain-request";
+import { Problem } from "../../transport/http/problem";
+import { securityHeaders } from "../headers";
+import { isFormOf, type Session } from "../session";
+
+/** Below /ui. */
+export const sessionApiPath = "/api/";
+
+/** Answers a request to REST. `callerOf` may throw a Problem. */
+export type AskRest = (request: PlainRequest, callerOf: () => Caller) => Promise<Answer>;
+
+/** `caller` is undefined if nobody has signed in. */
+export function sessionApiAnswer(
+  ask: AskRest,
+  request: PlainRequest,
+  session: Session,
+  caller: Caller | undefined,
+): Promise<Answer> | Answer {
+  const target = request.target.slice(request.target.indexOf(sessionApiPath));
+  if (target === `${sessionApiPath}session`) {
+    const body = JSON.stringify(
+      caller === undefined ? {} : { formToken: session.formToken, kind: caller.kind, user: caller.user },
+    );
+    return {
+      status: 200,
+      headers: { ...securityHeaders, ...jsonHeaders, "cache-control": "no-store" },
+      body,
+    };
+  }
+  const forwarded: PlainRequest = {
+    method: request.method,
+    target,
+    remote: request.remote ?? "",
+    header: (name) => request.header(name),
+    readBody: (bytesMax) => request.readBody(bytesMax),
+    onClose: (listener) => request.onClose(listener),
+  };
+  return ask(forwarded, () => {
+    // The browser sends the cookie by itself. The token shows that a page of the console asks.
+    if (caller !== undefined && isFormOf(session, request.header("x-form-token"))) return caller;
+    throw new Problem("unauthorized", "This request belongs to no session of the console.", {
+      fix: "Sign in at /ui/, and reload this page.",
+    });
+  });
+}

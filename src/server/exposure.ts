@@ -1,0 +1,34 @@
+/** Whether other machines can use or overhear this member, and what to do about it. */
+import { type Endpoint, hasTls, isLoopback, type ServerOptions, type TlsSettings } from "../server-options";
+
+/** Undefined if the member only listens on loopback, or everything else is protected. */
+export function exposureOf(
+  options: ServerOptions,
+  hasUsers: boolean,
+): { risk: string; fix: string } | undefined {
+  const outside = (endpoints: readonly Endpoint[]) => endpoints.filter((endpoint) => !isLoopback(endpoint));
+  const unchecked = (endpoints: readonly Endpoint[], tls: TlsSettings | undefined) =>
+    endpoints.find((endpoint) => !hasTls(endpoint) || tls?.needsClientCertificate !== true);
+  const clients = outside([...options.listenClientEndpoints, ...options.listenClientHttpEndpoints]);
+  const open = hasUsers ? undefined : unchecked(clients, options.clientTls);
+  const plain = clients.find((endpoint) => !hasTls(endpoint));
+  const peer = unchecked(outside(options.listenPeerEndpoints), options.peerTls);
+  const risks: string[] = [];
+  const fixes: string[] = [];
+  if (open !== undefined) {
+    risks.push(`Whoever reaches ${open.url} may read and write all keys.`);
+    fixes.push("Turn on authentication at /ui/users.");
+  }
+  if (plain !== undefined) {
+    risks.push(`Keys and passwords travel to ${plain.url} as plain text.`);
+    fixes.push("Serve clients over https with --cert-file and --key-file.");
+  }
+  if (peer !== undefined) {
+    risks.push(`Whoever reaches ${peer.url} can act as a member.`);
+    fixes.push(
+      "Connect members over https with --peer-cert-file, --peer-key-file and --peer-trusted-ca-file.",
+    );
+  }
+  if (plain !== undefined || peer !== undefined) fixes.push('"keelson certs" makes the files.');
+  return risks.length === 0 ? undefined : { risk: risks.join(" "), fix: fixes.join(" ") };
+}

@@ -1,0 +1,110 @@
+/** Reads the newest entries of the audit logs of all members, for the console. */
+import { createReadStream } from "node:fs";
+import { stat } from "node:fs/promises";
+import { Type } from "@sinclair/typebox";
+import type { Call } from "../../api/call";
+import { hex16 } from "../../ids";
+import type { Member } from "../../member/member";
+import { decodeJson, encodeJson } from "../../member/requests/peer-json";
+import { checkRoot } from "../permissions";
+import { type AuditLog, NewestEntries } from "./audit-log";
+import { type AuditEntry, auditEntryShape } from "./entry";
+
+const method = "audit-entries";
+const answerTimeoutMs = 2_000;
+const pageEntries = 100;
+/** How much of the file's end is read for the entries of earlier runs. */
+const earlierBytesMax = 10 * 1024 ** 2;
+
+/** An empty field matches every entry. */
+export interface AuditQuestion {
+  readonly kind: string;
+  /** Text in any field, in upper or lower case. */
+  readonly text: string;
+  /** Only entries before this time. */
+  readonly before: string;
+}
+
+export class AuditReader {
+  readonly #member: Member;
+  readonly #log: AuditLog;
+  #earlier: Promise<readonly AuditEntry[]> | undefined;
+
+  constructor(
+    member: Member,
+    log: AuditLog,
+    /** Undefined if the log is not written to a file. */
+    readonly file: string | undefined,
+  ) {
+    this.#member = member;
+    this.#log = log;
+    member.calls.answer(method, async (_from, body) => {
+      const shape = Type.Object({ kind: Type.String(), text: Type.String(), before: Type.String() });
+      return encodeJson(await this.#own(decodeJson(shape, body)));
+    });
+  }
+
+  /** A page of entries, newest first, and the names of the members whose entries are missing. */
+  async entries(question: AuditQuestion, call: Call) {
+    const member = this.#member;
+    checkRoot(member, call);
+    const silent: string[] = [];
+    const lists = await Promise.all(
+      member.state.members().map(async ({ ID, name }) => {
+        if (ID === member.id) return this.#own(question);
+        try {
+          const answer = await member.call(ID, method, encodeJson(question), answerTimeoutMs);
+          return decodeJson(Type.Array(auditEntryShape()), answer);
+        } catch {
+          silent.push(name || hex16(ID));
+          return [];
+        }
+      }),
+    );
+    const entries = firstPage(lists.flat());
+    return { entries, silent, mayHaveMore: entries.length >= pageEntries };
+  }
+
+  async #own({ kind, text, before }: AuditQuestion): Promise<AuditEntry[]> {
+    const earlier = await (this.#earlier ??= entriesIn(this.file, this.#log.startTime));
+    const wanted = text.toLowerCase();
+    const matches = (entry: AuditEntry): boolean =>
+      (kind === "" || entry.kind === kind) &&
+      (before === "" || entry.time < before) &&
+      (wanted === "" || Object.values(entry).join(" ").toLowerCase().includes(wanted));
+    return firstPage([...earlier, ...this.#log.newest.all()].filter(matches).toReversed());
+  }
+}
+
+/** The next page begins before a time, so entries of the same time stay together. */
+function firstPage(entries: AuditEntry[]): AuditEntry[] {
+  entries.sort((a, b) => (a.time < b.time ? 1 : a.time > b.time ? -1 : 0));
+  const last = entries[pageEntries - 1]?.time ?? "";
+  return entries.filter(({ time }) => time >= last);
+}
+
+async function entriesIn(file: string | undefined, before: string): Promise<readonly AuditEntry[]> {
+  const found = new NewestEntries();
+  const facts = file === undefined ? undefined : await stat(file).catch(() => undefined);
+  if (file === undefined || facts?.isFile() !== true) return [];
+  const shape = auditEntryShape();
+  const start = Math.max(0, facts.size - earlierBytesMax);
+  let rest = "";
+  try {
+    for await (const piece of createReadStream(file, { start, encoding: "utf8" })) {
+      const lines = (rest + piece).split("\n");
+      rest = lines.pop()!;
+      for (const line of lines) {
+        try {
+          const entry = decodeJson(shape, Buffer.from(line));
+          if (entry.time < before) found.add(entry);
+        } catch {
+          // A crash or a full disk has cut this line.
+        }
+      }
+    }
+  } catch {
+    // The file may be writable only. The entries of this run are shown all the same.
+  }
+  return found.all();
+}

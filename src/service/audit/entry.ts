@@ -1,0 +1,24 @@
+/** One line of the audit log. The manual describes its fields, and programs rely on them. */
+import { type Static, Type } from "@sinclair/typebox";
+
+export const auditKinds = ["change", "login", "refusal"] as const;
+
+export const auditEntryShape = () =>
+  Type.Object({
+    time: Type.String(),
+    member: Type.String(),
+    kind: Type.Union(auditKinds.map((kind) => Type.Literal(kind))),
+    /** How the caller is known: "user", "admin token", "member" or "anonymous". */
+    as: Type.String(),
+    user: Type.String(),
+    remote: Type.String(),
+    action: Type.String(),
+    detail: Type.String(),
+    /** "unknown" is for a change that failed in a way after which it may still take effect. */
+    result: Type.Union([Type.Literal("ok"), Type.Literal("refused"), Type.Literal("unknown")]),
+    error: Type.Optional(Type.String()),
+    /** Set if the line stands for this many events of the last minute that got no line of their own. */
+    count: Type.Optional(Type.Integer()),
+  });
+
+export type AuditEntry = Static<ReturnType<typeof auditEntryShape>>;

@@ -1,0 +1,156 @@
+/**
+ * Checks the passwords of logins, and slows down guessing. After ten failures of one user from one address,
+ * one new password per second is compared for them, and each refusal takes up to a second. A password with which
+ * the user has logged in from that address is accepted at once, whatever others there send.
+ */
+import { hash as digestOf, randomBytes } from "node:crypto";
+import { Gate } from "../api/gate";
+import { refuse } from "../errors";
+import type { Clock } from "../ports";
+import { isPassword, passwordBytesMax } from "./passwords";
+import { remember } from "./remember";
+
+const freeFailures = 10;
+const roundMs = 1_000;
+/** Failures are forgotten after this long without another one. */
+const forgetMs = 60_000;
+const rememberedMax = 10_000;
+/** How many wrong passwords and how many connections are remembered for one user and address. */
+const detailsMax = 64;
+/** How many attempts may wait. Further ones are refused at once. */
+const waitingMax = 10_000;
+
+export interface Attempt {
+  /** The client's address with its port. */
+  readonly remote: string | undefined;
+  readonly user: string;
+  readonly password: string;
+  /** The stored hash. Undefined if there is no such user. */
+  readonly hash: Uint8Array | undefined;
+}
+
+/** The recent failures of one user from one address. */
+class Failures {
+  count = 0;
+  lastAtMs = 0;
+  comparing = 0;
+  comparedAtMs = -Infinity;
+  /** The hash that each password did not fit. A client with an old password then costs no hashing. */
+  readonly wrong = new Map<string, Uint8Array>();
+  readonly byConnection = new Map<string | undefined, number>();
+  /** The attempts that wait for the next comparison: `chosen` gets it. */
+  round: { readonly over: Promise<void>; chosen: Attempt } | undefined;
+}
+
+export class LoginThrottle {
+  readonly #clock: Pick<Clock, "monotonicMs" | "after">;
+  readonly #compare: typeof isPassword;
+  readonly #salt = randomBytes(16).toString("hex");
+  /** The hash that each password did fit, by the name of its attempt. */
+  readonly #right = new Map<string, Uint8Array>();
+  readonly #failures = new Map<string, Failures>();
+  readonly #running = new Map<string, { readonly hash: Uint8Array; readonly fits: Promise<boolean> }>();
+  /** Throttled attempts take only one of the threads that hash. */
+  readonly #slowLane = new Gate(1, 16);
+  #waiting = 0;
+
+  constructor(clock: Pick<Clock, "monotonicMs" | "after">, compare = isPassword) {
+    this.#clock = clock;
+    this.#compare = compare;
+  }
+
+  /** Whether this password was found right before. Programs that use REST send theirs with every request. */
+  knows(attempt: Attempt): boolean {
+    return attempt.hash !== undefined && this.#right.get(this.#nameOf(attempt)) === attempt.hash;
+  }
+
+  /** Whether the password is right. Throws `tooManyLogins` if it was not compared. */
+  async check(attempt: Attempt): Promise<boolean> {
+    if (this.knows(attempt)) return true;
+    const { hash } = attempt;
+    const name = this.#nameOf(attempt);
+    const failures = this.#failuresOf(attempt);
+    if (hash === undefined || failures.wrong.get(name) === hash) {
+      this.#count(failures, attempt);
+      if (failures.count > freeFailures) await this.#holdRefusal();
+      return false;
+    }
+    // Clients that start together send the same password, which is compared once.
+    const running = this.#running.get(name);
+    if (running?.hash === hash) return running.fits;
+    const fits = this.#judge(attempt, name, hash, failures).finally(() => this.#running.delete(name));
+    this.#running.set(name, { hash, fits });
+    return fits;
+  }
+
+  async #judge(attempt: Attempt, name: string, hash: Uint8Array, failures: Failures): Promise<boolean> {
+    const compare = () => this.#compare(attempt.password, hash);
+    const isThrottled = failures.count + failures.comparing >= freeFailures;
+    if (isThrottled) await this.#turn(attempt, failures);
+    failures.comparing++;
+    const fits = await (isThrottled ? this.#slowLane.pass(compare) : compare()).finally(
+      () => failures.comparing--,
+    );
+    if (fits) remember(this.#right, rememberedMax, name, hash);
+    else {
+      remember(failures.wrong, detailsMax, name, hash);
+      this.#count(failures, attempt);
+    }
+    return fits;
+  }
+
+  /** Of all attempts within a second, the one whose connection has tried least is compared. Throws for the others. */
+  async #turn(attempt: Attempt, failures: Failures): Promise<void> {
+    const tries = ({ remote }: Attempt): number => failures.byConnection.get(remote) ?? 0;
+    remember(failures.byConnection, detailsMax, attempt.remote, tries(attempt) + 1);
+    const round = (failures.round ??= {
+      chosen: attempt,
+      over: this.#pause(Math.max(0, failures.comparedAtMs + roundMs - this.#clock.monotonicMs())).then(() => {
+        failures.round = undefined;
+        failures.comparedAtMs = this.#clock.monotonicMs();
+      }),
+    });
+    if (tries(attempt) < tries(round.chosen)) round.chosen = attempt;
+    if (round.chosen === attempt) await round.over;
+    // Each waits for itself, so that a thousand refusals do not fall into one turn of the event loop.
+    else await this.#holdRefusal();
+    if (round.chosen !== attempt) throw refuse("tooManyLogins");
+  }
+
+  async #holdRefusal(): Promise<void> {
+    if (this.#waiting >= waitingMax) return;
+    this.#waiting++;
+    await this.#pause(roundMs);
+    this.#waiting--;
+  }
+
+  #pause(durationMs: number): Promise<void> {
+    return new Promise((resolve) => void this.#clock.after(durationMs, resolve));
+  }
+
+  #count(failures: Failures, { remote }: Attempt): void {
+    failures.count++;
+    failures.lastAtMs = this.#clock.monotonicMs();
+    remember(failures.byConnection, detailsMax, remote, (failures.byConnection.get(remote) ?? 0) + 1);
+  }
+
+  #failuresOf({ remote, user, hash }: Attempt): Failures {
+    // Names that do not exist count as one, so that inventing names pushes nobody out of the table.
+    const name = `${hostOf(remote)} ${hash === undefined ? "" : user}`;
+    const failures = this.#failures.get(name) ?? new Failures();
+    if (this.#clock.monotonicMs() - failures.lastAtMs >= forgetMs) failures.count = 0;
+    remember(this.#failures, rememberedMax, name, failures);
+    return failures;
+  }
+
+  /** Stands for address, user and password, so that no password stays in memory. */
+  #nameOf({ remote, user, password }: Attempt): string {
+    const used = password.slice(0, passwordBytesMax + 1);
+    return digestOf("sha256", `${this.#salt} ${hostOf(remote)} ${user.length} ${user}${used}`, "base64");
+  }
+}
+
+/** An address without its port. */
+export function hostOf(remote = ""): string {
+  return remote.replace(/:\d+$/, "");
+}

@@ -1,0 +1,11 @@
+/** Adds an entry to a map as its newest one. The oldest one goes when the map is full. */
+export function remember<Name, Value>(
+  known: Map<Name, Value>,
+  sizeMax: number,
+  name: Name,
+  value: Value,
+): void {
+  known.delete(name);
+  if (known.size >= sizeMax) known.delete(known.keys().next().value!);
+  known.set(name, value);
+}

@@ -1,0 +1,127 @@
+/** Who may do what, as the console shows it. The answers come from the table that judges real requests. */
+import type { Call } from "../api/call";
+import { emptyBytes } from "../bytes";
+import type { Member } from "../member/member";
+import { type Permission, Permission_Type as Type } from "../proto/gen/etcd/auth_pb";
+import type { AuthTable } from "../state/auth/auth-table";
+import { keyRange } from "../state/mvcc/key-range";
+import { isPassword } from "./passwords";
+import { checkRoot } from "./permissions";
+
+export type KeyAccess = "read" | "write";
+
+/** Keys as requests name them. */
+export interface Keys {
+  readonly key: Uint8Array;
+  readonly rangeEnd: Uint8Array;
+}
+
+/** What one caller may do. */
+export interface Rights {
+  /** True for holders of the role root, and for everybody while authentication is off. */
+  readonly root: boolean;
+  read(key: Uint8Array, rangeEnd?: Uint8Array): boolean;
+  write(key: Uint8Array, rangeEnd?: Uint8Array): boolean;
+  /** The ranges of all permissions. They may overlap. */
+  ranges(access: KeyAccess): readonly Keys[];
+}
+
+export interface UserView {
+  readonly name: string;
+  readonly roles: readonly string[];
+  readonly hasPassword: boolean;
+}
+
+export interface RoleView {
+  readonly name: string;
+  readonly permissions: readonly Permission[];
+}
+
+/** A permission, and the role by which a user has it. */
+export interface Grant {
+  readonly role: string;
+  readonly permission: Permission;
+}
+
+const allKeys: Keys = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
+const everything: Rights = { root: true, read: () => true, write: () => true, ranges: () => [allKeys] };
+
+export class RightsService {
+  readonly #member: Member;
+
+  constructor(member: Member) {
+    this.#member = member;
+  }
+
+  of({ caller }: Call): Rights {
+    const { auth } = this.#member.state;
+    if (caller.kind === "member" || auth.refusalOfRoot(caller) === undefined) return everything;
+    const may =
+      (access: KeyAccess) =>
+      (key: Uint8Array, rangeEnd: Uint8Array = emptyBytes) =>
+        auth.refusalOf(caller, keyRange(key, rangeEnd), access) === undefined;
+    return {
+      root: false,
+      read: may("read"),
+      write: may("write"),
+      ranges: (access) => grantsOf(auth, caller.user, access).map(({ permission }) => permission),
+    };
+  }
+
+  users(call: Call): UserView[] {
+    checkRoot(this.#member, call);
+    return this.#member.state.auth.userNames().map((name) => this.user(name, call)!);
+  }
+
+  roles(call: Call): RoleView[] {
+    checkRoot(this.#member, call);
+    const { auth } = this.#member.state;
+    return auth.roleNames().map((name) => ({ name, permissions: auth.permissionsOf(name)! }));
+  }
+
+  /** Undefined if there is no such user. */
+  user(name: string, call: Call): UserView | undefined {
+    const user = this.#tableFor(name, call).user(name);
+    return user && { name, roles: user.roles, hasPassword: user.options?.noPassword !== true };
+  }
+
+  /** All permissions of a user, without those of the role root. */
+  grants(name: string, call: Call): Grant[] {
+    return grantsOf(this.#tableFor(name, call), name);
+  }
+
+  /** Whether a user may access these keys while authentication is on, and the permissions that touch them. */
+  test(name: string, access: KeyAccess, { key, rangeEnd }: Keys, call: Call) {
+    const auth = this.#tableFor(name, call);
+    const asked = keyRange(key, rangeEnd);
+    const grants = grantsOf(auth, name, access).filter(({ permission }) => {
+      const { low, high } = keyRange(permission.key, permission.rangeEnd);
+      return (high === undefined || asked.low < high) && (asked.high === undefined || low < asked.high);
+    });
+    return { isPermitted: auth.permits(name, asked, access), grants };
+  }
+
+  /** Whether a user could log in with this password once authentication is on. */
+  async hasPassword(name: string, password: string, call: Call): Promise<boolean> {
+    checkRoot(this.#member, call);
+    const user = this.#member.state.auth.user(name);
+    return user !== undefined && (await isPassword(password, user.password));
+  }
+
+  /** Users may see what concerns themselves. */
+  #tableFor(name: string, call: Call): AuthTable {
+    if (call.caller.user !== name) checkRoot(this.#member, call);
+    return this.#member.state.auth;
+  }
+}
+
+function grantsOf(auth: AuthTable, user: string, access?: KeyAccess): Grant[] {
+  const wanted = access === "read" ? Type.READ : Type.WRITE;
+  return (auth.user(user)?.roles ?? [])
+    .filter((role) => role !== "root")
+    .flatMap((role) => (auth.permissionsOf(role) ?? []).map((permission) => ({ role, permission })))
+    .filter(
+      ({ permission: { permType } }) =>
+        access === undefined || permType === wanted || permType === Type.READWRITE,
+    );
+}
