@@ -7,9 +7,9 @@ import { GrpcCode, StoreError } from "../errors";
 import type { Member } from "../member/member";
 import type { JobContext } from "./jobs";
 import type { SnapshotInfo } from "./snapshots";
-import type { DatabaseImage } from "../ports";
+import type { PinnedSnapshot } from "../storage/jobs/pinned-snapshot";
 
-/** How many there may be. While one exists, the old state of every changed database page is kept for it. */
+/** How many there may be. While one exists, compaction removes no rows. */
 const passingMax = 4;
 /**
  * A snapshot is removed if it is not read for this long. A client whose connection
@@ -20,8 +20,7 @@ const lookMs = 5_000;
 
 interface Passing {
   readonly info: SnapshotInfo;
-  readonly image: DatabaseImage;
-  readonly digest: Uint8Array;
+  readonly snapshot: PinnedSnapshot;
   readAtMs: number;
 }
 
@@ -38,7 +37,7 @@ export class PassingSnapshots {
    * Takes a snapshot. `describe` returns the name and the other properties of a snapshot with this digest.
    */
   async take(
-    describe: (image: DatabaseImage, digest: Uint8Array) => SnapshotInfo,
+    describe: (snapshot: PinnedSnapshot, digest: Uint8Array) => SnapshotInfo,
     context: JobContext,
   ): Promise<SnapshotInfo> {
     if (this.#passing.size + this.#taking >= passingMax) {
@@ -49,18 +48,16 @@ export class PassingSnapshots {
     }
     this.#taking++;
     try {
-      const image = await this.#member.housekeeping.holdImage();
-      context.onCancel(() => image.close());
+      const snapshot = await this.#member.snapshots.pin((listener) => context.onCancel(listener));
       try {
-        const digest = await image.digest((done, total) => context.progress(done, total));
-        await image.checkRows();
-        const info = describe(image, digest);
-        const passing = { info, image, digest, readAtMs: this.#member.monotonicMs() };
+        const digest = await snapshot.digest((done, total) => context.progress(done, total));
+        const info = describe(snapshot, digest);
+        const passing = { info, snapshot, readAtMs: this.#member.monotonicMs() };
         this.#passing.set(info.name, passing);
         void this.#forgetWhenUnread(passing);
         return info;
       } catch (error) {
-        image.close();
+        snapshot.close();
         throw error;
       }
     } finally {
@@ -80,24 +77,17 @@ export class PassingSnapshots {
     return this.#passing.get(name)?.info;
   }
 
-  /**
-   * Reads at most `length` bytes. Undefined if there is no snapshot with this name. The result may be shorter
-   * than `length`, even before the end.
-   */
+  /** Reads at most `length` bytes. Undefined if there is no snapshot with this name. */
   read(name: string, offset: number, length: number): Promise<Uint8Array> | undefined {
     const passing = this.#passing.get(name);
     if (passing === undefined) return undefined;
-    const { image, digest } = passing;
     passing.readAtMs = this.#member.monotonicMs();
-    const behind = offset - image.bytes;
-    return behind < 0
-      ? image.read(offset, length)
-      : Promise.resolve(digest.subarray(behind, behind + length));
+    return passing.snapshot.read(offset, length);
   }
 
   /** Removes a snapshot. Returns false if there is none with this name. */
   remove(name: string): boolean {
-    this.#passing.get(name)?.image.close();
+    this.#passing.get(name)?.snapshot.close();
     return this.#passing.delete(name);
   }
 }

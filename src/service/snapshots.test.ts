@@ -3,7 +3,7 @@ import { ownCall } from "../api/plain-call";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { Housekeeping } from "../member/housekeeping";
+import type { OnCancel } from "../ports";
 import type { Member } from "../member/member";
 import { type JobContext, Jobs } from "./jobs";
 import { Snapshots } from "./snapshots";
@@ -14,7 +14,7 @@ const root = mkdtempSync(join(tmpdir(), "keelson-snapshots-"));
 afterAll(() => rmSync(root, { recursive: true }));
 let count = 0;
 
-type TakeSnapshotFile = Housekeeping["takeSnapshotFile"];
+type TakeSnapshotFile = (path: string, onCancel: OnCancel) => Promise<{ bytes: number; digest: Uint8Array }>;
 type Answer = (from: bigint, body: Uint8Array) => Promise<Uint8Array>;
 
 /** Creates members that can call each other. Their snapshots are written by `takeSnapshotFile`. */
@@ -28,7 +28,16 @@ function members(takeSnapshotFile: TakeSnapshotFile, ids: readonly bigint[]): Sn
       state: { members: () => ids.map((ID) => ({ ID })) },
       calls: { answer: (_method: string, answer: Answer) => answers.set(id, answer) },
       call: (to: bigint, _method: string, body: Uint8Array) => answers.get(to)!(id, body),
-      housekeeping: { takeSnapshotFile },
+      snapshots: {
+        pin: async (onCancel: OnCancel) => ({
+          bytes: 0, revision: 7, appliedIndex: 5, close() {},
+          async writeFile(path: string) {
+            const { bytes, digest } = await takeSnapshotFile(path, onCancel);
+            this.bytes = bytes;
+            return digest;
+          },
+        }),
+      },
       randomId: () => ++random,
       pause: () => Bun.sleep(1),
       yield: () => Bun.sleep(2),
@@ -40,9 +49,9 @@ function members(takeSnapshotFile: TakeSnapshotFile, ids: readonly bigint[]): Sn
 
 /** Writes a snapshot file with the given content. */
 function copyOf(path: string, content: string): Awaited<ReturnType<TakeSnapshotFile>> {
-  writeFileSync(path, content);
   const digest = new Uint8Array(new Bun.CryptoHasher("sha256").update(content).digest());
-  return { path, bytes: content.length, digest, appliedIndex: 5, appliedTerm: 1, revision: 7, members: [] };
+  writeFileSync(path, Buffer.concat([Buffer.from(content), digest]));
+  return { bytes: content.length + digest.length, digest };
 }
 
 test("snapshots of one revision that are ready in the same moment do not take each other's place", async () => {
@@ -61,12 +70,12 @@ test.each([
   let path = "";
   const begun = Promise.withResolvers<void>();
   const both = members(
-    (to, _progress, onCancel) => {
+    (to, onCancel) => {
       path = to;
       writeFileSync(to, "half of it");
       begun.resolve();
       // A copy that only ends when it is canceled.
-      return new Promise((_resolve, reject) => onCancel?.(() => reject(new Error("given up"))));
+      return new Promise((_resolve, reject) => onCancel(() => reject(new Error("given up"))));
     },
     [1n, 2n],
   );

@@ -1,17 +1,19 @@
 /**
  * Snapshots that members keep in their data directories. Every member can take, list, read, check and remove
- * the snapshots of all members. A snapshot file is the state database followed by its SHA-256, the format
- * that `etcdctl snapshot save` writes.
+ * the snapshots of all members. They have etcd's format, except those that earlier releases took.
  */
 import { type Static, type TSchema, Type } from "@sinclair/typebox";
 import { createHash } from "node:crypto";
 import { existsSync, readdirSync, renameSync } from "node:fs";
 import { mkdir, open, readdir, readFile, rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { GrpcCode, refuse, StoreError } from "../errors";
+import { GrpcCode, messageOf, refuse, StoreError } from "../errors";
 import { hex16, type MemberId } from "../ids";
 import type { Member } from "../member/member";
 import { decodeJson, encodeJson, oneOf } from "../member/requests/peer-json";
+import { DatabaseFullError } from "../storage/jobs/job-thread";
+import type { PinnedSnapshot } from "../storage/jobs/pinned-snapshot";
+import { refuseWithoutRoom } from "../storage/jobs/room";
 import type { JobContext } from "./jobs";
 import type { Call } from "../api/call";
 import { thisMember } from "../api/caller";
@@ -122,6 +124,8 @@ export class Snapshots {
   readonly #passing: PassingSnapshots;
   /** Work that other members requested, by the ids that they gave it. */
   readonly #asked = new Map<string, AskedWork>();
+  /** The size of all snapshots that are being written. They need room together. */
+  #writingBytes = 0;
 
   constructor(member: Member, wallMs: () => number) {
     this.#member = member;
@@ -338,7 +342,7 @@ export class Snapshots {
         member,
         revision,
         appliedIndex,
-        bytes: bytes + digestBytes,
+        bytes,
         sha256: Buffer.from(digest).toString("hex"),
         takenAtMs,
       };
@@ -348,19 +352,8 @@ export class Snapshots {
     const scratch = join(this.#directory, `taking-${takenAtMs}-${this.#member.randomId()}.tmp`);
     const written = [scratch];
     try {
-      const copy = await this.#member.housekeeping.takeSnapshotFile(
-        scratch,
-        (done, total) => context.progress(done, total),
-        (listener) => context.onCancel(listener),
-      );
-      const file = await open(scratch, "a");
-      try {
-        await file.write(copy.digest);
-        await file.sync();
-      } finally {
-        await file.close();
-      }
-      const info = describe(copy, copy.digest);
+      const { snapshot, digest } = await this.#write(scratch, context);
+      const info = describe(snapshot, digest);
       // Synchronous, so that no other snapshot can take the same name meanwhile. The snapshot is complete
       // when its JSON file exists too.
       renameSync(scratch, this.#path(info.name, "snapshot"));
@@ -371,8 +364,22 @@ export class Snapshots {
       return info;
     } catch (error) {
       for (const path of written) await rm(path, { force: true });
-      if (!noRoomCodes.has(String((error as { code?: unknown }).code))) throw error;
-      throw new StoreError(GrpcCode.resourceExhausted, `no room for a snapshot: ${String(error)}`);
+      if (this.#member.stopping) throw refuse("stopped");
+      const { code } = error as { code?: unknown };
+      if (!(error instanceof DatabaseFullError) && !noRoomCodes.has(String(code))) throw error;
+      throw new StoreError(GrpcCode.resourceExhausted, `no room for a snapshot: ${messageOf(error)}`);
+    }
+  }
+
+  async #write(path: string, context: JobContext): Promise<{ snapshot: PinnedSnapshot; digest: Uint8Array }> {
+    const snapshot = await this.#member.snapshots.pin((listener) => context.onCancel(listener));
+    this.#writingBytes += snapshot.bytes;
+    try {
+      refuseWithoutRoom(this.#directory, this.#writingBytes);
+      return { snapshot, digest: await snapshot.writeFile(path, (done, total) => context.progress(done, total)) };
+    } finally {
+      this.#writingBytes -= snapshot.bytes;
+      snapshot.close();
     }
   }
 
@@ -402,7 +409,7 @@ export class Snapshots {
   }
 
   async #read(name: string, offset: number, length: number): Promise<Uint8Array> {
-    const passing = this.#passing.read(name, offset, length);
+    const passing = this.#passing.read(name, offset, Math.min(length, pieceBytesMax));
     if (passing !== undefined) return passing;
     const file = await open(this.#path(name, "snapshot"), "r");
     try {

@@ -7,6 +7,7 @@ import type { LogIndex, MemberId } from "../../ids";
 import { retiredStateMs } from "../../limits";
 import type { RetiredState } from "../../state/generation";
 import type { StateMachine } from "../../state/state-machine";
+import type { PinnedSnapshot } from "../../storage/jobs/pinned-snapshot";
 import type { DurableLog } from "../../storage/wal/types";
 import type { WatchHub } from "../../watch/hub";
 import type { Applier } from "../applier";
@@ -15,11 +16,12 @@ import type { Lessor } from "../leases/lessor";
 import type { ConsensusLoop } from "../loop";
 import type { MemberOptions } from "../options";
 import type { PeerMessage } from "../requests/peer-message";
-import type { CancelTimer, Ports } from "../../ports";
+import type { CancelTimer, OnCancel, Ports } from "../../ports";
 import type { Proposals } from "../requests/proposals";
 import type { Reads } from "../requests/reads";
 import type { SpaceGuard } from "../space/space-guard";
 import { generationOf, removeOpenGeneration } from "./generations";
+import { PinnedSnapshots } from "./pinned";
 import { type ReceivedState, type ReceivingStatus, SnapshotReceiver } from "./receiver";
 import { type SendingStatus, SnapshotSender } from "./sender";
 
@@ -30,7 +32,7 @@ interface SnapshotsHost {
   readonly hub: Pick<WatchHub, "flush" | "reset">;
   readonly leases: Pick<Lessor, "demote">;
   readonly space: Pick<SpaceGuard, "measureDatabase">;
-  readonly housekeeping: Pick<Housekeeping, "examineSnapshotFile" | "holdImage" | "releaseJobs" | "useJobs">;
+  readonly housekeeping: Pick<Housekeeping, "examineSnapshotFile" | "holdImage" | "holding" | "releaseJobs" | "useJobs">;
   /** Resolves after pending I/O was handled. */
   yield(): Promise<void>;
 }
@@ -60,6 +62,7 @@ export class Snapshots {
   readonly sender: SnapshotSender;
   readonly receiver: SnapshotReceiver;
   readonly #parts: SnapshotsParts;
+  readonly #pinned: PinnedSnapshots;
   #databasePath: string;
   /** The state that the last snapshot replaced, while reads of it continue. */
   #retired: { readonly state: RetiredState; readonly path: string; readonly cancel: CancelTimer } | undefined;
@@ -71,6 +74,8 @@ export class Snapshots {
     const { dataDirectory, observer } = member.options;
     this.#parts = parts;
     this.#databasePath = parts.databasePath;
+    this.#pinned = new PinnedSnapshots({
+      state: member.state, clock, databasePath: () => this.#databasePath, holding: () => member.housekeeping.holding, observer, fatal: parts.fatal });
     this.sender = new SnapshotSender({
       raft,
       clock,
@@ -107,6 +112,11 @@ export class Snapshots {
 
   start(): void {
     this.sender.start();
+  }
+
+  /** Begins a snapshot in etcd's format, with everything that is applied. The caller must close it. */
+  pin(onCancel?: OnCancel): Promise<PinnedSnapshot> {
+    return this.#pinned.pin(onCancel);
   }
 
   /** Called with each message before Raft gets it. */
@@ -149,6 +159,7 @@ export class Snapshots {
     const { state, hub, housekeeping } = member;
     await housekeeping.releaseJobs("a snapshot takes the place of the state");
     if (this.#stopped) return loaded.generation.database.close();
+    this.#pinned.closeAll("a snapshot takes the place of the state");
     this.#removeRetired();
     loop.dropQueue();
     applier.drop();
@@ -231,6 +242,7 @@ export class Snapshots {
   /** Stops all transfers. The next start removes what they leave. */
   stop(): void {
     this.#stopped = true;
+    this.#pinned.stop();
     this.receiver.stop();
     this.sender.stop();
     this.#closeRetired();

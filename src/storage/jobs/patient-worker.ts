@@ -3,13 +3,12 @@
  */
 import { Database } from "bun:sqlite";
 import { closeSync, fdatasyncSync, fsyncSync, openSync, readSync, rmSync, writeSync } from "node:fs";
-import { getPriority } from "node:os";
 import { dirname } from "node:path";
 import type { ReportProgress, SnapshotFile } from "../../ports";
 import { rowChecksum, RowSum } from "../../row-sum";
-import { scheduleThread } from "../thread-schedule";
 import type { HeldFile } from "./checkpoint-worker";
 import { answerJobs, NoRoomError } from "./job-thread";
+import { lowerPriority, Pace } from "./pace";
 
 /** The jobs of this Worker. */
 export type PatientJob =
@@ -33,32 +32,9 @@ const chunkBytes = 256 * 1024;
  * of the log for seconds.
  */
 const copySyncBytes = 4 * 1024 ** 2;
-/**
- * The longest pause. After a slow sync the Worker pauses as long as the sync took, so that the disk is free
- * half of the time, but never longer than this.
- */
-const restMsMax = 100;
-/**
- * After this much work a job pauses for as long as it has worked. So threads that wait for the same processor
- * wait no longer than this.
- */
-const burstMs = 1;
 
 /** `unwanted[0]` is 1 once the current job is cancelled. */
 let unwanted: Int32Array = new Int32Array(1);
-
-/** Pauses a long job regularly, and ends it once it is cancelled. Only this Worker waits. */
-class Pace {
-  #sinceMs = performance.now();
-
-  step(): void {
-    if (Atomics.load(unwanted, 0) !== 0) throw new Error("nobody waits for it any more");
-    const workedMs = performance.now() - this.#sinceMs;
-    if (workedMs < burstMs) return;
-    Bun.sleepSync(Math.min(restMsMax, workedMs));
-    this.#sinceMs = performance.now();
-  }
-}
 
 /** Offsets in SQLite's file header that say whether the database uses a WAL: 1 means no, 2 means yes. */
 const journalOffsets = [18, 19] as const;
@@ -94,7 +70,7 @@ function read(held: HeldFile, offset: number, length: number): Uint8Array {
 function eachPiece(held: HeldFile, take: (piece: Uint8Array, offset: number) => void): void {
   const { bytes } = held.facts;
   const chunk = new Uint8Array(chunkBytes);
-  const pace = new Pace();
+  const pace = new Pace(unwanted);
   for (let offset = 0; offset < bytes; offset += chunkBytes) {
     const piece = chunk.subarray(0, Math.min(chunkBytes, bytes - offset));
     readPages(held, offset, piece);
@@ -182,7 +158,7 @@ function digestOf(path: string, hashed: (bytes: number) => void): { bytes: numbe
   const file = openSync(path, "r");
   try {
     const chunk = new Uint8Array(chunkBytes);
-    const pace = new Pace();
+    const pace = new Pace(unwanted);
     let bytes = 0;
     for (;;) {
       const read = readSync(file, chunk, 0, chunkBytes, bytes);
@@ -202,7 +178,7 @@ function damageOf(database: Database, checked: (share: number) => void): readonl
   const damage = pages.map(([text]) => text).filter((text) => text !== "ok");
   if (damage.length > 0) return damage;
   const rows = new RowCheck(database);
-  const pace = new Pace();
+  const pace = new Pace(unwanted);
   const total = Math.max(1, rows.position().rows.count);
   rows.read(() => {
     if (rows.found.count % rowsPerReport === 0) checked(Math.min(1, rows.found.count / total));
@@ -227,7 +203,7 @@ function checkRows(path: string): readonly string[] {
     database.run("PRAGMA query_only = ON");
     const rows = new RowCheck(database);
     const { swept } = rows.position();
-    const pace = new Pace();
+    const pace = new Pace(unwanted);
     for (;;) {
       const sinceMs = performance.now();
       database.run("BEGIN");
@@ -323,17 +299,7 @@ function perform(job: PatientJob, tell: ReportProgress): unknown {
   }
 }
 
-/** The priority of this Worker's thread. It stays lower if the process was started with a lower one. */
-const nice = Math.max(10, getPriority());
-/**
- * The longest time slice that Linux allows. The priority only determines the share of processor time. A more
- * urgent thread that wakes on this Worker's processor could still wait up to 4 ms, even if another processor
- * is idle. A thread with shorter slices takes over at once, and long slices do not give this Worker a larger
- * share.
- */
-const sliceNs = 100_000_000;
-
-scheduleThread(0, { nice, sliceNs });
+lowerPriority();
 answerJobs((job: PatientJob, tell, until) => {
   unwanted = until;
   return perform(job, tell);

@@ -1,0 +1,132 @@
+/** Turns a state database into etcd's buckets. The database may be in use. */
+import type { Database } from "bun:sqlite";
+import { fromBinary } from "@bufbuild/protobuf";
+import { emptyBytes } from "../../bytes";
+import type { Revision } from "../../ids";
+import { MemberSchema } from "../../proto/gen/etcd/rpc_pb";
+import { rowChecksum } from "../../row-sum";
+import { DamagedStateError } from "../../state/damage";
+import { bumpsOf, bumpsSetting } from "../../state/mvcc/bumps";
+import { encodeInt64 } from "../../state/mvcc/record";
+import { Journal } from "../../state/position";
+import { restoresSetting } from "../../state/restores";
+import { bucketOf, type BucketSource, type Entry, type FilePart, planBoltFile } from "./bolt-writer";
+import { buckets } from "./buckets";
+import { KeyBucket, revisionKey } from "./key-bucket";
+import { ownBucket, type OwnFacts, type ResultRow } from "./own-bucket";
+
+/** The tables besides `revisions` and `position`. Members and alarms belong to one cluster, and stay behind. */
+export const otherTables = ["alarms", "kept_results", "leases", "members", "settings", "time_marks"] as const;
+const timePageRows = 5_000;
+
+type LeaseRow = [id: Uint8Array, granted: number, remaining: number, checksum: number];
+type SettingRow = [name: string, value: string, checksum: number];
+
+/**
+ * Plans the file for what is committed now. No row of `revisions` may be removed while its parts are made.
+ * `step` is called often, and never within a transaction.
+ * @throws {DamagedStateError} when rows are missing or altered. Making a part may throw it too.
+ */
+export function planExport(database: Database, step: () => void): { readonly facts: OwnFacts; readonly parts: readonly FilePart[] } {
+  const { journal, leases, settings, results, members, sums } = database.transaction(copyChangingRows)(database);
+  journal.readsAlone = true;
+  const { appliedIndex, appliedTerm, revision, compactedRevision, sweptRevision, rows } = journal.position;
+  const facts = { appliedIndex, appliedTerm, revision, compactedRevision, members };
+  const named = new Map(settings.map(checkedSetting));
+  const keys = new KeyBucket(journal, bumpsOf(named.get(bumpsSetting)), step);
+  named.delete(bumpsSetting);
+  named.delete(restoresSetting);
+  const auth = takeAuth(named);
+  const parts = planBoltFile([
+    keys,
+    metaBucket(compactedRevision, sweptRevision),
+    bucketOf(buckets.lease, leases.map(leaseEntry)),
+    ...auth,
+    ...["alarm", "cluster", "members", "members_removed"].map((name) => bucketOf(name, [])),
+    ownBucket({ facts, results, settings: named, times: timesUpTo(database, revision, step) }),
+  ]);
+  const count = sums.reduce((total, table) => total + table[0], keys.found.count);
+  if (count !== rows.count) throw new DamagedStateError(`${count} rows were found where ${rows.count} were written`);
+  if (sums.reduce((total, table) => total + table[1], keys.found.sum) >>> 0 !== rows.sum) {
+    throw new DamagedStateError("its rows are not those that were written");
+  }
+  return { facts, parts };
+}
+
+/** These rows change in place, so they are copied together with the position. All other work comes later. */
+function copyChangingRows(database: Database) {
+  const all = <Row>(sql: string) => database.query(sql).values() as Row[];
+  return {
+    journal: new Journal(database),
+    leases: all<LeaseRow>("SELECT * FROM leases"),
+    settings: all<SettingRow>("SELECT * FROM settings"),
+    results: all<ResultRow>("SELECT * FROM kept_results"),
+    members: all<[Uint8Array]>("SELECT member FROM members WHERE removed = 0 ORDER BY id").map(
+      ([member]) => fromBinary(MemberSchema, member).name,
+    ),
+    sums: otherTables.flatMap((table) =>
+      all<[count: number, sum: number]>(`SELECT count(*), coalesce(sum(checksum), 0) & 0xffffffff FROM ${table}`),
+    ),
+  };
+}
+
+function checkedSetting([name, value, checksum]: SettingRow): [string, string] {
+  if (rowChecksum(Buffer.from(`${name}\0${value}`), 0) === checksum) return [name, value];
+  throw new DamagedStateError(`the row of the setting ${name} does not match its checksum`);
+}
+
+/** A compaction whose rows are not all removed yet is written as unfinished. etcd finishes it at its start. */
+function metaBucket(scheduledCompactRev: Revision, finishedCompactRev: Revision): BucketSource {
+  const known = Object.entries({ scheduledCompactRev, finishedCompactRev }).filter(([, main]) => main >= 0);
+  return bucketOf(buckets.meta, known.map(([name, main]) => [Buffer.from(name), revisionKey(main)]));
+}
+
+/** A leasepb.Lease has three numbers: id, TTL, and the remaining TTL if there was a checkpoint. */
+function leaseEntry([id, granted, remaining, checksum]: LeaseRow): Entry {
+  if (rowChecksum(id, granted, remaining) !== checksum) {
+    throw new DamagedStateError(`the row of lease ${id.toHex()} does not match its checksum`);
+  }
+  const fields = [Buffer.from(id).readBigInt64BE(), granted, ...(remaining === granted ? [] : [remaining])];
+  return [id, Uint8Array.from(fields.flatMap((value, at) => [(at + 1) << 3, ...encodeInt64(BigInt(value))]))];
+}
+
+/** Moves the settings of `state/auth/auth-table.ts` into etcd's buckets. Both store the same messages. */
+function takeAuth(settings: Map<string, string>): BucketSource[] {
+  const take = (prefix: string): Entry[] =>
+    [...settings]
+      .filter(([name]) => name.startsWith(prefix))
+      .map(([name, value]) => {
+        settings.delete(name);
+        return [Buffer.from(name.slice(prefix.length), "base64url"), Buffer.from(value, "base64")];
+      });
+  const [state, number = "1"] = (settings.get("auth") ?? "off").split(" ");
+  settings.delete("auth");
+  const revision = Buffer.alloc(8);
+  revision.writeBigUInt64BE(BigInt(number));
+  return [
+    bucketOf(buckets.auth, [
+      [Buffer.from("authEnabled"), Uint8Array.of(state === "on" ? 1 : 0)],
+      [Buffer.from("authRevision"), revision],
+    ]),
+    bucketOf(buckets.users, take("auth user ")),
+    bucketOf(buckets.roles, take("auth role ")),
+  ];
+}
+
+/** There is a mark for each second with writes, so they are read in pages. */
+function* timesUpTo(database: Database, revision: Revision, step: () => void): Generator<[Revision, number]> {
+  const page = database.query(
+    `SELECT * FROM time_marks WHERE revision > ?1 AND revision <= ?2 ORDER BY revision LIMIT ${timePageRows}`,
+  );
+  for (let last = 0; ; step()) {
+    const rows = page.values(last, revision) as [Revision, number, number][];
+    for (const [marked, timeMs, checksum] of rows) {
+      if (rowChecksum(emptyBytes, marked, timeMs) !== checksum) {
+        throw new DamagedStateError(`the time of revision ${marked} is not what was written`);
+      }
+      last = marked;
+      yield [marked, timeMs];
+    }
+    if (rows.length < timePageRows) return;
+  }
+}

@@ -1,0 +1,135 @@
+/**
+ * The bucket "keelson" of a snapshot, written and read. It has what only Keelson knows, and etcd ignores it.
+ * All values are JSON.
+ *
+ *     facts        {format, appliedIndex, appliedTerm, revision, compactedRevision, members: [name]}
+ *     results/N    [[key, timeMs, requestHash, result, checksum]], bytes in base64
+ *     settings/N   [[name, value]], without users and roles
+ *     times/N      [[revision, timeMs]], each as the difference from the one before
+ */
+import type { LogIndex, Revision, Term } from "../../ids";
+import type { Journal } from "../../state/position";
+import type { SettingsTable } from "../../state/settings-table";
+import { TimeMarks } from "../../state/time-marks";
+import type { BoltReader } from "./bolt-reader";
+import { bucketOf, type BucketSource, type Entry } from "./bolt-writer";
+
+const bucketName = "keelson";
+const factsKey = Buffer.from("facts");
+/** Readers skip keys that they do not know. A new format is for what they must not skip. */
+const format = 1;
+/** A value ends with the row that makes it longer than this. */
+const valueLengthMax = 256 * 1024;
+
+export interface OwnFacts {
+  readonly appliedIndex: LogIndex;
+  readonly appliedTerm: Term;
+  readonly revision: Revision;
+  readonly compactedRevision: Revision;
+  readonly members: readonly string[];
+}
+
+export type ResultRow = [key: Uint8Array, timeMs: number, hash: Uint8Array, result: Uint8Array, checksum: number];
+
+interface OwnContent {
+  readonly facts: OwnFacts;
+  readonly results: Iterable<ResultRow>;
+  readonly settings: Iterable<readonly [name: string, value: string]>;
+  readonly times: Iterable<readonly [revision: Revision, timeMs: number]>;
+}
+
+export function ownBucket({ facts, results, settings, times }: OwnContent): BucketSource {
+  let before: readonly [number, number] = [0, 0];
+  return bucketOf(bucketName, [
+    [factsKey, Buffer.from(JSON.stringify({ format, ...facts }))],
+    ...entriesOf("results", results, (row) => row.map((cell) => (typeof cell === "number" ? cell : cell.toBase64()))),
+    ...entriesOf("settings", settings, (row) => row),
+    ...entriesOf("times", times, (mark) => {
+      const difference = [mark[0] - before[0], mark[1] - before[1]];
+      before = mark;
+      return difference;
+    }),
+  ]);
+}
+
+function entriesOf<Row>(kind: string, rows: Iterable<Row>, jsonOf: (row: Row) => unknown): Entry[] {
+  const entries: Entry[] = [];
+  let text = "";
+  const flush = (): void => {
+    const key = `${kind}/${String(entries.length).padStart(8, "0")}`;
+    entries.push([Buffer.from(key), Buffer.from(`[${text.slice(1)}]`)]);
+    text = "";
+  };
+  for (const row of rows) {
+    text += `,${JSON.stringify(jsonOf(row))}`;
+    if (text.length > valueLengthMax) flush();
+  }
+  if (text !== "") flush();
+  return entries;
+}
+
+/** Where a file stands, by etcd's buckets. */
+interface FileRevisions {
+  /** The revision of the newest record that has a key. */
+  readonly written: Revision;
+}
+
+/**
+ * Undefined if Keelson did not write the file, or if an etcd has since written to it. etcd carries the bucket
+ * along unchanged, so it would then tell wrong times and results. Throws for a newer format.
+ */
+export function ownFacts(reader: BoltReader, { written }: FileRevisions): OwnFacts | undefined {
+  const value = reader.get(bucketName, factsKey);
+  if (value === undefined) return undefined;
+  const facts = JSON.parse(value.toString()) as OwnFacts & { readonly format: number };
+  if (facts.format > format) {
+    throw new Error(
+      `it has format ${facts.format}, written by a newer Keelson; this build knows formats up to ${format}: use the newer version`,
+    );
+  }
+  const numbers = [facts.appliedIndex, facts.appliedTerm, facts.revision, facts.compactedRevision];
+  if (!numbers.every(Number.isSafeInteger) || !Array.isArray(facts.members)) throw damaged("facts");
+  return written <= facts.revision ? facts : undefined;
+}
+
+/** Writes the rows of the bucket into the open transaction of a new database. */
+export function restoreOwnBucket(reader: BoltReader, facts: OwnFacts, journal: Journal, settings: SettingsTable): void {
+  const { database, position } = journal;
+  position.appliedIndex = facts.appliedIndex;
+  position.appliedTerm = facts.appliedTerm;
+  const times = new TimeMarks(journal);
+  const addResult = database.query("INSERT INTO kept_results VALUES (?1, ?2, ?3, ?4, ?5)");
+  // A compaction by etcd has removed rows that named moments rely on.
+  const hasMoments = position.compactedRevision === facts.compactedRevision;
+  let [revision, timeMs] = [0, 0];
+  for (const { key, value } of reader.entries(bucketName)) {
+    const [kind] = key.toString().split("/");
+    if (kind === "times") {
+      for (const step of rowsOf(kind, value, 0, 0)) times.written((revision += step[0]), (timeMs += step[1]), -1);
+    } else if (kind === "settings") {
+      for (const [name, text] of rowsOf(kind, value, "", "")) {
+        if (hasMoments || !momentSetting.test(name)) settings.set(name, text);
+      }
+    } else if (kind === "results") {
+      for (const [name, atMs, hash, result, checksum] of rowsOf(kind, value, "", 0, "", "", 0)) {
+        journal.write(result.length);
+        addResult.run(Uint8Array.fromBase64(name), atMs, Uint8Array.fromBase64(hash), Uint8Array.fromBase64(result), checksum);
+        position.rows.add(checksum);
+      }
+    }
+  }
+}
+
+const momentSetting = /^(?:~?moment:|record:\["moment",)/;
+
+/** Parses rows whose cells must have the types of `example`. */
+function rowsOf<Row extends unknown[]>(kind: string, value: Buffer, ...example: Row): Row[] {
+  const rows: unknown = JSON.parse(value.toString());
+  const fits = (row: unknown) => Array.isArray(row) && example.every((cell, at) => typeof row[at] === typeof cell);
+  if (!Array.isArray(rows) || !rows.every(fits)) throw damaged(kind);
+  return rows as Row[];
+}
+
+function damaged(kind: string): Error {
+  return new Error(`the ${kind} in its bucket ${bucketName} cannot be read`);
+}

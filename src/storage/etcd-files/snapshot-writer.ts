@@ -1,0 +1,103 @@
+/** A snapshot in etcd's format: a bbolt file and then its SHA-256. Its bytes are made when they are read. */
+import type { Database } from "bun:sqlite";
+import { closeSync, fdatasyncSync, fsyncSync, openSync, rmSync, writeFileSync } from "node:fs";
+import type { ReportProgress } from "../../ports";
+import type { FilePart } from "./bolt-writer";
+import { planExport } from "./export";
+import type { OwnFacts } from "./own-bucket";
+
+const digestBytes = 32;
+/**
+ * A file is synced each time that this many bytes are written. A single sync at the end would delay the syncs
+ * of the log for seconds.
+ */
+const syncBytes = 4 * 1024 ** 2;
+
+export interface WrittenFacts extends OwnFacts {
+  /** The size of the whole file, with its SHA-256. */
+  readonly bytes: number;
+}
+
+export class SnapshotWriter {
+  readonly facts: WrittenFacts;
+  readonly #parts: readonly FilePart[];
+  readonly #step: () => void;
+  readonly #hasher = new Bun.CryptoHasher("sha256");
+  /** Parts are hashed as they are read, so a reader that goes from start to end has each made once. */
+  #hashedParts = 0;
+  #digest: Uint8Array | undefined;
+  #last: { readonly at: number; readonly bytes: Buffer } | undefined;
+
+  /** See {@link planExport}. */
+  constructor(database: Database, step: () => void = () => {}) {
+    const { facts, parts } = planExport(database, step);
+    const { offset, bytes } = parts.at(-1)!;
+    this.facts = { ...facts, bytes: offset + bytes + digestBytes };
+    this.#parts = parts;
+    this.#step = step;
+  }
+
+  /** Reads up to `length` bytes, fewer only at the end. */
+  read(offset: number, length: number): Uint8Array {
+    const target = Buffer.allocUnsafeSlow(Math.max(0, Math.min(length, this.facts.bytes - offset)));
+    const digestAt = this.facts.bytes - digestBytes;
+    for (let done = 0; done < target.length;) {
+      const from = offset + done;
+      if (from >= digestAt) done += Buffer.from(this.digest()).copy(target, done, from - digestAt);
+      else {
+        const at = this.#partAt(from);
+        done += this.#make(at).copy(target, done, from - this.#parts[at]!.offset);
+      }
+    }
+    return target;
+  }
+
+  #partAt(offset: number): number {
+    let at = this.#last?.at ?? 0;
+    while (this.#parts[at]!.offset > offset) at--;
+    while ((this.#parts[at + 1]?.offset ?? Infinity) <= offset) at++;
+    return at;
+  }
+
+  #make(at: number): Buffer {
+    if (this.#last?.at !== at) {
+      this.#last = { at, bytes: this.#parts[at]!.make() };
+      this.#step();
+    }
+    if (at === this.#hashedParts) {
+      this.#hasher.update(this.#last.bytes);
+      this.#hashedParts++;
+    }
+    return this.#last.bytes;
+  }
+
+  /** The SHA-256 with which the file ends. */
+  digest(progress?: ReportProgress): Uint8Array {
+    for (let at = this.#hashedParts; at < this.#parts.length; at++) {
+      const { length } = this.#make(at);
+      progress?.(this.#parts[at]!.offset + length, this.facts.bytes - digestBytes);
+    }
+    return (this.#digest ??= new Uint8Array(this.#hasher.digest()));
+  }
+
+  /** Writes and syncs a new file that only its owner can read. Leaves none after a failure. */
+  writeFile(path: string, progress?: ReportProgress): Uint8Array {
+    const { bytes } = this.facts;
+    const file = openSync(path, "wx", 0o600);
+    try {
+      for (let offset = 0; offset < bytes; offset += syncBytes) {
+        writeFileSync(file, this.read(offset, syncBytes));
+        fdatasyncSync(file);
+        progress?.(Math.min(bytes, offset + syncBytes), bytes);
+      }
+      fsyncSync(file);
+      this.#step();
+      return this.digest();
+    } catch (error) {
+      rmSync(path, { force: true });
+      throw error;
+    } finally {
+      closeSync(file);
+    }
+  }
+}

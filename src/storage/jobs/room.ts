@@ -1,0 +1,12 @@
+/** Keeps copies of the database from taking the disk space that commits and the log need. */
+import { diskReserveBytes } from "../../limits";
+import { systemDisk } from "../disk";
+import { DatabaseFullError } from "./job-thread";
+
+/** @throws {DatabaseFullError} unless `bytes` fit into the folder beside the disk's reserve. */
+export function refuseWithoutRoom(folder: string, bytes: number): void {
+  const neededBytes = bytes + diskReserveBytes;
+  const freeBytes = systemDisk().freeBytes(folder);
+  if (freeBytes >= neededBytes) return;
+  throw new DatabaseFullError(`${neededBytes} bytes have to be free in ${folder}, and ${freeBytes} are`);
+}

@@ -1,0 +1,54 @@
+/** The Worker that makes one snapshot in etcd's format, from a database that may be in use. */
+import { Database } from "bun:sqlite";
+import type { ReportProgress } from "../../ports";
+import { SnapshotWriter } from "../etcd-files/snapshot-writer";
+import { answerJobs } from "./job-thread";
+import { lowerPriority, Pace } from "./pace";
+
+/** The jobs of this Worker. The first is "open", the last "close". */
+export type SnapshotJob =
+  | { readonly kind: "open"; readonly path: string }
+  | { readonly kind: "read"; readonly offset: number; readonly length: number }
+  | { readonly kind: "digest" }
+  | { readonly kind: "write"; readonly to: string }
+  | { readonly kind: "close" };
+
+/** The member counts as busy for this long after a commit. */
+const busyMs = 100;
+
+let database: Database | undefined;
+let writer: SnapshotWriter | undefined;
+let pace: Pace;
+let seen: { readonly version: unknown; readonly atMs: number } | undefined;
+
+/** Pauses would only slow the snapshot down while nobody writes. */
+function isBusy(): boolean {
+  const version = database!.query("PRAGMA data_version").values()[0]![0];
+  seen ??= { version, atMs: -Infinity };
+  if (version !== seen.version) seen = { version, atMs: performance.now() };
+  return performance.now() - seen.atMs < busyMs;
+}
+
+function perform(job: SnapshotJob, tell: ReportProgress): unknown {
+  switch (job.kind) {
+    case "open":
+      database = new Database(job.path, { create: false, readwrite: true });
+      database.run("PRAGMA busy_timeout = 5000; PRAGMA query_only = ON");
+      writer = new SnapshotWriter(database, () => pace.step());
+      return writer.facts;
+    case "read":
+      return writer!.read(job.offset, job.length);
+    case "digest":
+      return writer!.digest(tell);
+    case "write":
+      return writer!.writeFile(job.to, tell);
+    case "close":
+      return database?.close(true);
+  }
+}
+
+lowerPriority();
+answerJobs((job: SnapshotJob, tell, unwanted) => {
+  pace = new Pace(unwanted, isBusy);
+  return perform(job, tell);
+});
