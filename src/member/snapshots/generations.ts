@@ -2,17 +2,19 @@
  * The folders `state-N` of a data directory, one for each generation of the state database. One of them has
  * the current state. While a snapshot is being received, it gets the next number. The folder that it replaces
  * may still exist for a while. After a crash the log tells which one counts: a received state does as soon as
- * the log has a record of its snapshot.
+ * the log has a record of its snapshot. A restored one counts as soon as the one before it is moved aside.
  */
 import type { Database } from "bun:sqlite";
 import { dirname, join } from "node:path";
 import type { LogIndex } from "../../ids";
+import { sliceBudgetMs } from "../../limits";
+import { LoadingState } from "../../state/generation";
 import { StateMachine } from "../../state/state-machine";
 import type { RecoveredLog } from "../../storage/wal/types";
-import type { Disk, DiskFile, Ports } from "../../ports";
+import type { Clock, Disk, DiskFile, Ports } from "../../ports";
 
 const folderPattern = /^state-([1-9]\d*)$/;
-const databaseName = "state.db";
+export const databaseName = "state.db";
 /** The name of the database while the snapshot is being received. */
 const incomingName = "state.db.incoming";
 const firstGeneration = 1;
@@ -107,6 +109,31 @@ export async function removeOtherGenerations(
   for (const generation of foldersIn(dataDirectory, disk)) {
     if (generation !== kept) await removeGeneration(dataDirectory, generation, disk);
   }
+}
+
+/**
+ * Builds the key index in slices, so that other work can run in between. `check` may end it by throwing. The
+ * database is closed after an error.
+ */
+export async function loadInSlices(database: Database, clock: Clock, check: () => void): Promise<LoadingState> {
+  try {
+    const loading = new LoadingState(database);
+    for (let sliceAtMs = clock.monotonicMs(); !loading.step();) {
+      if (clock.monotonicMs() - sliceAtMs < sliceBudgetMs / 2) continue;
+      await new Promise<void>((resolve) => clock.defer(resolve));
+      check();
+      sliceAtMs = clock.monotonicMs();
+    }
+    return loading;
+  } catch (error) {
+    database.close();
+    throw error;
+  }
+}
+
+/** Removes what an earlier attempt has left of a generation, if anything. */
+export async function discardGeneration(dataDirectory: string, generation: number, disk: Disk): Promise<void> {
+  if (foldersIn(dataDirectory, disk).includes(generation)) await removeGeneration(dataDirectory, generation, disk);
 }
 
 /** Removes the folder of a generation whose database is not open. */

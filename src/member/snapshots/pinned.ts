@@ -1,6 +1,7 @@
 /** Snapshots for clients, in etcd's format. Each keeps compaction from removing rows until it is closed. */
 import { GrpcCode, refuse, StoreError } from "../../errors";
 import type { Clock, OnCancel } from "../../ports";
+import type { Pin } from "../../state/mvcc/pins";
 import type { StateMachine } from "../../state/state-machine";
 import { beginSnapshot, type PinnedSnapshot } from "../../storage/jobs/pinned-snapshot";
 import type { WorkObserver } from "../work-observer";
@@ -29,11 +30,9 @@ export class PinnedSnapshots {
 
   /** A snapshot with everything that was applied before this call. The caller must close it. */
   async pin(onCancel?: OnCancel): Promise<PinnedSnapshot> {
-    const { state, clock, databasePath, holding, observer } = this.#parts;
-    const mustWait = () => !this.#stopped && !state.commitRefused && (state.pending || holding());
-    while (mustWait()) await new Promise<void>((resolve) => void clock.after(1, resolve));
-    this.#commit();
-    const pin = state.pin(beforeAll);
+    const { clock, databasePath, observer } = this.#parts;
+    while (this.#mustWait) await this.#pause();
+    const pin = this.#commitAndPin();
     const startedAtMs = clock.monotonicMs();
     const snapshot = beginSnapshot(databasePath(), () => {
       pin.release();
@@ -45,8 +44,28 @@ export class PinnedSnapshots {
     return snapshot.ready;
   }
 
+  /** Pins the rows for a reader of another kind. */
+  async during<Outcome>(read: (path: string) => Promise<Outcome>): Promise<Outcome> {
+    while (this.#mustWait) await this.#pause();
+    const pin = this.#commitAndPin();
+    try {
+      return await read(this.#parts.databasePath());
+    } finally {
+      pin.release();
+    }
+  }
+
+  get #mustWait(): boolean {
+    const { state, holding } = this.#parts;
+    return !this.#stopped && !state.commitRefused && (state.pending || holding());
+  }
+
+  #pause(): Promise<void> {
+    return new Promise((resolve) => void this.#parts.clock.after(1, resolve));
+  }
+
   /** The Worker has a connection of its own, and sees only what is committed. */
-  #commit(): void {
+  #commitAndPin(): Pin {
     const { state, fatal } = this.#parts;
     if (this.#stopped) throw refuse("stopped");
     try {
@@ -56,7 +75,7 @@ export class PinnedSnapshots {
       fatal(error);
       throw error;
     }
-    if (!state.commitRefused) return;
+    if (!state.commitRefused) return state.pin(beforeAll);
     throw new StoreError(GrpcCode.resourceExhausted, "no room for a snapshot: what was written last waits for room itself");
   }
 

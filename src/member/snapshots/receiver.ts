@@ -8,10 +8,10 @@ import type { Database } from "bun:sqlite";
 import { dirname } from "node:path";
 import type { SnapshotPosition } from "../../consensus/types";
 import { hexId, type LogIndex, type MemberId } from "../../ids";
-import { diskReserveBytes, sliceBudgetMs, snapshotPieceBytes, snapshotSilenceMs } from "../../limits";
-import { LoadingState } from "../../state/generation";
+import { diskReserveBytes, snapshotPieceBytes, snapshotSilenceMs } from "../../limits";
+import type { LoadingState } from "../../state/generation";
 import type { LogBatch } from "../../storage/wal/types";
-import { databasePathOf, incomingPathOf, removeGeneration } from "./generations";
+import { databasePathOf, discardGeneration, incomingPathOf, loadInSlices } from "./generations";
 import type { Clock, Disk, Peers, SnapshotFile } from "../../ports";
 import type { WorkObserver } from "../work-observer";
 import {
@@ -79,11 +79,19 @@ const touchMs = 1_000;
  * snapshot of 1 GB and 500 puts per second on one disk, the p99 of the puts grew by a factor of 2.1 to 2.9
  * with 4 MiB, 1.4 to 1.6 with 1 MiB, and 1.8 with 512 KiB.
  */
-const syncBytes = 1024 ** 2;
+export const syncBytes = 1024 ** 2;
 
 /** Thrown when the member stops. The next start removes what was received. */
 class StoppedError extends Error {
   override readonly name = "StoppedError";
+}
+
+/** Requests one piece of a file. Rejects if the sender stays silent. */
+export function fetchInTime({ clock, peers }: { readonly clock: Clock; readonly peers: Peers }, from: MemberId, name: string, offset: number, bytesMax: number): Promise<Uint8Array> {
+  return new Promise((resolve, reject) => {
+    const cancel = clock.after(snapshotSilenceMs, () => reject(new Error("the sender does not answer")));
+    peers.fetchPiece(from, name, offset, bytesMax).then(resolve, reject).finally(() => cancel());
+  });
 }
 
 export class SnapshotReceiver {
@@ -111,11 +119,12 @@ export class SnapshotReceiver {
     if (this.#status === undefined) this.#announced = { from, index };
   }
 
-  /** Installs the snapshot at this position, which Raft needs. */
-  install(position: SnapshotPosition): void {
+  /** Installs the snapshot at this position, which Raft needs. Begins when `after` is settled. */
+  install(position: SnapshotPosition, after?: Promise<void>): void {
     const from = this.#announced?.index === position.index ? this.#announced.from : this.#parts.leader();
     this.#report(from, position, "fetching", 0, 0);
-    void this.#install(from, position).finally(() => {
+    const install = () => this.#install(from, position);
+    void (after?.then(install) ?? install()).finally(() => {
       this.#status = undefined;
     });
   }
@@ -191,12 +200,8 @@ export class SnapshotReceiver {
       this.#check();
       this.#report(from, position, "reading", manifest.bytes, manifest.bytes);
       const database = openDatabase(path);
-      try {
-        return { position, manifest, database, path, loaded: await this.#load(database) };
-      } catch (error) {
-        database.close();
-        throw error;
-      }
+      const loaded = await loadInSlices(database, this.#parts.clock, () => this.#check());
+      return { position, manifest, database, path, loaded };
     } finally {
       stopTouching();
     }
@@ -252,7 +257,7 @@ export class SnapshotReceiver {
     const startedAtMs = clock.monotonicMs();
     for (;;) {
       try {
-        const piece = await this.#fetchOnce(from, name, offset, bytesMax);
+        const piece = await fetchInTime(this.#parts, from, name, offset, bytesMax);
         this.#check();
         return piece;
       } catch (error) {
@@ -265,17 +270,6 @@ export class SnapshotReceiver {
       await this.#pause(retryMs);
       this.#check();
     }
-  }
-
-  #fetchOnce(from: MemberId, name: string, offset: number, bytesMax: number): Promise<Uint8Array> {
-    const { clock, peers } = this.#parts;
-    return new Promise((resolve, reject) => {
-      const cancel = clock.after(snapshotSilenceMs, () => reject(new Error("the sender does not answer")));
-      peers
-        .fetchPiece(from, name, offset, bytesMax)
-        .then(resolve, reject)
-        .finally(() => cancel());
-    });
   }
 
   #touch(from: MemberId, position: SnapshotPosition): () => void {
@@ -306,27 +300,12 @@ export class SnapshotReceiver {
     }
   }
 
-  /** Builds the key index in slices, so that other work can run in between. */
-  async #load(database: Database): Promise<LoadingState> {
-    const { clock } = this.#parts;
-    const loading = new LoadingState(database);
-    for (let sliceAtMs = clock.monotonicMs(); !loading.step();) {
-      if (clock.monotonicMs() - sliceAtMs < sliceBudgetMs / 2) continue;
-      await new Promise<void>((resolve) => clock.defer(resolve));
-      this.#check();
-      sliceAtMs = clock.monotonicMs();
-    }
-    return loading;
-  }
-
   /** Removes what an earlier attempt left. */
   async #discard(): Promise<void> {
     const { disk, dataDirectory, generation, report } = this.#parts;
     const next = generation() + 1;
     try {
-      if (disk.list(dataDirectory).includes(`state-${next}`)) {
-        await removeGeneration(dataDirectory, next, disk);
-      }
+      await discardGeneration(dataDirectory, next, disk);
     } catch (error) {
       if (this.#stopped) return;
       report("warn", "could not remove what is left of a snapshot", { error: String(error) });

@@ -1,13 +1,14 @@
-/** Sends and receives snapshots between members, and replaces this member's state with a received one. */
-import { dirname } from "node:path";
+/** Sends and receives snapshots between members, and replaces this member's state with a received or restored one. */
+import { dirname, join } from "node:path";
 import { assert } from "../../assert";
 import type { Raft } from "../../consensus/raft";
 import type { SnapshotPosition } from "../../consensus/types";
-import type { LogIndex, MemberId } from "../../ids";
+import { type LogIndex, type MemberId, noMember } from "../../ids";
 import { retiredStateMs } from "../../limits";
-import type { RetiredState } from "../../state/generation";
+import type { LoadingState, RetiredState } from "../../state/generation";
+import type { RestoreEntry } from "../../state/graft";
 import type { StateMachine } from "../../state/state-machine";
-import type { PinnedSnapshot } from "../../storage/jobs/pinned-snapshot";
+import { beginSnapshot, type PinnedSnapshot } from "../../storage/jobs/pinned-snapshot";
 import type { DurableLog } from "../../storage/wal/types";
 import type { WatchHub } from "../../watch/hub";
 import type { Applier } from "../applier";
@@ -20,13 +21,16 @@ import type { CancelTimer, OnCancel, Ports } from "../../ports";
 import type { Proposals } from "../requests/proposals";
 import type { Reads } from "../requests/reads";
 import type { SpaceGuard } from "../space/space-guard";
-import { generationOf, removeOpenGeneration } from "./generations";
+import { databaseName, generationOf, removeOpenGeneration } from "./generations";
 import { PinnedSnapshots } from "./pinned";
 import { type ReceivedState, type ReceivingStatus, SnapshotReceiver } from "./receiver";
+import { Restorer } from "./restorer";
 import { type SendingStatus, SnapshotSender } from "./sender";
+import { StagedFiles } from "./staged-files";
 
 /** The parts of a member that snapshots use. */
 interface SnapshotsHost {
+  readonly id: MemberId;
   readonly options: Pick<MemberOptions, "dataDirectory" | "observer">;
   readonly state: StateMachine;
   readonly hub: Pick<WatchHub, "flush" | "reset">;
@@ -57,10 +61,14 @@ interface SnapshotsParts {
 
 /** Time between two checks whether a replaced state is still being read. */
 const retiredPollMs = 100;
+const replacedReason = "a snapshot takes the place of the state";
 
 export class Snapshots {
   readonly sender: SnapshotSender;
   readonly receiver: SnapshotReceiver;
+  readonly staged: StagedFiles;
+  readonly #restorer: Restorer;
+  readonly #replacedListeners = new Set<() => void>();
   readonly #parts: SnapshotsParts;
   readonly #pinned: PinnedSnapshots;
   #databasePath: string;
@@ -76,6 +84,14 @@ export class Snapshots {
     this.#databasePath = parts.databasePath;
     this.#pinned = new PinnedSnapshots({
       state: member.state, clock, databasePath: () => this.#databasePath, holding: () => member.housekeeping.holding, observer, fatal: parts.fatal });
+    this.staged = new StagedFiles(dataDirectory, ports, () =>
+      // A member that lags may not know the leader as a member yet.
+      [...new Set([raft.status().leader, ...member.state.members().map(({ ID }) => ID)])].filter((id) => id !== member.id && id !== noMember));
+    this.#restorer = new Restorer({
+      ports, dataDirectory, files: this.staged, databasePath: () => this.#databasePath,
+      checkpoint: async () => (await member.housekeeping.holdImage()).close(),
+      become: (loaded, path, aside) => this.#becomeRestored(loaded, path, aside),
+      report, fatal: parts.fatal });
     this.sender = new SnapshotSender({
       raft,
       clock,
@@ -119,6 +135,37 @@ export class Snapshots {
     return this.#pinned.pin(onCancel);
   }
 
+  /** Like {@link pin}, for the state that a restore has replaced. */
+  pinBefore(restore: string, onCancel: OnCancel): Promise<PinnedSnapshot> {
+    const snapshot = beginSnapshot(join(this.staged.pathOf(restore, "before"), databaseName), () => {});
+    onCancel(() => snapshot.close());
+    return snapshot.ready;
+  }
+
+  /**
+   * Lets another connection read all that is applied from the database at `path`. No row is removed until
+   * `read` is settled.
+   */
+  whilePinned<Outcome>(read: (path: string) => Promise<Outcome>): Promise<Outcome> {
+    return this.#pinned.during(read);
+  }
+
+  /** Works on the entry of a restore, unless a snapshot that is being received makes that needless. */
+  restore(entry: RestoreEntry): void {
+    if (this.receiver.status === undefined) this.#restorer.apply(entry);
+  }
+
+  /** Calls `listener` after a restore has replaced the store. The returned function removes it. */
+  onReplaced(listener: () => void): () => void {
+    this.#replacedListeners.add(listener);
+    return () => this.#replacedListeners.delete(listener);
+  }
+
+  /** The first entry that this member could still apply or send, also after a restart. */
+  get firstLoggedIndex(): LogIndex {
+    return this.#parts.log.firstIndex;
+  }
+
   /** Called with each message before Raft gets it. */
   receive(message: PeerMessage): void {
     if (message.kind === "snapshot") this.receiver.announced(message.from, message.position);
@@ -126,7 +173,7 @@ export class Snapshots {
   }
 
   install(position: SnapshotPosition): void {
-    this.receiver.install(position);
+    this.receiver.install(position, this.#restorer.attempt);
   }
 
   wanted(): void {
@@ -134,7 +181,8 @@ export class Snapshots {
   }
 
   readPiece(from: MemberId, name: string, offset: number, bytesMax: number): Promise<Uint8Array> {
-    return this.sender.readPiece(from, name, offset, bytesMax);
+    const staged = this.staged.readPiece(name, offset, bytesMax);
+    return staged === undefined ? this.sender.readPiece(from, name, offset, bytesMax) : Promise.resolve(staged);
   }
 
   /** The log must keep all entries after this one. */
@@ -154,33 +202,58 @@ export class Snapshots {
    * new state in the same turn of the event loop.
    */
   async #become({ position, loaded, path }: ReceivedState): Promise<void> {
-    const { member, ports, raft, loop, applier, proposals, reads, configurationChanged, authChanged } =
-      this.#parts;
-    const { state, hub, housekeeping } = member;
-    await housekeeping.releaseJobs("a snapshot takes the place of the state");
+    const { member, raft, loop, applier, proposals, reads } = this.#parts;
+    await member.housekeeping.releaseJobs(replacedReason);
     if (this.#stopped) return loaded.generation.database.close();
-    this.#pinned.closeAll("a snapshot takes the place of the state");
-    this.#removeRetired();
     loop.dropQueue();
     applier.drop();
-    hub.flush();
     const formerPath = this.#databasePath;
-    const retired = state.replace(loaded);
-    assert(
-      state.appliedIndex === position.index,
-      `the snapshot of ${position.index} holds the state of ${state.appliedIndex}`,
-    );
-    this.#databasePath = path;
-    hub.reset(state.history);
+    const retired = this.#replace(loaded, path);
+    const { appliedIndex } = member.state;
+    assert(appliedIndex === position.index, `the snapshot of ${position.index} holds the state of ${appliedIndex}`);
     raft.snapshotInstalled(position);
     proposals.skipped(position.term);
     reads.applied(position.index);
-    housekeeping.useJobs(ports.startDatabaseJobs(path, state));
+    this.#retire(retired, formerPath);
+    this.#goOn();
+  }
+
+  /**
+   * A restart uses the old generation as long as it is in its place, and applies the entry again. So it is
+   * moved before the log can drop that entry. Reads that began on it fail.
+   */
+  async #becomeRestored(loaded: LoadingState, path: string, aside: string): Promise<void> {
+    const { member, ports } = this.#parts;
+    await member.housekeeping.releaseJobs(replacedReason);
+    if (this.#stopped) return loaded.generation.database.close();
+    const former = { folder: dirname(this.#databasePath), database: member.state.database };
+    this.#replace(loaded, path).refuseReaders();
+    former.database.close(true);
+    ports.disk.rename(former.folder, aside);
+    for (const folder of [aside, former.folder]) ports.disk.syncDirectory(dirname(folder));
+    this.#goOn();
+    for (const listener of this.#replacedListeners) listener();
+  }
+
+  #replace(loaded: LoadingState, path: string): RetiredState {
+    const { state, hub } = this.#parts.member;
+    this.#pinned.closeAll(replacedReason);
+    this.#removeRetired();
+    hub.flush();
+    const retired = state.replace(loaded);
+    this.#databasePath = path;
+    hub.reset(state.history);
+    return retired;
+  }
+
+  /** Tells the other parts of the member about the new state. */
+  #goOn(): void {
+    const { member, ports, loop, configurationChanged, authChanged } = this.#parts;
+    member.housekeeping.useJobs(ports.startDatabaseJobs(this.#databasePath, member.state));
     member.leases.demote();
     member.space.measureDatabase();
     configurationChanged();
     authChanged();
-    this.#retire(retired, formerPath);
     loop.wake();
   }
 
@@ -243,6 +316,7 @@ export class Snapshots {
   stop(): void {
     this.#stopped = true;
     this.#pinned.stop();
+    this.#restorer.stop();
     this.receiver.stop();
     this.sender.stop();
     this.#closeRetired();

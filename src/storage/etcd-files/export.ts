@@ -9,7 +9,6 @@ import { DamagedStateError } from "../../state/damage";
 import { bumpsOf, bumpsSetting } from "../../state/mvcc/bumps";
 import { encodeInt64 } from "../../state/mvcc/record";
 import { Journal } from "../../state/position";
-import { restoresSetting } from "../../state/restores";
 import { bucketOf, type BucketSource, type Entry, type FilePart, planBoltFile } from "./bolt-writer";
 import { buckets } from "./buckets";
 import { KeyBucket, revisionKey } from "./key-bucket";
@@ -35,7 +34,6 @@ export function planExport(database: Database, step: () => void): { readonly fac
   const named = new Map(settings.map(checkedSetting));
   const keys = new KeyBucket(journal, bumpsOf(named.get(bumpsSetting)), step);
   named.delete(bumpsSetting);
-  named.delete(restoresSetting);
   const auth = takeAuth(named);
   const parts = planBoltFile([
     keys,

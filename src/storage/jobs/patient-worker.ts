@@ -7,6 +7,7 @@ import { dirname } from "node:path";
 import type { ReportProgress, SnapshotFile } from "../../ports";
 import { rowChecksum, RowSum } from "../../row-sum";
 import type { HeldFile } from "./checkpoint-worker";
+import { hashFile } from "./hash-file";
 import { answerJobs, NoRoomError } from "./job-thread";
 import { lowerPriority, Pace } from "./pace";
 
@@ -131,7 +132,8 @@ function examine(
   checked: (share: number) => void = () => {},
   hashed: (bytes: number) => void = () => {},
 ): ExaminedFile {
-  const content = digestOf(path, hashed);
+  const pace = new Pace(unwanted);
+ const content = hashFile(path, (_piece, bytes) => { hashed(bytes); pace.step(); });
   const database = new Database(path, { create: false, readonly: true });
   try {
     const damage = damageOf(database, checked);
@@ -150,26 +152,6 @@ function examine(
     };
   } finally {
     database.close(true);
-  }
-}
-
-function digestOf(path: string, hashed: (bytes: number) => void): { bytes: number; digest: Uint8Array } {
-  const hasher = new Bun.CryptoHasher("sha256");
-  const file = openSync(path, "r");
-  try {
-    const chunk = new Uint8Array(chunkBytes);
-    const pace = new Pace(unwanted);
-    let bytes = 0;
-    for (;;) {
-      const read = readSync(file, chunk, 0, chunkBytes, bytes);
-      if (read === 0) return { bytes, digest: new Uint8Array(hasher.digest()) };
-      hasher.update(chunk.subarray(0, read));
-      bytes += read;
-      hashed(bytes);
-      pace.step();
-    }
-  } finally {
-    closeSync(file);
   }
 }
 

@@ -1,0 +1,104 @@
+/**
+ * Applies the entry of a restore. It makes the next generation from the staged file, while later entries wait.
+ * The entry is committed, so a failure cannot refuse it: it is tried until it works.
+ */
+import { dirname } from "node:path";
+import type { Ports } from "../../ports";
+import type { LoadingState } from "../../state/generation";
+import type { RestoreEntry } from "../../state/graft";
+import { graft } from "../../storage/jobs/graft";
+import { databasePathOf, discardGeneration, generationOf, incomingPathOf, loadInSlices } from "./generations";
+import type { StagedFiles } from "./staged-files";
+
+interface RestorerParts {
+  readonly ports: Ports;
+  readonly dataDirectory: string;
+  readonly files: StagedFiles;
+  readonly databasePath: () => string;
+  /** Resolves when the synced database file has everything that is applied. */
+  readonly checkpoint: () => Promise<void>;
+  /** Replaces the state, and moves the old one to `aside`. */
+  readonly become: (loaded: LoadingState, path: string, aside: string) => Promise<void>;
+  readonly report: (level: "info" | "warn", message: string, fields?: Record<string, unknown>) => void;
+  readonly fatal: (error: unknown) => void;
+}
+
+const firstRetryMs = 250;
+const retryMsMax = 10_000;
+
+export class Restorer {
+  /** The attempt that is under way. It uses the folder of the next generation. Never rejects. */
+  attempt: Promise<void> | undefined;
+  readonly #parts: RestorerParts;
+  readonly #stop = new AbortController();
+  #notBeforeMs = 0;
+  #retryMs = firstRetryMs;
+
+  constructor(parts: RestorerParts) {
+    this.#parts = parts;
+  }
+
+  /** Called in each turn of the loop until the entry is applied. */
+  apply(entry: RestoreEntry): void {
+    if (this.attempt !== undefined || this.#parts.ports.clock.monotonicMs() < this.#notBeforeMs) return;
+    this.attempt = this.#try(entry)
+      .catch((error: unknown) => {
+        // A restart finds out which generation counts.
+        if (!this.#stop.signal.aborted) this.#parts.fatal(error);
+      })
+      .finally(() => (this.attempt = undefined));
+  }
+
+  async #try(entry: RestoreEntry): Promise<void> {
+    const { ports, dataDirectory, files, databasePath, become, report } = this.#parts;
+    const { clock, disk } = ports;
+    const fields = { restore: entry.restore.id, index: entry.index };
+    const startedAtMs = clock.monotonicMs();
+    const next = generationOf(databasePath()) + 1;
+    let loaded: LoadingState;
+    try {
+      loaded = await this.#prepare(entry, next);
+    } catch (error) {
+      if (this.#stop.signal.aborted) return;
+      report("warn", "could not apply a restore yet; later entries wait", { ...fields, error: String(error) });
+      this.#notBeforeMs = clock.monotonicMs() + this.#retryMs;
+      this.#retryMs = Math.min(retryMsMax, 2 * this.#retryMs);
+      return discardGeneration(dataDirectory, next, disk).catch(() => {});
+    }
+    await become(loaded, databasePathOf(dataDirectory, next), files.pathOf(entry.restore.id, "before"));
+    if (this.#stop.signal.aborted) return;
+    this.#retryMs = firstRetryMs;
+    report("info", "replaced the store with a snapshot", {
+      ...fields,
+      source: entry.restore.source,
+      tookMs: Math.round(clock.monotonicMs() - startedAtMs),
+    });
+  }
+
+  async #prepare(entry: RestoreEntry, next: number): Promise<LoadingState> {
+    const { ports, dataDirectory, files, databasePath, checkpoint } = this.#parts;
+    const { clock, disk } = ports;
+    const { signal } = this.#stop;
+    await files.fetch(entry.restore);
+    await checkpoint();
+    await discardGeneration(dataDirectory, next, disk);
+    signal.throwIfAborted();
+    files.checkRoom(entry.restore);
+    const staged = files.pathOf(entry.restore.id, "db");
+    const to = incomingPathOf(dataDirectory, next);
+    disk.makeDirectory(dirname(to));
+    if ((await graft({ entry, staged, running: databasePath(), to }, signal)) !== "grafted") {
+      await disk.removeLater(staged);
+      throw new Error(`${staged} was damaged, and is fetched again`);
+    }
+    const path = databasePathOf(dataDirectory, next);
+    disk.rename(to, path);
+    await disk.syncDirectoryLater(dirname(path));
+    signal.throwIfAborted();
+    return loadInSlices(ports.openDatabase(path), clock, () => signal.throwIfAborted());
+  }
+
+  stop(): void {
+    this.#stop.abort();
+  }
+}

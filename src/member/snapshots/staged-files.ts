@@ -1,0 +1,118 @@
+/**
+ * The folder `restores` of a data directory. `ID.db` is the staged file of a restore, which members fetch from
+ * each other. `ID.before` is the generation that the restore has replaced.
+ */
+import { join } from "node:path";
+import { emptyBytes } from "../../bytes";
+import type { MemberId } from "../../ids";
+import { diskReserveBytes, snapshotPieceBytes } from "../../limits";
+import type { Ports } from "../../ports";
+import type { Restore } from "../../state/restores";
+import { fetchInTime, syncBytes } from "./receiver";
+
+const offerPattern = /^restore-([0-9a-f]{16})$/;
+
+interface Download {
+  doneBytes: number;
+  readonly ended: Promise<void>;
+}
+
+export class StagedFiles {
+  readonly folder: string;
+  readonly #ports: Pick<Ports, "clock" | "disk" | "peers">;
+  readonly #others: () => readonly MemberId[];
+  readonly #downloads = new Map<string, Download>();
+
+  constructor(dataDirectory: string, ports: Ports, others: () => readonly MemberId[]) {
+    this.folder = join(dataDirectory, "restores");
+    this.#ports = ports;
+    this.#others = others;
+  }
+
+  pathOf(id: string, ending: "db" | "part" | "before"): string {
+    return join(this.folder, `${id}.${ending}`);
+  }
+
+  has(id: string, ending: "db" | "part" | "before"): boolean {
+    return this.#ports.disk.list(this.folder).includes(`${id}.${ending}`);
+  }
+
+  /** Reads for another member. Undefined if this is no name of a staged file, and empty if it is not here. */
+  readPiece(name: string, offset: number, bytesMax: number): Uint8Array | undefined {
+    const id = offerPattern.exec(name)?.[1];
+    if (id === undefined) return undefined;
+    if (!this.has(id, "db")) return emptyBytes;
+    const file = this.#ports.disk.open(this.pathOf(id, "db"), "read");
+    try {
+      return file.read(offset, Math.min(bytesMax, snapshotPieceBytes));
+    } finally {
+      file.close();
+    }
+  }
+
+  fetchedBytes({ id, bytes }: Restore): number {
+    return this.#downloads.get(id)?.doneBytes ?? (this.has(id, "db") ? bytes : 0);
+  }
+
+  /** Throws unless there is room for the staged file, and for the copy that becomes the database. */
+  checkRoom({ id, bytes }: Restore): void {
+    const { disk } = this.#ports;
+    disk.makeDirectory(this.folder);
+    const neededBytes = (this.has(id, "db") ? 1 : 2) * bytes + diskReserveBytes;
+    const freeBytes = disk.freeBytes(this.folder);
+    if (freeBytes < neededBytes) {
+      throw new Error(`${neededBytes} bytes have to be free in ${this.folder}, and ${freeBytes} are`);
+    }
+  }
+
+  /** Resolves when the whole file is on this member's disk. Any member that has it may send it. */
+  async fetch(restore: Restore): Promise<void> {
+    const { id } = restore;
+    if (!this.#downloads.has(id) && !this.has(id, "db")) {
+      const ended = this.#fetchFromAny(restore).finally(() => this.#downloads.delete(id));
+      this.#downloads.set(id, { doneBytes: 0, ended });
+    }
+    await this.#downloads.get(id)?.ended;
+  }
+
+  async #fetchFromAny(restore: Restore): Promise<void> {
+    const { disk } = this.#ports;
+    const { id } = restore;
+    const removePart = async () => this.has(id, "part") && disk.removeLater(this.pathOf(id, "part"));
+    await removePart();
+    this.checkRoom(restore);
+    const failures = new Set<string>();
+    for (const from of this.#others()) {
+      try {
+        await this.#download(restore, from);
+        disk.rename(this.pathOf(id, "part"), this.pathOf(id, "db"));
+        return await disk.syncDirectoryLater(this.folder);
+      } catch (error) {
+        failures.add(String(error));
+        await removePart();
+      }
+    }
+    throw new Error([`no member sent ${this.pathOf(id, "db")}`, ...failures].join("; "));
+  }
+
+  async #download({ id, bytes, sha256 }: Restore, from: MemberId): Promise<void> {
+    const hasher = new Bun.CryptoHasher("sha256");
+    const file = this.#ports.disk.open(this.pathOf(id, "part"), "create");
+    try {
+      for (let offset = 0, synced = 0; offset < bytes;) {
+        const piece = await fetchInTime(this.#ports, from, `restore-${id}`, offset, snapshotPieceBytes);
+        if (piece.length === 0) throw new Error("the sender does not have it");
+        file.write(offset, piece);
+        hasher.update(piece);
+        offset += piece.length;
+        this.#downloads.get(id)!.doneBytes = offset;
+        if (offset - synced < syncBytes && offset < bytes) continue;
+        await file.sync();
+        synced = offset;
+      }
+    } finally {
+      file.close();
+    }
+    if (hasher.digest("hex") !== sha256) throw new Error("the file that came has another SHA-256");
+  }
+}

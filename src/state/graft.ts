@@ -1,0 +1,94 @@
+/**
+ * Applies the entry of a restore: turns a snapshot's database into the next state of a running cluster. Every
+ * member does so with the same file, so a change here needs a new feature level.
+ */
+import type { Database } from "bun:sqlite";
+import { assert } from "../assert";
+import type { LogIndex, Term } from "../ids";
+import { RowSum } from "../row-sum";
+import { ClusterTable } from "./cluster-table";
+import { Journal } from "./position";
+import { RecordTable } from "./record-table";
+import { type Restore, restoreKind } from "./restores";
+import { TimeMarks } from "./time-marks";
+
+/**
+ * How far the revision rises above those of both states. A watcher that has seen everything waits for the
+ * next revision, so that one must be compacted too.
+ */
+const revisionGap = 1_000;
+
+const usersSettings = "(name = 'auth' OR name GLOB 'auth *')";
+/** Settings about the revisions of one history. Neither history goes on. */
+const historySettings = `(name = 'bumps' OR name GLOB '~*' OR name GLOB 'moment:*' OR name GLOB 'record:[[]"moment",*')`;
+
+export interface RestoreEntry {
+  readonly restore: Restore;
+  readonly index: LogIndex;
+  readonly term: Term;
+  readonly atMs: number;
+}
+
+/**
+ * Keys and leases stay those of `snapshot`. Members, alarms, settings and the results of idempotent writes are
+ * taken from `running`, which has applied the entry before and is only read.
+ */
+export function graftState(snapshot: Database, running: Database, { restore, index, term, atMs }: RestoreEntry): void {
+  const before = new Journal(running).position;
+  assert(before.appliedIndex === index - 1, `entry ${index} does not follow ${before.appliedIndex}`);
+  const journal = new Journal(snapshot);
+  const { position } = journal;
+  journal.write(0);
+  const replaced = restore.withUsers ? `NOT ${usersSettings}` : "true";
+  for (const table of ["members", "alarms", "kept_results"]) {
+    removeRows(journal, table, "true");
+    copyRows(running, journal, table, "true");
+  }
+  removeRows(journal, "settings", replaced);
+  copyRows(running, journal, "settings", `${replaced} AND NOT ${historySettings}`);
+  // The new revision needs a later time than all others, whatever clock the snapshot's cluster had.
+  removeRows(journal, "time_marks", `time_ms >= ${atMs} OR revision > ${position.revision}`);
+
+  const revision = Math.max(before.revision, position.revision) + revisionGap;
+  new TimeMarks(journal).written(revision, atMs, -1);
+  const { settings } = new ClusterTable(journal);
+  settings.load(new RowSum());
+  if (restore.withUsers) {
+    // Logins are valid for one auth revision, so it must rise above those of both states.
+    const [own, other] = [authOf(snapshot), authOf(running)];
+    settings.set("auth", `${own.state} ${(own.revision > other.revision ? own.revision : other.revision) + 1n}`);
+  }
+  const records = new RecordTable(settings);
+  records.load();
+  const done: Restore = { ...restore, done: { index, revisionBefore: before.revision, revision, atMs } };
+  records.put(restoreKind, restore.id, JSON.stringify(done));
+
+  position.revision = revision;
+  position.compactedRevision = revision;
+  position.appliedIndex = index;
+  position.appliedTerm = term;
+  journal.committedIndex = 0;
+  journal.commit();
+}
+
+function removeRows({ database, position }: Journal, table: string, condition: string): void {
+  const removed = database.query(`DELETE FROM ${table} WHERE ${condition} RETURNING checksum`).values() as [number][];
+  for (const [checksum] of removed) position.rows.subtract(checksum);
+}
+
+type Row = Record<string, string | number | Uint8Array> & { readonly checksum: number };
+
+function copyRows(from: Database, { database, position }: Journal, table: string, condition: string): void {
+  const rows = from.query<Row, []>(`SELECT * FROM ${table} WHERE ${condition} ORDER BY rowid`);
+  const insert = database.query(`INSERT INTO ${table} VALUES (${rows.columnNames.map(() => "?").join()})`);
+  for (const row of rows.iterate()) {
+    insert.run(...Object.values(row));
+    position.rows.add(row.checksum);
+  }
+}
+
+function authOf(database: Database): { readonly state: string; readonly revision: bigint } {
+  const row = database.query<{ value: string }, []>("SELECT value FROM settings WHERE name = 'auth'").get();
+  const [state = "off", revision = "1"] = row?.value.split(" ") ?? [];
+  return { state, revision: BigInt(revision) };
+}

@@ -1,0 +1,54 @@
+/**
+ * What all members know about restores of the running cluster: one named record for each.
+ * `member/snapshots/README.md` has the steps.
+ */
+import type { LogIndex, Revision } from "../ids";
+import type { Command } from "../proto/gen/keelson/command_pb";
+import type { RecordTable } from "./record-table";
+
+export const restoreKind = "restore";
+
+export interface Restore {
+  readonly id: string;
+  /** The member that hands out the staged file and proposes the command, in hexadecimal. */
+  readonly coordinator: string;
+  /** Where the snapshot came from, for people. */
+  readonly source: string;
+  readonly snapshotRevision: Revision;
+  /** Size and SHA-256 of the staged file, which is the snapshot as a state database. */
+  readonly bytes: number;
+  readonly sha256: string;
+  /** Whether users, roles and the switch of authentication come from the snapshot too. */
+  readonly withUsers: boolean;
+  /** Set by the entry that replaces the store. */
+  readonly done?: {
+    readonly index: LogIndex;
+    readonly revisionBefore: Revision;
+    readonly revision: Revision;
+    readonly atMs: number;
+  };
+  /** The state from before is no longer kept. */
+  readonly confirmed?: true;
+  /** No log has the entry any more, so nobody needs the staged file. */
+  readonly released?: true;
+}
+
+export interface StoredRestore {
+  readonly restore: Restore;
+  /** The version of its record. */
+  readonly version: number;
+}
+
+export function storedRestores(records: RecordTable): StoredRestore[] {
+  return records.list(restoreKind).map(({ value, version }) => ({ restore: JSON.parse(value) as Restore, version }));
+}
+
+export function storedRestore(records: RecordTable, id: string): StoredRestore | undefined {
+  return storedRestores(records).find(({ restore }) => restore.id === id);
+}
+
+/** The restore that a command carries out. Undefined if it was given up, or is done already. */
+export function dueRestore(records: RecordTable, { operation }: Command): Restore | undefined {
+  const restore = operation.case === "restore" ? storedRestore(records, operation.value.id)?.restore : undefined;
+  return restore?.done === undefined ? restore : undefined;
+}

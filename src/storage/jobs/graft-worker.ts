@@ -1,0 +1,41 @@
+/** The Worker that makes the database with which a restore replaces the state. Writes wait for it, so it hurries. */
+import { Database } from "bun:sqlite";
+import { closeSync, fdatasyncSync, openSync, writeFileSync } from "node:fs";
+import { graftState, type RestoreEntry } from "../../state/graft";
+import { hashFile } from "./hash-file";
+import { answerJobs } from "./job-thread";
+import { endIfUnwanted } from "./pace";
+
+export interface GraftJob {
+  readonly entry: RestoreEntry;
+  readonly staged: string;
+  readonly running: string;
+  readonly to: string;
+}
+
+export type GraftOutcome = "grafted" | "staged file is damaged";
+
+/** A single sync at the end would delay the syncs of the log for seconds. */
+const syncBytes = 16 * 1024 ** 2;
+
+answerJobs(({ entry, staged, running, to }: GraftJob, _tell, unwanted): GraftOutcome => {
+  const file = openSync(to, "wx", 0o600);
+  try {
+    const { digest } = hashFile(staged, (piece, doneBytes) => {
+      endIfUnwanted(unwanted);
+      writeFileSync(file, piece);
+      if (doneBytes % syncBytes === 0) fdatasyncSync(file);
+    });
+    if (digest.toHex() !== entry.restore.sha256) return "staged file is damaged";
+    fdatasyncSync(file);
+  } finally {
+    closeSync(file);
+  }
+  using before = new Database(running, { create: false, readwrite: true });
+  before.run("PRAGMA busy_timeout = 5000; PRAGMA query_only = ON");
+  using database = new Database(to, { create: false, readwrite: true });
+  // The file is renamed next, so nothing of it may stay in a WAL.
+  database.run("PRAGMA journal_mode = DELETE; PRAGMA synchronous = FULL");
+  graftState(database, before, entry);
+  return "grafted";
+});

@@ -1,0 +1,15 @@
+/** Starts the Worker that applies the entry of a restore to a copy of its staged file. */
+import type { GraftJob, GraftOutcome } from "./graft-worker";
+import { JobThread } from "./job-thread";
+
+export async function graft(job: GraftJob, stopped: AbortSignal): Promise<GraftOutcome> {
+  const worker = new JobThread<GraftJob>(new Worker(new URL("./graft-worker.ts", import.meta.url)));
+  const close = () => worker.close("the member stops");
+  stopped.addEventListener("abort", close);
+  try {
+    return await worker.run<GraftOutcome>(job);
+  } finally {
+    stopped.removeEventListener("abort", close);
+    close();
+  }
+}
