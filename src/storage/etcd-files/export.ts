@@ -3,20 +3,25 @@ import type { Database } from "bun:sqlite";
 import { fromBinary } from "@bufbuild/protobuf";
 import { emptyBytes } from "../../bytes";
 import type { Revision } from "../../ids";
-import { MemberSchema } from "../../proto/gen/etcd/rpc_pb";
+import { type AlarmMember, AlarmMemberSchema, MemberSchema } from "../../proto/gen/etcd/rpc_pb";
 import { rowChecksum } from "../../row-sum";
 import { DamagedStateError } from "../../state/damage";
 import { bumpsOf, bumpsSetting } from "../../state/mvcc/bumps";
 import { encodeInt64 } from "../../state/mvcc/record";
 import { Journal } from "../../state/position";
 import { bucketOf, type BucketSource, type Entry, type FilePart, planBoltFile } from "./bolt-writer";
-import { buckets } from "./buckets";
+import { authKeys, buckets, metaKeys } from "./buckets";
 import { KeyBucket, revisionKey } from "./key-bucket";
 import { ownBucket, type OwnFacts, type ResultRow } from "./own-bucket";
 
 /** The tables besides `revisions` and `position`. Members and alarms belong to one cluster, and stay behind. */
 export const otherTables = ["alarms", "kept_results", "leases", "members", "settings", "time_marks"] as const;
 const timePageRows = 5_000;
+
+export interface ExportFacts extends OwnFacts {
+  /** Raised at that entry. They are not in the file, but decide how the next entries are applied. */
+  readonly alarms: readonly AlarmMember[];
+}
 
 type LeaseRow = [id: Uint8Array, granted: number, remaining: number, checksum: number];
 type SettingRow = [name: string, value: string, checksum: number];
@@ -26,8 +31,8 @@ type SettingRow = [name: string, value: string, checksum: number];
  * `step` is called often, and never within a transaction.
  * @throws {DamagedStateError} when rows are missing or altered. Making a part may throw it too.
  */
-export function planExport(database: Database, step: () => void): { readonly facts: OwnFacts; readonly parts: readonly FilePart[] } {
-  const { journal, leases, settings, results, members, sums } = database.transaction(copyChangingRows)(database);
+export function planExport(database: Database, step: () => void): { readonly facts: ExportFacts; readonly parts: readonly FilePart[] } {
+  const { journal, leases, settings, results, members, alarms, sums } = database.transaction(copyChangingRows)(database);
   journal.readsAlone = true;
   const { appliedIndex, appliedTerm, revision, compactedRevision, sweptRevision, rows } = journal.position;
   const facts = { appliedIndex, appliedTerm, revision, compactedRevision, members };
@@ -40,15 +45,15 @@ export function planExport(database: Database, step: () => void): { readonly fac
     metaBucket(compactedRevision, sweptRevision),
     bucketOf(buckets.lease, leases.map(leaseEntry)),
     ...auth,
-    ...["alarm", "cluster", "members", "members_removed"].map((name) => bucketOf(name, [])),
-    ownBucket({ facts, results, settings: named, times: timesUpTo(database, revision, step) }),
+    ...[buckets.alarm, buckets.cluster, buckets.members, buckets.removedMembers].map((name) => bucketOf(name, [])),
+    ownBucket({ facts, results: results.map(checkedResult), settings: named, times: timesUpTo(database, revision, step) }),
   ]);
   const count = sums.reduce((total, table) => total + table[0], keys.found.count);
   if (count !== rows.count) throw new DamagedStateError(`${count} rows were found where ${rows.count} were written`);
   if (sums.reduce((total, table) => total + table[1], keys.found.sum) >>> 0 !== rows.sum) {
     throw new DamagedStateError("its rows are not those that were written");
   }
-  return { facts, parts };
+  return { facts: { ...facts, alarms }, parts };
 }
 
 /** These rows change in place, so they are copied together with the position. All other work comes later. */
@@ -62,10 +67,17 @@ function copyChangingRows(database: Database) {
     members: all<[Uint8Array]>("SELECT member FROM members WHERE removed = 0 ORDER BY id").map(
       ([member]) => fromBinary(MemberSchema, member).name,
     ),
+    alarms: all<[Uint8Array]>("SELECT alarm FROM alarms").map(([alarm]) => fromBinary(AlarmMemberSchema, alarm)),
     sums: otherTables.flatMap((table) =>
       all<[count: number, sum: number]>(`SELECT count(*), coalesce(sum(checksum), 0) & 0xffffffff FROM ${table}`),
     ),
   };
+}
+
+function checkedResult(row: ResultRow): ResultRow {
+  const [key, timeMs, hash, result, checksum] = row;
+  if (rowChecksum(Buffer.concat([key, hash, result]), timeMs, key.length) === checksum) return row;
+  throw new DamagedStateError("a kept result does not match its checksum");
 }
 
 function checkedSetting([name, value, checksum]: SettingRow): [string, string] {
@@ -74,8 +86,8 @@ function checkedSetting([name, value, checksum]: SettingRow): [string, string] {
 }
 
 /** A compaction whose rows are not all removed yet is written as unfinished. etcd finishes it at its start. */
-function metaBucket(scheduledCompactRev: Revision, finishedCompactRev: Revision): BucketSource {
-  const known = Object.entries({ scheduledCompactRev, finishedCompactRev }).filter(([, main]) => main >= 0);
+function metaBucket(scheduled: Revision, finished: Revision): BucketSource {
+  const known = Object.entries({ [metaKeys.scheduledCompaction]: scheduled, [metaKeys.finishedCompaction]: finished }).filter(([, main]) => main >= 0);
   return bucketOf(buckets.meta, known.map(([name, main]) => [Buffer.from(name), revisionKey(main)]));
 }
 
@@ -103,8 +115,8 @@ function takeAuth(settings: Map<string, string>): BucketSource[] {
   revision.writeBigUInt64BE(BigInt(number));
   return [
     bucketOf(buckets.auth, [
-      [Buffer.from("authEnabled"), Uint8Array.of(state === "on" ? 1 : 0)],
-      [Buffer.from("authRevision"), revision],
+      [Buffer.from(authKeys.enabled), Uint8Array.of(state === "on" ? 1 : 0)],
+      [Buffer.from(authKeys.revision), revision],
     ]),
     bucketOf(buckets.users, take("auth user ")),
     bucketOf(buckets.roles, take("auth role ")),

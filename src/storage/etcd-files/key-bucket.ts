@@ -12,11 +12,9 @@ import { parseRecord, RecordFields } from "../../state/mvcc/record";
 import { RevisionRows } from "../../state/mvcc/revision-rows";
 import type { Journal } from "../../state/position";
 import type { BucketSource, Elements } from "./bolt-writer";
-import { buckets } from "./buckets";
+import { buckets, revisionKeyBytes, tombstoneMark } from "./buckets";
 
-const revisionKeyBytes = 17;
 const separator = "_".charCodeAt(0);
-const tombstoneMark = "t".charCodeAt(0);
 /** What an element needs beyond its stored row. A tombstone needs less, because etcd leaves its revision out. */
 const extraBytes = revisionKeyBytes - sealOverheadBytes;
 /** So many row numbers are measured with one statement. */

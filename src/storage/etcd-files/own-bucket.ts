@@ -11,6 +11,7 @@ import type { LogIndex, Revision, Term } from "../../ids";
 import type { Journal } from "../../state/position";
 import type { SettingsTable } from "../../state/settings-table";
 import { TimeMarks } from "../../state/time-marks";
+import { BadSnapshot } from "../bad-snapshot";
 import type { BoltReader } from "./bolt-reader";
 import { bucketOf, type BucketSource, type Entry } from "./bolt-writer";
 
@@ -68,27 +69,23 @@ function entriesOf<Row>(kind: string, rows: Iterable<Row>, jsonOf: (row: Row) =>
   return entries;
 }
 
-/** Where a file stands, by etcd's buckets. */
-interface FileRevisions {
-  /** The revision of the newest record that has a key. */
-  readonly written: Revision;
-}
-
 /**
  * Undefined if Keelson did not write the file, or if an etcd has since written to it. etcd carries the bucket
- * along unchanged, so it would then tell wrong times and results. Throws for a newer format.
+ * along unchanged, so it would then tell wrong times and results. `written` is the revision of the newest
+ * record that has a key.
+ * @throws {BadSnapshot} for a newer format.
  */
-export function ownFacts(reader: BoltReader, { written }: FileRevisions): OwnFacts | undefined {
+export function ownFacts(reader: BoltReader, written: Revision): OwnFacts | undefined {
   const value = reader.get(bucketName, factsKey);
   if (value === undefined) return undefined;
-  const facts = JSON.parse(value.toString()) as OwnFacts & { readonly format: number };
+  const facts = parse(reader, value) as OwnFacts & { readonly format: number };
   if (facts.format > format) {
-    throw new Error(
-      `it has format ${facts.format}, written by a newer Keelson; this build knows formats up to ${format}: use the newer version`,
+    throw new BadSnapshot(
+      `${reader.path} has format ${facts.format}, written by a newer Keelson; this build knows formats up to ${format}: use the newer version`,
     );
   }
   const numbers = [facts.appliedIndex, facts.appliedTerm, facts.revision, facts.compactedRevision];
-  if (!numbers.every(Number.isSafeInteger) || !Array.isArray(facts.members)) throw damaged("facts");
+  if (!numbers.every(Number.isSafeInteger) || !Array.isArray(facts.members)) throw damaged(reader);
   return written <= facts.revision ? facts : undefined;
 }
 
@@ -105,13 +102,13 @@ export function restoreOwnBucket(reader: BoltReader, facts: OwnFacts, journal: J
   for (const { key, value } of reader.entries(bucketName)) {
     const [kind] = key.toString().split("/");
     if (kind === "times") {
-      for (const step of rowsOf(kind, value, 0, 0)) times.written((revision += step[0]), (timeMs += step[1]), -1);
+      for (const step of rowsOf(reader, value, 0, 0)) times.written((revision += step[0]), (timeMs += step[1]), -1);
     } else if (kind === "settings") {
-      for (const [name, text] of rowsOf(kind, value, "", "")) {
+      for (const [name, text] of rowsOf(reader, value, "", "")) {
         if (hasMoments || !momentSetting.test(name)) settings.set(name, text);
       }
     } else if (kind === "results") {
-      for (const [name, atMs, hash, result, checksum] of rowsOf(kind, value, "", 0, "", "", 0)) {
+      for (const [name, atMs, hash, result, checksum] of rowsOf(reader, value, "", 0, "", "", 0)) {
         journal.write(result.length);
         addResult.run(Uint8Array.fromBase64(name), atMs, Uint8Array.fromBase64(hash), Uint8Array.fromBase64(result), checksum);
         position.rows.add(checksum);
@@ -123,13 +120,21 @@ export function restoreOwnBucket(reader: BoltReader, facts: OwnFacts, journal: J
 const momentSetting = /^(?:~?moment:|record:\["moment",)/;
 
 /** Parses rows whose cells must have the types of `example`. */
-function rowsOf<Row extends unknown[]>(kind: string, value: Buffer, ...example: Row): Row[] {
-  const rows: unknown = JSON.parse(value.toString());
+function rowsOf<Row extends unknown[]>(reader: BoltReader, value: Buffer, ...example: Row): Row[] {
+  const rows = parse(reader, value);
   const fits = (row: unknown) => Array.isArray(row) && example.every((cell, at) => typeof row[at] === typeof cell);
-  if (!Array.isArray(rows) || !rows.every(fits)) throw damaged(kind);
+  if (!Array.isArray(rows) || !rows.every(fits)) throw damaged(reader);
   return rows as Row[];
 }
 
-function damaged(kind: string): Error {
-  return new Error(`the ${kind} in its bucket ${bucketName} cannot be read`);
+function parse(reader: BoltReader, value: Buffer): unknown {
+  try {
+    return JSON.parse(value.toString()) ?? {};
+  } catch {
+    throw damaged(reader);
+  }
+}
+
+function damaged({ path }: BoltReader): BadSnapshot {
+  return new BadSnapshot(`${path} is damaged: its bucket ${bucketName} cannot be read`);
 }

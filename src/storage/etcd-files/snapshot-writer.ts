@@ -3,8 +3,7 @@ import type { Database } from "bun:sqlite";
 import { closeSync, fdatasyncSync, fsyncSync, openSync, rmSync, writeFileSync } from "node:fs";
 import type { ReportProgress } from "../../ports";
 import type { FilePart } from "./bolt-writer";
-import { planExport } from "./export";
-import type { OwnFacts } from "./own-bucket";
+import { type ExportFacts, planExport } from "./export";
 
 const digestBytes = 32;
 /**
@@ -13,7 +12,7 @@ const digestBytes = 32;
  */
 const syncBytes = 4 * 1024 ** 2;
 
-export interface WrittenFacts extends OwnFacts {
+export interface WrittenFacts extends ExportFacts {
   /** The size of the whole file, with its SHA-256. */
   readonly bytes: number;
 }
