@@ -6,6 +6,8 @@ import type { ConfigurationChange, Entry } from "../consensus/types";
 import { refuse } from "../errors";
 import { toCounter, type MemberId } from "../ids";
 import type { Command } from "../proto/gen/keelson/command_pb";
+import type { RestoreEntry } from "../state/graft";
+import { dueRestore } from "../state/restores";
 import type { Applied, ApplyResult, AuthResult } from "../state/results";
 import type { StateMachine } from "../state/state-machine";
 import type { WatchHub } from "../watch/hub";
@@ -25,6 +27,8 @@ interface ApplierHost {
   configurationChanged(): void;
   /** Users, roles or permissions changed, or somebody logged in. */
   authChanged(result: AuthResult): void;
+  /** Works towards replacing the state, and wakes the loop when it has. */
+  restore(entry: RestoreEntry): void;
   /** Applying an entry took longer than `warningApplyMs`. */
   slow(fields: SlowApplyFields): void;
 }
@@ -91,6 +95,8 @@ export class Applier {
     if (host.holding()) return "hold";
     if (this.#long !== undefined) {
       assert(this.#long.entry === entry, "another entry was offered while one is being applied");
+      if (this.#long.command?.operation.case === "restore")
+        return this.#restore(this.#long, this.#long.command);
       return this.#finish(this.#long, state.resume());
     }
     proposals.termApplied(entry.term);
@@ -103,7 +109,29 @@ export class Applier {
     const command = proposal?.command ?? commandOf(entry);
     if (proposal === undefined && proposals.anyForwarded) proposal = this.#forwarded(command);
     const work = { entry, proposal, command, startedAtMs };
+    if (command?.operation.case === "restore") return this.#restore(work, command);
     return this.#finish(work, state.apply(entry.index, entry.term, command));
+  }
+
+  /** A restore is applied outside the state: another one takes its place, which contains the entry. */
+  #restore(work: ApplyInProgress, command: Command): "done" | "again" | "hold" {
+    const { state, leases, host } = this.#parts;
+    const { index, term } = work.entry;
+    if (state.appliedIndex === index) {
+      // As after the first entry of a term, a leader begins to time the leases that it finds.
+      return this.#finish(work, {
+        pending: false,
+        result: { kind: "nothing", revision: state.revision },
+        changes: undefined,
+      });
+    }
+    const restore = dueRestore(state.records, command);
+    if (restore === undefined) return this.#finish(work, state.apply(index, term, command));
+    this.#long = work;
+    // Nobody can renew a lease meanwhile, so none may expire.
+    leases.demote();
+    host.restore({ restore, index, term, atMs: Number(command.proposedAtMs) });
+    return "hold";
   }
 
   /** Finds the proposal of this member that was forwarded to the leader and became this entry. */

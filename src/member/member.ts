@@ -239,6 +239,7 @@ export class Member {
       warningApplyMs: options.warningApplyMs,
       host: {
         holding: () => this.housekeeping.holding,
+        restore: (entry) => this.snapshots.restore(entry),
         compacted: () => this.housekeeping.compact(),
         configurationChanged: () => this.#configurationChanged(),
         authChanged: (result) => this.#authChanged(result),

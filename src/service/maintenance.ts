@@ -1,5 +1,4 @@
 /** The Maintenance service (E13–E15). */
-import { createHash } from "node:crypto";
 import { create } from "@bufbuild/protobuf";
 import { GrpcCode, refuse, StoreError } from "../errors";
 import { toCounter } from "../ids";
@@ -33,6 +32,7 @@ import {
   StatusResponseSchema,
 } from "../proto/gen/etcd/rpc_pb";
 import type { HashAnswer } from "../state/mvcc/hash-kv";
+import type { PinnedSnapshot } from "../storage/jobs/pinned-snapshot";
 import type { Call, ServerStream } from "../api/call";
 import { etcdClusterVersion, etcdLevel } from "../version";
 import { Gate } from "../api/gate";
@@ -43,6 +43,7 @@ const hashSliceRows = 2_000;
 /** The bytes of the database in one message of a snapshot stream, and the bytes read from disk at once. */
 const blobBytes = 32 * 1024;
 const pieceBytes = 32 * blobBytes;
+const digestBytes = 32;
 /** The versions that etcd accepts as the target of a downgrade: "3.5", or a full version. */
 const downgradeVersion = /^\d+\.\d+(\.\d+(-[\w.-]+)?(\+[\w.-]+)?)?$/;
 
@@ -60,8 +61,8 @@ const hashesMax = 2;
 export class MaintenanceService {
   readonly #member: Member;
   /**
-   * Limits the snapshots that are sent at the same time. Each one needs a Worker thread, and disk space for
-   * what changes in the database while it is sent.
+   * Limits the snapshots that are sent at the same time. Each one needs a Worker thread, and keeps
+   * compaction from removing rows.
    */
   readonly #snapshots = new Gate(snapshotsMax, waitingSnapshotsMax);
   readonly #hashes = new Gate(hashesMax, waitingRangesMax);
@@ -206,7 +207,7 @@ export class MaintenanceService {
   }
 
   /**
-   * Sends the database in its current state, in parts, and then its SHA-256. As in
+   * Sends the current state as a database of etcd, in parts, and then its SHA-256. As in
    * etcd, the headers are not set.
    */
   async snapshot(
@@ -223,39 +224,32 @@ export class MaintenanceService {
     call: Call,
   ): Promise<void> {
     if (this.#member.stopping) throw refuse("stopped");
-    const heldAtMs = this.#member.monotonicMs();
-    const image = await this.#member.housekeeping.holdImage();
-    call.onCancel(() => image.close());
+    let snapshot: PinnedSnapshot | undefined;
     try {
-      // Checks the rows while the data is being sent. The client gets the digest only if the check succeeds.
-      const sound = image.checkRows();
-      sound.catch(() => {});
-      const digest = createHash("sha256");
-      let next = image.read(0, pieceBytes);
+      snapshot = await this.#member.snapshots.pin((listener) => call.onCancel(listener));
+      const databaseBytes = snapshot.bytes - digestBytes;
+      let next = snapshot.read(0, pieceBytes);
       let offset = 0;
       const stalled = this.#whenStalled(() => offset, call);
-      while (offset < image.bytes) {
-        const piece = await next;
-        next = image.read(offset + piece.length, pieceBytes);
+      while (offset < databaseBytes) {
+        const piece = (await next).subarray(0, databaseBytes - offset);
+        next = snapshot.read(offset + piece.length, pieceBytes);
         next.catch(() => {});
-        digest.update(piece);
         for (let at = 0; at < piece.length; at += blobBytes) {
           const blob = piece.subarray(at, at + blobBytes);
           offset += blob.length;
-          if (!this.#send(stream, blob, image.bytes - offset)) {
+          if (!this.#send(stream, blob, databaseBytes - offset)) {
             await Promise.race([stream.drained(), stalled]);
           }
         }
       }
-      await sound;
-      this.#send(stream, digest.digest(), 0);
+      this.#send(stream, await snapshot.digest(), 0);
     } catch (error) {
       if (this.#member.stopping) throw refuse("stopped");
       if (call.canceled) throw refuse("canceled");
       throw error;
     } finally {
-      image.close();
-      this.#member.options.observer?.snapshotTaken(this.#member.monotonicMs() - heldAtMs);
+      snapshot?.close();
     }
   }
 

@@ -30,7 +30,10 @@ function members(takeSnapshotFile: TakeSnapshotFile, ids: readonly bigint[]): Sn
       call: (to: bigint, _method: string, body: Uint8Array) => answers.get(to)!(id, body),
       snapshots: {
         pin: async (onCancel: OnCancel) => ({
-          bytes: 0, revision: 7, appliedIndex: 5, close() {},
+          bytes: 0,
+          revision: 7,
+          appliedIndex: 5,
+          close() {},
           async writeFile(path: string) {
             const { bytes, digest } = await takeSnapshotFile(path, onCancel);
             this.bytes = bytes;

@@ -376,7 +376,10 @@ export class Snapshots {
     this.#writingBytes += snapshot.bytes;
     try {
       refuseWithoutRoom(this.#directory, this.#writingBytes);
-      return { snapshot, digest: await snapshot.writeFile(path, (done, total) => context.progress(done, total)) };
+      return {
+        snapshot,
+        digest: await snapshot.writeFile(path, (done, total) => context.progress(done, total)),
+      };
     } finally {
       this.#writingBytes -= snapshot.bytes;
       snapshot.close();

@@ -29,6 +29,7 @@ import type { Moments } from "./moments";
 import { missingConfirmation } from "./protected-prefixes";
 import type { Rollbacks } from "./rollbacks";
 import type { RecordTable } from "./record-table";
+import { dueRestore } from "./restores";
 import type { ApplyResult } from "./results";
 import type { TimeMarks } from "./time-marks";
 import { deleteRange, resolvePut, type Slice, spend, type Steps, TxnRun } from "./txn";
@@ -134,6 +135,12 @@ function applyOperation(
       return { kind: "cluster-version", revision: store.revision, version: operation.value.version };
     case "auth":
       return changeAuth(context, operation.value);
+    case "restore":
+      assert(
+        dueRestore(context.records, command) === undefined,
+        "the store was replaced by a snapshot here, which a log alone cannot repeat",
+      );
+      return refused(store, "recordChanged");
     case "record":
       return changeRecord(context, operation.value);
     case "nameMoment": {

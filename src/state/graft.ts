@@ -33,7 +33,11 @@ export interface RestoreEntry {
  * Keys and leases stay those of `snapshot`. Members, alarms, settings and the results of idempotent writes are
  * taken from `running`, which has applied the entry before and is only read.
  */
-export function graftState(snapshot: Database, running: Database, { restore, index, term, atMs }: RestoreEntry): void {
+export function graftState(
+  snapshot: Database,
+  running: Database,
+  { restore, index, term, atMs }: RestoreEntry,
+): void {
   const before = new Journal(running).position;
   assert(before.appliedIndex === index - 1, `entry ${index} does not follow ${before.appliedIndex}`);
   const journal = new Journal(snapshot);
@@ -56,7 +60,10 @@ export function graftState(snapshot: Database, running: Database, { restore, ind
   if (restore.withUsers) {
     // Logins are valid for one auth revision, so it must rise above those of both states.
     const [own, other] = [authOf(snapshot), authOf(running)];
-    settings.set("auth", `${own.state} ${(own.revision > other.revision ? own.revision : other.revision) + 1n}`);
+    settings.set(
+      "auth",
+      `${own.state} ${(own.revision > other.revision ? own.revision : other.revision) + 1n}`,
+    );
   }
   const records = new RecordTable(settings);
   records.load();
@@ -72,7 +79,9 @@ export function graftState(snapshot: Database, running: Database, { restore, ind
 }
 
 function removeRows({ database, position }: Journal, table: string, condition: string): void {
-  const removed = database.query(`DELETE FROM ${table} WHERE ${condition} RETURNING checksum`).values() as [number][];
+  const removed = database.query(`DELETE FROM ${table} WHERE ${condition} RETURNING checksum`).values() as [
+    number,
+  ][];
   for (const [checksum] of removed) position.rows.subtract(checksum);
 }
 

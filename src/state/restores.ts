@@ -39,16 +39,19 @@ export interface StoredRestore {
   readonly version: number;
 }
 
-export function storedRestores(records: RecordTable): StoredRestore[] {
-  return records.list(restoreKind).map(({ value, version }) => ({ restore: JSON.parse(value) as Restore, version }));
+export function storedRestores(records: Pick<RecordTable, "list">): StoredRestore[] {
+  return records
+    .list(restoreKind)
+    .map(({ value, version }) => ({ restore: JSON.parse(value) as Restore, version }));
 }
 
-export function storedRestore(records: RecordTable, id: string): StoredRestore | undefined {
+export function storedRestore(records: Pick<RecordTable, "list">, id: string): StoredRestore | undefined {
   return storedRestores(records).find(({ restore }) => restore.id === id);
 }
 
 /** The restore that a command carries out. Undefined if it was given up, or is done already. */
-export function dueRestore(records: RecordTable, { operation }: Command): Restore | undefined {
-  const restore = operation.case === "restore" ? storedRestore(records, operation.value.id)?.restore : undefined;
+export function dueRestore(records: Pick<RecordTable, "list">, { operation }: Command): Restore | undefined {
+  const restore =
+    operation.case === "restore" ? storedRestore(records, operation.value.id)?.restore : undefined;
   return restore?.done === undefined ? restore : undefined;
 }

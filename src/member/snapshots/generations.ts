@@ -115,7 +115,11 @@ export async function removeOtherGenerations(
  * Builds the key index in slices, so that other work can run in between. `check` may end it by throwing. The
  * database is closed after an error.
  */
-export async function loadInSlices(database: Database, clock: Clock, check: () => void): Promise<LoadingState> {
+export async function loadInSlices(
+  database: Database,
+  clock: Clock,
+  check: () => void,
+): Promise<LoadingState> {
   try {
     const loading = new LoadingState(database);
     for (let sliceAtMs = clock.monotonicMs(); !loading.step();) {
@@ -132,8 +136,13 @@ export async function loadInSlices(database: Database, clock: Clock, check: () =
 }
 
 /** Removes what an earlier attempt has left of a generation, if anything. */
-export async function discardGeneration(dataDirectory: string, generation: number, disk: Disk): Promise<void> {
-  if (foldersIn(dataDirectory, disk).includes(generation)) await removeGeneration(dataDirectory, generation, disk);
+export async function discardGeneration(
+  dataDirectory: string,
+  generation: number,
+  disk: Disk,
+): Promise<void> {
+  if (foldersIn(dataDirectory, disk).includes(generation))
+    await removeGeneration(dataDirectory, generation, disk);
 }
 
 /** Removes the folder of a generation whose database is not open. */

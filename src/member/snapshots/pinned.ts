@@ -76,7 +76,10 @@ export class PinnedSnapshots {
       throw error;
     }
     if (!state.commitRefused) return state.pin(beforeAll);
-    throw new StoreError(GrpcCode.resourceExhausted, "no room for a snapshot: what was written last waits for room itself");
+    throw new StoreError(
+      GrpcCode.resourceExhausted,
+      "no room for a snapshot: what was written last waits for room itself",
+    );
   }
 
   closeAll(reason: string): void {

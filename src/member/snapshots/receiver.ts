@@ -87,10 +87,19 @@ class StoppedError extends Error {
 }
 
 /** Requests one piece of a file. Rejects if the sender stays silent. */
-export function fetchInTime({ clock, peers }: { readonly clock: Clock; readonly peers: Peers }, from: MemberId, name: string, offset: number, bytesMax: number): Promise<Uint8Array> {
+export function fetchInTime(
+  { clock, peers }: { readonly clock: Clock; readonly peers: Peers },
+  from: MemberId,
+  name: string,
+  offset: number,
+  bytesMax: number,
+): Promise<Uint8Array> {
   return new Promise((resolve, reject) => {
     const cancel = clock.after(snapshotSilenceMs, () => reject(new Error("the sender does not answer")));
-    peers.fetchPiece(from, name, offset, bytesMax).then(resolve, reject).finally(() => cancel());
+    peers
+      .fetchPiece(from, name, offset, bytesMax)
+      .then(resolve, reject)
+      .finally(() => cancel());
   });
 }
 

@@ -60,7 +60,10 @@ export class Restorer {
       loaded = await this.#prepare(entry, next);
     } catch (error) {
       if (this.#stop.signal.aborted) return;
-      report("warn", "could not apply a restore yet; later entries wait", { ...fields, error: String(error) });
+      report("warn", "could not apply a restore yet; later entries wait", {
+        ...fields,
+        error: String(error),
+      });
       this.#notBeforeMs = clock.monotonicMs() + this.#retryMs;
       this.#retryMs = Math.min(retryMsMax, 2 * this.#retryMs);
       return discardGeneration(dataDirectory, next, disk).catch(() => {});

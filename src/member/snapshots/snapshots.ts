@@ -36,7 +36,10 @@ interface SnapshotsHost {
   readonly hub: Pick<WatchHub, "flush" | "reset">;
   readonly leases: Pick<Lessor, "demote">;
   readonly space: Pick<SpaceGuard, "measureDatabase">;
-  readonly housekeeping: Pick<Housekeeping, "examineSnapshotFile" | "holdImage" | "holding" | "releaseJobs" | "useJobs">;
+  readonly housekeeping: Pick<
+    Housekeeping,
+    "examineSnapshotFile" | "holdImage" | "holding" | "releaseJobs" | "useJobs"
+  >;
   /** Resolves after pending I/O was handled. */
   yield(): Promise<void>;
 }
@@ -83,15 +86,29 @@ export class Snapshots {
     this.#parts = parts;
     this.#databasePath = parts.databasePath;
     this.#pinned = new PinnedSnapshots({
-      state: member.state, clock, databasePath: () => this.#databasePath, holding: () => member.housekeeping.holding, observer, fatal: parts.fatal });
+      state: member.state,
+      clock,
+      databasePath: () => this.#databasePath,
+      holding: () => member.housekeeping.holding,
+      observer,
+      fatal: parts.fatal,
+    });
     this.staged = new StagedFiles(dataDirectory, ports, () =>
       // A member that lags may not know the leader as a member yet.
-      [...new Set([raft.status().leader, ...member.state.members().map(({ ID }) => ID)])].filter((id) => id !== member.id && id !== noMember));
+      [...new Set([raft.status().leader, ...member.state.members().map(({ ID }) => ID)])].filter(
+        (id) => id !== member.id && id !== noMember,
+      ),
+    );
     this.#restorer = new Restorer({
-      ports, dataDirectory, files: this.staged, databasePath: () => this.#databasePath,
+      ports,
+      dataDirectory,
+      files: this.staged,
+      databasePath: () => this.#databasePath,
       checkpoint: async () => (await member.housekeeping.holdImage()).close(),
       become: (loaded, path, aside) => this.#becomeRestored(loaded, path, aside),
-      report, fatal: parts.fatal });
+      report,
+      fatal: parts.fatal,
+    });
     this.sender = new SnapshotSender({
       raft,
       clock,
@@ -182,7 +199,9 @@ export class Snapshots {
 
   readPiece(from: MemberId, name: string, offset: number, bytesMax: number): Promise<Uint8Array> {
     const staged = this.staged.readPiece(name, offset, bytesMax);
-    return staged === undefined ? this.sender.readPiece(from, name, offset, bytesMax) : Promise.resolve(staged);
+    return staged === undefined
+      ? this.sender.readPiece(from, name, offset, bytesMax)
+      : Promise.resolve(staged);
   }
 
   /** The log must keep all entries after this one. */
@@ -210,7 +229,10 @@ export class Snapshots {
     const formerPath = this.#databasePath;
     const retired = this.#replace(loaded, path);
     const { appliedIndex } = member.state;
-    assert(appliedIndex === position.index, `the snapshot of ${position.index} holds the state of ${appliedIndex}`);
+    assert(
+      appliedIndex === position.index,
+      `the snapshot of ${position.index} holds the state of ${appliedIndex}`,
+    );
     raft.snapshotInstalled(position);
     proposals.skipped(position.term);
     reads.applied(position.index);

@@ -136,7 +136,8 @@ function planTree(plan: Plan, bucket: BucketSource): number {
   const fanOut = Math.max(2, Math.floor((pageBytes - pageHeaderBytes) / childBytes) - 1);
   const branchPages = pagesOf(pageHeaderBytes + (fanOut + 1) * childBytes);
   const runs = measureRuns(bucket, fanOut);
-  if (runs.length === 0) return plan.add(1, (target, page) => writeHeader(target, 0, page, pageKinds.leaf, 0, 1));
+  if (runs.length === 0)
+    return plan.add(1, (target, page) => writeHeader(target, 0, page, pageKinds.leaf, 0, 1));
   let level = runs.map((run) => planRun(plan, bucket, run, branchPages));
   while (level.length > 1) {
     const parents: Child[] = [];
@@ -222,7 +223,14 @@ function keyAtPlace(bucket: BucketSource, place: number): Uint8Array {
   return element.subarray(0, elements.keyBytes(0));
 }
 
-function writeHeader(target: Buffer, at: number, page: number, kind: number, count: number, pages: number): void {
+function writeHeader(
+  target: Buffer,
+  at: number,
+  page: number,
+  kind: number,
+  count: number,
+  pages: number,
+): void {
   target.writeUIntLE(page, at, 6);
   target.writeUInt16LE(kind, at + 8);
   target.writeUInt16LE(count, at + 10);
@@ -238,7 +246,13 @@ interface Leaf {
 }
 
 /** Returns the offset of the leaf's first key. */
-function writeLeaf(target: Buffer, start: number, { page, pages, from, to }: Leaf, elements: Elements, flags: number): number {
+function writeLeaf(
+  target: Buffer,
+  start: number,
+  { page, pages, from, to }: Leaf,
+  elements: Elements,
+  flags: number,
+): number {
   writeHeader(target, start, page, pageKinds.leaf, to - from, pages);
   let element = start + pageHeaderBytes;
   const firstKey = element + (to - from) * elementBytes;

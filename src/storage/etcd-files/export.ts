@@ -31,8 +31,12 @@ type SettingRow = [name: string, value: string, checksum: number];
  * `step` is called often, and never within a transaction.
  * @throws {DamagedStateError} when rows are missing or altered. Making a part may throw it too.
  */
-export function planExport(database: Database, step: () => void): { readonly facts: ExportFacts; readonly parts: readonly FilePart[] } {
-  const { journal, leases, settings, results, members, alarms, sums } = database.transaction(copyChangingRows)(database);
+export function planExport(
+  database: Database,
+  step: () => void,
+): { readonly facts: ExportFacts; readonly parts: readonly FilePart[] } {
+  const { journal, leases, settings, results, members, alarms, sums } =
+    database.transaction(copyChangingRows)(database);
   journal.readsAlone = true;
   const { appliedIndex, appliedTerm, revision, compactedRevision, sweptRevision, rows } = journal.position;
   const facts = { appliedIndex, appliedTerm, revision, compactedRevision, members };
@@ -45,11 +49,19 @@ export function planExport(database: Database, step: () => void): { readonly fac
     metaBucket(compactedRevision, sweptRevision),
     bucketOf(buckets.lease, leases.map(leaseEntry)),
     ...auth,
-    ...[buckets.alarm, buckets.cluster, buckets.members, buckets.removedMembers].map((name) => bucketOf(name, [])),
-    ownBucket({ facts, results: results.map(checkedResult), settings: named, times: timesUpTo(database, revision, step) }),
+    ...[buckets.alarm, buckets.cluster, buckets.members, buckets.removedMembers].map((name) =>
+      bucketOf(name, []),
+    ),
+    ownBucket({
+      facts,
+      results: results.map(checkedResult),
+      settings: named,
+      times: timesUpTo(database, revision, step),
+    }),
   ]);
   const count = sums.reduce((total, table) => total + table[0], keys.found.count);
-  if (count !== rows.count) throw new DamagedStateError(`${count} rows were found where ${rows.count} were written`);
+  if (count !== rows.count)
+    throw new DamagedStateError(`${count} rows were found where ${rows.count} were written`);
   if (sums.reduce((total, table) => total + table[1], keys.found.sum) >>> 0 !== rows.sum) {
     throw new DamagedStateError("its rows are not those that were written");
   }
@@ -67,9 +79,13 @@ function copyChangingRows(database: Database) {
     members: all<[Uint8Array]>("SELECT member FROM members WHERE removed = 0 ORDER BY id").map(
       ([member]) => fromBinary(MemberSchema, member).name,
     ),
-    alarms: all<[Uint8Array]>("SELECT alarm FROM alarms").map(([alarm]) => fromBinary(AlarmMemberSchema, alarm)),
+    alarms: all<[Uint8Array]>("SELECT alarm FROM alarms").map(([alarm]) =>
+      fromBinary(AlarmMemberSchema, alarm),
+    ),
     sums: otherTables.flatMap((table) =>
-      all<[count: number, sum: number]>(`SELECT count(*), coalesce(sum(checksum), 0) & 0xffffffff FROM ${table}`),
+      all<[count: number, sum: number]>(
+        `SELECT count(*), coalesce(sum(checksum), 0) & 0xffffffff FROM ${table}`,
+      ),
     ),
   };
 }
@@ -87,8 +103,14 @@ function checkedSetting([name, value, checksum]: SettingRow): [string, string] {
 
 /** A compaction whose rows are not all removed yet is written as unfinished. etcd finishes it at its start. */
 function metaBucket(scheduled: Revision, finished: Revision): BucketSource {
-  const known = Object.entries({ [metaKeys.scheduledCompaction]: scheduled, [metaKeys.finishedCompaction]: finished }).filter(([, main]) => main >= 0);
-  return bucketOf(buckets.meta, known.map(([name, main]) => [Buffer.from(name), revisionKey(main)]));
+  const known = Object.entries({
+    [metaKeys.scheduledCompaction]: scheduled,
+    [metaKeys.finishedCompaction]: finished,
+  }).filter(([, main]) => main >= 0);
+  return bucketOf(
+    buckets.meta,
+    known.map(([name, main]) => [Buffer.from(name), revisionKey(main)]),
+  );
 }
 
 /** A leasepb.Lease has three numbers: id, TTL, and the remaining TTL if there was a checkpoint. */

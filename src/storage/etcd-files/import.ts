@@ -5,6 +5,7 @@ import { Generation } from "../../state/generation";
 import { bumpsSetting } from "../../state/mvcc/bumps";
 import { parseRecord } from "../../state/mvcc/record";
 import type { EtcdDatabase, EtcdRow } from "./database";
+import { ownFacts, restoreOwnBucket } from "./own-bucket";
 
 export type Progress = (doneBytes: number, totalBytes: number) => void;
 
@@ -37,9 +38,11 @@ export function describeEtcdDatabase(
   const keys = new KeyCount(compactedRevision, source.sweptRevision);
   // After a compaction the rows of the newest revisions may be gone.
   let revision = Math.max(1, compactedRevision);
+  let written = 0;
   let reportedBytes = 0;
   for (const row of source.rows()) {
     revision = Math.max(revision, row.main);
+    if (row.record.length > 0) written = row.main;
     keys.see(row);
     take(row);
     if (bolt.readBytes < reportedBytes + progressBytes) continue;
@@ -48,13 +51,15 @@ export function describeEtcdDatabase(
   }
   progress(bolt.bytes, bolt.bytes);
   const { users, roles, enabled } = source.auth();
+  // A file of Keelson has neither a position nor members in etcd's buckets, until etcdutl restores it.
+  const own = source.appliedIndex === 0 ? ownFacts(bolt, written) : undefined;
   return {
     revision,
     compactedRevision,
-    appliedIndex: source.appliedIndex,
+    appliedIndex: own?.appliedIndex ?? source.appliedIndex,
     keys: keys.total,
     leases: source.leases().length,
-    members: source.members().map(({ name }) => name),
+    members: own?.members ?? source.members().map(({ name }) => name),
     users: users.length,
     roles: roles.length,
     authEnabled: enabled,
@@ -67,10 +72,14 @@ export function importEtcdDatabase(source: EtcdDatabase, database: Database, pro
   const { journal, store, leases, auth, cluster } = new Generation(database);
   const { position } = journal;
   journal.write(0);
+  let written = 0;
   const bumps: Revision[] = [];
   const contents = describeEtcdDatabase(source, progress, ({ main, sub, record }) => {
     if (record.length === 0) bumps.push(main);
-    else store.rows.append(main, sub, record);
+    else {
+      store.rows.append(main, sub, record);
+      written = main;
+    }
   });
   if (bumps.length > 0) cluster.settings.set(bumpsSetting, bumps.join(" "));
   for (const { id, ttlSeconds, remainingTtlSeconds } of source.leases()) {
@@ -82,6 +91,8 @@ export function importEtcdDatabase(source: EtcdDatabase, database: Database, pro
   position.compactedRevision = contents.compactedRevision;
   // The member finishes a compaction that etcd had only begun.
   position.sweptRevision = source.sweptRevision;
+  const own = ownFacts(source.bolt, written);
+  if (own !== undefined) restoreOwnBucket(source.bolt, own, journal, cluster.settings);
   position.appliedIndex = contents.appliedIndex;
   journal.commit();
   return contents;

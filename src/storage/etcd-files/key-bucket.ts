@@ -59,7 +59,8 @@ export class KeyBucket implements BucketSource {
     const { nextSequence, revision, compactedRevision } = journal.position;
     const firstFrom = (main: Revision) => Math.min(rows.firstFrom(main) ?? nextSequence, nextSequence);
     // etcd stores no revision. It takes the highest of its records and its compaction.
-    const isImplied = revision <= Math.max(1, compactedRevision, ...bumps) || firstFrom(revision) < nextSequence;
+    const isImplied =
+      revision <= Math.max(1, compactedRevision, ...bumps) || firstFrom(revision) < nextSequence;
     this.#bumps = (isImplied ? bumps : [...bumps, revision]).map((main, at, all) => {
       const place = firstFrom(main) - 1 + (at + 1) / (all.length + 1);
       return [place, main, 0, 0, noRecord];

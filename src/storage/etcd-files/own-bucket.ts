@@ -30,7 +30,13 @@ export interface OwnFacts {
   readonly members: readonly string[];
 }
 
-export type ResultRow = [key: Uint8Array, timeMs: number, hash: Uint8Array, result: Uint8Array, checksum: number];
+export type ResultRow = [
+  key: Uint8Array,
+  timeMs: number,
+  hash: Uint8Array,
+  result: Uint8Array,
+  checksum: number,
+];
 
 interface OwnContent {
   readonly facts: OwnFacts;
@@ -43,7 +49,9 @@ export function ownBucket({ facts, results, settings, times }: OwnContent): Buck
   let before: readonly [number, number] = [0, 0];
   return bucketOf(bucketName, [
     [factsKey, Buffer.from(JSON.stringify({ format, ...facts }))],
-    ...entriesOf("results", results, (row) => row.map((cell) => (typeof cell === "number" ? cell : cell.toBase64()))),
+    ...entriesOf("results", results, (row) =>
+      row.map((cell) => (typeof cell === "number" ? cell : cell.toBase64())),
+    ),
     ...entriesOf("settings", settings, (row) => row),
     ...entriesOf("times", times, (mark) => {
       const difference = [mark[0] - before[0], mark[1] - before[1]];
@@ -90,9 +98,13 @@ export function ownFacts(reader: BoltReader, written: Revision): OwnFacts | unde
 }
 
 /** Writes the rows of the bucket into the open transaction of a new database. */
-export function restoreOwnBucket(reader: BoltReader, facts: OwnFacts, journal: Journal, settings: SettingsTable): void {
+export function restoreOwnBucket(
+  reader: BoltReader,
+  facts: OwnFacts,
+  journal: Journal,
+  settings: SettingsTable,
+): void {
   const { database, position } = journal;
-  position.appliedIndex = facts.appliedIndex;
   position.appliedTerm = facts.appliedTerm;
   const times = new TimeMarks(journal);
   const addResult = database.query("INSERT INTO kept_results VALUES (?1, ?2, ?3, ?4, ?5)");
@@ -102,7 +114,8 @@ export function restoreOwnBucket(reader: BoltReader, facts: OwnFacts, journal: J
   for (const { key, value } of reader.entries(bucketName)) {
     const [kind] = key.toString().split("/");
     if (kind === "times") {
-      for (const step of rowsOf(reader, value, 0, 0)) times.written((revision += step[0]), (timeMs += step[1]), -1);
+      for (const step of rowsOf(reader, value, 0, 0))
+        times.written((revision += step[0]), (timeMs += step[1]), -1);
     } else if (kind === "settings") {
       for (const [name, text] of rowsOf(reader, value, "", "")) {
         if (hasMoments || !momentSetting.test(name)) settings.set(name, text);
@@ -110,7 +123,13 @@ export function restoreOwnBucket(reader: BoltReader, facts: OwnFacts, journal: J
     } else if (kind === "results") {
       for (const [name, atMs, hash, result, checksum] of rowsOf(reader, value, "", 0, "", "", 0)) {
         journal.write(result.length);
-        addResult.run(Uint8Array.fromBase64(name), atMs, Uint8Array.fromBase64(hash), Uint8Array.fromBase64(result), checksum);
+        addResult.run(
+          Uint8Array.fromBase64(name),
+          atMs,
+          Uint8Array.fromBase64(hash),
+          Uint8Array.fromBase64(result),
+          checksum,
+        );
         position.rows.add(checksum);
       }
     }
@@ -122,7 +141,8 @@ const momentSetting = /^(?:~?moment:|record:\["moment",)/;
 /** Parses rows whose cells must have the types of `example`. */
 function rowsOf<Row extends unknown[]>(reader: BoltReader, value: Buffer, ...example: Row): Row[] {
   const rows = parse(reader, value);
-  const fits = (row: unknown) => Array.isArray(row) && example.every((cell, at) => typeof row[at] === typeof cell);
+  const fits = (row: unknown) =>
+    Array.isArray(row) && example.every((cell, at) => typeof row[at] === typeof cell);
   if (!Array.isArray(rows) || !rows.every(fits)) throw damaged(reader);
   return rows as Row[];
 }

@@ -34,7 +34,8 @@ function restored(file: string): StateMachine {
   return StateMachine.open(openStateDatabase(path));
 }
 
-const fileOf = (...buckets: Parameters<typeof planBoltFile>[0]) => Buffer.concat(planBoltFile(buckets).map((part) => part.make()));
+const fileOf = (...buckets: Parameters<typeof planBoltFile>[0]) =>
+  Buffer.concat(planBoltFile(buckets).map((part) => part.make()));
 
 /** Checks what bbolt's own check misses, and etcd later fails on. */
 function walk(file: Buffer, page: number): { keys: string[]; depth: number; pages: number } {
@@ -58,15 +59,23 @@ function walk(file: Buffer, page: number): { keys: string[]; depth: number; page
   };
 }
 
-test.each([900, 3_900, 9_000])("with keys of %i bytes, no branch has one child, and its keys are their first", (keyBytes) => {
-  for (let length = 0; length < 60; length++) {
-    const keys = Array.from({ length }, (_, n) => String(n).padStart(keyBytes, "0"));
-    const file = fileOf(bucketOf("b", keys.map((key) => [bytes(key), new Uint8Array(3_000)])));
-    const tree = walk(file, file.readUInt32LE(file.length - 4096 + 33));
-    expect(tree.keys).toEqual(keys);
-    expect(tree.pages + 4).toBe(file.length / 4096);
-  }
-});
+test.each([900, 3_900, 9_000])(
+  "with keys of %i bytes, no branch has one child, and its keys are their first",
+  (keyBytes) => {
+    for (let length = 0; length < 60; length++) {
+      const keys = Array.from({ length }, (_, n) => String(n).padStart(keyBytes, "0"));
+      const file = fileOf(
+        bucketOf(
+          "b",
+          keys.map((key) => [bytes(key), new Uint8Array(3_000)]),
+        ),
+      );
+      const tree = walk(file, file.readUInt32LE(file.length - 4096 + 33));
+      expect(tree.keys).toEqual(keys);
+      expect(tree.pages + 4).toBe(file.length / 4096);
+    }
+  },
+);
 
 test("any history comes back with its hash, however far its compaction has come", () => {
   const step = fc.tuple(fc.nat(9), fc.nat(5), fc.constantFrom(0, 3, 2_100, 4_050, 70_000));
@@ -114,7 +123,8 @@ test("every table is known to the export, and comes back row for row", () => {
   const tables = state.database.query("SELECT name FROM sqlite_master WHERE type = 'table'").values().flat();
   expect(tables.toSorted()).toEqual([...otherTables, "position", "revisions"].toSorted());
   for (const table of tables) {
-    const rowsOf = ({ database }: StateMachine) => database.query(`SELECT * FROM ${String(table)} ORDER BY 1`).values();
+    const rowsOf = ({ database }: StateMachine) =>
+      database.query(`SELECT * FROM ${String(table)} ORDER BY 1`).values();
     expect(rowsOf(back)).toEqual(rowsOf(state));
   }
   expect(back.timeOf(3)).toBe(10_000);
@@ -124,7 +134,10 @@ test("every table is known to the export, and comes back row for row", () => {
 function edited(file: string, from: string, to: string): string {
   const reader = new BoltReader(file);
   const entriesOf = (name: string) =>
-    Array.from(reader.entries(name), ({ key, value }): Entry => [Buffer.from(key), bytes(value.toString("latin1").replace(from, to))]);
+    Array.from(reader.entries(name), ({ key, value }): Entry => [
+      Buffer.from(key),
+      bytes(value.toString("latin1").replace(from, to)),
+    ]);
   const path = newPath();
   writeFileSync(path, fileOf(...reader.bucketNames().map((name) => bucketOf(name, entriesOf(name)))));
   reader.close();
@@ -136,13 +149,20 @@ test("the own bucket is ignored behind later writes of an etcd, and refused if n
   const stale = restored(edited(file, '"revision":4', '"revision":3'));
   expect([stale.revision, stale.timeOf(4), stale.newestKeptMs]).toEqual([4, undefined, 0]);
   expect(() => restored(edited(file, '"format":1', '"format":2'))).toThrow("written by a newer Keelson");
-  for (const damage of ['[2,"x"]', "[2,"]) expect(() => restored(edited(file, "[2,5000]", damage))).toThrow("is damaged");
+  for (const damage of ['[2,"x"]', "[2,"])
+    expect(() => restored(edited(file, "[2,5000]", damage))).toThrow("is damaged");
 });
 
 test("a revision that was raised without a write does not fall back", () => {
   const state = richState();
   state.flush();
-  rebaseState(state.database, { founders: [], index: 1, term: 1, bumpRevision: 2 ** 40, markCompacted: false });
+  rebaseState(state.database, {
+    founders: [],
+    index: 1,
+    term: 1,
+    bumpRevision: 2 ** 40,
+    markCompacted: false,
+  });
   const back = restored(saved(StateMachine.open(state.database)));
   expect(back.revision).toBe(2 ** 40 + 4);
   put(back, "later");

@@ -133,7 +133,10 @@ function examine(
   hashed: (bytes: number) => void = () => {},
 ): ExaminedFile {
   const pace = new Pace(unwanted);
- const content = hashFile(path, (_piece, bytes) => { hashed(bytes); pace.step(); });
+  const content = hashFile(path, (_piece, bytes) => {
+    hashed(bytes);
+    pace.step();
+  });
   const database = new Database(path, { create: false, readonly: true });
   try {
     const damage = damageOf(database, checked);

@@ -32,15 +32,13 @@ export function beginSnapshot(
     worker.close(reason);
     closed();
   };
-  const ready = worker.run<WrittenFacts>({ kind: "open", path }).then(
-    (facts): PinnedSnapshot => ({
-      ...facts,
-      read: (offset, length) => worker.run({ kind: "read", offset, length }),
-      digest: (progress) => worker.run({ kind: "digest" }, progress),
-      writeFile: (to, progress) => worker.run({ kind: "write", to }, progress),
-      close,
-    }),
-  );
+  const ready = worker.run<WrittenFacts>({ kind: "open", path }).then((facts): PinnedSnapshot => ({
+    ...facts,
+    read: (offset, length) => worker.run({ kind: "read", offset, length }),
+    digest: (progress) => worker.run({ kind: "digest" }, progress),
+    writeFile: (to, progress) => worker.run({ kind: "write", to }, progress),
+    close,
+  }));
   ready.catch(() => close());
   return { ready, close };
 }

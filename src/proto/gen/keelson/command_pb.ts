@@ -37,7 +37,7 @@ import type { Message } from "@bufbuild/protobuf";
 export const file_keelson_command: GenFile =
   /*@__PURE__*/
   fileDesc(
-    "ChVrZWVsc29uL2NvbW1hbmQucHJvdG8SB2tlZWxzb24inggKB0NvbW1hbmQSDwoHdmVyc2lvbhgBIAEoDRImCgpyZXF1ZXN0X2lkGAIgASgLMhIua2VlbHNvbi5SZXF1ZXN0SWQSDAoEdXNlchgDIAEoCRIVCg1hdXRoX3JldmlzaW9uGAQgASgEEhcKD2lkZW1wb3RlbmN5X2tleRgFIAEoDBIWCg5wcm9wb3NlZF9hdF9tcxgGIAEoAxIUCgxyZXF1ZXN0X2hhc2gYByABKAwSEwoLY2xpZW50X2lwdjQYCCABKA0SFgoOY2xpZW50X2FkZHJlc3MYCSABKAkSFgoOYnlfYWRtaW5fdG9rZW4YCiABKAgSDwoHY29uZmlybRgLIAEoCRInCgNwdXQYECABKAsyGC5ldGNkc2VydmVycGIuUHV0UmVxdWVzdEgAEjgKDGRlbGV0ZV9yYW5nZRgRIAEoCzIgLmV0Y2RzZXJ2ZXJwYi5EZWxldGVSYW5nZVJlcXVlc3RIABInCgN0eG4YEiABKAsyGC5ldGNkc2VydmVycGIuVHhuUmVxdWVzdEgAEjUKCmNvbXBhY3Rpb24YEyABKAsyHy5ldGNkc2VydmVycGIuQ29tcGFjdGlvblJlcXVlc3RIABI2CgtsZWFzZV9ncmFudBgUIAEoCzIfLmV0Y2RzZXJ2ZXJwYi5MZWFzZUdyYW50UmVxdWVzdEgAEiwKDGxlYXNlX3Jldm9rZRgVIAEoCzIULmtlZWxzb24uTGVhc2VSZXZva2VIABJAChBsZWFzZV9jaGVja3BvaW50GBYgASgLMiQuZXRjZHNlcnZlcnBiLkxlYXNlQ2hlY2twb2ludFJlcXVlc3RIABIrCgVhbGFybRgXIAEoCzIaLmV0Y2RzZXJ2ZXJwYi5BbGFybVJlcXVlc3RIABIwCg5wdWJsaXNoX21lbWJlchgYIAEoCzIWLmtlZWxzb24uUHVibGlzaE1lbWJlckgAEjIKD2NsdXN0ZXJfdmVyc2lvbhgZIAEoCzIXLmtlZWxzb24uQ2x1c3RlclZlcnNpb25IABIuCg11cGRhdGVfbWVtYmVyGBogASgLMhUua2VlbHNvbi5VcGRhdGVNZW1iZXJIABIjCgRhdXRoGBsgASgLMhMua2VlbHNvbi5BdXRoQ2hhbmdlSAASJwoGcmVjb3JkGBwgASgLMhUua2VlbHNvbi5SZWNvcmRDaGFuZ2VIABIqCgtuYW1lX21vbWVudBgdIAEoCzITLmtlZWxzb24uTmFtZU1vbWVudEgAEjUKEXB1dF93aXRoX3JvbGxiYWNrGB4gASgLMhgua2VlbHNvbi5QdXRXaXRoUm9sbGJhY2tIABIsCgxlbmRfcm9sbGJhY2sYHyABKAsyFC5rZWVsc29uLkVuZFJvbGxiYWNrSABCCwoJb3BlcmF0aW9uIkUKCVJlcXVlc3RJZBIRCgltZW1iZXJfaWQYASABKAYSEwoLaW5jYXJuYXRpb24YAiABKAQSEAoIc2VxdWVuY2UYAyABKAQiMgoLTGVhc2VSZXZva2USCgoCaWQYASABKAMSFwoPZXhwaXJlZF9pbl90ZXJtGAIgASgEIkUKDVB1Ymxpc2hNZW1iZXISEQoJbWVtYmVyX2lkGAEgASgGEgwKBG5hbWUYAiABKAkSEwoLY2xpZW50X3VybHMYAyADKAkiNAoMVXBkYXRlTWVtYmVyEhEKCW1lbWJlcl9pZBgBIAEoBhIRCglwZWVyX3VybHMYAiADKAki+AUKCkF1dGhDaGFuZ2USMQoGZW5hYmxlGAEgASgLMh8uZXRjZHNlcnZlcnBiLkF1dGhFbmFibGVSZXF1ZXN0SAASMwoHZGlzYWJsZRgCIAEoCzIgLmV0Y2RzZXJ2ZXJwYi5BdXRoRGlzYWJsZVJlcXVlc3RIABI0Cgh1c2VyX2FkZBgDIAEoCzIgLmV0Y2RzZXJ2ZXJwYi5BdXRoVXNlckFkZFJlcXVlc3RIABI6Cgt1c2VyX2RlbGV0ZRgEIAEoCzIjLmV0Y2RzZXJ2ZXJwYi5BdXRoVXNlckRlbGV0ZVJlcXVlc3RIABJLChR1c2VyX2NoYW5nZV9wYXNzd29yZBgFIAEoCzIrLmV0Y2RzZXJ2ZXJwYi5BdXRoVXNlckNoYW5nZVBhc3N3b3JkUmVxdWVzdEgAEkEKD3VzZXJfZ3JhbnRfcm9sZRgGIAEoCzImLmV0Y2RzZXJ2ZXJwYi5BdXRoVXNlckdyYW50Um9sZVJlcXVlc3RIABJDChB1c2VyX3Jldm9rZV9yb2xlGAcgASgLMicuZXRjZHNlcnZlcnBiLkF1dGhVc2VyUmV2b2tlUm9sZVJlcXVlc3RIABI0Cghyb2xlX2FkZBgIIAEoCzIgLmV0Y2RzZXJ2ZXJwYi5BdXRoUm9sZUFkZFJlcXVlc3RIABI6Cgtyb2xlX2RlbGV0ZRgJIAEoCzIjLmV0Y2RzZXJ2ZXJwYi5BdXRoUm9sZURlbGV0ZVJlcXVlc3RIABJNChVyb2xlX2dyYW50X3Blcm1pc3Npb24YCiABKAsyLC5ldGNkc2VydmVycGIuQXV0aFJvbGVHcmFudFBlcm1pc3Npb25SZXF1ZXN0SAASTwoWcm9sZV9yZXZva2VfcGVybWlzc2lvbhgLIAEoCzItLmV0Y2RzZXJ2ZXJwYi5BdXRoUm9sZVJldm9rZVBlcm1pc3Npb25SZXF1ZXN0SAASHwoFbG9naW4YDCABKAsyDi5rZWVsc29uLkxvZ2luSABCCAoGY2hhbmdlIisKBUxvZ2luEgwKBG5hbWUYASABKAkSFAoMdG9rZW5fcHJlZml4GAIgASgJIoMBCgxSZWNvcmRDaGFuZ2USDAoEa2luZBgBIAEoCRIMCgRuYW1lGAIgASgJEhIKBXZhbHVlGAMgASgJSACIAQESFwoKaWZfdmVyc2lvbhgEIAEoBEgBiAEBEhEKCWJ5X21lbWJlchgFIAEoCEIICgZfdmFsdWVCDQoLX2lmX3ZlcnNpb24iTgoKTmFtZU1vbWVudBIMCgRuYW1lGAEgASgJEhAKCHJldmlzaW9uGAIgASgDEg4KBnByZWZpeBgDIAEoDBIQCgh1bnRpbF9tcxgEIAEoAyJ7Cg9QdXRXaXRoUm9sbGJhY2sSJQoDcHV0GAEgASgLMhguZXRjZHNlcnZlcnBiLlB1dFJlcXVlc3QSHAoPaWZfbW9kX3JldmlzaW9uGAIgASgDSACIAQESDwoHc2Vjb25kcxgDIAEoDUISChBfaWZfbW9kX3JldmlzaW9uIkAKC0VuZFJvbGxiYWNrEhAKCHJldmlzaW9uGAEgASgDEgwKBGtlZXAYAiABKAgSEQoJYnlfbWVtYmVyGAMgASgIIjgKDkNsdXN0ZXJWZXJzaW9uEg8KB3ZlcnNpb24YASABKAkSFQoNZmVhdHVyZV9sZXZlbBgCIAEoDSLmBAoKS2VwdFJlc3VsdBImCgNwdXQYASABKAsyFy5rZWVsc29uLktlcHRSZXN1bHQuUHV0SAASNwoMZGVsZXRlX3JhbmdlGAIgASgLMh8ua2VlbHNvbi5LZXB0UmVzdWx0LkRlbGV0ZVJhbmdlSAASJgoDdHhuGAMgASgLMhcua2VlbHNvbi5LZXB0UmVzdWx0LlR4bkgAEjUKC2xlYXNlX2dyYW50GAQgASgLMh4ua2VlbHNvbi5LZXB0UmVzdWx0LkxlYXNlR3JhbnRIABI3CgxsZWFzZV9yZXZva2UYBSABKAsyHy5rZWVsc29uLktlcHRSZXN1bHQuTGVhc2VSZXZva2VIABpMCgNQdXQSEAoIcmV2aXNpb24YASABKAMSDwoHdmVyc2lvbhgCIAEoAxIVCghwcmV2aW91cxgDIAEoDEgAiAEBQgsKCV9wcmV2aW91cxpCCgtEZWxldGVSYW5nZRIQCghyZXZpc2lvbhgBIAEoAxIPCgdkZWxldGVkGAIgASgDEhAKCHByZXZpb3VzGAMgAygMGkQKA1R4bhIQCghyZXZpc2lvbhgBIAEoAxIrCghyZXNwb25zZRgCIAEoCzIZLmV0Y2RzZXJ2ZXJwYi5UeG5SZXNwb25zZRo/CgpMZWFzZUdyYW50EhAKCHJldmlzaW9uGAEgASgDEgoKAmlkGAIgASgDEhMKC3R0bF9zZWNvbmRzGAMgASgDGjwKC0xlYXNlUmV2b2tlEhAKCHJldmlzaW9uGAEgASgDEgoKAmlkGAIgASgDEg8KB2RlbGV0ZWQYAyABKANCCAoGcmVzdWx0YgZwcm90bzM",
+    "ChVrZWVsc29uL2NvbW1hbmQucHJvdG8SB2tlZWxzb24iyAgKB0NvbW1hbmQSDwoHdmVyc2lvbhgBIAEoDRImCgpyZXF1ZXN0X2lkGAIgASgLMhIua2VlbHNvbi5SZXF1ZXN0SWQSDAoEdXNlchgDIAEoCRIVCg1hdXRoX3JldmlzaW9uGAQgASgEEhcKD2lkZW1wb3RlbmN5X2tleRgFIAEoDBIWCg5wcm9wb3NlZF9hdF9tcxgGIAEoAxIUCgxyZXF1ZXN0X2hhc2gYByABKAwSEwoLY2xpZW50X2lwdjQYCCABKA0SFgoOY2xpZW50X2FkZHJlc3MYCSABKAkSFgoOYnlfYWRtaW5fdG9rZW4YCiABKAgSDwoHY29uZmlybRgLIAEoCRInCgNwdXQYECABKAsyGC5ldGNkc2VydmVycGIuUHV0UmVxdWVzdEgAEjgKDGRlbGV0ZV9yYW5nZRgRIAEoCzIgLmV0Y2RzZXJ2ZXJwYi5EZWxldGVSYW5nZVJlcXVlc3RIABInCgN0eG4YEiABKAsyGC5ldGNkc2VydmVycGIuVHhuUmVxdWVzdEgAEjUKCmNvbXBhY3Rpb24YEyABKAsyHy5ldGNkc2VydmVycGIuQ29tcGFjdGlvblJlcXVlc3RIABI2CgtsZWFzZV9ncmFudBgUIAEoCzIfLmV0Y2RzZXJ2ZXJwYi5MZWFzZUdyYW50UmVxdWVzdEgAEiwKDGxlYXNlX3Jldm9rZRgVIAEoCzIULmtlZWxzb24uTGVhc2VSZXZva2VIABJAChBsZWFzZV9jaGVja3BvaW50GBYgASgLMiQuZXRjZHNlcnZlcnBiLkxlYXNlQ2hlY2twb2ludFJlcXVlc3RIABIrCgVhbGFybRgXIAEoCzIaLmV0Y2RzZXJ2ZXJwYi5BbGFybVJlcXVlc3RIABIwCg5wdWJsaXNoX21lbWJlchgYIAEoCzIWLmtlZWxzb24uUHVibGlzaE1lbWJlckgAEjIKD2NsdXN0ZXJfdmVyc2lvbhgZIAEoCzIXLmtlZWxzb24uQ2x1c3RlclZlcnNpb25IABIuCg11cGRhdGVfbWVtYmVyGBogASgLMhUua2VlbHNvbi5VcGRhdGVNZW1iZXJIABIjCgRhdXRoGBsgASgLMhMua2VlbHNvbi5BdXRoQ2hhbmdlSAASJwoGcmVjb3JkGBwgASgLMhUua2VlbHNvbi5SZWNvcmRDaGFuZ2VIABIqCgtuYW1lX21vbWVudBgdIAEoCzITLmtlZWxzb24uTmFtZU1vbWVudEgAEjUKEXB1dF93aXRoX3JvbGxiYWNrGB4gASgLMhgua2VlbHNvbi5QdXRXaXRoUm9sbGJhY2tIABIsCgxlbmRfcm9sbGJhY2sYHyABKAsyFC5rZWVsc29uLkVuZFJvbGxiYWNrSAASKAoHcmVzdG9yZRgiIAEoCzIVLmtlZWxzb24uUmVzdG9yZVN0b3JlSABCCwoJb3BlcmF0aW9uIhoKDFJlc3RvcmVTdG9yZRIKCgJpZBgBIAEoCSJFCglSZXF1ZXN0SWQSEQoJbWVtYmVyX2lkGAEgASgGEhMKC2luY2FybmF0aW9uGAIgASgEEhAKCHNlcXVlbmNlGAMgASgEIjIKC0xlYXNlUmV2b2tlEgoKAmlkGAEgASgDEhcKD2V4cGlyZWRfaW5fdGVybRgCIAEoBCJFCg1QdWJsaXNoTWVtYmVyEhEKCW1lbWJlcl9pZBgBIAEoBhIMCgRuYW1lGAIgASgJEhMKC2NsaWVudF91cmxzGAMgAygJIjQKDFVwZGF0ZU1lbWJlchIRCgltZW1iZXJfaWQYASABKAYSEQoJcGVlcl91cmxzGAIgAygJIvgFCgpBdXRoQ2hhbmdlEjEKBmVuYWJsZRgBIAEoCzIfLmV0Y2RzZXJ2ZXJwYi5BdXRoRW5hYmxlUmVxdWVzdEgAEjMKB2Rpc2FibGUYAiABKAsyIC5ldGNkc2VydmVycGIuQXV0aERpc2FibGVSZXF1ZXN0SAASNAoIdXNlcl9hZGQYAyABKAsyIC5ldGNkc2VydmVycGIuQXV0aFVzZXJBZGRSZXF1ZXN0SAASOgoLdXNlcl9kZWxldGUYBCABKAsyIy5ldGNkc2VydmVycGIuQXV0aFVzZXJEZWxldGVSZXF1ZXN0SAASSwoUdXNlcl9jaGFuZ2VfcGFzc3dvcmQYBSABKAsyKy5ldGNkc2VydmVycGIuQXV0aFVzZXJDaGFuZ2VQYXNzd29yZFJlcXVlc3RIABJBCg91c2VyX2dyYW50X3JvbGUYBiABKAsyJi5ldGNkc2VydmVycGIuQXV0aFVzZXJHcmFudFJvbGVSZXF1ZXN0SAASQwoQdXNlcl9yZXZva2Vfcm9sZRgHIAEoCzInLmV0Y2RzZXJ2ZXJwYi5BdXRoVXNlclJldm9rZVJvbGVSZXF1ZXN0SAASNAoIcm9sZV9hZGQYCCABKAsyIC5ldGNkc2VydmVycGIuQXV0aFJvbGVBZGRSZXF1ZXN0SAASOgoLcm9sZV9kZWxldGUYCSABKAsyIy5ldGNkc2VydmVycGIuQXV0aFJvbGVEZWxldGVSZXF1ZXN0SAASTQoVcm9sZV9ncmFudF9wZXJtaXNzaW9uGAogASgLMiwuZXRjZHNlcnZlcnBiLkF1dGhSb2xlR3JhbnRQZXJtaXNzaW9uUmVxdWVzdEgAEk8KFnJvbGVfcmV2b2tlX3Blcm1pc3Npb24YCyABKAsyLS5ldGNkc2VydmVycGIuQXV0aFJvbGVSZXZva2VQZXJtaXNzaW9uUmVxdWVzdEgAEh8KBWxvZ2luGAwgASgLMg4ua2VlbHNvbi5Mb2dpbkgAQggKBmNoYW5nZSIrCgVMb2dpbhIMCgRuYW1lGAEgASgJEhQKDHRva2VuX3ByZWZpeBgCIAEoCSKDAQoMUmVjb3JkQ2hhbmdlEgwKBGtpbmQYASABKAkSDAoEbmFtZRgCIAEoCRISCgV2YWx1ZRgDIAEoCUgAiAEBEhcKCmlmX3ZlcnNpb24YBCABKARIAYgBARIRCglieV9tZW1iZXIYBSABKAhCCAoGX3ZhbHVlQg0KC19pZl92ZXJzaW9uIk4KCk5hbWVNb21lbnQSDAoEbmFtZRgBIAEoCRIQCghyZXZpc2lvbhgCIAEoAxIOCgZwcmVmaXgYAyABKAwSEAoIdW50aWxfbXMYBCABKAMiewoPUHV0V2l0aFJvbGxiYWNrEiUKA3B1dBgBIAEoCzIYLmV0Y2RzZXJ2ZXJwYi5QdXRSZXF1ZXN0EhwKD2lmX21vZF9yZXZpc2lvbhgCIAEoA0gAiAEBEg8KB3NlY29uZHMYAyABKA1CEgoQX2lmX21vZF9yZXZpc2lvbiJACgtFbmRSb2xsYmFjaxIQCghyZXZpc2lvbhgBIAEoAxIMCgRrZWVwGAIgASgIEhEKCWJ5X21lbWJlchgDIAEoCCI4Cg5DbHVzdGVyVmVyc2lvbhIPCgd2ZXJzaW9uGAEgASgJEhUKDWZlYXR1cmVfbGV2ZWwYAiABKA0i5gQKCktlcHRSZXN1bHQSJgoDcHV0GAEgASgLMhcua2VlbHNvbi5LZXB0UmVzdWx0LlB1dEgAEjcKDGRlbGV0ZV9yYW5nZRgCIAEoCzIfLmtlZWxzb24uS2VwdFJlc3VsdC5EZWxldGVSYW5nZUgAEiYKA3R4bhgDIAEoCzIXLmtlZWxzb24uS2VwdFJlc3VsdC5UeG5IABI1CgtsZWFzZV9ncmFudBgEIAEoCzIeLmtlZWxzb24uS2VwdFJlc3VsdC5MZWFzZUdyYW50SAASNwoMbGVhc2VfcmV2b2tlGAUgASgLMh8ua2VlbHNvbi5LZXB0UmVzdWx0LkxlYXNlUmV2b2tlSAAaTAoDUHV0EhAKCHJldmlzaW9uGAEgASgDEg8KB3ZlcnNpb24YAiABKAMSFQoIcHJldmlvdXMYAyABKAxIAIgBAUILCglfcHJldmlvdXMaQgoLRGVsZXRlUmFuZ2USEAoIcmV2aXNpb24YASABKAMSDwoHZGVsZXRlZBgCIAEoAxIQCghwcmV2aW91cxgDIAMoDBpECgNUeG4SEAoIcmV2aXNpb24YASABKAMSKwoIcmVzcG9uc2UYAiABKAsyGS5ldGNkc2VydmVycGIuVHhuUmVzcG9uc2UaPwoKTGVhc2VHcmFudBIQCghyZXZpc2lvbhgBIAEoAxIKCgJpZBgCIAEoAxITCgt0dGxfc2Vjb25kcxgDIAEoAxo8CgtMZWFzZVJldm9rZRIQCghyZXZpc2lvbhgBIAEoAxIKCgJpZBgCIAEoAxIPCgdkZWxldGVkGAMgASgDQggKBnJlc3VsdGIGcHJvdG8z",
     [file_etcd_rpc],
   );
 
@@ -233,6 +233,13 @@ export type Command = Message<"keelson.Command"> & {
         value: EndRollback;
         case: "endRollback";
       }
+    | {
+        /**
+         * @generated from field: keelson.RestoreStore restore = 34;
+         */
+        value: RestoreStore;
+        case: "restore";
+      }
     | { case: undefined; value?: undefined };
 };
 
@@ -241,6 +248,26 @@ export type Command = Message<"keelson.Command"> & {
  * Use `create(CommandSchema)` to create a new message.
  */
 export const CommandSchema: GenMessage<Command> = /*@__PURE__*/ messageDesc(file_keelson_command, 0);
+
+/**
+ * Replaces the store with the staged file of the restore that has this id (state/restores.ts).
+ *
+ * @generated from message keelson.RestoreStore
+ */
+export type RestoreStore = Message<"keelson.RestoreStore"> & {
+  /**
+   * @generated from field: string id = 1;
+   */
+  id: string;
+};
+
+/**
+ * Describes the message keelson.RestoreStore.
+ * Use `create(RestoreStoreSchema)` to create a new message.
+ */
+export const RestoreStoreSchema: GenMessage<RestoreStore> =
+  /*@__PURE__*/
+  messageDesc(file_keelson_command, 1);
 
 /**
  * @generated from message keelson.RequestId
@@ -266,7 +293,7 @@ export type RequestId = Message<"keelson.RequestId"> & {
  * Describes the message keelson.RequestId.
  * Use `create(RequestIdSchema)` to create a new message.
  */
-export const RequestIdSchema: GenMessage<RequestId> = /*@__PURE__*/ messageDesc(file_keelson_command, 1);
+export const RequestIdSchema: GenMessage<RequestId> = /*@__PURE__*/ messageDesc(file_keelson_command, 2);
 
 /**
  * @generated from message keelson.LeaseRevoke
@@ -290,7 +317,7 @@ export type LeaseRevoke = Message<"keelson.LeaseRevoke"> & {
  * Describes the message keelson.LeaseRevoke.
  * Use `create(LeaseRevokeSchema)` to create a new message.
  */
-export const LeaseRevokeSchema: GenMessage<LeaseRevoke> = /*@__PURE__*/ messageDesc(file_keelson_command, 2);
+export const LeaseRevokeSchema: GenMessage<LeaseRevoke> = /*@__PURE__*/ messageDesc(file_keelson_command, 3);
 
 /**
  * Sent by a member after its start, to tell the cluster its name and client addresses.
@@ -320,7 +347,7 @@ export type PublishMember = Message<"keelson.PublishMember"> & {
  */
 export const PublishMemberSchema: GenMessage<PublishMember> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 3);
+  messageDesc(file_keelson_command, 4);
 
 /**
  * Changes the peer addresses of a member, as an operator has asked for.
@@ -345,7 +372,7 @@ export type UpdateMember = Message<"keelson.UpdateMember"> & {
  */
 export const UpdateMemberSchema: GenMessage<UpdateMember> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 4);
+  messageDesc(file_keelson_command, 5);
 
 /**
  * A change of users, roles and permissions, or a login. Passwords are hashed before they get here.
@@ -448,7 +475,7 @@ export type AuthChange = Message<"keelson.AuthChange"> & {
  * Describes the message keelson.AuthChange.
  * Use `create(AuthChangeSchema)` to create a new message.
  */
-export const AuthChangeSchema: GenMessage<AuthChange> = /*@__PURE__*/ messageDesc(file_keelson_command, 5);
+export const AuthChangeSchema: GenMessage<AuthChange> = /*@__PURE__*/ messageDesc(file_keelson_command, 6);
 
 /**
  * The password was right: every member gives the user the token made of this prefix and the entry's index.
@@ -471,7 +498,7 @@ export type Login = Message<"keelson.Login"> & {
  * Describes the message keelson.Login.
  * Use `create(LoginSchema)` to create a new message.
  */
-export const LoginSchema: GenMessage<Login> = /*@__PURE__*/ messageDesc(file_keelson_command, 6);
+export const LoginSchema: GenMessage<Login> = /*@__PURE__*/ messageDesc(file_keelson_command, 7);
 
 /**
  * Puts or deletes a named record of the cluster.
@@ -517,7 +544,7 @@ export type RecordChange = Message<"keelson.RecordChange"> & {
  */
 export const RecordChangeSchema: GenMessage<RecordChange> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 7);
+  messageDesc(file_keelson_command, 8);
 
 /**
  * Keeps the keys of a revision readable until a time, whatever is compacted.
@@ -552,7 +579,7 @@ export type NameMoment = Message<"keelson.NameMoment"> & {
  * Describes the message keelson.NameMoment.
  * Use `create(NameMomentSchema)` to create a new message.
  */
-export const NameMomentSchema: GenMessage<NameMoment> = /*@__PURE__*/ messageDesc(file_keelson_command, 8);
+export const NameMomentSchema: GenMessage<NameMoment> = /*@__PURE__*/ messageDesc(file_keelson_command, 9);
 
 /**
  * A put that is rolled back after some time, unless it is confirmed.
@@ -584,7 +611,7 @@ export type PutWithRollback = Message<"keelson.PutWithRollback"> & {
  */
 export const PutWithRollbackSchema: GenMessage<PutWithRollback> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 9);
+  messageDesc(file_keelson_command, 10);
 
 /**
  * Confirms the PutWithRollback of this revision, or rolls it back.
@@ -614,7 +641,7 @@ export type EndRollback = Message<"keelson.EndRollback"> & {
  * Describes the message keelson.EndRollback.
  * Use `create(EndRollbackSchema)` to create a new message.
  */
-export const EndRollbackSchema: GenMessage<EndRollback> = /*@__PURE__*/ messageDesc(file_keelson_command, 10);
+export const EndRollbackSchema: GenMessage<EndRollback> = /*@__PURE__*/ messageDesc(file_keelson_command, 11);
 
 /**
  * @generated from message keelson.ClusterVersion
@@ -639,7 +666,7 @@ export type ClusterVersion = Message<"keelson.ClusterVersion"> & {
  */
 export const ClusterVersionSchema: GenMessage<ClusterVersion> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 11);
+  messageDesc(file_keelson_command, 12);
 
 /**
  * The result of a write with an idempotency key, stored to answer the same request again. Records are encoded
@@ -696,7 +723,7 @@ export type KeptResult = Message<"keelson.KeptResult"> & {
  * Describes the message keelson.KeptResult.
  * Use `create(KeptResultSchema)` to create a new message.
  */
-export const KeptResultSchema: GenMessage<KeptResult> = /*@__PURE__*/ messageDesc(file_keelson_command, 12);
+export const KeptResultSchema: GenMessage<KeptResult> = /*@__PURE__*/ messageDesc(file_keelson_command, 13);
 
 /**
  * @generated from message keelson.KeptResult.Put
@@ -724,7 +751,7 @@ export type KeptResult_Put = Message<"keelson.KeptResult.Put"> & {
  */
 export const KeptResult_PutSchema: GenMessage<KeptResult_Put> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 12, 0);
+  messageDesc(file_keelson_command, 13, 0);
 
 /**
  * @generated from message keelson.KeptResult.DeleteRange
@@ -752,7 +779,7 @@ export type KeptResult_DeleteRange = Message<"keelson.KeptResult.DeleteRange"> &
  */
 export const KeptResult_DeleteRangeSchema: GenMessage<KeptResult_DeleteRange> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 12, 1);
+  messageDesc(file_keelson_command, 13, 1);
 
 /**
  * @generated from message keelson.KeptResult.Txn
@@ -775,7 +802,7 @@ export type KeptResult_Txn = Message<"keelson.KeptResult.Txn"> & {
  */
 export const KeptResult_TxnSchema: GenMessage<KeptResult_Txn> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 12, 2);
+  messageDesc(file_keelson_command, 13, 2);
 
 /**
  * @generated from message keelson.KeptResult.LeaseGrant
@@ -803,7 +830,7 @@ export type KeptResult_LeaseGrant = Message<"keelson.KeptResult.LeaseGrant"> & {
  */
 export const KeptResult_LeaseGrantSchema: GenMessage<KeptResult_LeaseGrant> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 12, 3);
+  messageDesc(file_keelson_command, 13, 3);
 
 /**
  * @generated from message keelson.KeptResult.LeaseRevoke
@@ -831,4 +858,4 @@ export type KeptResult_LeaseRevoke = Message<"keelson.KeptResult.LeaseRevoke"> &
  */
 export const KeptResult_LeaseRevokeSchema: GenMessage<KeptResult_LeaseRevoke> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 12, 4);
+  messageDesc(file_keelson_command, 13, 4);
