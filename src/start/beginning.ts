@@ -11,7 +11,7 @@ import { type JoinPlan, readJoinPlan, removeJoinPlan } from "../member/membershi
 import type { Disk } from "../ports";
 import { placesOf } from "./discovery";
 import { cannotMix, joinCluster, type JoinIo, listMembers } from "./join";
-import { refuseOtherData } from "./other-data";
+import { refuseOtherData, takeOverEtcd } from "./other-data";
 import { askPeers, type PeerAnswer } from "./peer-pages";
 import { messageOf } from "../errors";
 
@@ -27,6 +27,7 @@ export interface BeginningOptions {
   readonly joinEndpoints: readonly { readonly url: string }[];
   readonly listenClientEndpoints: readonly { readonly url: string }[];
   readonly joinAsLearner: boolean;
+  readonly forceNewCluster?: boolean;
   /** The error in flags that only matter to a member without data, if there is one. */
   readonly beginningProblem?: string | undefined;
   /** Where each setting was made, under etcd's name of the flag. */
@@ -71,14 +72,14 @@ export async function decideBeginning(
     dataDirectory,
     ...(walDirectory === undefined ? {} : { logDirectory: walDirectory }),
   };
+  const usesDefault = options.settingOrigins["data-dir"] === undefined && joinEndpoints.length === 0;
+  await takeOverEtcd(options, usesDefault ? `${options.name}.etcd` : undefined, io);
   if (hasMember(directories, io.disk)) {
     if (joinEndpoints.length > 0) io.report("--join has no effect: there is data already", { dataDirectory });
     return undefined;
   }
   const before = readJoinPlan(dataDirectory, io.disk);
-  const founds =
-    before === undefined && options.settingOrigins["data-dir"] === undefined && joinEndpoints.length === 0;
-  const etcdDefaultDirectory = founds ? `${options.name}.etcd` : undefined;
+  const etcdDefaultDirectory = before === undefined && usesDefault ? `${options.name}.etcd` : undefined;
   // The plan of a member that joined stays in its data directory. So it exists even
   // when only the log is missing.
   refuseOtherData({ dataDirectory, walDirectory, etcdDefaultDirectory }, io.disk);

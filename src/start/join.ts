@@ -147,7 +147,7 @@ async function refuseEtcd({ clusterId, members }: View, url: string, io: JoinIo)
 export function cannotMix(url: string): string {
   return (
     `the cluster at ${url} is one of etcd, and members of etcd and of Keelson cannot mix; begin a cluster of its own, and ` +
-    "copy the keys to it (etcdctl make-mirror)"
+    "copy the keys to it (keelson migrate)"
   );
 }
 

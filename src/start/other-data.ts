@@ -1,9 +1,14 @@
 /**
  * Finds existing data where a member without data of its own is about to start.
- * It must not start empty there.
+ * It takes them over or refuses: it must not start empty there.
  */
 import { join } from "node:path";
+import { readJoinPlan } from "../member/membership/join-plan";
+import { unfinishedName } from "../member/snapshots/generations";
 import type { Disk } from "../ports";
+import { changedSinceTaken } from "../storage/etcd-files/taken-note";
+import { logExists } from "../storage/wal/open-log";
+import type { Report, TakeOverOptions } from "./take-over";
 
 interface DataPlaces {
   readonly dataDirectory: string;
@@ -13,6 +18,40 @@ interface DataPlaces {
    * this member's directory was set.
    */
   readonly etcdDefaultDirectory: string | undefined;
+}
+
+/**
+ * Takes over the data of an etcd, if there are any and this member neither has its own nor joins a cluster.
+ * Rejects when they cannot be taken over, or when they have changed since they were.
+ */
+export async function takeOverEtcd(
+  options: TakeOverOptions & { readonly joinEndpoints: readonly unknown[] },
+  etcdDefaultDirectory: string | undefined,
+  io: { readonly disk: Disk; readonly report: Report },
+): Promise<void> {
+  const { disk } = io;
+  const { dataDirectory, walDirectory = join(dataDirectory, "log") } = options;
+  const from = [dataDirectory, etcdDefaultDirectory].find((path) => path && etcdData(path, disk));
+  if (from === undefined) return;
+  if (hasDatabase(dataDirectory, disk)) {
+    const changed = changedSinceTaken(dataDirectory);
+    if (changed === undefined) return;
+    throw new Error(
+      `${changed} has changed since Keelson took it over: etcd has run on it, or a snapshot was restored there. To go on ` +
+        `with Keelson's data, move it away. To take it over again, move away ${join(dataDirectory, "state-*")} and ` +
+        `Keelson's log in ${walDirectory}`,
+    );
+  }
+  if (options.joinEndpoints.length > 0 || readJoinPlan(dataDirectory, disk) !== undefined) return;
+  const { hasUnfinishedLog } = await import("../member/first-state");
+  if (logExists(walDirectory, disk) && !hasUnfinishedLog(options)) return;
+  const { takeOver } = await import("./take-over");
+  await takeOver(from, options, (message, fields) => io.report(message, fields));
+}
+
+function hasDatabase(dataDirectory: string, disk: Disk): boolean {
+  const folders = disk.list(dataDirectory).filter((name) => /^state-\d+$/.test(name));
+  return folders.some((name) => disk.list(join(dataDirectory, name)).includes("state.db"));
 }
 
 /**
@@ -27,13 +66,16 @@ export function refuseOtherData(places: DataPlaces, disk: Disk): void {
     (etcdDefaultDirectory === undefined ? undefined : etcdData(etcdDefaultDirectory, disk));
   if (found !== undefined) {
     throw new Error(
-      `${found} holds the data of an etcd, which this release cannot take over, and there are none of Keelson: it ` +
-        "would begin empty. To keep them, start etcd on them again, back them up (etcdctl snapshot save), and copy the " +
-        "keys to a Keelson with a --data-dir of its own (etcdctl make-mirror). To begin empty, name an empty --data-dir",
+      `${found} holds the data of an etcd, and there are none of Keelson: it would begin without them. To keep them, ` +
+        "use keelson migrate --from-data-dir. To begin empty or to join a cluster, name an empty --data-dir",
     );
   }
-  const databases = disk.list(dataDirectory).filter((name) => /^state-\d+$/.test(name));
-  if (databases.some((name) => disk.list(join(dataDirectory, name)).includes("state.db"))) {
+  if (disk.list(dataDirectory).includes(unfinishedName)) {
+    throw new Error(
+      `a restore into ${dataDirectory} was interrupted; run it again, or remove ${unfinishedName} there to begin empty`,
+    );
+  }
+  if (hasDatabase(dataDirectory, disk)) {
     throw new Error(
       `${dataDirectory} holds the database of a member, but its log is not in ${walDirectory ?? join(dataDirectory, "log")}; ` +
         "start it with the --wal-dir that it had before",

@@ -34,6 +34,7 @@ import type { Moments } from "./moments";
 import type { KeyIndex } from "./mvcc/key-index";
 import type { Rollbacks } from "./rollbacks";
 import type { Writer } from "./writers";
+import { bumpsOf, bumpsSetting } from "./mvcc/bumps";
 import { HashRun, type SlicedHash } from "./mvcc/hash-kv";
 import { keyRange } from "./mvcc/key-range";
 import { type ListingQuery, ListingRun, type SlicedListing } from "./mvcc/listing";
@@ -420,7 +421,11 @@ export class StateMachine {
     if (revision > 0 && revision < this.compactedRevision) throw refuse("compacted");
     if (revision > this.revision) throw refuse("futureRev");
     const pin = this.pin(this.compactedRevision);
-    return new HashRun(this.#now.store, revision === 0 ? this.revision : revision, pin.release);
+    return new HashRun(this.#now.store, revision === 0 ? this.revision : revision, this.#bumps, pin.release);
+  }
+
+  get #bumps(): Revision[] {
+    return bumpsOf(this.#now.cluster.settings.get(bumpsSetting));
   }
 
   /**
@@ -432,8 +437,10 @@ export class StateMachine {
     const { store } = this.#now;
     const { trail } = store;
     if (revision <= 0 || trail?.revision !== revision) return undefined;
+    // A trail has only rows.
+    if (this.#bumps.some((bump) => bump > trail.before && bump <= revision)) return undefined;
     // The pin stops physical compaction until the hash is done.
-    return new HashRun(store, revision, this.pin(trail.before).release, trail);
+    return new HashRun(store, revision, this.#bumps, this.pin(trail.before).release, trail);
   }
 
   /** Keeps physical compaction from removing what a reader at `revision` needs. */
@@ -576,7 +583,8 @@ export class StateMachine {
     const { cluster, auth, records } = this.#now;
     // A restored cluster begins at the first level, but members that ignore its users or records must not
     // take part.
-    if (records.version > 0) return Math.max(cluster.featureLevel, recordsLevel);
+    if (cluster.settings.get(bumpsSetting) !== undefined || records.version > 0)
+      return Math.max(cluster.featureLevel, recordsLevel);
     return auth.isEmpty ? cluster.featureLevel : Math.max(cluster.featureLevel, usersLevel);
   }
   /** The cluster version that members agreed on; undefined until it was decided. */

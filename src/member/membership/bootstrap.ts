@@ -7,7 +7,7 @@ import { assert } from "../../assert";
 import { changed } from "../../consensus/configuration";
 import { decodeConfigurationChange, encodeConfigurationChange } from "../../consensus/configuration-change";
 import type { Configuration, ConfigurationChange, Entry, HardState } from "../../consensus/types";
-import { type LogIndex, type MemberId, noMember } from "../../ids";
+import { type LogIndex, type MemberId, noMember, type Term } from "../../ids";
 import { MemberSchema } from "../../proto/gen/etcd/rpc_pb";
 import type { LogIdentity } from "../../storage/wal/types";
 import { clusterIdOf, memberIdOf } from "./identity";
@@ -42,13 +42,24 @@ export function foundCluster(
   initialCluster: readonly InitialMember[],
   clusterToken: string,
 ): Founding {
-  const members = initialCluster
-    .map((member) => ({ ...member, id: memberIdOf(member.peerUrls, clusterToken) }))
-    .sort((a, b) => (a.id < b.id ? -1 : a.id > b.id ? 1 : 0));
+  const members = initialCluster.map((member) => ({
+    ...member,
+    id: memberIdOf(member.peerUrls, clusterToken),
+  }));
   const own = members.find((member) => member.name === name);
   if (own === undefined) {
     throw new Error(`--initial-cluster has no member with this member's name, ${JSON.stringify(name)}`);
   }
+  return foundingOf(members, { clusterId: clusterIdOf(members.map(({ id }) => id)), memberId: own.id });
+}
+
+/** Like {@link foundCluster}, for members that have their ids. The first election is for a term after `term`. */
+export function foundingOf(
+  founders: Founding["members"],
+  identity: LogIdentity,
+  term: Term = foundingTerm,
+): Founding {
+  const members = founders.toSorted((a, b) => (a.id < b.id ? -1 : a.id > b.id ? 1 : 0));
   const entries = members.map((member, position): Entry => ({
     term: foundingTerm,
     index: position + 1,
@@ -68,8 +79,8 @@ export function foundCluster(
   }));
   return {
     members,
-    identity: { clusterId: clusterIdOf(members.map((member) => member.id)), memberId: own.id },
-    first: { entries, hardState: { term: foundingTerm, vote: noMember, commit: entries.length } },
+    identity,
+    first: { entries, hardState: { term, vote: noMember, commit: entries.length } },
   };
 }
 

@@ -2,6 +2,7 @@
  * etcd's HashKV: a CRC-32C over stored keys. Members with the same history compute the same hash, however
  * many old rows each has removed.
  */
+import { emptyBytes } from "../../bytes";
 import { crc32c, joinCrc32c } from "../../checksum";
 import type { Revision } from "../../ids";
 import { parseRecord, RecordFields } from "./record";
@@ -49,17 +50,29 @@ export class HashRun implements SlicedHash {
    * The hash of the rows that the compaction has already processed. Undefined once it is part of this hash.
    */
   #trail: CompactionTrail | undefined;
+  /** The records without a key that are still to be hashed; see `bumps.ts`. */
+  readonly #bumps: Revision[];
 
   /** With a trail, computes the hash as it was before the trail's compaction. */
   constructor(
     readonly store: MvccStore,
     readonly upTo: Revision,
+    bumps: readonly Revision[],
     readonly onClose: () => void,
     trail?: CompactionTrail,
   ) {
     this.#compacted = trail?.before ?? store.compactedRevision;
     this.#revision = store.revision;
     this.#trail = trail;
+    // To etcd they are versions of one key, which exists for ever.
+    const written = bumps.filter((bump) => bump <= upTo);
+    this.#bumps = written.filter((bump) => bump > this.#compacted || bump === written.at(-1));
+    if (written.length > 0) this.#seenAt = upTo;
+  }
+
+  #addBumpsUpTo(revision: Revision): void {
+    while (this.#bumps.length > 0 && this.#bumps[0]! <= revision)
+      this.#hash.add(this.#bumps.shift()!, 0, emptyBytes, false);
   }
 
   /**
@@ -119,6 +132,7 @@ export class HashRun implements SlicedHash {
     const trail = this.#trail;
     if (trail === undefined) return false;
     this.#trail = undefined;
+    this.#addBumpsUpTo(trail.before);
     this.#row = Math.max(this.#row, trail.sequence);
     this.#hash.crc = joinCrc32c(this.#hash.crc, trail.hash.crc, trail.hash.bytes);
     return true;
@@ -130,10 +144,12 @@ export class HashRun implements SlicedHash {
       const key = Buffer.prototype.latin1Slice.call(record, fields.keyStart, fields.keyEnd);
       if (this.store.index.find(key)?.sequenceAt(seenAt) !== sequence) return;
     }
+    this.#addBumpsUpTo(main);
     this.#hash.add(main, sub, record, fields.version === 0);
   }
 
   #answer(): HashAnswer {
+    this.#addBumpsUpTo(this.upTo);
     this.onClose();
     return {
       hash: this.#hash.crc,

@@ -1,0 +1,94 @@
+/** What `keelson snapshot` and `keelson migrate` print: progress, results and errors. */
+import { SingleBar } from "cli-progress";
+import { type Command, CommanderError, Option } from "commander";
+import { messageOf } from "../../errors";
+import type { Progress } from "../../storage/snapshot-file";
+import { BadUsage } from "../bad-usage";
+import { withoutPasswords } from "../passwords";
+
+export interface OutputFlags {
+  readonly writeOut: "text" | "json";
+  readonly progress: boolean;
+}
+
+/** Time between two lines of progress where there is no terminal. Short work prints none. */
+const lineIntervalMs = 10_000;
+
+export function withOutputFlags(command: Command): Command {
+  return command
+    .exitOverride()
+    .addOption(new Option("-w, --write-out <form>", "text or json").choices(["text", "json"]).default("text"))
+    .option("--no-progress", "no progress bar");
+}
+
+/** Runs a command. Returns the exit code. An error is one line on standard error. */
+export async function runProgram(program: Command, argv: readonly string[]): Promise<number> {
+  try {
+    await program.parseAsync([...argv], { from: "user" });
+    return 0;
+  } catch (error) {
+    if (error instanceof CommanderError) {
+      if (error.exitCode === 0) return 0;
+      // No subcommand was given, and commander has printed the help text.
+      if (error.code === "commander.help") return 2;
+      tell(program.name(), error.message.replace(/^error: /, "").replaceAll(/\s+/g, " "));
+      return 2;
+    }
+    tell(program.name(), messageOf(error));
+    return error instanceof BadUsage ? 2 : 1;
+  }
+}
+
+/** Prints a problem, or a warning, as one line. */
+export function tell(program: string, line: string): void {
+  process.stderr.write(`${program}: ${withoutPasswords(line)}\n`);
+}
+
+export function progressText(done: number, total: number, elapsedMs: number, unit: "bytes" | "keys"): string {
+  const perSecond = (1_000 * done) / Math.max(1, elapsedMs);
+  const rate = unit === "bytes" ? `${(perSecond / 1e6).toFixed(1)} MB/s` : `${Math.round(perSecond)} keys/s`;
+  const seconds = Math.ceil((total - done) / Math.max(1, perSecond));
+  const left = seconds < 120 ? `${seconds} s` : `${Math.round(seconds / 60)} min`;
+  return `${Math.floor((100 * done) / Math.max(1, total))} % | ${rate} | ${left} left`;
+}
+
+/** Shows the progress of some work: as a bar at a terminal, otherwise as a line now and then. Not with JSON. */
+export async function withProgress<Result>(
+  { progress, writeOut }: OutputFlags,
+  work: (report: Progress) => Result | Promise<Result>,
+  unit: "bytes" | "keys" = "bytes",
+): Promise<Result> {
+  if (!progress || writeOut === "json") return work(() => {});
+  // With `linewrap` the terminal's settings stay as they are, also after Ctrl-C.
+  const bar = new SingleBar({ format: "{bar} {text}", stream: process.stderr, linewrap: true });
+  const startedAtMs = performance.now();
+  let shownMs = 0;
+  try {
+    return await work((done, total) => {
+      const elapsedMs = performance.now() - startedAtMs;
+      const text = progressText(done, total, elapsedMs, unit);
+      if (bar.isActive) bar.update(done, { text });
+      else if (process.stderr.isTTY) bar.start(total, done, { text });
+      else if (elapsedMs >= shownMs + lineIntervalMs) {
+        shownMs = elapsedMs;
+        process.stderr.write(`${text}\n`);
+      }
+    });
+  } finally {
+    bar.stop();
+  }
+}
+
+export function print({ writeOut }: OutputFlags, facts: object): void {
+  if (writeOut === "json") {
+    process.stdout.write(`${JSON.stringify(facts)}\n`);
+    return;
+  }
+  const width = Math.max(...Object.keys(facts).map((name) => name.length));
+  for (const [name, value] of Object.entries(facts)) {
+    if (value === "" || value === undefined) continue;
+    process.stdout.write(
+      `${name.padEnd(width)}  ${Array.isArray(value) ? value.join(", ") : String(value)}\n`,
+    );
+  }
+}

@@ -1,0 +1,52 @@
+/** `keelson snapshot verify`: makes a state database of a snapshot and opens it, as a restore and a start do. */
+import { mkdtempSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { messageOf } from "../../errors";
+import type { HashAnswer } from "../../state/mvcc/hash-kv";
+import { StateMachine } from "../../state/state-machine";
+import {
+  BadSnapshot,
+  type Progress,
+  type ReadOptions,
+  type SnapshotFacts,
+  snapshotToDatabase,
+} from "../../storage/snapshot-file";
+import { openStateDatabase } from "../../storage/sqlite";
+
+export function verify(
+  file: string,
+  workDirectory: string,
+  progress: Progress,
+  options: ReadOptions = {},
+): SnapshotFacts & { readonly hashkv: number } {
+  using folder = workFolderIn(workDirectory);
+  const path = join(folder.path, "state.db");
+  try {
+    const facts = snapshotToDatabase(file, path, progress, options);
+    using database = openStateDatabase(path);
+    const state = StateMachine.open(database);
+    return { ...facts, keys: state.sizes().keys, hashkv: newestHashOf(state).hash };
+  } catch (error) {
+    if (error instanceof BadSnapshot) throw error;
+    throw new Error(`${file} could not be restored in ${workDirectory} (--work-dir): ${messageOf(error)}`, {
+      cause: error,
+    });
+  }
+}
+
+/** A new folder that only its owner may read. It is removed when it is disposed. */
+export function workFolderIn(workDirectory: string): Disposable & { readonly path: string } {
+  try {
+    const path = mkdtempSync(join(workDirectory, "keelson-"));
+    return { path, [Symbol.dispose]: () => rmSync(path, { recursive: true, force: true }) };
+  } catch (error) {
+    throw new Error(`--work-dir: ${messageOf(error)}`, { cause: error });
+  }
+}
+
+export function newestHashOf(state: StateMachine): HashAnswer {
+  for (const run = state.hashKV(0); ;) {
+    const answer = run.next(Infinity);
+    if (answer !== undefined) return answer;
+  }
+}

@@ -1,0 +1,92 @@
+/** Makes a member's first data from those of the etcd that ran in its place. etcd's files are only read. */
+import { messageOf } from "../errors";
+import { hexId } from "../ids";
+import { createMember, type MemberPlaces } from "../member/first-state";
+import { foundingOf } from "../member/membership/bootstrap";
+import { buckets } from "../storage/etcd-files/buckets";
+import { EtcdDirectory } from "../storage/etcd-files/directory";
+import { directoryToDatabase } from "../storage/etcd-files/replay";
+import { writeTakenNote } from "../storage/etcd-files/taken-note";
+
+export interface TakeOverOptions extends MemberPlaces {
+  readonly name: string;
+  readonly initialAdvertisePeerUrls: readonly string[];
+  readonly forceNewCluster?: boolean;
+}
+
+export type Report = (message: string, fields: Record<string, unknown>) => void;
+
+const reportIntervalMs = 2_000;
+
+/** The member keeps etcd's member id. Rejects, and leaves no data, unless it gets every acknowledged write. */
+export async function takeOver(from: string, options: TakeOverOptions, report: Report): Promise<void> {
+  try {
+    using directory = new EtcdDirectory(from, options.walDirectory);
+    const { memberId, term } = directory.log;
+    const members = membersOf(directory, options);
+    report("taking over the data of etcd", {
+      from,
+      bytes: directory.database.bolt.bytes,
+      logEntries: directory.unapplied.length,
+    });
+    const identity = new Bun.CryptoHasher("sha256").update(hexId(directory.log.clusterId));
+    if (members.length > 1) addContents(identity, directory);
+    const sha256 = identity.digest("hex");
+    // Members that were restored from different snapshots get different cluster ids, and never take each other's entries.
+    const clusterId = members.length > 1 ? BigInt(`0x${sha256.slice(0, 16)}`) : directory.log.clusterId;
+    let droppedAlarms = 0;
+    const { revision, keys, leases, users } = await createMember(options, (path) => {
+      droppedAlarms = directoryToDatabase(directory, path, progressLog(report)).alarms;
+      writeTakenNote(options.dataDirectory, from);
+      // Clients such as Patroni distrust a cluster whose term falls.
+      const founding = foundingOf(members, { clusterId, memberId }, term);
+      return { founding, sha256, bumpRevision: 0, markCompacted: false };
+    });
+    report("took over the data of etcd; its files stay as they are, and get no more writes", {
+      from,
+      revision,
+      keys,
+      leases,
+      users,
+      droppedAlarms,
+    });
+  } catch (error) {
+    throw new Error(`${from} holds the data of an etcd, which cannot be taken over: ${messageOf(error)}`, {
+      cause: error,
+    });
+  }
+}
+
+function membersOf(directory: EtcdDirectory, options: TakeOverOptions) {
+  const { members, log } = directory;
+  const own = members.find(({ id }) => id === log.memberId);
+  if (options.forceNewCluster === true || (own !== undefined && members.length === 1)) {
+    const peerUrls = own?.peerUrls.length ? own.peerUrls : options.initialAdvertisePeerUrls;
+    return [{ id: log.memberId, name: own?.name || options.name, peerUrls }];
+  }
+  if (own !== undefined && directory.isFreshlyRestored) return members;
+  throw new Error(
+    "its cluster has other members, which may have acknowledged writes that it lacks, and Keelson cannot join them. Start etcd " +
+      "again and move the whole cluster with keelson migrate --from, or stop all members and use keelson migrate --from-data-dir",
+  );
+}
+
+function addContents(hash: Bun.CryptoHasher, { database }: EtcdDirectory): void {
+  hash.update(String(database.compactedRevision));
+  for (const bucket of [buckets.key, buckets.lease, buckets.auth, buckets.users, buckets.roles]) {
+    for (const { key, value } of database.bolt.entries(bucket)) hash.update(key).update(value);
+  }
+}
+
+function progressLog(report: Report): (doneBytes: number, totalBytes: number) => void {
+  const startedAtMs = performance.now();
+  let reportedMs = 0;
+  return (doneBytes, totalBytes) => {
+    const elapsedMs = performance.now() - startedAtMs;
+    if (elapsedMs < reportedMs + reportIntervalMs) return;
+    reportedMs = elapsedMs;
+    const bytesPerSecond = Math.ceil((1_000 * doneBytes) / elapsedMs);
+    const leftSeconds = Math.ceil((totalBytes - doneBytes) / bytesPerSecond);
+    report("reading the database of etcd", { doneBytes, totalBytes, bytesPerSecond, leftSeconds });
+  };
+}

@@ -1,0 +1,184 @@
+/** The data directory of a stopped etcd: its database, its log, and who its cluster's members are. Only reads. */
+import { closeSync, existsSync, openSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { fromBinary } from "@bufbuild/protobuf";
+import { crc32c } from "../../checksum";
+import { hex16, hexId, type LogIndex, type MemberId } from "../../ids";
+import {
+  MembershipChange_Type as ChangeType,
+  MembershipChangeSchema,
+  RaftSnapshotSchema,
+  SnapFileSchema,
+} from "../../proto/gen/etcd/files_pb";
+import { BadSnapshot } from "../bad-snapshot";
+import { systemDisk } from "../disk";
+import { libc } from "../libc";
+import { EtcdDatabase, type EtcdMember, memberOf } from "./database";
+import { entryTypes, type EtcdEntry, type EtcdLog, isBehind, readLog } from "./log";
+import { askEtcd, segmentsIn } from "./log-records";
+
+/** The operation of `flock` that takes a shared lock without waiting. */
+const lockSharedAtOnce = 1 | 4;
+
+/** The members as of one entry. */
+interface Membership {
+  readonly index: LogIndex;
+  readonly voters: readonly MemberId[];
+  readonly learners: readonly MemberId[];
+}
+
+export class EtcdDirectory {
+  readonly database: EtcdDatabase;
+  readonly log: EtcdLog;
+  /** The entries that the database lacks. */
+  readonly unapplied: readonly EtcdEntry[];
+  /** The membership that is known to be committed, and those after each later change in the log. */
+  readonly memberships: readonly Membership[];
+  readonly #members = new Map<MemberId, EtcdMember>();
+  readonly #opened: DisposableStack;
+
+  /**
+   * Keeps an etcd from starting on the directory until it is disposed.
+   * @throws {BadSnapshot} when etcd runs, or when something is missing or damaged.
+   */
+  constructor(
+    readonly path: string,
+    walDirectory = join(path, "member", "wal"),
+  ) {
+    const snap = join(path, "member", "snap");
+    const file = join(snap, "db");
+    if (!existsSync(file))
+      throw new BadSnapshot(`${file} is missing; name the directory that was etcd's --data-dir`);
+    using opened = new DisposableStack();
+    if (libc()?.flock(opened.adopt(openSync(file, "r"), closeSync), lockSharedAtOnce) !== 0) {
+      throw new BadSnapshot(
+        `an etcd is running on ${path}; stop it, or copy it while it runs (keelson migrate --from)`,
+      );
+    }
+    this.database = opened.use(new EtcdDatabase(file));
+    const segments = segmentsIn(walDirectory);
+    if (segments.length === 0) {
+      throw new BadSnapshot(
+        `etcd's log is not in ${walDirectory}, and its database alone may lack acknowledged writes; name etcd's --wal-dir ` +
+          `(--from-wal-dir of keelson migrate), or accept the loss: keelson snapshot restore --skip-hash-check ${file}`,
+      );
+    }
+    const readFrom = ({ index }: Membership): EtcdLog => {
+      const first = segments.findLastIndex(({ firstIndex }) => firstIndex <= index + 1);
+      // The segment before has the record of a snapshot at its last entry.
+      const start = first > 0 && segments[first]!.firstIndex > index ? first - 1 : Math.max(0, first);
+      return readLog(segments.slice(start), this.database.appliedIndex);
+    };
+    let base = membershipUpTo(snap, this.database.appliedIndex);
+    this.log = readFrom(base);
+    const { snapshotIndex, last, commit } = this.log;
+    if (snapshotIndex > this.database.appliedIndex) {
+      // etcd ended after it had received this database from the leader, and before it put it in place.
+      const received = join(snap, `${hex16(BigInt(snapshotIndex))}.snap.db`);
+      if (!existsSync(received))
+        throw new BadSnapshot(`${file} is older than the log beside it; restore a snapshot`);
+      this.database = opened.use(new EtcdDatabase(received));
+      base = membershipUpTo(snap, this.database.appliedIndex);
+    }
+    const { appliedIndex } = this.database;
+    this.unapplied = this.log.entries.filter(({ index }) => index > appliedIndex);
+    const isWhole = commit <= last.index && this.unapplied.length === last.index - appliedIndex;
+    if (!isWhole || segments[0]!.firstIndex > base.index + 1) {
+      throw new BadSnapshot(
+        `the log in ${walDirectory} lacks entries: it ends at ${last.index}, and the database is at ${appliedIndex}; ${askEtcd}`,
+      );
+    }
+    this.memberships = this.#changed(base, Math.max(commit, appliedIndex));
+    this.#opened = opened.move();
+  }
+
+  [Symbol.dispose](): void {
+    this.#opened.dispose();
+  }
+
+  /** Everybody who is or may be a member. */
+  get members(): EtcdMember[] {
+    const ids = new Set(this.memberships.flatMap(({ voters, learners }) => [...voters, ...learners]));
+    return Array.from(ids, (id) => this.#members.get(id) ?? { id, name: "", peerUrls: [] });
+  }
+
+  /** True for what `etcdutl snapshot restore` has made, as long as no leader has added to its log. */
+  get isFreshlyRestored(): boolean {
+    const { last, snapshotIndex } = this.log;
+    return last.term === 1 && last.index === snapshotIndex && last.index === this.members.length;
+  }
+
+  /**
+   * Follows the log from a Raft snapshot on. The database's own list is only good for names and URLs: after a
+   * restore it may still have the members of the old cluster.
+   */
+  #changed(base: Membership, commit: LogIndex): Membership[] {
+    let memberships = [base];
+    for (const member of this.database.members()) this.#members.set(member.id, member);
+    for (const { index, type, data } of this.log.entries) {
+      if (type === entryTypes.request) continue;
+      if (type !== entryTypes.membership)
+        throw new BadSnapshot(`entry ${index} in ${this.path} is of an unknown kind; ${askEtcd}`);
+      const { type: change, memberId: id, context } = fromBinary(MembershipChangeSchema, data);
+      if (context.length > 0 && !this.#members.has(id)) this.#members.set(id, memberOf(id, context));
+      if (index <= base.index || change === ChangeType.UPDATE) continue;
+      const { voters, learners } = memberships.at(-1)!;
+      const after = (ids: readonly MemberId[], adds: ChangeType) => [
+        ...ids.filter((other) => other !== id),
+        ...(change === adds ? [id] : []),
+      ];
+      const next = {
+        index,
+        voters: after(voters, ChangeType.ADD_VOTER),
+        learners: after(learners, ChangeType.ADD_LEARNER),
+      };
+      memberships = index <= commit ? [next] : [...memberships, next];
+    }
+    return memberships;
+  }
+}
+
+/**
+ * Of the directories of one cluster, the one with the newest log. By Raft's rule for elections it has every
+ * acknowledged write if they are those of a majority.
+ */
+export function newestOf(directories: readonly EtcdDirectory[]): {
+  readonly newest: EtcdDirectory;
+  readonly isCertain: boolean;
+} {
+  const newest = directories.reduce((a, b) => (isBehind(a.log.last, b.log.last) ? b : a));
+  const foreign = directories.find(({ log }) => log.clusterId !== newest.log.clusterId);
+  if (foreign !== undefined) {
+    const [a, b] = [foreign, newest].map(({ path, log }) => `${path} (${hexId(log.clusterId)})`);
+    throw new BadSnapshot(`${a} and ${b} belong to different clusters`);
+  }
+  const present = new Set(directories.map(({ log }) => log.memberId));
+  const isMajority = ({ voters }: Membership) =>
+    2 * voters.filter((id) => present.has(id)).length > voters.length;
+  return { newest, isCertain: newest.memberships.every(isMajority) };
+}
+
+/** The members in the newest Raft snapshot that the database contains. Without one, the log has them all. */
+function membershipUpTo(directory: string, appliedIndex: LogIndex): Membership {
+  const names = systemDisk()
+    .list(directory)
+    .filter((name) => /^[0-9a-f]{16}-[0-9a-f]{16}\.snap$/.test(name));
+  for (const name of names.sort().toReversed()) {
+    const found = membershipIn(readFileSync(join(directory, name)));
+    if (found !== undefined && found.index <= appliedIndex) return found;
+  }
+  return { index: 0, voters: [], learners: [] };
+}
+
+/** Undefined for a broken file, which etcd skips too. */
+function membershipIn(file: Uint8Array): Membership | undefined {
+  try {
+    const { crc, data } = fromBinary(SnapFileSchema, file);
+    const { metadata } = fromBinary(RaftSnapshotSchema, data);
+    return crc === crc32c(data) && metadata?.members
+      ? { ...metadata.members, index: Number(metadata.index) }
+      : undefined;
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,114 @@
+/** Reads the records of etcd's log, and checks the checksum that runs through all of its segments. */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { fromBinary } from "@bufbuild/protobuf";
+import { crc32c } from "../../checksum";
+import type { LogIndex } from "../../ids";
+import { type LogRecord, LogRecordSchema } from "../../proto/gen/etcd/files_pb";
+import { BadSnapshot } from "../bad-snapshot";
+import { systemDisk } from "../disk";
+
+export const recordTypes = { owner: 1, entry: 2, state: 3, checksum: 4, snapshot: 5 } as const;
+
+/** A segment's name has its sequence number and the index of its first entry. */
+const segmentPattern = /^([0-9a-f]{16})-([0-9a-f]{16})\.wal$/;
+const lengthBytes = 8;
+const sectorBytes = 512;
+
+/** What to do when only etcd can tell what its log means. */
+export const askEtcd =
+  "start etcd on it once more and copy that (keelson migrate --from), or restore a snapshot";
+
+export interface Segment {
+  readonly path: string;
+  readonly sequence: number;
+  readonly firstIndex: LogIndex;
+}
+
+/** The segments in a directory, in order. */
+export function segmentsIn(directory: string): Segment[] {
+  return systemDisk()
+    .list(directory)
+    .sort()
+    .flatMap((name) => {
+      const [, sequence, index] = segmentPattern.exec(name) ?? [];
+      if (sequence === undefined) return [];
+      return {
+        path: join(directory, name),
+        sequence: Number(`0x${sequence}`),
+        firstIndex: Number(`0x${index}`),
+      };
+    });
+}
+
+/**
+ * The records of consecutive segments. A record that a crash has torn ends the log: it was never acknowledged.
+ * @throws {BadSnapshot} for any other damage.
+ */
+export function* recordsOf(segments: readonly Segment[]): Generator<LogRecord, void> {
+  let crc: number | undefined;
+  for (const [position, { path, sequence }] of segments.entries()) {
+    if (sequence !== segments[0]!.sequence + position)
+      throw new BadSnapshot(`the segment before ${path} is missing`);
+    const bytes = readFileSync(path);
+    const damaged = (at: number) => new BadSnapshot(`${path} is damaged at byte ${at}; ${askEtcd}`);
+    for (let at = 0; at + lengthBytes <= bytes.length;) {
+      const start = at + lengthBytes;
+      const length = bytes.readUIntLE(at, 6) + bytes[at + 6]! * 2 ** 48;
+      if (length === 0) {
+        // A segment is filled with zeros in advance.
+        if (!isZero(bytes.subarray(at))) throw damaged(at);
+        break;
+      }
+      const end = start + Math.ceil(length / lengthBytes) * lengthBytes;
+      const record = end > bytes.length ? undefined : decode(bytes.subarray(start, start + length));
+      if (record?.type === recordTypes.checksum) crc ??= record.crc;
+      if (record === undefined || crc === undefined || record.crc !== crc32c(record.data, crc)) {
+        if (position === segments.length - 1 && isTorn(bytes, start, length)) return;
+        throw damaged(at);
+      }
+      crc = record.crc;
+      yield record;
+      at = end;
+    }
+  }
+}
+
+function decode(bytes: Uint8Array): LogRecord | undefined {
+  try {
+    return fromBinary(LogRecordSchema, bytes);
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * Whether a record is the last one, and a sector of it was never written. Its own fields must confirm its
+ * length. Otherwise a damaged length could reach the zeros at the end, and hide all records between.
+ */
+function isTorn(bytes: Buffer, start: number, length: number): boolean {
+  const end = start + length;
+  // Type, checksum and the length of the data: three tags, each with a varint.
+  let at = start;
+  let value = 0;
+  for (let field = 0; field < 3; field++) {
+    value = 0;
+    at++;
+    for (let unit = 1, byte = 0x80; byte >= 0x80; unit *= 0x80) {
+      byte = bytes[at++] ?? 0;
+      value += (byte & 0x7f) * unit;
+    }
+  }
+  if (!isZero(bytes.subarray(at + value === end ? end : at))) return false;
+  for (let from = start; from < end;) {
+    const to = Math.min(end, from - (from % sectorBytes) + sectorBytes);
+    if (to > bytes.length || isZero(bytes.subarray(from, to))) return true;
+    from = to;
+  }
+  return false;
+}
+
+/** Compares the bytes with themselves shifted by one, which is far faster than a loop over 64 MB. */
+function isZero(bytes: Buffer): boolean {
+  return bytes.length === 0 || (bytes[0] === 0 && bytes.subarray(1).equals(bytes.subarray(0, -1)));
+}

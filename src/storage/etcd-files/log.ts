@@ -1,0 +1,84 @@
+/** What etcd's log says: whose it is, who the members are, and the entries that the database lacks. */
+import { fromBinary } from "@bufbuild/protobuf";
+import type { ClusterId, LogIndex, MemberId, Term } from "../../ids";
+import {
+  LogEntrySchema,
+  LogOwnerSchema,
+  LogSnapshotSchema,
+  LogStateSchema,
+} from "../../proto/gen/etcd/files_pb";
+import { BadSnapshot } from "../bad-snapshot";
+import { askEtcd, recordsOf, recordTypes, type Segment } from "./log-records";
+
+export const entryTypes = { request: 0, membership: 1 } as const;
+
+export interface LogPosition {
+  readonly index: LogIndex;
+  readonly term: Term;
+}
+
+export interface EtcdEntry extends LogPosition {
+  readonly type: number;
+  readonly data: Uint8Array;
+}
+
+export interface EtcdLog {
+  readonly memberId: MemberId;
+  readonly clusterId: ClusterId;
+  readonly term: Term;
+  /** Written lazily: entries above it may have been acknowledged. */
+  readonly commit: LogIndex;
+  readonly last: LogPosition;
+  /** Index of the newest Raft snapshot. */
+  readonly snapshotIndex: LogIndex;
+  /** The entries above the applied index, and the membership changes before. */
+  readonly entries: readonly EtcdEntry[];
+}
+
+export function readLog(segments: readonly Segment[], appliedIndex: LogIndex): EtcdLog {
+  let owner: Pick<EtcdLog, "memberId" | "clusterId"> | undefined;
+  let state = { term: 0n, commit: 0n };
+  let last: LogPosition = { index: 0, term: 0 };
+  let snapshot = last;
+  const snapshots: LogPosition[] = [];
+  const entries: EtcdEntry[] = [];
+  const { path } = segments.at(-1)!;
+  for (const { type, data } of recordsOf(segments)) {
+    if (type === recordTypes.entry) {
+      const entry = fromBinary(LogEntrySchema, data);
+      last = positionOf(entry);
+      // A new leader's entry replaces the one at its index, and all behind it.
+      while ((entries.at(-1)?.index ?? -1) >= last.index) entries.pop();
+      if (last.index > appliedIndex || entry.type !== entryTypes.request) {
+        entries.push({ ...last, type: entry.type, data: Buffer.from(entry.data) });
+      }
+    } else if (type === recordTypes.state) state = fromBinary(LogStateSchema, data);
+    else if (type === recordTypes.snapshot) snapshots.push(positionOf(fromBinary(LogSnapshotSchema, data)));
+    else if (type === recordTypes.owner) owner = fromBinary(LogOwnerSchema, data);
+    else if (type !== recordTypes.checksum)
+      throw new BadSnapshot(`${path} has a record of the unknown type ${type}; ${askEtcd}`);
+  }
+  if (owner === undefined) throw new BadSnapshot(`${path} is empty; restore a snapshot`);
+  const commit = Number(state.commit);
+  snapshot = snapshots.findLast(({ index }) => index <= commit) ?? snapshot;
+  if (isBehind(last, snapshot)) last = snapshot;
+  return {
+    memberId: owner.memberId,
+    clusterId: owner.clusterId,
+    term: Math.max(Number(state.term), last.term),
+    commit,
+    last,
+    snapshotIndex: snapshot.index,
+    // A snapshot from the leader also ends the entries of earlier terms behind it.
+    entries: entries.filter(({ index }) => index <= last.index),
+  };
+}
+
+/** Raft's comparison of two logs by their last entries. */
+export function isBehind(a: LogPosition, b: LogPosition): boolean {
+  return a.term < b.term || (a.term === b.term && a.index < b.index);
+}
+
+function positionOf({ index, term }: { index: bigint; term: bigint }): LogPosition {
+  return { index: Number(index), term: Number(term) };
+}

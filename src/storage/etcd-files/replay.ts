@@ -1,0 +1,193 @@
+/**
+ * Applies the entries of etcd's log that its database lacks. The log also has the requests that etcd refused.
+ * Keelson's state machine refuses the same ones, so it decides. Where etcd's answer depended on its exact
+ * release, which no file tells, nothing is guessed.
+ */
+import { create, fromBinary, type MessageInitShape } from "@bufbuild/protobuf";
+import { BinaryReader } from "@bufbuild/protobuf/wire";
+import { usersLevel } from "../../feature-level";
+import type { LeaseId } from "../../ids";
+import { type LoggedRequest, LoggedRequestSchema } from "../../proto/gen/etcd/files_pb";
+import {
+  AlarmRequest_AlarmAction as AlarmAction,
+  type RequestOp,
+  type TxnRequest,
+} from "../../proto/gen/etcd/rpc_pb";
+import { type Command, CommandSchema } from "../../proto/gen/keelson/command_pb";
+import { parseRecord } from "../../state/mvcc/record";
+import type { Applied } from "../../state/results";
+import { StateMachine } from "../../state/state-machine";
+import { BadSnapshot } from "../bad-snapshot";
+import { contentsOf, openUnfinishedDatabase } from "../snapshot-file";
+import type { EtcdDirectory } from "./directory";
+import { type Contents, importEtcdDatabase, type Progress } from "./import";
+import { entryTypes, type EtcdEntry } from "./log";
+import { askEtcd } from "./log-records";
+
+type Operation = NonNullable<MessageInitShape<typeof CommandSchema>["operation"]>;
+type Finished = Extract<Applied, { pending: false }>;
+
+/** A request of the v2 API has this field, and is another type of message. */
+const v2Field = 2;
+/** Fields of reads, logins, and data about members and versions. */
+const fieldsWithoutEffect = new Set([3, 1012, 1013, 1102, 1106, 1107, 1202, 1300, 1301, 1302, 9900]);
+/** As in an etcd with default flags. */
+const leaseTtlSecondsMin = 2n;
+const bcryptCost = 10;
+
+/** Makes a new state database of a directory's database and log. The caller syncs it, or removes it after an error. */
+export function directoryToDatabase(directory: EtcdDirectory, to: string, progress: Progress): Contents {
+  using database = openUnfinishedDatabase(to);
+  const contents = importEtcdDatabase(directory.database, database, progress);
+  if (directory.unapplied.length === 0) return contents;
+  const state = StateMachine.open(database);
+  const replay = new Replay(state, directory.path, directory.database.appliedIndexLags);
+  for (const { memberID, alarm } of directory.database.alarms()) {
+    applyWhole(state, commandOf({ case: "alarm", value: { action: AlarmAction.ACTIVATE, memberID, alarm } }));
+  }
+  for (const entry of directory.unapplied) replay.apply(entry);
+  const replayed = contentsOf(state);
+  state.close();
+  return replayed;
+}
+
+export class Replay {
+  /** The leases of the keys written so far, 0 for none. */
+  readonly #usedLeases = new Set<LeaseId>();
+  readonly #firstAuthRevision: bigint;
+
+  constructor(
+    readonly state: StateMachine,
+    readonly path: string,
+    /** Whether the database may already have the leases, alarms and users of later entries. */
+    readonly appliedIndexLags: boolean,
+  ) {
+    this.#firstAuthRevision = state.auth.revision;
+  }
+
+  apply({ index, type, data }: Pick<EtcdEntry, "index" | "type" | "data">): void {
+    if (type !== entryTypes.request || data.length === 0) return;
+    if (fieldsOf(data).some((field) => field === v2Field || fieldsWithoutEffect.has(field))) return;
+    const { header, request } = fromBinary(LoggedRequestSchema, data);
+    const entry = `entry ${index} of the log of ${this.path}`;
+    const operation = operationOf(request);
+    if (operation === undefined) throw new BadSnapshot(`${entry} is a request of a newer etcd; ${askEtcd}`);
+    const command = commandOf(operation, header);
+    const applied = applyWhole(this.state, command);
+    if (this.#dependsOnRelease(command, applied) || this.#databaseWasAhead(command, applied)) {
+      throw new BadSnapshot(
+        `it is not certain what etcd answered to ${entry}, or to one before it; ${askEtcd}`,
+      );
+    }
+    for (const { record } of applied.changes?.changes ?? []) this.#usedLeases.add(parseRecord(record).lease);
+  }
+
+  #dependsOnRelease(command: Command, { result, changes }: Finished): boolean {
+    const { operation, authRevision } = command;
+    const { auth } = this.state;
+    // etcd has counted changes of users otherwise, so it may have judged old logins otherwise.
+    if (auth.enabled && authRevision > auth.revision) return true;
+    if (result.kind !== "refused") {
+      // Older releases refuse this even to root.
+      return (
+        auth.enabled &&
+        operation.case === "leaseRevoke" &&
+        changes !== undefined &&
+        authRevision < auth.revision
+      );
+    }
+    // Older releases take any range for a permission.
+    if (operation.case === "auth")
+      return operation.value.change.case === "roleGrantPermission" && result.name === "invalidAuthMgmt";
+    if (operation.case !== "txn") return false;
+    const value = asOlderReleasesCheck(operation.value);
+    if (result.name === "noSpace")
+      return ![...value.success, ...value.failure].some(({ request }) => request.case === "requestPut");
+    return (
+      this.state.refusalOf(command, operation) !== undefined &&
+      this.state.refusalOf(command, { case: "txn", value }) === undefined
+    );
+  }
+
+  /** Whether an earlier entry was judged by what etcd only did later. */
+  #databaseWasAhead({ operation }: Command, { result }: Finished): boolean {
+    if (!this.appliedIndexLags) return false;
+    if (result.kind === "refused") {
+      if (operation.case === "leaseGrant")
+        return result.name === "leaseExist" && this.#usedLeases.has(operation.value.ID);
+      return result.name === "authOldRevision" && this.state.auth.revision > this.#firstAuthRevision;
+    }
+    const disarms = operation.case === "alarm" && operation.value.action === AlarmAction.DEACTIVATE;
+    return disarms && result.kind === "alarm" && result.alarms.length === 0 && this.#usedLeases.size > 0;
+  }
+}
+
+/** Older releases look neither into nested transactions, nor at the lease and `prev_kv` of a put in one. */
+function asOlderReleasesCheck(txn: TxnRequest): TxnRequest {
+  const checked = (op: RequestOp): RequestOp[] => {
+    const { request } = op;
+    if (request.case === "requestTxn") return [];
+    if (request.case !== "requestPut") return [op];
+    return [{ ...op, request: { ...request, value: { ...request.value, lease: 0n, prevKv: false } } }];
+  };
+  return { ...txn, success: txn.success.flatMap(checked), failure: txn.failure.flatMap(checked) };
+}
+
+function commandOf(operation: Operation, header?: LoggedRequest["header"]): Command {
+  return create(CommandSchema, {
+    version: usersLevel,
+    user: header?.user ?? "",
+    authRevision: header?.authRevision ?? 0n,
+    operation,
+  });
+}
+
+/** Applies a command as the next entry, with all of its slices. */
+export function applyWhole(state: StateMachine, command: Command): Finished {
+  let applied = state.apply(state.appliedIndex + 1, 1, command);
+  while (applied.pending) applied = state.resume();
+  return applied;
+}
+
+function fieldsOf(message: Uint8Array): number[] {
+  const fields: number[] = [];
+  for (const reader = new BinaryReader(message); reader.pos < reader.len;) {
+    const [field, wireType] = reader.tag();
+    reader.skip(wireType, field);
+    fields.push(field);
+  }
+  return fields;
+}
+
+function operationOf(request: LoggedRequest["request"]): Operation | undefined {
+  switch (request.case) {
+    case undefined:
+      return undefined;
+    case "put":
+    case "deleteRange":
+    case "txn":
+    case "compaction":
+    case "alarm":
+    case "leaseCheckpoint":
+      return request;
+    case "leaseGrant": {
+      const { ID, TTL } = request.value;
+      return { case: "leaseGrant", value: { ID, TTL: TTL < leaseTtlSecondsMin ? leaseTtlSecondsMin : TTL } };
+    }
+    case "leaseRevoke":
+      return { case: "leaseRevoke", value: { id: request.value.ID } };
+    case "userAdd":
+    case "userChangePassword": {
+      const { value } = request;
+      // etcd 3.4 logs the password itself.
+      if (value.hashedPassword === "" && value.password !== "") {
+        value.hashedPassword = btoa(
+          Bun.password.hashSync(value.password, { algorithm: "bcrypt", cost: bcryptCost }),
+        );
+      }
+      return { case: "auth", value: { change: request } };
+    }
+    default:
+      return { case: "auth", value: { change: request } };
+  }
+}
