@@ -41,6 +41,7 @@ import type { Ports } from "../ports";
 import { Proposals } from "./requests/proposals";
 import { publishOnStart, publish } from "./membership/publication";
 import { Reads } from "./requests/reads";
+import { QuotaHealer } from "./space/quota-healer";
 import { Shortage } from "./space/shortage";
 import { Snapshots } from "./snapshots/snapshots";
 import { SpaceGuard } from "./space/space-guard";
@@ -64,6 +65,7 @@ export class Member {
   readonly leases: Lessor;
   readonly headers: Headers;
   readonly space: SpaceGuard;
+  readonly healer: QuotaHealer;
   readonly housekeeping: Housekeeping;
   readonly snapshots: Snapshots;
   readonly consistency: Consistency;
@@ -214,6 +216,13 @@ export class Member {
       raiseAlarm: (alarm) => this.#proposeQuietly(raiseAlarm(memberId, alarm)),
       warn: (message, fields) => events.log("warn", message, fields),
     });
+    this.healer = new QuotaHealer({
+      member: this,
+      recoveredIndex: log.lastIndex,
+      logTimeMs: () => this.#logClock.nowMs(),
+      isReachable: (id) => ports.peers.activeSinceMs(id) !== undefined,
+      report: (level, message, fields) => events.log(level, message, fields),
+    });
     this.housekeeping = new Housekeeping({
       member: this,
       log,
@@ -329,6 +338,7 @@ export class Member {
     this.#timers.every(1_000, () => {
       if (this.isLeader) deadlines.check(this.#logClock.nowMs());
       this.space.measure();
+      this.healer.check();
       this.#shortage.check();
       this.#featureLevel.check();
     });
@@ -625,6 +635,10 @@ export class Member {
     this.#events.fatal(error);
   }
 
+  /** The Raft log, for archiving. Entries that are not applied yet may still be replaced. */
+  get log(): Pick<DurableLog, "firstIndex" | "read" | "sizeBytes"> {
+    return this.#log;
+  }
   get term(): Term {
     return this.#term;
   }

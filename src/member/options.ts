@@ -34,6 +34,8 @@ export interface MemberOptions {
   readonly requestBytesMax: number;
   /** The space quota of the state database. Negative for none. */
   readonly quotaBytes: number;
+  /** Near the quota, history older than this is compacted. Absent means never. */
+  readonly quotaCompactionKeepMs?: number | undefined;
   readonly autoCompaction: AutoCompaction | undefined;
   readonly compactionBatchRows: number;
   readonly compactionPauseMs: number;

@@ -94,6 +94,15 @@ export function sampleMember(metrics: Metrics, member: Member): void {
   metrics.store.reads.of("getRecursive").inc();
   // etcd counts the member itself as a known peer. The others are added when they are connected.
   network.knownPeers.of(hexId(member.id), hexId(member.id)).set(1);
+  for (const [name, help, field] of [
+    ["compactions", "Compactions that this member made because it was near its quota.", "compactions"],
+    ["freed_bytes", "Bytes by which those compactions shrank the database.", "freedBytes"],
+    ["alarms_disarmed", "NOSPACE alarms that this member disarmed because there was room.", "disarmed"],
+  ] as const) {
+    metrics.catalogue.series(`keelson_quota_${name}_total`, "counter", help, () => [
+      { labels: {}, value: member.healer.done[field] },
+    ]);
+  }
   let eventsSeen = 0;
   metrics.onScrape(() => {
     server.authRevision.set(Number(member.state.auth.revision));

@@ -44,6 +44,8 @@ interface SpaceGuardOptions {
  * replicated alarm counts there. Deletes and compactions are always accepted, because they free space.
  */
 export class SpaceGuard {
+  /** Counts the writes that the quota has refused. */
+  quotaRefusals = 0;
   readonly #options: SpaceGuardOptions;
   /** Free bytes at the last measurement, without the reserve and without what the next checkpoint needs. */
   #spareBytes = Number.POSITIVE_INFINITY;
@@ -72,6 +74,7 @@ export class SpaceGuard {
     const cost = operationCost(operation);
     if (cost === 0) return;
     if (!this.#fitsQuota(cost)) {
+      this.quotaRefusals++;
       this.#raise();
       throw refuse("noSpace");
     }
@@ -144,6 +147,11 @@ export class SpaceGuard {
   measure(): void {
     this.measureDatabase();
     this.#measureDisks(0);
+  }
+
+  /** What counts for the quota, at the last measurement. */
+  get usedBytes(): number {
+    return this.#usedBytes;
   }
 
   /** True if less than the reserve is free, or commits find no space. */

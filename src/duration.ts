@@ -1,0 +1,46 @@
+/** Durations in Go's format ("1h30m", "100ms", "1.5s"), which etcd's flags use. */
+
+const nanosecondsPerUnit: ReadonlyMap<string, number> = new Map([
+  ["ns", 1],
+  ["us", 1e3],
+  ["µs", 1e3],
+  ["μs", 1e3],
+  ["ms", 1e6],
+  ["s", 1e9],
+  ["m", 60e9],
+  ["h", 3600e9],
+]);
+
+/** Go stores durations as nanoseconds in a signed 64-bit number, which is enough for 292 years. */
+const nanosecondsMax = 2 ** 63;
+
+/**
+ * Parses a Go duration into milliseconds, which may be fractional or negative.
+ * Undefined when `text` is not one.
+ */
+export function parseDurationMs(text: string): number | undefined {
+  const negative = text.startsWith("-");
+  const rest = negative || text.startsWith("+") ? text.slice(1) : text;
+  if (rest === "0") return 0;
+  if (rest === "") return undefined;
+  const part = /(\d+\.?\d*|\.\d+)(ns|us|µs|μs|ms|s|m|h)/y;
+  let nanoseconds = 0;
+  while (part.lastIndex < rest.length) {
+    const match = part.exec(rest);
+    if (match === null) return undefined;
+    nanoseconds += Number(match[1]) * nanosecondsPerUnit.get(match[2]!)!;
+  }
+  if (nanoseconds >= nanosecondsMax) return undefined;
+  return (negative ? -nanoseconds : nanoseconds) / 1e6;
+}
+
+/** Formats a duration in a short form: "1h30m", "2m", "1.5s", "100ms", "0s". */
+export function formatDurationMs(durationMs: number): string {
+  if (durationMs === 0) return "0s";
+  if (durationMs < 0) return `-${formatDurationMs(-durationMs)}`;
+  if (durationMs < 1000) return `${Number(durationMs.toPrecision(12))}ms`;
+  const hours = Math.floor(durationMs / 3_600_000);
+  const minutes = Math.floor((durationMs % 3_600_000) / 60_000);
+  const seconds = Number(((durationMs % 60_000) / 1000).toFixed(9));
+  return (hours ? `${hours}h` : "") + (minutes ? `${minutes}m` : "") + (seconds ? `${seconds}s` : "");
+}

@@ -1,0 +1,180 @@
+/**
+ * Makes room before the quota is reached, and disarms NOSPACE once there is room. Each member does this for
+ * itself, because quotas and file sizes differ between members.
+ */
+import { create } from "@bufbuild/protobuf";
+import { formatDurationMs } from "../../duration";
+import { isRefusal, messageOf } from "../../errors";
+import { hexId, type LogIndex, type MemberId, noMember, type Revision } from "../../ids";
+import {
+  AlarmRequest_AlarmAction as AlarmAction,
+  AlarmRequestSchema,
+  AlarmType,
+  CompactionRequestSchema,
+} from "../../proto/gen/etcd/rpc_pb";
+import type { Command } from "../../proto/gen/keelson/command_pb";
+import type { StateMachine } from "../../state/state-machine";
+import type { Housekeeping } from "../housekeeping";
+import type { MemberEvents, MemberOptions } from "../options";
+import type { SpaceGuard } from "./space-guard";
+
+/** From this share of the quota on, old history is compacted. */
+const compactShare = 0.8;
+/** NOSPACE ends below this share. At the quota itself, the next write would raise it again. */
+const roomShare = 0.95;
+/** Compactions are a tenth of the kept time apart, but no more than this. */
+const pauseMsMax = 60_000;
+
+interface HealerHost {
+  readonly id: MemberId;
+  readonly leader: MemberId;
+  readonly stopping: boolean;
+  readonly state: StateMachine;
+  readonly options: Pick<MemberOptions, "quotaBytes" | "quotaCompactionKeepMs">;
+  readonly space: Pick<SpaceGuard, "usedBytes" | "quotaRefusals">;
+  readonly housekeeping: Pick<Housekeeping, "compactionFinished" | "defragment">;
+  monotonicMs(): number;
+  write(operation: Command["operation"]): Promise<unknown>;
+}
+
+interface HealerParts {
+  readonly member: HealerHost;
+  /** The last entry of the log when the member started. */
+  readonly recoveredIndex: LogIndex;
+  readonly logTimeMs: () => number;
+  readonly isReachable: (id: MemberId) => boolean;
+  readonly report: MemberEvents["log"];
+}
+
+export class QuotaHealer {
+  /** What this process has done, for metrics and the console. */
+  readonly done = { compactions: 0, freedBytes: 0, disarmed: 0 };
+  readonly #parts: HealerParts;
+  readonly #start: { readonly revision: Revision; readonly atMs: number };
+  /** The members whose NOSPACE came from a quota. One that somebody raised by hand to stop writes stays. */
+  readonly #ofQuota = new Set<MemberId>();
+  #isRecovering: boolean;
+  #refusalsExplained = 0;
+  #refusalsAnswered = 0;
+  #compacted = { revision: -1, atMs: -Infinity };
+  readonly #busy = new Set<string>();
+  #warned = false;
+
+  constructor(parts: HealerParts) {
+    const { state } = parts.member;
+    this.#parts = parts;
+    this.#start = { revision: state.revision, atMs: parts.member.monotonicMs() };
+    this.#compacted.revision = state.compactedRevision;
+    this.#isRecovering = state.appliedIndex > 0;
+  }
+
+  /** Must be called every second, after the database was measured. */
+  check(): void {
+    const { options, space, leader, state } = this.#parts.member;
+    const share = options.quotaBytes < 0 ? 0 : space.usedBytes / options.quotaBytes;
+    // A large write may be refused well below the quota.
+    const isTight = share >= compactShare || space.quotaRefusals > this.#refusalsAnswered;
+    this.#noteAlarms(isTight);
+    if (leader === noMember) return;
+    if (!isTight) this.#warned = false;
+    else if (!state.isRaised(AlarmType.CORRUPT)) this.#run("compact", () => this.#makeRoom());
+    if (this.#ofQuota.size > 0 && share < roomShare) this.#run("disarm", () => this.#disarm());
+  }
+
+  #noteAlarms(isTight: boolean): void {
+    const { member, recoveredIndex } = this.#parts;
+    const { state, space } = member;
+    // Nobody knows why an alarm from before the start was raised. Usually the quota is larger now.
+    const isExplained = isTight || this.#isRecovering || space.quotaRefusals > this.#refusalsExplained;
+    if (state.appliedIndex >= recoveredIndex) this.#isRecovering = false;
+    if (!state.isRaised(AlarmType.NOSPACE)) return this.#ofQuota.clear();
+    for (const { memberID, alarm } of state.alarms()) {
+      if (alarm !== AlarmType.NOSPACE) continue;
+      if (isExplained || state.isRemovedMember(memberID)) this.#ofQuota.add(memberID);
+      if (memberID === member.id) this.#refusalsExplained = space.quotaRefusals;
+    }
+  }
+
+  /** A failure is only logged. The next check tries again. */
+  #run(step: string, work: () => Promise<void>): void {
+    if (this.#busy.has(step)) return;
+    this.#busy.add(step);
+    const { member, report } = this.#parts;
+    void work()
+      .catch((error: unknown) => {
+        // "compacted" means that another member was faster.
+        if (!member.stopping && !isRefusal(error, "compacted"))
+          report("warn", "could not make room within the quota", { step, error: messageOf(error) });
+      })
+      .finally(() => this.#busy.delete(step));
+  }
+
+  async #makeRoom(): Promise<void> {
+    const { member, report } = this.#parts;
+    const { state, housekeeping } = member;
+    const { quotaBytes, quotaCompactionKeepMs: keepMs } = member.options;
+    const nowMs = member.monotonicMs();
+    if (state.compactedRevision !== this.#compacted.revision)
+      this.#compacted = { revision: state.compactedRevision, atMs: nowMs };
+    if (state.compactionPending || nowMs - this.#compacted.atMs < Math.min((keepMs ?? 0) / 10, pauseMsMax))
+      return;
+    this.#refusalsAnswered = member.space.quotaRefusals;
+    const { totalBytes: databaseBytes, inUseBytes } = state.sizes();
+    const keep = keepMs === undefined ? "off" : formatDurationMs(keepMs);
+    const revision = keepMs === undefined ? 0 : this.#revisionBefore(keepMs);
+    if (revision <= Math.max(1, state.compactedRevision)) {
+      // A stop may have interrupted the return of free pages.
+      if (databaseBytes - inUseBytes > quotaBytes / 100) return housekeeping.defragment();
+      if (!this.#warned)
+        report("warn", "the database is near its quota, and no history may be compacted now", {
+          databaseBytes,
+          quotaBytes,
+          keep,
+        });
+      this.#warned = true;
+      return;
+    }
+    await member.write({
+      case: "compaction",
+      value: create(CompactionRequestSchema, { revision: BigInt(revision) }),
+    });
+    this.#compacted = { revision, atMs: nowMs };
+    await housekeeping.compactionFinished();
+    await housekeeping.defragment();
+    const freedBytes = Math.max(0, databaseBytes - state.fileBytes);
+    this.done.compactions++;
+    this.done.freedBytes += freedBytes;
+    report("info", "the database was near its quota: compacted old history", {
+      revision,
+      keep,
+      freedBytes,
+      databaseBytes: state.fileBytes,
+      quotaBytes,
+    });
+  }
+
+  /** The newest revision that is certainly this old, or 0. */
+  #revisionBefore(ageMs: number): Revision {
+    const { member, logTimeMs } = this.#parts;
+    // Revisions that came from etcd have no times, but are older than this process.
+    const byUptime = member.monotonicMs() - this.#start.atMs >= ageMs ? this.#start.revision : 0;
+    return Math.max(byUptime, member.state.revisionAt(logTimeMs() - ageMs) ?? 0);
+  }
+
+  /** The leader also acts for members that are gone, whose alarms would stop all writes for good. */
+  async #disarm(): Promise<void> {
+    const { member, isReachable, report } = this.#parts;
+    for (const memberID of this.#ofQuota) {
+      if (memberID !== member.id && (member.leader !== member.id || isReachable(memberID))) continue;
+      const value = create(AlarmRequestSchema, {
+        action: AlarmAction.DEACTIVATE,
+        memberID,
+        alarm: AlarmType.NOSPACE,
+      });
+      await member.write({ case: "alarm", value });
+      this.#ofQuota.delete(memberID);
+      this.done.disarmed++;
+      report("info", "the database has room within its quota: disarmed NOSPACE", { member: hexId(memberID) });
+    }
+  }
+}
