@@ -122,6 +122,11 @@ export interface JwtFiles {
 }
 
 export interface ServerOptions {
+  /** Undefined if the flags leave the cluster's schedule as it is. */
+  readonly backupSchedule: BackupSchedule | "off" | undefined;
+  readonly s3: S3Settings;
+  /** Near the quota, history older than this is compacted. Undefined for never. */
+  readonly quotaCompactionKeepMs: number | undefined;
   readonly name: string;
   /** False when the name is only the default. A member with data then keeps its stored name. */
   readonly nameGiven: boolean;
@@ -278,4 +283,22 @@ export interface ServerOptions {
 export function auditFileOf({ auditLog, dataDirectory }: ServerOptions): string | undefined {
   if (auditLog === "default") return join(dataDirectory, "audit", "audit.log");
   return ["off", "stdout", "stderr"].includes(auditLog) ? undefined : auditLog;
+}
+
+/** A checked schedule of backups, in the words of its flags. */
+export interface BackupSchedule {
+  readonly when: string;
+  readonly to: readonly string[];
+  readonly keep: string;
+  /** A duration, or "off". */
+  readonly logInterval: string;
+  /** A duration, or "auto". */
+  readonly maxAge: string;
+}
+
+/** What is undefined comes from AWS's environment variables. */
+export interface S3Settings {
+  readonly endpoint: string | undefined;
+  readonly region: string | undefined;
+  readonly credentialsFile: string | undefined;
 }

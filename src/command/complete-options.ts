@@ -1,6 +1,7 @@
 /** Turns settings into the complete options of a member, and checks them against each other. */
 import { isIP } from "node:net";
 import { quotaBytesDefault } from "../limits";
+import { readBackupSettings } from "./backup-settings";
 import { BeginningProblems, readBeginning, readJoinTls } from "./beginning";
 import { formatDurationMs } from "./duration";
 import { withoutRepetition } from "./endpoint";
@@ -167,6 +168,9 @@ export function buildOptions(
     snapshotEntries: values["snapshot-count"],
     snapshotCatchupEntries: values["snapshot-catchup-entries"],
     quotaBytes: quota(values["quota-backend-bytes"]),
+    quotaCompactionKeepMs:
+      values["quota-compaction-keep"] === "off" ? undefined : values["quota-compaction-keep"],
+    ...readBackupSettings(values, environment, refuse, warnings),
     txnOpsMax: values["max-txn-ops"],
     requestBytesMax: values["max-request-bytes"],
     backendBatchIntervalMs: values["backend-batch-interval"],
@@ -290,7 +294,7 @@ function effectiveFlags(settings: Settings, values: FlagValues, lists: Lists): R
     let text = lists[name]?.join(",") ?? settings.byFlag.get(name)?.text ?? fallback;
     if (typeof value === "boolean") text = String(value);
     if (typeof value === "number") {
-      text = type.placeholder === "duration" ? formatDurationMs(value) : String(value);
+      text = type.placeholder.startsWith("duration") ? formatDurationMs(value) : String(value);
     }
     if (text !== undefined && text !== "") effective[name] = text;
   }

@@ -4,6 +4,7 @@
  */
 import { isIP } from "node:net";
 import { parseDurationMs } from "./duration";
+import { keepDefault } from "../backup/schedule";
 import { authToken } from "./auth-token";
 import { cipherSuites } from "./cipher-suites";
 import { parseEndpoints, type UrlUse } from "./endpoint";
@@ -15,6 +16,7 @@ export const flagGroups = {
   member: "Member",
   clustering: "Clustering",
   security: "Security",
+  backups: "Backups",
   monitoring: "Monitoring and logging",
 } as const;
 export type FlagGroup = keyof typeof flagGroups;
@@ -277,6 +279,13 @@ const noDiscovery =
 const noTracing = "traces are not exported in this release";
 const noPeerTimeouts = "a connection between members ends when nothing comes for an election timeout";
 
+const durationOrOff: FlagType<number | "off"> = {
+  placeholder: "duration|off",
+  emptyIsAbsent: true,
+  parse: (value, remark) => (value === "off" ? value : duration(1_000).parse(value, remark)),
+};
+
+const backups = implemented("backups");
 const member = implemented("member");
 const memberIgnored = ignored("member");
 const clustering = implemented("clustering");
@@ -321,6 +330,11 @@ const flags = {
     quotaBytes,
     "0",
     "size of the database at which writes stop; 0 is 2 GiB, -1 no quota",
+  ),
+  "quota-compaction-keep": member(
+    durationOrOff,
+    "1h",
+    "from 80 % of the quota on, older history is compacted",
   ),
   "backend-batch-interval": member(
     durationFromZero,
@@ -633,6 +647,27 @@ const flags = {
   "distributed-tracing-service-name": monitoringIgnored(text, "etcd", "service name in traces", noTracing),
   "distributed-tracing-instance-id": monitoringIgnored(text, "", "instance in traces", noTracing),
   "distributed-tracing-sampling-rate": monitoringIgnored(count, "0", "traces per million calls", noTracing),
+
+  "backup-schedule": backups(text, "", 'a duration such as 1h, cron in UTC such as "30 2 * * *", or off'),
+  "backup-to": backups(list, "", "folders and s3://bucket/prefix that get each backup"),
+  "backup-keep": backups(text, keepDefault, "how many stay: last, hourly, daily, weekly, monthly"),
+  "backup-log-interval": backups(
+    text,
+    "off",
+    "archive the log this often, to restore any revision or moment",
+  ),
+  "backup-max-age": backups(
+    text,
+    "auto",
+    "age of the newest good backup that raises the alarm; auto is two runs",
+  ),
+  "s3-endpoint": backups(text, "", "URL of the S3 server; unless given, AWS_ENDPOINT_URL or Amazon's"),
+  "s3-region": backups(text, "", "region of the buckets; unless given, AWS_REGION or us-east-1"),
+  "s3-credentials-file": backups(
+    text,
+    "",
+    "file in AWS's format; unless given, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
+  ),
 } satisfies Record<string, Flag<unknown>>;
 
 export type FlagName = keyof typeof flags;

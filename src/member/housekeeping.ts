@@ -113,6 +113,8 @@ function reportProgress(waiters: Waiter[], done: number, total: number): void {
 }
 
 export class Housekeeping {
+  /** The log keeps all entries after this index, because they are not archived yet. */
+  keepForArchive: LogIndex | undefined;
   readonly #parts: HousekeepingParts;
   readonly #clock: Clock;
   readonly #commits: Commits;
@@ -268,7 +270,7 @@ export class Housekeeping {
         member.options.observer?.checkpointEnded(this.#clock.monotonicMs() - startedAtMs);
         this.#checkpointRefused = false;
         const behind = coveredIndex - member.options.catchupEntries;
-        const cutIndex = Math.min(behind, keepFrom() ?? behind);
+        const cutIndex = Math.min(behind, keepFrom() ?? behind, this.keepForArchive ?? behind);
         if (cutIndex <= log.firstIndex || this.#stopped) return;
         const term = log.term(cutIndex);
         await log.cut(cutIndex);

@@ -122,7 +122,7 @@ export async function openClientApis(
     log: (level, message, fields) => log[level](message, fields),
   });
   const gateway = options.gatewayEnabled ? createGateway({ ...shared, log }) : undefined;
-  const { http, rest, pages } = createHttpApis({
+  const { http, rest, pages, backups } = createHttpApis({
     options,
     log,
     fatal,
@@ -209,6 +209,7 @@ export async function openClientApis(
         Promise.race([Promise.all([gateway?.stop(), rest.stop()]), grace]),
       ]);
       audit.flush();
+      await backups.stop();
       await member.stop();
       await ports.close();
       lock.release();

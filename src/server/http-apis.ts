@@ -28,6 +28,7 @@ import type { Gateway } from "../transport/gateway/gateway";
 import type { Admission } from "../api/admission";
 import { healthSource } from "./health-source";
 import { type MeterParts, restMeter } from "./request-meter";
+import { startBackups } from "./start-backups";
 import type { Services } from "./services";
 import type { AuditLog } from "../service/audit/audit-log";
 import { AuditReader } from "../service/audit/audit-reader";
@@ -87,6 +88,7 @@ export function createHttpApis(parts: HttpApiParts) {
     activity: new Activity(member, activity),
     overview: new Overview(member),
     snapshots,
+    backups: startBackups(member, options, log, parts.metrics),
     jobs: new Jobs(`${hex16(member.id)}-${Date.now().toString(36)}`, wallMs),
   };
   const access = new AdminAccess(adminToken, logins);
@@ -132,7 +134,7 @@ export function createHttpApis(parts: HttpApiParts) {
     console: pages,
     ...(gateway === undefined ? {} : { gateway }),
   });
-  return { http, rest: rest.api, pages };
+  return { http, rest: rest.api, pages, backups: restServices.backups };
 }
 
 /**

@@ -53,6 +53,7 @@ export function startMember(
       preVote: options.preVote,
       requestBytesMax: options.requestBytesMax,
       quotaBytes: options.quotaBytes ?? -1,
+      quotaCompactionKeepMs: options.quotaCompactionKeepMs,
       autoCompaction: options.autoCompaction,
       compactionBatchRows: options.compactionBatchRevisions,
       compactionPauseMs: options.compactionPauseMs,

@@ -51,6 +51,7 @@ test("every public method of every service is told who calls", () => {
     overview: "all",
     snapshots: "all",
     jobs: "all",
+    backups: "all",
     status: "all",
     activity: "all",
     auth: "all",

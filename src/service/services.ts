@@ -1,5 +1,6 @@
 /** The services that REST and the console use. */
 import type { Audit } from "../api/audit";
+import type { Backups } from "./backups/backups";
 import type { ClusterService } from "./cluster";
 import type { HistoryService } from "./history";
 import type { Jobs } from "./jobs";
@@ -36,5 +37,6 @@ export interface ApiServices {
   readonly activity: Activity;
   readonly overview: Overview;
   readonly snapshots: Snapshots;
+  readonly backups: Omit<Backups, "local" | "applyFlags" | "stop">;
   readonly jobs: Jobs;
 }

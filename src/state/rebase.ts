@@ -4,7 +4,7 @@ import type { ConfigurationChange } from "../consensus/types";
 import type { LogIndex, Revision, Term } from "../ids";
 import { ClusterTable } from "./cluster-table";
 import { Journal } from "./position";
-import { RecordTable } from "./record-table";
+import { backupProgressKind, RecordTable } from "./record-table";
 import { restoreKind } from "./restores";
 import { RowSum } from "../row-sum";
 
@@ -47,9 +47,10 @@ export function rebaseState(database: Database, options: RebaseOptions): Revisio
   // because the position's sum already has them.
   cluster.load(new RowSum());
   for (const founder of options.founders) cluster.change(founder);
-  // The files of these restores stay with the old cluster.
+  // The files of backups and restores stay with the old cluster.
   const records = new RecordTable(cluster.settings);
   records.load();
+  for (const { kind, name } of records.list(backupProgressKind)) records.remove(kind, name);
   for (const { name } of records.list(restoreKind)) records.remove(restoreKind, name);
   position.revision += options.bumpRevision;
   if (options.markCompacted) position.compactedRevision = position.revision;

@@ -17,6 +17,9 @@ export interface NamedRecord {
 /** All records are kept in memory. Every member must decide alike, so other limits need a new feature level. */
 export const recordLimits = { nameBytes: 1_024, valueBytes: 64 * 1_024, perKind: 256 } as const;
 
+/** These records name positions in the log of one cluster, so a restore drops them. */
+export const backupProgressKind = "backup-progress";
+
 const rowPrefix = "record:";
 const versionName = "record_version";
 

@@ -1,6 +1,7 @@
 /** The table of all operations. */
 import type { Operation } from "../operation";
 import { getActivity } from "./activity";
+import { backupOperations } from "./backups";
 import { clusterOperations } from "./cluster";
 import { historyOperations } from "./history";
 import { keysOperations } from "./keys";
@@ -23,4 +24,5 @@ export const operations: readonly Operation[] = [
   getOverview,
   getActivity,
   ...maintenanceOperations,
+  ...backupOperations,
 ];

@@ -68,7 +68,7 @@ function snapshotJson(info: SnapshotInfo): Record<string, unknown> {
   };
 }
 
-function accepted(job: JobView): Answer {
+export function accepted(job: JobView): Answer {
   return {
     status: 202,
     headers: { ...jsonHeaders, location: `${basePath}/jobs/${job.id}` },
@@ -76,7 +76,7 @@ function accepted(job: JobView): Answer {
   };
 }
 
-const acceptedAnswer = {
+export const acceptedAnswer = {
   description: "The work has begun.",
   headers: { Location: { description: "Where its progress is told." } },
   content: [{ kind: "json" as const, schema: JobShape }],

@@ -115,11 +115,11 @@ declare const self: Worker;
  */
 const noRoomCodes = /^(?:ENOSPC|EDQUOT|EMFILE|ENFILE|SQLITE_FULL|SQLITE_CANTOPEN.*|SQLITE_IOERR_SHM.*)$/;
 
-/** The Worker's side: performs each job as it arrives. */
+/** The Worker's side: performs each job as it arrives. Jobs that return a promise may overlap. */
 export function answerJobs<Job>(
   perform: (job: Job, tell: ReportProgress, unwanted: Int32Array) => unknown,
 ): void {
-  self.addEventListener("message", (event: MessageEvent<JobRequest<Job>>) => {
+  self.addEventListener("message", async (event: MessageEvent<JobRequest<Job>>) => {
     const { sequence, job, unwanted } = event.data;
     let told = "";
     const tell: ReportProgress = (done, total) => {
@@ -130,7 +130,7 @@ export function answerJobs<Job>(
       answer({ sequence, progress: { done, total } });
     };
     try {
-      answer({ sequence, ok: true, outcome: perform(job, tell, unwanted) });
+      answer({ sequence, ok: true, outcome: await perform(job, tell, unwanted) });
     } catch (error) {
       const { code = "", message = String(error) } = error as { code?: string; message?: string };
       answer({

@@ -1,0 +1,137 @@
+/** Copies the applied entries of the Raft log to a destination. The destination knows where to go on. */
+import { setImmediate as yieldTurn } from "node:timers/promises";
+import { emptyBytes } from "../bytes";
+import type { Entry } from "../consensus/types";
+import { refuse } from "../errors";
+import type { LogIndex } from "../ids";
+import { decodeCommand } from "../member/requests/command-codec";
+import type { Command } from "../proto/gen/keelson/command_pb";
+import { BackupError } from "./backup-error";
+import type { Catalog } from "./catalog";
+import type { Leader } from "./leader";
+import {
+  type ArchivedEntry,
+  decodeSegment,
+  encodeEntries,
+  encodeSegment,
+  pathOf,
+  type Segment,
+  segmentBytesMax,
+} from "./segment";
+import { readWhole, writeChecked } from "./stores/checked";
+
+const sliceBytes = 64 * 1024;
+const segmentBytes = 4 * 1024 ** 2;
+
+/**
+ * `gap`: the log cannot continue what the destination has, so a new backup is needed. `forked`: the
+ * destination has entries that this cluster does not, as after --force-new-cluster.
+ */
+type ArchiveOutcome = "archived" | "gap" | "forked";
+
+export class Archiver {
+  /** The last entry that is archived or in a backup. Undefined until the destination was asked. */
+  index: LogIndex | undefined;
+  /** Every write that was acknowledged up to this time is at the destination. */
+  untilMs: number | undefined;
+
+  constructor(
+    private readonly leader: Leader,
+    private readonly catalog: Catalog,
+    readonly series: string,
+  ) {}
+
+  /** Archives all that is applied. With `always`, even a segment without entries is written. */
+  async archive(always: boolean): Promise<ArchiveOutcome> {
+    const { leader } = this;
+    const tail = this.index === undefined ? await this.#tail() : undefined;
+    const untilMs = leader.wallMs();
+    await leader.confirm();
+    const { appliedIndex: lastIndex, revision } = leader.state;
+    if (tail !== undefined && !this.#isOwn(tail)) return "forked";
+    this.index ??= tail?.index ?? -1;
+    for (let isOwed = always; this.index < lastIndex || isOwed; isOwed = false) {
+      if (!leader.isCurrent()) throw refuse("leaderChanged");
+      if (await this.#writeSegment(this.index + 1, { lastIndex, revision, untilMs })) continue;
+      const earliest: LogIndex = Math.max(this.index + 1, leader.log.firstIndex - 1);
+      const backups = await this.catalog.backups(this.series);
+      const base = backups.findLast(({ appliedIndex }) => appliedIndex >= earliest);
+      if (base === undefined) return "gap";
+      this.index = base.appliedIndex;
+    }
+    this.untilMs = untilMs;
+    return "archived";
+  }
+
+  /** The last archived entry, unless no backup leads to it. */
+  async #tail(): Promise<ArchivedEntry | undefined> {
+    const { catalog, series } = this;
+    if ((await catalog.backups(series)).length === 0) return undefined;
+    for (const segment of (await catalog.segments(series)).toReversed()) {
+      if (segment.lastIndex < segment.firstIndex) continue;
+      try {
+        const file = await readWhole(catalog.store, pathOf(segment), segmentBytesMax);
+        return (await decodeSegment(segment, file)).at(-1);
+      } catch (error) {
+        if (!(error instanceof BackupError) || error.kind !== "damaged") throw error;
+        // Nothing can be replayed across it. No log has this entry, so a new series begins.
+        return { index: Infinity, term: 0, data: emptyBytes };
+      }
+    }
+    return undefined;
+  }
+
+  #isOwn({ index, term, data }: ArchivedEntry): boolean {
+    const { log, state } = this.leader;
+    if (index > state.appliedIndex) return false;
+    if (index < log.firstIndex) return true;
+    const own = log.read(index, index + 1, 0)[0]!;
+    return own.term === term && Buffer.compare(archivedData(own, commandOf(own)), data) === 0;
+  }
+
+  /** Archives the next entries, at most up to `end`. False if the entry after them cannot be archived. */
+  async #writeSegment(firstIndex: LogIndex, end: Omit<Segment, "series" | "firstIndex">): Promise<boolean> {
+    const { log } = this.leader;
+    const parts: Buffer[] = [];
+    let next = firstIndex;
+    let proposedAtMs = 0;
+    let goesOn = true;
+    for (let bytes = 0; goesOn && next <= end.lastIndex && bytes < segmentBytes; await yieldTurn()) {
+      if (next < log.firstIndex) return false;
+      const entries: ArchivedEntry[] = [];
+      for (const entry of log.read(next, end.lastIndex + 1, sliceBytes)) {
+        const command = commandOf(entry);
+        if (command !== undefined) proposedAtMs = Number(command.proposedAtMs);
+        goesOn = !replacesStore(command);
+        if (!goesOn) break;
+        entries.push({ index: next++, term: entry.term, data: archivedData(entry, command) });
+      }
+      parts.push(encodeEntries(entries));
+      bytes += parts.at(-1)!.length;
+    }
+    const reached =
+      next > end.lastIndex
+        ? end
+        : { lastIndex: next - 1, revision: 0, untilMs: Math.max(0, proposedAtMs - 1) };
+    const segment = { series: this.series, firstIndex, ...reached };
+    await writeChecked(this.catalog.store, pathOf(segment), await encodeSegment(segment, parts));
+    this.index = segment.lastIndex;
+    return goesOn;
+  }
+}
+
+function commandOf({ kind, data }: Entry): Command | undefined {
+  return kind === "configuration" || data.length === 0 ? undefined : decodeCommand(data);
+}
+
+/** Such a command names a file on the members' disks, so it cannot be replayed. */
+function replacesStore(command: Command | undefined): boolean {
+  return command?.operation.case === "restore";
+}
+
+/** A login holds a valid token, and a restored cluster has other members. Both become empty entries. */
+function archivedData({ data }: Entry, command: Command | undefined): Uint8Array {
+  if (command === undefined) return emptyBytes;
+  const { operation } = command;
+  return operation.case === "auth" && operation.value.change.case === "login" ? emptyBytes : data;
+}

@@ -1,0 +1,108 @@
+/** Lists what a destination holds, and removes what is no longer kept. It needs no cluster. */
+import { setImmediate as yieldTurn } from "node:timers/promises";
+import { BackupError } from "./backup-error";
+import { type Backup, decodeManifest, parseFileName } from "./manifest";
+import { parseRetention, retained } from "./retention";
+import { folderOf, parseSegmentName, pathOf, type Segment } from "./segment";
+import { readWhole } from "./stores/checked";
+import type { Store } from "./stores/store";
+
+const manifestBytesMax = 64 * 1024;
+const parallelRequests = 8;
+const sliceNames = 2_000;
+
+export interface Contents {
+  /** Newest first. */
+  readonly backups: readonly Backup[];
+  /** In log order within each series. */
+  readonly segments: readonly Segment[];
+  /** One line for each manifest that cannot be read. */
+  readonly problems: readonly string[];
+}
+
+export class Catalog {
+  /** Manifests never change, so each is read once. */
+  readonly #manifests = new Map<string, Backup>();
+
+  constructor(readonly store: Store) {}
+
+  async contents(): Promise<Contents> {
+    const { backups, problems } = await this.#read();
+    let segments: Segment[] = [];
+    for (const series of new Set(backups.map((backup) => backup.series)))
+      segments = segments.concat(await this.segments(series));
+    return { backups: backups.sort((a, b) => b.takenAtMs - a.takenAtMs), segments, problems };
+  }
+
+  /** The backups of one series, newest first. */
+  async backups(series: string): Promise<Backup[]> {
+    return (await this.#read(series)).backups;
+  }
+
+  async segments(series: string): Promise<Segment[]> {
+    const segments: Segment[] = [];
+    for (const [at, name] of (await this.store.list(folderOf(series))).entries()) {
+      if (at % sliceNames === sliceNames - 1) await yieldTurn();
+      const segment = parseSegmentName(series, name);
+      if (segment !== undefined) segments.push(segment);
+    }
+    return segments.sort((a, b) => a.firstIndex - b.firstIndex || a.lastIndex - b.lastIndex);
+  }
+
+  /** Removes the backups of a series that `keep` does not keep, and the log before the oldest that stays. */
+  async prune(series: string, keep: string): Promise<string[]> {
+    const backups = await this.backups(series);
+    const kept = retained(backups, parseRetention(keep));
+    const removed = backups.filter((backup) => !kept.includes(backup)).map(({ name }) => name);
+    const oldestIndex = kept.at(-1)?.appliedIndex ?? 0;
+    const old = (await this.segments(series)).filter(({ lastIndex }) => lastIndex < oldestIndex);
+    const files = [...removed.flatMap((name) => [`${name}.json`, `${name}.db`]), ...old.map(pathOf)];
+    await inParallel(files, (file) => this.store.remove(file));
+    return removed;
+  }
+
+  /**
+   * Removes what interrupted backups of a series have left, and returns the whole ones. A former leader that
+   * adds its manifest afterwards adds only another half. `confirm` throws unless this member still leads:
+   * only then is no listed half a backup in progress.
+   */
+  async settle(series: string, confirm: () => Promise<void>): Promise<Backup[]> {
+    const { backups, halves } = await this.#read(series);
+    await confirm();
+    await inParallel(halves, (file) => this.store.remove(file));
+    return backups;
+  }
+
+  async #read(onlySeries?: string): Promise<{ backups: Backup[]; halves: string[]; problems: string[] }> {
+    const files = new Set(await this.store.list(""));
+    for (const file of this.#manifests.keys()) if (!files.has(file)) this.#manifests.delete(file);
+    const backups: Backup[] = [];
+    const halves: string[] = [];
+    const problems: string[] = [];
+    await inParallel([...files], async (file) => {
+      const { name, series } = parseFileName(file) ?? {};
+      if (name === undefined || series !== (onlySeries ?? series)) return;
+      if (!files.has(`${name}.db`) || !files.has(`${name}.json`)) return void halves.push(file);
+      if (!file.endsWith(".json")) return;
+      try {
+        const backup =
+          this.#manifests.get(file) ??
+          decodeManifest(file, await readWhole(this.store, file, manifestBytesMax));
+        this.#manifests.set(file, backup);
+        backups.push(backup);
+      } catch (error) {
+        // One that is missing was pruned since the listing.
+        if (!(error instanceof BackupError) || !["damaged", "missing"].includes(error.kind)) throw error;
+        if (error.kind === "damaged") problems.push(error.message);
+      }
+    });
+    // The log's order holds even if a leader's clock was wrong.
+    backups.sort((a, b) => b.appliedIndex - a.appliedIndex || b.takenAtMs - a.takenAtMs);
+    return { backups, halves, problems };
+  }
+}
+
+async function inParallel(files: readonly string[], work: (file: string) => Promise<void>): Promise<void> {
+  for (let at = 0; at < files.length; at += parallelRequests)
+    await Promise.all(files.slice(at, at + parallelRequests).map(work));
+}

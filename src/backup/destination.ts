@@ -1,0 +1,44 @@
+/** Where backups go: a folder, or a bucket with a prefix. */
+import { isAbsolute, resolve } from "node:path";
+import { BackupError } from "./backup-error";
+
+export type Destination =
+  | { readonly kind: "folder"; readonly text: string }
+  /** `prefix` is empty or ends with a slash. */
+  | { readonly kind: "bucket"; readonly text: string; readonly bucket: string; readonly prefix: string };
+
+const lengthMax = 512;
+
+export function isUrl(text: string): boolean {
+  return /^[a-z][a-z\d+]*:\/\//i.test(text);
+}
+
+/** Makes a relative path absolute, for command lines. */
+export function fromWorkingDirectory(text: string): string {
+  return isUrl(text) ? text : resolve(text);
+}
+
+/** `text` of the result is the same for all ways to write one destination. */
+export function parseDestination(text: string): Destination {
+  if (Buffer.byteLength(text) > lengthMax || /\p{Cc}/u.test(text))
+    throw new BackupError(
+      "invalid",
+      `a destination has at most ${lengthMax} bytes and no control characters`,
+    );
+  if (isAbsolute(text)) return { kind: "folder", text: resolve(text) };
+  // The text is not repeated, because it may hold a secret.
+  if (/[@?]/.test(text)) {
+    throw new BackupError(
+      "invalid",
+      "write s3://bucket/prefix without credentials or parameters; they have flags of their own",
+    );
+  }
+  const [, bucket, path = ""] = /^s3:\/\/([a-z\d][\w.-]{2,254})(\/.*)?$/i.exec(text) ?? [];
+  if (bucket === undefined)
+    throw new BackupError("invalid", `"${text}" is neither an absolute path nor s3://bucket/prefix`);
+  const parts = path.split("/").filter((part) => part !== "");
+  if (parts.some((part) => !/^[\w.=-]+$/.test(part) || /^\.+$/.test(part)))
+    throw new BackupError("invalid", `write the prefix of "${text}" with letters, digits and . _ = - /`);
+  const prefix = parts.map((part) => `${part}/`).join("");
+  return { kind: "bucket", text: `s3://${[bucket, ...parts].join("/")}`, bucket, prefix };
+}

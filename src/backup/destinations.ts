@@ -1,0 +1,55 @@
+/** A server's access to destinations. */
+import type { Revision } from "../ids";
+import type { OnCancel, ReportProgress } from "../ports";
+import type { S3Settings } from "../server-options";
+import { JobThread } from "../storage/jobs/job-thread";
+import { Catalog } from "./catalog";
+import type { FetchJob } from "./fetch-worker";
+import type { Backup } from "./manifest";
+import { planRestore, type RestorePlan, type RestorePoint, type Span, spansOf } from "./restore-plan";
+import { probe } from "./stores/checked";
+import { openStore } from "./stores/open-store";
+
+const catalogsMax = 16;
+
+export interface Listing {
+  readonly backups: readonly Backup[];
+  readonly spans: readonly Span[];
+  readonly problems: readonly string[];
+}
+
+export class Destinations {
+  readonly #catalogs = new Map<string, Catalog>();
+
+  constructor(private readonly s3: S3Settings) {}
+
+  catalog(destination: string): Catalog {
+    if (this.#catalogs.size >= catalogsMax) this.#catalogs.clear();
+    const catalog = this.#catalogs.get(destination) ?? new Catalog(openStore(destination, this.s3));
+    this.#catalogs.set(destination, catalog);
+    return catalog;
+  }
+
+  probe(destination: string): Promise<void> {
+    return probe(this.catalog(destination).store);
+  }
+
+  async list(destination: string): Promise<Listing> {
+    const contents = await this.catalog(destination).contents();
+    return { backups: contents.backups, spans: spansOf(contents), problems: contents.problems };
+  }
+
+  async plan(destination: string, point: RestorePoint): Promise<RestorePlan> {
+    return planRestore(destination, await this.catalog(destination).contents(), point);
+  }
+
+  async fetch(job: Omit<FetchJob, "s3">, progress: ReportProgress, onCancel: OnCancel): Promise<Revision> {
+    const thread = new JobThread<FetchJob>(new Worker(new URL("./fetch-worker.ts", import.meta.url)));
+    onCancel(() => thread.close("given up"));
+    try {
+      return await thread.run<Revision>({ ...job, s3: this.s3 }, progress);
+    } finally {
+      thread.close("its work is done");
+    }
+  }
+}

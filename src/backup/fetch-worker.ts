@@ -1,0 +1,20 @@
+/** Runs `fetchSnapshot` for a server. */
+import type { S3Settings } from "../server-options";
+import { answerJobs } from "../storage/jobs/job-thread";
+import { fetchSnapshot } from "./fetch";
+import type { RestorePlan } from "./restore-plan";
+import { openStore } from "./stores/open-store";
+
+export interface FetchJob {
+  readonly destination: string;
+  readonly s3: S3Settings;
+  readonly plan: RestorePlan;
+  readonly path: string;
+}
+
+answerJobs<FetchJob>(({ destination, s3, plan, path }, tell, unwanted) =>
+  fetchSnapshot(openStore(destination, s3), plan, path, (done, total) => {
+    if (Atomics.load(unwanted, 0) === 1) throw new Error("given up");
+    tell(done, total);
+  }),
+);

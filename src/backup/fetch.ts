@@ -1,0 +1,45 @@
+/** Writes the state at a restore point as a snapshot file in etcd's format. */
+import { mkdirSync, renameSync, rmSync } from "node:fs";
+import { dirname, join } from "node:path";
+import type { Revision } from "../ids";
+import type { ReportProgress } from "../ports";
+import { systemDisk } from "../storage/disk";
+import { SnapshotWriter } from "../storage/etcd-files/snapshot-writer";
+import { openStateDatabase } from "../storage/sqlite";
+import { BackupError } from "./backup-error";
+import { buildDatabase, download, stepOf } from "./replay";
+import type { RestorePlan } from "./restore-plan";
+import type { Store } from "./stores/store";
+
+/** The file appears whole or not at all. Blocks for long, so a server runs it in a Worker. */
+export async function fetchSnapshot(
+  store: Store,
+  plan: RestorePlan,
+  path: string,
+  progress: ReportProgress,
+): Promise<Revision> {
+  const folder = `${path}.fetching`;
+  const snapshot = join(folder, "snapshot");
+  let { revision } = plan.backup;
+  rmSync(folder, { recursive: true, force: true });
+  try {
+    mkdirSync(folder, { mode: 0o700 });
+    if (plan.segments.length === 0) await download(store, plan.backup, snapshot, progress);
+    else {
+      const step = (at: number) => stepOf(progress, plan.backup.bytes, at, 2);
+      const state = join(folder, "state");
+      ({ revision } = await buildDatabase(store, plan, state, step(0)));
+      using database = openStateDatabase(state);
+      new SnapshotWriter(database).writeFile(snapshot, step(1));
+    }
+    renameSync(snapshot, path);
+    systemDisk().syncDirectory(dirname(path));
+    return revision;
+  } catch (error) {
+    if (!["ENOSPC", "EDQUOT", "SQLITE_FULL"].includes(String((error as { code?: unknown }).code)))
+      throw error;
+    throw new BackupError("unavailable", `${dirname(path)} has no room for the snapshot; free some space`);
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+}

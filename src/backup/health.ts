@@ -1,0 +1,80 @@
+/** Whether backups are as recent as they should be. Every member can tell, from its replicated state. */
+import { parseDurationMs } from "../duration";
+import type { BackupSchedule } from "../server-options";
+import { type Progress, type Records, storedProgress, storedSchedule } from "./records";
+import { parseTiming } from "./timing";
+
+/** A run that seems to lie this far in the future was made by a leader with a wrong clock. */
+const clockErrorMs = 10 * 60_000;
+/** Short schedules get at least this long, so that an election raises no alarm. */
+const maxAgeMsMin = 60_000;
+
+export interface DestinationHealth {
+  readonly destination: string;
+  readonly series: string | undefined;
+  readonly newest: Progress["newest"];
+  readonly dueAtMs: number;
+  /** The alarm: the newest good backup is too old. */
+  readonly overdue: boolean;
+  readonly problem: string | undefined;
+}
+
+export interface BackupHealth {
+  /** When the newest good backup was taken, at whichever destination. */
+  readonly newestAtMs?: number;
+  /** True if any destination is overdue. */
+  readonly overdue: boolean;
+  readonly problem?: string;
+}
+
+/** When the next run is due. This time also identifies the run, for every leader alike. */
+export function dueAtMs(
+  { when }: BackupSchedule,
+  { beganAtMs, doneUntilMs }: Progress,
+  nowMs: number,
+): number {
+  if ((doneUntilMs ?? beganAtMs) > nowMs + clockErrorMs) return nowMs;
+  return doneUntilMs === undefined ? beganAtMs : parseTiming(when)(doneUntilMs);
+}
+
+function overdueAtMs({ when, maxAge }: BackupSchedule, newestAtMs: number): number {
+  const maxAgeMs = parseDurationMs(maxAge);
+  if (maxAgeMs !== undefined) return newestAtMs + maxAgeMs;
+  const next = parseTiming(when);
+  return Math.max(next(next(newestAtMs)), newestAtMs + maxAgeMsMin);
+}
+
+/** Empty without a schedule. */
+export function healthByDestination(records: Records, nowMs: number): DestinationHealth[] {
+  const stored = storedSchedule(records);
+  if (stored?.schedule === undefined) return [];
+  const { schedule, setAtMs } = stored;
+  return schedule.to.map((destination) => {
+    const progress = storedProgress(records, destination);
+    const newest = progress?.newest;
+    const neverWorked = newest === undefined && progress?.backupProblem !== undefined;
+    return {
+      destination,
+      series: progress?.series,
+      newest,
+      dueAtMs: progress === undefined ? nowMs : dueAtMs(schedule, progress, nowMs),
+      overdue:
+        neverWorked || nowMs > overdueAtMs(schedule, newest?.takenAtMs ?? progress?.beganAtMs ?? setAtMs),
+      problem:
+        progress?.backupProblem ?? (schedule.logInterval === "off" ? undefined : progress?.archiveProblem),
+    };
+  });
+}
+
+/** Undefined without a schedule. All users may see this, so it names no destination. */
+export function backupHealth(records: Records, nowMs: number): BackupHealth | undefined {
+  const all = healthByDestination(records, nowMs);
+  if (all.length === 0) return undefined;
+  const times = all.flatMap(({ newest }) => newest?.takenAtMs ?? []);
+  const fails = all.some(({ problem }) => problem !== undefined);
+  return {
+    ...(times.length > 0 && { newestAtMs: Math.max(...times) }),
+    overdue: all.some(({ overdue }) => overdue),
+    ...(fails && { problem: "a destination fails; /ui/backups and the leader's log say why" }),
+  };
+}

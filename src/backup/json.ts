@@ -1,0 +1,29 @@
+/** What a destination holds, as REST and `keelson snapshot list` show it. */
+import type { Listing } from "./destinations";
+
+export function timeText(atMs: number): string {
+  return new Date(atMs).toISOString();
+}
+
+export function listingJson(destination: string, { backups, spans, problems }: Listing) {
+  return {
+    destination,
+    backups: backups.map(({ name, series, cluster, takenAtMs, revision, bytes, sha256 }) => ({
+      name,
+      series,
+      cluster,
+      takenAt: timeText(takenAtMs),
+      revision: String(revision),
+      bytes: String(bytes),
+      sha256,
+    })),
+    spans: spans.map(({ series, fromMs, untilMs, fromRevision, untilRevision }) => ({
+      series,
+      from: timeText(fromMs),
+      until: timeText(untilMs),
+      fromRevision: String(fromRevision),
+      untilRevision: String(untilRevision),
+    })),
+    problems,
+  };
+}

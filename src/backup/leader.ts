@@ -1,0 +1,36 @@
+/** What backups need from the member that leads, for one term and one destination. */
+import type { Entry } from "../consensus/types";
+import type { LogIndex, Revision, Term } from "../ids";
+import type { AlarmMember } from "../proto/gen/etcd/rpc_pb";
+import type { Progress } from "./records";
+
+export interface SnapshotSource {
+  readonly bytes: number;
+  readonly revision: Revision;
+  readonly appliedIndex: LogIndex;
+  readonly appliedTerm: Term;
+  readonly alarms: readonly AlarmMember[];
+  read(offset: number, length: number): Promise<Uint8Array>;
+  close(): unknown;
+}
+
+export interface Leader {
+  readonly cluster: string;
+  readonly state: { readonly appliedIndex: LogIndex; readonly revision: Revision };
+  readonly log: {
+    readonly firstIndex: LogIndex;
+    read(low: LogIndex, high: LogIndex, bytesMax: number): Entry[];
+  };
+  wallMs(): number;
+  monotonicMs(): number;
+  /** False once the term is over, or the destination has left the schedule. */
+  isCurrent(): boolean;
+  /** Asks a majority whether this member still leads, and catches up. Rejects if it does not. */
+  confirm(): Promise<void>;
+  pin(): Promise<SnapshotSource>;
+  progress(): Progress | undefined;
+  /** Replicates the progress. Rejects if it has changed since {@link progress} was read in this turn. */
+  save(progress: Progress): Promise<void>;
+  report(level: "info" | "warn", message: string, fields: Record<string, unknown>): void;
+  count(work: "backup" | "archive", result: "success" | "failure"): void;
+}

@@ -1,0 +1,81 @@
+/** A backup is NAME.db, a snapshot, and NAME.json, its manifest. That is written once the snapshot is verified. */
+import { randomBytes } from "node:crypto";
+import { type Static, Type } from "@sinclair/typebox";
+import { Value } from "@sinclair/typebox/value";
+import { BackupError } from "./backup-error";
+
+/** The format of manifests and log segments. */
+export const backupFormat = 1;
+
+const Count = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER });
+const TimeMs = Type.Integer({ minimum: 0, maximum: 1e15 });
+const ManifestShape = Type.Object({
+  name: Type.String(),
+  series: Type.String(),
+  cluster: Type.String({ pattern: "^[0-9a-f]{16}$" }),
+  /** Which run of the schedule this is. Absent for a backup outside the schedule. */
+  dueAtMs: Type.Optional(TimeMs),
+  takenAtMs: TimeMs,
+  tookMs: Count,
+  revision: Count,
+  appliedIndex: Count,
+  appliedTerm: Count,
+  /** They decide which of the following entries were refused, and a restore leaves them out. */
+  alarms: Type.Array(Type.Object({ member: Type.String({ pattern: "^[0-9a-f]{16}$" }), type: Count })),
+  bytes: Count,
+  /** Of the whole file, as `sha256sum` prints it. */
+  sha256: Type.String({ pattern: "^[0-9a-f]{64}$" }),
+});
+export type Backup = Readonly<Static<typeof ManifestShape>>;
+
+export function newSeries(): string {
+  return randomBytes(4).toString("hex");
+}
+
+/** The random end keeps two leaders from writing the same file. */
+export function newBackupName(takenAtMs: number, series: string): string {
+  const stamp = new Date(takenAtMs).toISOString().replace(/[-:]|\.\d+/g, "");
+  return `${stamp}-${series}-${randomBytes(3).toString("hex")}`;
+}
+
+/** Undefined for a file that belongs to no backup. */
+export function parseFileName(file: string): { name: string; series: string } | undefined {
+  const found = /^(\d{8}T\d{6}Z-([0-9a-f]{8})-[0-9a-f]{6})\.(?:db|json)(?:\.part)?$/.exec(file);
+  return found === null ? undefined : { name: found[1]!, series: found[2]! };
+}
+
+export function encodeManifest(backup: Backup): Buffer {
+  const checksum = Bun.hash.crc32(JSON.stringify(backup));
+  return Buffer.from(`${JSON.stringify({ format: backupFormat, checksum, backup }, undefined, 2)}\n`);
+}
+
+export function decodeManifest(file: string, bytes: Buffer): Backup {
+  let stored: { format?: unknown; checksum?: unknown; backup?: unknown } = {};
+  try {
+    stored = { ...(JSON.parse(bytes.toString()) as object) };
+  } catch {
+    // Refused below.
+  }
+  const { format, checksum, backup } = stored;
+  if (typeof format === "number") refuseNewerFormat(file, format);
+  if (
+    Value.Check(ManifestShape, backup) &&
+    checksum === Bun.hash.crc32(JSON.stringify(backup)) &&
+    file === `${backup.name}.json` &&
+    backup.series === parseFileName(file)?.series
+  ) {
+    return backup;
+  }
+  throw new BackupError(
+    "damaged",
+    `${file} was cut or altered; the .db file beside it can be restored by itself`,
+  );
+}
+
+export function refuseNewerFormat(file: string, format: number): void {
+  if (format <= backupFormat) return;
+  throw new BackupError(
+    "damaged",
+    `${file} has format ${format}, written by a newer Keelson; use that version`,
+  );
+}

@@ -1,0 +1,142 @@
+/** Makes the state at a restore point: downloads the backup, and applies the archived entries after it. */
+import type { Database } from "bun:sqlite";
+import { createWriteStream, rmSync } from "node:fs";
+import { pipeline } from "node:stream/promises";
+import { create } from "@bufbuild/protobuf";
+import { decodeCommand } from "../member/requests/command-codec";
+import type { ReportProgress } from "../ports";
+import { AlarmRequest_AlarmAction as AlarmAction, AlarmRequestSchema } from "../proto/gen/etcd/rpc_pb";
+import { RowSum } from "../row-sum";
+import { ClusterTable } from "../state/cluster-table";
+import { Journal } from "../state/position";
+import { StateMachine } from "../state/state-machine";
+import { snapshotToDatabase } from "../storage/snapshot-file";
+import { openStateDatabase } from "../storage/sqlite";
+import { BackupError } from "./backup-error";
+import type { Backup } from "./manifest";
+import type { RestorePlan, RestorePoint } from "./restore-plan";
+import { type ArchivedEntry, decodeSegment, pathOf, segmentBytesMax } from "./segment";
+import { readChecked, readWhole } from "./stores/checked";
+import type { Store } from "./stores/store";
+
+/** Most segments are small, so their downloads overlap. */
+const parallelSegments = 8;
+const sweepRows = 10_000;
+
+export interface Reached {
+  readonly revision: number;
+  readonly appliedIndex: number;
+}
+
+/** Reports one of `count` equal steps of work on this many bytes. */
+export function stepOf(progress: ReportProgress, bytes: number, step: number, count: number): ReportProgress {
+  return (done, total) => progress(Math.round((bytes * (step + done / Math.max(1, total))) / count), bytes);
+}
+
+/** Downloads and verifies the snapshot of a backup. The caller removes the file after a failure. */
+export async function download(
+  store: Store,
+  backup: Backup,
+  path: string,
+  progress: ReportProgress,
+): Promise<void> {
+  await pipeline(
+    async function* () {
+      let bytes = 0;
+      for await (const chunk of readChecked(store, `${backup.name}.db`, backup)) {
+        progress((bytes += chunk.length), backup.bytes);
+        yield chunk;
+      }
+    },
+    createWriteStream(path, { flags: "wx", mode: 0o600, flush: true }),
+  );
+}
+
+/** Writes a new state database. Blocks for long, so a server runs it in a Worker. */
+export async function buildDatabase(
+  store: Store,
+  plan: RestorePlan,
+  path: string,
+  progress: ReportProgress,
+): Promise<Reached> {
+  const step = (at: number) => stepOf(progress, plan.backup.bytes, at, 3);
+  const snapshot = `${path}.snapshot`;
+  try {
+    await download(store, plan.backup, snapshot, step(0));
+    snapshotToDatabase(snapshot, path, step(1));
+  } finally {
+    rmSync(snapshot, { force: true });
+  }
+  if (plan.segments.length === 0) return plan.backup;
+  using database = openStateDatabase(path);
+  database.run("PRAGMA wal_autocheckpoint = 10000");
+  raiseAlarms(database, plan.backup);
+  const state = StateMachine.open(database);
+  await replay(state, store, plan, step(2));
+  const { revision, appliedIndex } = state;
+  if (revision !== (plan.point.revision ?? revision)) {
+    throw new BackupError(
+      "missing",
+      `${store.destination} cannot restore revision ${plan.point.revision}: its archived log breaks off at revision ${revision}`,
+    );
+  }
+  state.close();
+  database.run("PRAGMA wal_checkpoint(TRUNCATE)");
+  return { revision, appliedIndex };
+}
+
+/** Without them, writes that the cluster has refused would be applied here. */
+function raiseAlarms(database: Database, { alarms }: Backup): void {
+  const journal = new Journal(database);
+  const cluster = new ClusterTable(journal);
+  cluster.load(new RowSum());
+  for (const { member, type } of alarms)
+    cluster.alarm(
+      create(AlarmRequestSchema, {
+        action: AlarmAction.ACTIVATE,
+        memberID: BigInt(`0x${member}`),
+        alarm: type,
+      }),
+    );
+  journal.commit();
+}
+
+async function replay(
+  state: StateMachine,
+  store: Store,
+  plan: RestorePlan,
+  progress: ReportProgress,
+): Promise<void> {
+  const { backup, segments, point } = plan;
+  const mismatch = (file: string) =>
+    new BackupError(
+      "damaged",
+      `${store.destination}/${file} does not fit the backup ${backup.name}; restore that by itself`,
+    );
+  if (state.appliedIndex !== backup.appliedIndex) throw mismatch(`${backup.name}.json`);
+  for (let from = 0; from < segments.length; from += parallelSegments) {
+    const batch = segments.slice(from, from + parallelSegments);
+    const files = await Promise.all(
+      batch.map((segment) => readWhole(store, pathOf(segment), segmentBytesMax)),
+    );
+    for (const [at, segment] of batch.entries()) {
+      if (!applyUpTo(point, state, await decodeSegment(segment, files[at]!))) return;
+      if (segment.revision !== 0 && segment.revision !== state.revision) throw mismatch(pathOf(segment));
+      progress(from + at + 1, segments.length);
+    }
+  }
+}
+
+/** False if the point was reached before the last entry. */
+function applyUpTo(point: RestorePoint, state: StateMachine, entries: readonly ArchivedEntry[]): boolean {
+  const { revision = Infinity, timeMs = Infinity } = point;
+  for (const { index, term, data } of entries) {
+    if (index <= state.appliedIndex) continue;
+    const command = data.length === 0 ? undefined : decodeCommand(data);
+    if (state.revision >= revision || Number(command?.proposedAtMs ?? 0) > timeMs) return false;
+    state.apply(index, term, command);
+    while (state.pending) state.resume();
+    while (state.compactionPending) state.compactionStep(sweepRows);
+  }
+  return true;
+}

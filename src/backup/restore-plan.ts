@@ -1,0 +1,140 @@
+/** Finds the backup and the log segments that lead to a revision or a moment. */
+import type { Revision } from "../ids";
+import { BackupError } from "./backup-error";
+import type { Contents } from "./catalog";
+import type { Backup } from "./manifest";
+import type { Segment } from "./segment";
+
+/** At most one of `name`, `revision` and `timeMs`. With none, the newest state that can be restored. */
+export interface RestorePoint {
+  readonly name?: string | undefined;
+  readonly revision?: Revision | undefined;
+  readonly timeMs?: number | undefined;
+  readonly series?: string | undefined;
+}
+
+export interface RestorePlan {
+  readonly backup: Backup;
+  readonly segments: readonly Segment[];
+  readonly point: RestorePoint;
+}
+
+/** A stretch of history without a gap. Every revision and moment in it can be restored. */
+export interface Span {
+  readonly series: string;
+  readonly fromRevision: Revision;
+  readonly fromMs: number;
+  untilRevision: Revision;
+  untilMs: number;
+}
+
+/** The segments that continue a backup without a gap. Those of two leaders may overlap. */
+function segmentsAfter(backup: Backup, all: readonly Segment[]): Segment[] {
+  const chain: Segment[] = [];
+  let index = backup.appliedIndex;
+  for (const segment of all) {
+    if (segment.series !== backup.series || segment.lastIndex < index) continue;
+    if (segment.firstIndex > index + 1) break;
+    chain.push(segment);
+    index = segment.lastIndex;
+  }
+  return chain;
+}
+
+/** The backups of each series, in log order. */
+function bySeries(backups: readonly Backup[]): Backup[][] {
+  const ordered = backups.toSorted((a, b) => a.appliedIndex - b.appliedIndex || a.takenAtMs - b.takenAtMs);
+  return [...Map.groupBy(ordered, ({ series }) => series).values()];
+}
+
+/** The spans of the log archive, newest first. */
+export function spansOf({ backups, segments }: Contents): Span[] {
+  const spans: Span[] = [];
+  for (const ofSeries of bySeries(backups)) {
+    let coveredIndex = -1;
+    for (const backup of ofSeries) {
+      if (backup.appliedIndex <= coveredIndex) continue;
+      const { series, revision, takenAtMs } = backup;
+      const span = {
+        series,
+        fromRevision: revision,
+        fromMs: takenAtMs,
+        untilRevision: revision,
+        untilMs: takenAtMs,
+      };
+      for (const segment of segmentsAfter(backup, segments)) {
+        coveredIndex = segment.lastIndex;
+        span.untilRevision = Math.max(span.untilRevision, segment.revision);
+        span.untilMs = Math.max(span.untilMs, segment.untilMs);
+      }
+      if (coveredIndex >= backup.appliedIndex) spans.push(span);
+    }
+  }
+  return spans.sort((a, b) => b.untilMs - a.untilMs);
+}
+
+/** Never settles for something near the point, and never guesses between clusters. */
+export function planRestore(destination: string, contents: Contents, point: RestorePoint): RestorePlan {
+  const { name, revision, timeMs, series } = point;
+  const given = [name, revision, timeMs].filter((one) => one !== undefined).length;
+  if (given > 1) throw new BackupError("invalid", "choose only one of a backup, a revision and a moment");
+  // The backup that cannot be read may be the one that is meant.
+  const problem = contents.problems.find((line) => line.includes(name ?? series ?? ""));
+  if (problem !== undefined && (given === 0 || name !== undefined))
+    throw new BackupError("damaged", `${destination}: ${problem}`);
+  const backups = contents.backups.filter((backup) => backup.series === (series ?? backup.series));
+  if (backups.length === 0)
+    throw new BackupError(
+      "missing",
+      `${destination} holds no backups${series ? ` of series ${series}` : ""}`,
+    );
+  const plans = bySeries(backups).flatMap((ofSeries) => planIn(ofSeries, contents.segments, point) ?? []);
+  if (plans.length === 1) return plans[0]!;
+  if (plans.length === 0)
+    throw new BackupError("missing", `${destination} ${whyNot({ ...contents, backups }, point)}`);
+  const choices = plans.map(
+    ({ backup }) => `${backup.series} (${described(backup.revision, backup.takenAtMs)})`,
+  );
+  throw new BackupError(
+    "invalid",
+    `${destination} holds backups of several clusters; choose with --series: ${choices.join(", ")}`,
+  );
+}
+
+function planIn(
+  backups: readonly Backup[],
+  all: readonly Segment[],
+  point: RestorePoint,
+): RestorePlan | undefined {
+  const { name, revision = Infinity, timeMs = Infinity } = point;
+  const backup = backups.findLast(
+    (one) => one.name === (name ?? one.name) && one.revision <= revision && one.takenAtMs <= timeMs,
+  );
+  if (backup === undefined) return undefined;
+  if (name !== undefined || backup.revision === revision || backup.takenAtMs === timeMs)
+    return { backup, segments: [], point };
+  const segments = segmentsAfter(backup, all);
+  if (revision === Infinity && timeMs === Infinity) return { backup, segments, point };
+  const last = segments.findIndex((one) => one.revision >= revision || one.untilMs >= timeMs);
+  if (last >= 0) return { backup, segments: segments.slice(0, last + 1), point };
+  // Only the replay can tell how far segments without a revision reach.
+  return timeMs === Infinity && segments.at(-1)?.revision === 0 ? { backup, segments, point } : undefined;
+}
+
+function whyNot(contents: Contents, { name, revision, timeMs = 0 }: RestorePoint): string {
+  if (name !== undefined) return `has no backup ${name}; keelson snapshot list shows what is there`;
+  const wanted = revision === undefined ? new Date(timeMs).toISOString() : `revision ${revision}`;
+  const spans = spansOf(contents)
+    .slice(0, 3)
+    .map(
+      (span) =>
+        `from ${described(span.fromRevision, span.fromMs)} to ${described(span.untilRevision, span.untilMs)}`,
+    );
+  return spans.length === 0
+    ? `cannot restore ${wanted}: it has no archived log; choose one of its backups`
+    : `cannot restore ${wanted}: its archived log reaches ${spans.join(", and ")}`;
+}
+
+function described(revision: Revision, atMs: number): string {
+  return `revision ${revision} at ${new Date(atMs).toISOString()}`;
+}

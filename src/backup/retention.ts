@@ -1,0 +1,60 @@
+/** Which backups are kept: the last few, and the newest one of each recent hour, day, week and month. */
+import { BackupError } from "./backup-error";
+
+const hourMs = 3_600_000;
+const dayMs = 24 * hourMs;
+const countMax = 1_000;
+
+/** Each rule keeps one backup for each number that its function returns. All periods are in UTC. */
+const periodOf = {
+  last: (_atMs: number, position: number) => position,
+  hourly: (atMs: number) => Math.floor(atMs / hourMs),
+  daily: (atMs: number) => Math.floor(atMs / dayMs),
+  // Weeks begin on Monday, and 1970 began on a Thursday.
+  weekly: (atMs: number) => Math.floor((atMs + 3 * dayMs) / (7 * dayMs)),
+  monthly: (atMs: number) => new Date(atMs).getUTCFullYear() * 12 + new Date(atMs).getUTCMonth(),
+} as const;
+
+type Rule = keyof typeof periodOf;
+type Retention = ReadonlyMap<Rule, number>;
+
+/** Parses "last=3,daily=7". A number alone counts as `last`. */
+export function parseRetention(text: string): Retention {
+  const retention = new Map<Rule, number>();
+  for (const part of text.split(",").map((one) => one.trim())) {
+    const [, rule = "last", count] = /^(?:(\w+)\s*=\s*)?(\d+)$/.exec(part) ?? [];
+    if (count === undefined || !isRule(rule)) {
+      const rules = Object.keys(periodOf).join(", ");
+      throw new BackupError("invalid", `"${part}" is not a rule such as daily=7; there are ${rules}`);
+    }
+    if (retention.has(rule)) throw new BackupError("invalid", `${rule} is there twice`);
+    if (Number(count) > countMax)
+      throw new BackupError("invalid", `${count} is too large, at most ${countMax} is possible`);
+    retention.set(rule, Number(count));
+  }
+  if (retention.values().every((count) => count === 0))
+    throw new BackupError("invalid", `"${text}" would keep no backup; keep at least 1`);
+  return retention;
+}
+
+function isRule(word: string): word is Rule {
+  return Object.hasOwn(periodOf, word);
+}
+
+/** The backups that any rule keeps. Periods without a backup do not count, so an outage costs no old ones. */
+export function retained<Backup extends { readonly takenAtMs: number }>(
+  newestFirst: readonly Backup[],
+  retention: Retention,
+): Backup[] {
+  const kept = new Set<Backup>();
+  for (const [rule, count] of retention) {
+    const periods = new Set<number>();
+    for (const [position, backup] of newestFirst.entries()) {
+      if (periods.size === count) break;
+      const period = periodOf[rule](backup.takenAtMs, position);
+      if (!periods.has(period)) kept.add(backup);
+      periods.add(period);
+    }
+  }
+  return newestFirst.filter((backup) => kept.has(backup));
+}

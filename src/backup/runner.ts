@@ -1,0 +1,200 @@
+/** Runs the schedule for one destination while this member leads: backups, retention and the log archive. */
+import { parseDurationMs } from "../duration";
+import { isRefusal, messageOf } from "../errors";
+import type { ReportProgress } from "../ports";
+import type { BackupSchedule } from "../server-options";
+import { Archiver } from "./archiver";
+import type { Catalog } from "./catalog";
+import { dueAtMs } from "./health";
+import type { Leader } from "./leader";
+import { type Backup, newSeries } from "./manifest";
+import type { Progress } from "./records";
+import { uploadBackup } from "./upload";
+
+const retryMsMin = 1_000;
+const retryMsMax = 5 * 60_000;
+
+/** Does one piece of work at a time, and knows when the next may begin. */
+class Queue {
+  waiting = 0;
+  failures = 0;
+  notBeforeMs = -Infinity;
+  #last: Promise<unknown> = Promise.resolve();
+
+  run<Result>(work: () => Promise<Result>): Promise<Result> {
+    this.waiting++;
+    const result = this.#last.then(work).finally(() => this.waiting--);
+    this.#last = result.catch(() => {});
+    return result;
+  }
+}
+
+export class Runner {
+  /** Present while a backup is being taken. */
+  running: { readonly done: number; readonly total: number } | undefined;
+  archiver: Archiver | undefined;
+  readonly #queues = { backup: new Queue(), archive: new Queue() };
+  readonly #saves = new Queue();
+  #archivedAtMs = -Infinity;
+
+  constructor(
+    readonly leader: Leader,
+    private readonly catalog: Catalog,
+    private schedule: BackupSchedule,
+  ) {}
+
+  /** A changed schedule ends the pause after a failure. */
+  follow(schedule: BackupSchedule): void {
+    if (Bun.deepEquals(schedule, this.schedule)) return;
+    this.schedule = schedule;
+    for (const queue of Object.values(this.#queues)) queue.notBeforeMs = -Infinity;
+  }
+
+  /** Starts what is due. Resolves when that has ended, well or not. */
+  async tick(): Promise<void> {
+    const nowMs = this.leader.monotonicMs();
+    const isFree = ({ waiting, notBeforeMs }: Queue) => waiting === 0 && nowMs >= notBeforeMs;
+    const progress = this.leader.progress();
+    const intervalMs = parseDurationMs(this.schedule.logInterval);
+    if (intervalMs === undefined) this.archiver = undefined;
+    const started: Promise<unknown>[] = [];
+    if (isFree(this.#queues.backup) && (progress === undefined || this.#due(progress) !== undefined))
+      started.push(this.#attempt("backup", () => this.#runDue()));
+    // Ticks come once a second, and not exactly so.
+    const isTime = intervalMs !== undefined && nowMs + 500 >= this.#archivedAtMs + intervalMs;
+    if (isTime && isFree(this.#queues.archive)) started.push(this.archive(false));
+    await Promise.allSettled(started);
+  }
+
+  /** Takes a backup outside the schedule. */
+  backUp(): Promise<Backup> {
+    return this.#attempt("backup", async () =>
+      this.#take((await this.#confirmedProgress()).series, undefined),
+    );
+  }
+
+  /** Archives the log now, if the schedule wants that. See {@link Archiver.archive} for `always`. */
+  async archive(always: boolean): Promise<void> {
+    const { leader } = this;
+    if (this.schedule.logInterval === "off" || leader.progress()?.newest === undefined) return;
+    await this.#attempt("archive", async () => {
+      const startedAtMs = leader.monotonicMs();
+      const { series } = await this.#confirmedProgress();
+      if (this.archiver?.series !== series) this.archiver = new Archiver(leader, this.catalog, series);
+      const outcome = await this.archiver.archive(always);
+      if (outcome === "forked") return this.#queues.backup.run(() => this.#beginSeries());
+      if (outcome === "gap") {
+        // A backup that is under way will do.
+        if (this.#queues.backup.waiting > 0) return;
+        leader.report("warn", "the log archive cannot be continued: taking a backup to go on from", {});
+        return void (await this.backUp());
+      }
+      this.#archivedAtMs = startedAtMs;
+      leader.count("archive", "success");
+      await this.#update({ archiveProblem: undefined });
+    });
+  }
+
+  #due(progress: Progress): number | undefined {
+    const nowMs = this.leader.wallMs();
+    const atMs = dueAtMs(this.schedule, progress, nowMs);
+    return atMs <= nowMs ? atMs : undefined;
+  }
+
+  async #runDue(): Promise<void> {
+    // A new leader may not have applied the last run of the one before.
+    const progress = await this.#confirmedProgress();
+    const atMs = this.#due(progress);
+    if (atMs !== undefined) await this.#take(progress.series, atMs);
+  }
+
+  async #confirmedProgress(): Promise<Progress> {
+    await this.leader.confirm();
+    if (this.leader.progress() === undefined) await this.#beginSeries();
+    return this.leader.progress()!;
+  }
+
+  async #beginSeries(): Promise<void> {
+    const { leader } = this;
+    const series = newSeries();
+    await this.#saves.run(() => leader.save({ series, beganAtMs: leader.wallMs() }));
+    leader.report("info", "a new series of backups begins", { series });
+  }
+
+  async #take(series: string, dueMs: number | undefined): Promise<Backup> {
+    const { leader, catalog } = this;
+    const present = await catalog.settle(series, () => leader.confirm());
+    // The leader before may have finished this run without being able to tell the cluster.
+    const finished = present.find((backup) => dueMs !== undefined && backup.dueAtMs === dueMs);
+    const backup =
+      finished ?? (await this.#upload({ series, ...(dueMs !== undefined && { dueAtMs: dueMs }) }));
+    const { name, takenAtMs, revision, bytes, tookMs } = backup;
+    // The backup is good even if old ones cannot be removed.
+    const backupProblem = await this.#prune(series);
+    await this.#update({
+      newest: { name, takenAtMs, revision, bytes, tookMs },
+      ...(dueMs !== undefined && { doneUntilMs: Math.max(dueMs, takenAtMs) }),
+      backupProblem,
+    });
+    leader.count("backup", "success");
+    leader.report("info", "backup stored and verified", { backup: name, revision, bytes, tookMs });
+    return backup;
+  }
+
+  async #upload(run: Pick<Backup, "series" | "dueAtMs">): Promise<Backup> {
+    const progress: ReportProgress = (done, total) => void (this.running = { done, total });
+    progress(0, 0);
+    try {
+      return await uploadBackup(this.leader, this.catalog.store, run, progress);
+    } finally {
+      this.running = undefined;
+    }
+  }
+
+  /** Returns the problem, if there is one. */
+  async #prune(series: string): Promise<string | undefined> {
+    try {
+      const backups = await this.catalog.prune(series, this.schedule.keep);
+      if (backups.length > 0) this.leader.report("info", "old backups removed", { backups });
+      return undefined;
+    } catch (error) {
+      this.leader.report("warn", "old backups cannot be removed", { error: messageOf(error) });
+      return `old backups cannot be removed: ${messageOf(error)}`;
+    }
+  }
+
+  #update(change: Partial<Progress>): Promise<void> {
+    return this.#saves.run(async () => {
+      const before = this.leader.progress();
+      if (before === undefined) return;
+      const after = { ...before, ...change };
+      if (!Bun.deepEquals(before, after)) await this.leader.save(after);
+    });
+  }
+
+  /** After a failure, tells the cluster why, and doubles the pause before the next attempt. */
+  #attempt<Result>(kind: "backup" | "archive", work: () => Promise<Result>): Promise<Result> {
+    const { leader } = this;
+    const queue = this.#queues[kind];
+    return queue.run(async () => {
+      try {
+        const result = await work();
+        queue.failures = 0;
+        queue.notBeforeMs = -Infinity;
+        return result;
+      } catch (error) {
+        if (!leader.isCurrent() || isRefusal(error, "recordChanged")) throw error;
+        const retryInMs = Math.min(retryMsMax, retryMsMin * 2 ** queue.failures++);
+        queue.notBeforeMs = leader.monotonicMs() + retryInMs;
+        leader.count(kind, "failure");
+        const problem = messageOf(error);
+        leader.report("warn", kind === "backup" ? "backup failed" : "log archiving failed", {
+          error: problem,
+          retryInMs,
+        });
+        await this.#update({ [`${kind}Problem`]: problem }).catch(() => {});
+        throw error;
+      }
+    });
+  }
+}

@@ -1,0 +1,65 @@
+/** Checks a schedule, whether it comes from flags, REST or the console. */
+import { parseDurationMs } from "../duration";
+import type { BackupSchedule } from "../server-options";
+import { BackupError } from "./backup-error";
+import { parseDestination } from "./destination";
+import { parseRetention } from "./retention";
+import { parseTiming } from "./timing";
+
+export const keepDefault = "last=3,hourly=24,daily=7,weekly=4";
+const destinationsMax = 4;
+const textLengthMax = 200;
+
+/** Fields that are absent or empty get their defaults. */
+export type ScheduleInput = Pick<BackupSchedule, "when" | "to"> & Partial<BackupSchedule>;
+
+export class BadSchedule extends Error {
+  override readonly name = "BadSchedule";
+
+  constructor(
+    readonly field: keyof BackupSchedule,
+    readonly problem: string,
+  ) {
+    super(`${field}: ${problem}`);
+  }
+}
+
+/** @throws {BadSchedule} */
+export function checkSchedule(input: ScheduleInput): BackupSchedule {
+  const checked = (
+    field: Exclude<keyof BackupSchedule, "to">,
+    fallback: string,
+    check: (text: string) => unknown,
+  ): string => {
+    const text = input[field]?.trim() || fallback;
+    if (text.length > textLengthMax) throw new BadSchedule(field, `at most ${textLengthMax} characters fit`);
+    inField(field, () => check(text));
+    return text;
+  };
+  return {
+    when: checked("when", "", parseTiming),
+    to: inField("to", () => checkDestinations(input.to)),
+    keep: checked("keep", keepDefault, parseRetention),
+    logInterval: checked("logInterval", "off", (text) => checkDuration(text, "off")),
+    maxAge: checked("maxAge", "auto", (text) => checkDuration(text, "auto")),
+  };
+}
+
+function inField<Value>(field: keyof BackupSchedule, read: () => Value): Value {
+  try {
+    return read();
+  } catch (error) {
+    throw error instanceof BackupError ? new BadSchedule(field, error.message) : error;
+  }
+}
+
+function checkDestinations(texts: readonly string[]): string[] {
+  if (texts.length === 0 || texts.length > destinationsMax)
+    throw new BackupError("invalid", `name 1 to ${destinationsMax} folders or s3://bucket/prefix`);
+  return [...new Set(texts.map((text) => parseDestination(text.trim()).text))];
+}
+
+function checkDuration(text: string, word: string): void {
+  if (text !== word && (parseDurationMs(text) ?? 0) < 1_000)
+    throw new BackupError("invalid", `"${text}" is neither ${word} nor a duration of 1s or more, such as 5m`);
+}

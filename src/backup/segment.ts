@@ -1,0 +1,88 @@
+/**
+ * A file of the log archive: consecutive committed entries, compressed with gzip, whose CRC protects them.
+ * Inside are a line with the format and the file's path, then term (8 bytes), length (4) and data of each entry.
+ */
+import { promisify } from "node:util";
+import { gunzip, gzip } from "node:zlib";
+import type { Entry } from "../consensus/types";
+import type { LogIndex, Revision } from "../ids";
+import { BackupError } from "./backup-error";
+import { backupFormat, refuseNewerFormat } from "./manifest";
+
+/** All of this is in the path, so a listing tells what can be restored. */
+export interface Segment {
+  readonly series: string;
+  readonly firstIndex: LogIndex;
+  /** `firstIndex - 1` in a segment without entries, which only tells that time has passed. */
+  readonly lastIndex: LogIndex;
+  /** The revision after the last entry. 0 if the leader did not know it. */
+  readonly revision: Revision;
+  /** Every write that was acknowledged up to this time is in this segment or an earlier one. */
+  readonly untilMs: number;
+}
+
+export type ArchivedEntry = Pick<Entry, "index" | "term" | "data">;
+
+export const segmentBytesMax = 1024 ** 3;
+const headBytes = 12;
+
+export function folderOf(series: string): string {
+  return `log-${series}`;
+}
+
+export function pathOf({ series, firstIndex, lastIndex, revision, untilMs }: Segment): string {
+  return `${folderOf(series)}/${String(firstIndex).padStart(16, "0")}-${lastIndex}-r${revision}-t${untilMs}.gz`;
+}
+
+export function parseSegmentName(series: string, name: string): Segment | undefined {
+  const found = /^(\d{16})-(\d{1,16})-r(\d{1,16})-t(\d{1,15})\.gz$/.exec(name);
+  if (found === null) return undefined;
+  const [firstIndex = 0, lastIndex = 0, revision = 0, untilMs = 0] = found.slice(1).map(Number);
+  return { series, firstIndex, lastIndex, revision, untilMs };
+}
+
+export function encodeEntries(entries: readonly ArchivedEntry[]): Buffer {
+  const bytes = Buffer.alloc(entries.reduce((sum, { data }) => sum + headBytes + data.length, 0));
+  let at = 0;
+  for (const { term, data } of entries) {
+    at = bytes.writeUInt32LE(data.length, bytes.writeBigUInt64LE(BigInt(term), at));
+    bytes.set(data, at);
+    at += data.length;
+  }
+  return bytes;
+}
+
+/** `parts` come from {@link encodeEntries}. Compresses in another thread. */
+export function encodeSegment(segment: Segment, parts: readonly Buffer[]): Promise<Buffer> {
+  const line = Buffer.from(`keelson-log ${backupFormat} ${pathOf(segment)}\n`);
+  return promisify(gzip)(Buffer.concat([line, ...parts]), { level: 1, chunkSize: 256 * 1024 });
+}
+
+export async function decodeSegment(segment: Segment, file: Uint8Array): Promise<ArchivedEntry[]> {
+  const path = pathOf(segment);
+  const damage = new BackupError(
+    "damaged",
+    `${path} was cut or altered; restore to a point before it, or to a later backup`,
+  );
+  const bytes = await promisify(gunzip)(file, { maxOutputLength: segmentBytesMax }).catch(() => {
+    throw damage;
+  });
+  const [line = "", format, ownPath] =
+    /^keelson-log (\d+) (.*)\n/.exec(bytes.toString("latin1", 0, 256)) ?? [];
+  refuseNewerFormat(path, Number(format ?? 0));
+  if (ownPath !== path) throw damage;
+  const entries: ArchivedEntry[] = [];
+  let at = line.length;
+  for (let index = segment.firstIndex; index <= segment.lastIndex; index++) {
+    if (at + headBytes > bytes.length) throw damage;
+    const end = at + headBytes + bytes.readUInt32LE(at + 8);
+    entries.push({
+      index,
+      term: Number(bytes.readBigUInt64LE(at)),
+      data: bytes.subarray(at + headBytes, end),
+    });
+    at = end;
+  }
+  if (at !== bytes.length) throw damage;
+  return entries;
+}

@@ -1,0 +1,66 @@
+/** Reads and writes that check the content. Neither S3 over http nor a disk notices a flipped bit. */
+import { createHash, randomBytes } from "node:crypto";
+import { setImmediate as yieldTurn } from "node:timers/promises";
+import { BackupError } from "../backup-error";
+import type { Store } from "./store";
+
+/** Hashing this much takes about a millisecond. */
+const sliceBytes = 512 * 1024;
+
+/** Reads a file, and throws at its end unless it has this size and hash. */
+export async function* readChecked(
+  store: Store,
+  path: string,
+  expected: { readonly bytes: number; readonly sha256: string },
+): AsyncIterable<Uint8Array> {
+  const hash = createHash("sha256");
+  let bytes = 0;
+  for await (const chunk of store.read(path)) {
+    bytes += chunk.length;
+    if (bytes > expected.bytes) break;
+    for (let at = 0; at < chunk.length; at += sliceBytes) {
+      if (at > 0) await yieldTurn();
+      hash.update(chunk.subarray(at, at + sliceBytes));
+    }
+    yield chunk;
+  }
+  if (bytes < expected.bytes)
+    throw damaged(store, path, `was cut: it has ${bytes} of ${expected.bytes} bytes`);
+  if (bytes > expected.bytes || hash.digest("hex") !== expected.sha256)
+    throw damaged(store, path, "was altered: its content is not what was written");
+}
+
+export async function readWhole(store: Store, path: string, bytesMax: number): Promise<Buffer> {
+  const chunks: Uint8Array[] = [];
+  let bytes = 0;
+  for await (const chunk of store.read(path)) {
+    bytes += chunk.length;
+    if (bytes > bytesMax) throw damaged(store, path, "was altered: it is too large");
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks);
+}
+
+/** Writes a small file and reads it back. One that differs is removed. */
+export async function writeChecked(store: Store, path: string, content: Uint8Array): Promise<void> {
+  await store.write(path, [content]);
+  try {
+    if (!(await readWhole(store, path, content.length)).equals(content))
+      throw damaged(store, path, "was altered: its content is not what was written");
+  } catch (error) {
+    await store.remove(path).catch(() => {});
+    throw error;
+  }
+}
+
+/** Tries everything that backups need to do there. */
+export async function probe(store: Store): Promise<void> {
+  const path = `probe-${randomBytes(8).toString("hex")}`;
+  await store.list("");
+  await writeChecked(store, path, Buffer.from(path));
+  await store.remove(path);
+}
+
+function damaged(store: Store, path: string, problem: string): BackupError {
+  return new BackupError("damaged", `${store.destination}/${path} ${problem}`);
+}

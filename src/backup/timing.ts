@@ -1,0 +1,38 @@
+/** When backups are due: every so long, or by a cron expression. */
+import { parseDurationMs } from "../duration";
+import { BackupError } from "./backup-error";
+
+/** Returns the first due time after `afterMs`. */
+type NextDue = (afterMs: number) => number;
+
+const periodMsMin = 1_000;
+
+/**
+ * Parses "6h", "@every 6h", "@daily", "30 2 * * *" or "CRON_TZ=Europe/Paris 30 2 * * *". The times depend on
+ * nothing but the text, so all members find the same: periods count from 1970, and cron is in UTC unless it
+ * names a zone.
+ */
+export function parseTiming(text: string): NextDue {
+  const periodMs = parseDurationMs(text.replace(/^@?every\s+/, ""));
+  if (periodMs === undefined) return parseCron(text);
+  if (periodMs < periodMsMin) throw new BackupError("invalid", `${text} is too short, at least 1s is needed`);
+  const wholeMs = Math.round(periodMs);
+  return (afterMs) => (Math.floor(afterMs / wholeMs) + 1) * wholeMs;
+}
+
+function parseCron(text: string): NextDue {
+  const [, tz = "UTC", expression = text] = /^(?:CRON_)?TZ=(\S+)\s+(.*)$/.exec(text) ?? [];
+  const next = (of: string, afterMs: number) => Bun.cron.parse(of, afterMs, { tz })?.getTime() ?? Infinity;
+  const first = (of: string, problem: string): number => {
+    try {
+      return next(of, 0);
+    } catch {
+      throw new BackupError("invalid", problem);
+    }
+  };
+  first("@daily", `"${tz}" is not a time zone such as Europe/Paris`);
+  const unknown = `"${text}" is neither a duration such as 24h nor a cron expression such as "30 2 * * *"`;
+  if (first(expression, unknown) === Infinity)
+    throw new BackupError("invalid", `"${text}" names a day that does not exist`);
+  return (afterMs) => next(expression, afterMs);
+}

@@ -1,0 +1,66 @@
+/** Takes one backup: streams a snapshot to the destination, reads it back, and then writes its manifest. */
+import { createHash } from "node:crypto";
+import { refuse } from "../errors";
+import { hex16 } from "../ids";
+import type { Leader } from "./leader";
+import { type Backup, encodeManifest, newBackupName } from "./manifest";
+import { readChecked, writeChecked } from "./stores/checked";
+import type { Store } from "./stores/store";
+
+const chunkBytes = 512 * 1024;
+
+/** `progress` counts each byte twice, and may throw to give the backup up. */
+export async function uploadBackup(
+  leader: Leader,
+  store: Store,
+  run: Pick<Backup, "series" | "dueAtMs">,
+  progress: (done: number, total: number) => void,
+): Promise<Backup> {
+  const startedAtMs = leader.monotonicMs();
+  const snapshot = await leader.pin();
+  // Taken after the pin, so that the snapshot holds nothing from after this time.
+  const takenAtMs = leader.wallMs();
+  const { bytes, revision, appliedIndex, appliedTerm } = snapshot;
+  const name = newBackupName(takenAtMs, run.series);
+  const hash = createHash("sha256");
+  let doneBytes = 0;
+  const advance = ({ length }: Uint8Array): void => {
+    if (!leader.isCurrent()) throw refuse("leaderChanged");
+    doneBytes += length;
+    progress(doneBytes, 2 * bytes);
+  };
+  async function* chunks(): AsyncIterable<Uint8Array> {
+    for (let offset = 0; offset < bytes;) {
+      const chunk = await snapshot.read(offset, chunkBytes);
+      if (chunk.length === 0) throw new Error("the snapshot ended early");
+      offset += chunk.length;
+      hash.update(chunk);
+      advance(chunk);
+      yield chunk;
+    }
+  }
+  await store.write(`${name}.db`, chunks()).finally(() => snapshot.close());
+  const sha256 = hash.digest("hex");
+  try {
+    for await (const chunk of readChecked(store, `${name}.db`, { bytes, sha256 })) advance(chunk);
+    await leader.confirm();
+  } catch (error) {
+    await store.remove(`${name}.db`).catch(() => {});
+    throw error;
+  }
+  const backup: Backup = {
+    name,
+    ...run,
+    cluster: leader.cluster,
+    takenAtMs,
+    tookMs: Math.round(leader.monotonicMs() - startedAtMs),
+    revision,
+    appliedIndex,
+    appliedTerm,
+    alarms: snapshot.alarms.map(({ memberID, alarm }) => ({ member: hex16(memberID), type: alarm })),
+    bytes,
+    sha256,
+  };
+  await writeChecked(store, `${name}.json`, encodeManifest(backup));
+  return backup;
+}

@@ -1,0 +1,71 @@
+/** Reads the flags of scheduled backups. */
+import { BackupError } from "../backup/backup-error";
+import { fromWorkingDirectory, isUrl } from "../backup/destination";
+import { BadSchedule, checkSchedule } from "../backup/schedule";
+import { parseS3Endpoint, readS3Access } from "../backup/stores/s3-access";
+import type { BackupSchedule, ServerOptions } from "../server-options";
+import { type FlagName, flagOf, type FlagValues } from "./flags";
+
+type Refuse = (name: FlagName, problem: string) => never;
+
+const flagOfField = {
+  when: "backup-schedule",
+  to: "backup-to",
+  keep: "backup-keep",
+  logInterval: "backup-log-interval",
+  maxAge: "backup-max-age",
+} as const satisfies Record<keyof BackupSchedule, FlagName>;
+
+/** Missing credentials are only a warning: a member that does not start is worse than a backup that fails. */
+export function readBackupSettings(
+  values: FlagValues,
+  environment: Readonly<Record<string, string | undefined>>,
+  refuse: Refuse,
+  warnings: string[],
+): Pick<ServerOptions, "backupSchedule" | "s3"> {
+  const s3 = {
+    endpoint: values["s3-endpoint"] || undefined,
+    region: values["s3-region"] || undefined,
+    credentialsFile: values["s3-credentials-file"] || undefined,
+  };
+  const backupSchedule = readSchedule(values, refuse);
+  const badEndpoint = problemOf(() => s3.endpoint && parseS3Endpoint(s3.endpoint));
+  if (badEndpoint !== undefined) refuse("s3-endpoint", badEndpoint);
+  if (s3.credentialsFile !== undefined || (backupSchedule !== "off" && backupSchedule?.to.some(isUrl))) {
+    const problem = problemOf(() => readS3Access(s3, environment));
+    if (problem !== undefined) warnings.push(`backups to S3 will fail: ${problem}`);
+  }
+  return { backupSchedule, s3 };
+}
+
+function problemOf(check: () => unknown): string | undefined {
+  try {
+    return void check();
+  } catch (error) {
+    if (error instanceof BackupError) return error.message;
+    throw error;
+  }
+}
+
+function readSchedule(values: FlagValues, refuse: Refuse): ServerOptions["backupSchedule"] {
+  const when = values["backup-schedule"];
+  if (when === "off") return "off";
+  if (when === "") {
+    const given = Object.values(flagOfField).find(
+      (name) => !["", flagOf(name).fallback].includes(String(values[name])),
+    );
+    return given && refuse(given, "needs --backup-schedule, for instance --backup-schedule 1h");
+  }
+  try {
+    return checkSchedule({
+      when,
+      to: values["backup-to"].map(fromWorkingDirectory),
+      keep: values["backup-keep"],
+      logInterval: values["backup-log-interval"],
+      maxAge: values["backup-max-age"],
+    });
+  } catch (error) {
+    if (error instanceof BadSchedule) refuse(flagOfField[error.field], error.problem);
+    throw error;
+  }
+}

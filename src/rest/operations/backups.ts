@@ -1,0 +1,217 @@
+/** Operations for scheduled backups. */
+import { Type } from "@sinclair/typebox";
+import { rulesOf } from "../../api/methods";
+import { listingJson, timeText } from "../../backup/json";
+import { BadSchedule, keepDefault } from "../../backup/schedule";
+import { Maintenance } from "../../proto/gen/etcd/rpc_pb";
+import type { DestinationStatus } from "../../service/backups/backups";
+import { json } from "../../transport/http/answer";
+import { Problem } from "../../transport/http/problem";
+import { operation, type Operation } from "../operation";
+import { textParameter } from "../parameters";
+import { Decimal, HexId, named } from "../schemas";
+import { accepted, acceptedAnswer } from "./maintenance";
+
+const Time = Type.String({ format: "date-time" });
+const optionalText = (description: string) => Type.Optional(Type.String({ description }));
+
+const ScheduleShape = named("BackupSchedule", {
+  when: Type.String({
+    description: 'A duration such as "6h", or a cron expression in UTC such as "30 2 * * *".',
+  }),
+  to: Type.Array(Type.String(), { description: "Absolute paths of folders, and s3://bucket/prefix." }),
+  keep: optionalText(`Rules of last, hourly, daily, weekly and monthly. ${keepDefault} unless given.`),
+  logInterval: optionalText('How often the log is archived, such as "1m". "off" unless given.'),
+  maxAge: optionalText(
+    'The age of the newest good backup that raises the alarm. "auto", two runs, unless given.',
+  ),
+});
+const StatusShape = named("BackupStatus", {
+  schedule: Type.Optional(ScheduleShape),
+  overdue: Type.Boolean({ description: "The alarm: at some destination the newest good backup is too old." }),
+  destinations: Type.Array(
+    named("BackupDestination", {
+      destination: Type.String(),
+      overdue: Type.Boolean(),
+      running: Type.Boolean(),
+      dueAt: Time,
+      newest: Type.Optional(
+        named("NewestBackup", { name: Type.String(), takenAt: Time, revision: Decimal, bytes: Decimal }),
+      ),
+      archivedUntil: Type.Optional(Time),
+      problem: optionalText("Why the last attempt has failed."),
+    }),
+  ),
+});
+const ListShape = named("BackupList", {
+  destination: Type.String(),
+  backups: Type.Array(
+    named("Backup", {
+      name: Type.String(),
+      series: Type.String(),
+      cluster: HexId,
+      takenAt: Time,
+      revision: Decimal,
+      bytes: Decimal,
+      sha256: Type.String(),
+    }),
+  ),
+  spans: Type.Array(
+    named("BackupSpan", {
+      series: Type.String(),
+      from: Time,
+      until: Time,
+      fromRevision: Decimal,
+      untilRevision: Decimal,
+    }),
+    { description: "Every revision and moment within a span can be restored." },
+  ),
+  problems: Type.Array(Type.String()),
+});
+
+function destinationJson(status: DestinationStatus): Record<string, unknown> {
+  const { destination, overdue, newest, archivedUntilMs, problem } = status;
+  return {
+    destination,
+    overdue,
+    running: status.running !== undefined,
+    dueAt: timeText(status.dueAtMs),
+    newest: newest && {
+      name: newest.name,
+      takenAt: timeText(newest.takenAtMs),
+      revision: String(newest.revision),
+      bytes: String(newest.bytes),
+    },
+    archivedUntil: archivedUntilMs && timeText(archivedUntilMs),
+    problem,
+  };
+}
+
+function noSchedule(kind: "not-found" | "conflict"): never {
+  throw new Problem(kind, "No backups are scheduled.", { fix: "Set a schedule with PUT /backups/schedule." });
+}
+
+const shared = { tag: "maintenance", rules: rulesOf(Maintenance.method.snapshot) } as const;
+const scheduleAnswer = {
+  description: "The schedule.",
+  content: [{ kind: "json", schema: ScheduleShape }],
+} as const;
+const after = ["setBackupSchedule"];
+const exampleFolder = "/tmp/keelson-backups";
+
+export const backupOperations: readonly Operation[] = [
+  operation({
+    ...shared,
+    id: "getBackupStatus",
+    method: "GET",
+    path: "/backups/status",
+    summary: "How backups go",
+    description: "As far as this member knows. It needs no leader.",
+    write: "no",
+    answers: { 200: { description: "Each destination.", content: [{ kind: "json", schema: StatusShape }] } },
+    problems: [],
+    examples: [{ summary: "How they go", target: "/backups/status", status: 200 }],
+    async handle(request, { backups }) {
+      const { schedule, destinations } = await backups.status(request.call());
+      const overdue = destinations.some((one) => one.overdue);
+      return json(200, { schedule, overdue, destinations: destinations.map(destinationJson) });
+    },
+  }),
+  operation({
+    ...shared,
+    id: "listBackups",
+    method: "GET",
+    path: "/backups",
+    summary: "List the backups at a destination",
+    write: "no",
+    query: {
+      destination: textParameter("A folder or s3://bucket/prefix; by default the schedule's first.", {
+        example: exampleFolder,
+      }),
+    },
+    answers: { 200: { description: "Newest first.", content: [{ kind: "json", schema: ListShape }] } },
+    problems: ["bad-parameter", "bad-request", "not-found"],
+    examples: [{ summary: "Backups", target: "/backups", status: 200, after }],
+    async handle(request, { backups }) {
+      const destination =
+        Buffer.from(request.query.destination ?? []).toString() ||
+        ((await backups.schedule(request.call())) ?? noSchedule("not-found")).to[0]!;
+      return json(200, listingJson(destination, await backups.list(destination, request.call())));
+    },
+  }),
+  operation({
+    ...shared,
+    id: "takeBackup",
+    method: "POST",
+    path: "/backups",
+    summary: "Back up now",
+    description: "The leader takes a backup at each destination. Giving the job up ends only the waiting.",
+    write: "local",
+    answers: { 202: acceptedAnswer },
+    problems: ["conflict"],
+    examples: [{ summary: "Back up now", target: "/backups", status: 202, after }],
+    async handle(request, { backups, jobs }) {
+      if ((await backups.schedule(request.call())) === undefined) noSchedule("conflict");
+      return accepted(jobs.start("backup", request.call(), (job) => backups.backUp(job)));
+    },
+  }),
+  operation({
+    ...shared,
+    id: "getBackupSchedule",
+    method: "GET",
+    path: "/backups/schedule",
+    summary: "Read the backup schedule",
+    write: "no",
+    answers: { 200: scheduleAnswer },
+    problems: ["not-found"],
+    examples: [{ summary: "The schedule", target: "/backups/schedule", status: 200, after }],
+    handle: async (request, { backups }) =>
+      json(200, (await backups.schedule(request.call())) ?? noSchedule("not-found")),
+  }),
+  operation({
+    ...shared,
+    id: "setBackupSchedule",
+    method: "PUT",
+    path: "/backups/schedule",
+    summary: "Schedule backups",
+    description:
+      "For the whole cluster. This member first tries to write, read and delete at each new destination.",
+    write: "local",
+    body: { kind: "json", schema: ScheduleShape },
+    answers: { 200: scheduleAnswer },
+    problems: ["conflict"],
+    examples: [
+      {
+        summary: "Each night",
+        target: "/backups/schedule",
+        body: { when: "30 2 * * *", to: [exampleFolder] },
+        status: 200,
+      },
+    ],
+    async handle(request, { backups }) {
+      try {
+        return json(200, await backups.setSchedule(request.body, undefined, request.call()));
+      } catch (error) {
+        throw error instanceof BadSchedule ? new Problem("bad-body", `${error.message}.`) : error;
+      }
+    },
+  }),
+  operation({
+    ...shared,
+    id: "removeBackupSchedule",
+    method: "DELETE",
+    path: "/backups/schedule",
+    summary: "Stop scheduled backups",
+    description: "The backups that exist stay.",
+    write: "local",
+    answers: {
+      200: { description: "No backups are scheduled.", content: [{ kind: "json", schema: StatusShape }] },
+    },
+    problems: [],
+    examples: [{ summary: "Stop them", target: "/backups/schedule", status: 200 }],
+    async handle(request, { backups }) {
+      await backups.removeSchedule(request.call());
+      return json(200, { overdue: false, destinations: [] });
+    },
+  }),
+];

@@ -1,0 +1,227 @@
+/** Scheduled backups for REST, console and flags. What does the work is loaded at first use. */
+import type { Call } from "../../api/call";
+import { thisMember } from "../../api/caller";
+import { BackupError } from "../../backup/backup-error";
+import type { Destinations, Listing } from "../../backup/destinations";
+import { type DestinationHealth, healthByDestination } from "../../backup/health";
+import { scheduleRecord, type StoredSchedule, storedSchedule } from "../../backup/records";
+import type { RestorePlan, RestorePoint } from "../../backup/restore-plan";
+import { BadSchedule, checkSchedule, type ScheduleInput } from "../../backup/schedule";
+import { GrpcCode, isRefusal, messageOf, refuse, StoreError } from "../../errors";
+import type { Revision } from "../../ids";
+import type { BackupSchedule, S3Settings } from "../../server-options";
+import type { JobContext } from "../jobs";
+import { RecordService } from "../records";
+import { type Activity, answerAsLeader, askLeader } from "./leader-calls";
+import type { Scheduler, SchedulerParts } from "./scheduler";
+
+const flagsRetryMs = 2_000;
+const progressIntervalMs = 250;
+/** How long a stop waits for the rest of the log to be archived. */
+const stopPatienceMs = 1_500;
+
+const codes: Readonly<Record<BackupError["kind"], GrpcCode>> = {
+  invalid: GrpcCode.invalidArgument,
+  missing: GrpcCode.notFound,
+  damaged: GrpcCode.failedPrecondition,
+  unavailable: GrpcCode.unavailable,
+};
+
+export type DestinationStatus = DestinationHealth & Pick<Activity, "running" | "archivedUntilMs">;
+
+export interface BackupStatus {
+  readonly schedule: BackupSchedule | undefined;
+  /** Changes with the schedule. */
+  readonly version: number;
+  readonly destinations: readonly DestinationStatus[];
+}
+
+export class Backups {
+  readonly #records: RecordService;
+  #destinations: Destinations | undefined;
+  #scheduler: Scheduler | undefined;
+
+  constructor(
+    private readonly parts: SchedulerParts,
+    private readonly s3: S3Settings,
+  ) {
+    const { member, log } = parts;
+    this.#records = new RecordService(member);
+    answerAsLeader(member, async (ask) => (await this.#loadScheduler()).answer(ask));
+    let version = 0;
+    const follow = (): void => {
+      if (version === this.#version) return;
+      version = this.#version;
+      this.#loadScheduler().then(
+        (scheduler) => scheduler.tick(),
+        (error: unknown) => log.error("cannot follow the backup schedule", { error: messageOf(error) }),
+      );
+    };
+    this.#records.onChange(follow);
+    follow();
+  }
+
+  /** What this member knows without asking. */
+  local(activity = this.#scheduler?.activity() ?? []): BackupStatus {
+    const { member, clock } = this.parts;
+    return {
+      schedule: this.#stored?.schedule,
+      version: this.#version,
+      destinations: healthByDestination(member.state.records, clock.wallMs()).map((health) => ({
+        ...health,
+        ...activity.find(({ destination }) => destination === health.destination),
+      })),
+    };
+  }
+
+  /** Works without a leader too, which is when backups matter most. */
+  async status(_call: Call): Promise<BackupStatus> {
+    if (this.#stored?.schedule === undefined) return this.local();
+    return this.local(await askLeader(this.parts.member, "activity").catch(() => []));
+  }
+
+  /** Linearizable. */
+  async schedule(_call: Call): Promise<BackupSchedule | undefined> {
+    await this.parts.member.linearizable();
+    return this.#stored?.schedule;
+  }
+
+  /**
+   * Tries each new destination first. With `ifVersion`, refuses if the schedule has changed since.
+   * @throws {BadSchedule}
+   */
+  async setSchedule(
+    input: ScheduleInput,
+    ifVersion: number | undefined,
+    call: Call,
+  ): Promise<BackupSchedule> {
+    const schedule = checkSchedule(input);
+    const known = (await this.schedule(call))?.to ?? [];
+    const destinations = await this.#loadDestinations();
+    try {
+      await Promise.all(schedule.to.filter((to) => !known.includes(to)).map((to) => destinations.probe(to)));
+    } catch (error) {
+      throw error instanceof BackupError ? new BadSchedule("to", error.message) : error;
+    }
+    await this.#store({ schedule }, call, ifVersion);
+    return schedule;
+  }
+
+  /** The backups stay. */
+  async removeSchedule(call: Call): Promise<void> {
+    if ((await this.schedule(call)) !== undefined) await this.#store({ schedule: undefined }, call);
+  }
+
+  /**
+   * Sets the schedule unless the same flags have set it before, so that a restart does not undo a change
+   * through REST or console. Tries until the cluster accepts it. Never rejects.
+   */
+  async applyFlags(wanted: BackupSchedule | "off"): Promise<void> {
+    const { member, log } = this.parts;
+    const schedule = wanted === "off" ? undefined : wanted;
+    const flags = JSON.stringify(wanted);
+    for (let warned = false; !member.stopping; await member.pause(flagsRetryMs)) {
+      try {
+        await member.linearizable();
+        if (this.#stored?.flags !== flags) {
+          await this.#store({ schedule, flags }, { caller: thisMember }, this.#version);
+          log.info("the flags have set the backup schedule", { schedule: wanted });
+        } else if (!Bun.deepEquals(this.#stored.schedule, schedule)) {
+          log.warn("the backup schedule was changed after these flags had set it, and the change stays", {
+            schedule: this.#stored.schedule ?? "off",
+          });
+        }
+        return;
+      } catch (error) {
+        if (warned || isRefusal(error, "recordChanged", "stopped")) continue;
+        warned = true;
+        log.warn("the flags cannot set the backup schedule yet", { error: messageOf(error) });
+      }
+    }
+  }
+
+  /** Has the leader take a backup at each destination now. Canceling the job ends only the waiting. */
+  async backUp(job: JobContext): Promise<{ backups: Activity[] }> {
+    const { member } = this.parts;
+    const { term } = member;
+    const asked = askLeader(member, "back-up");
+    for (;;) {
+      const backups = await Promise.race([asked, member.pause(progressIntervalMs)]);
+      if (backups !== undefined) {
+        const errors = backups.flatMap(({ error }) => error ?? []);
+        if (errors.length > 0) throw new StoreError(GrpcCode.unavailable, errors.join("; "));
+        if (backups.length === 0) throw new StoreError(GrpcCode.failedPrecondition, "there is no schedule");
+        await member.linearizable();
+        return { backups };
+      }
+      if (job.canceled) throw refuse("canceled");
+      if (member.term !== term) throw refuse("leaderChanged");
+      const running = (await this.status(job)).destinations.findLast((one) => one.running)?.running;
+      if (running !== undefined) job.progress(running.done, running.total);
+    }
+  }
+
+  /** Any destination can be listed, because a new cluster has no schedule that names the old one's. */
+  list(destination: string, _call: Call): Promise<Listing> {
+    return this.#using((destinations) => destinations.list(destination));
+  }
+
+  /** Refuses a point that cannot be restored. The newest entries are archived first. */
+  async plan(destination: string, point: RestorePoint, _call: Call): Promise<RestorePlan> {
+    if (point.name === undefined && this.#stored?.schedule?.to.includes(destination) === true)
+      await askLeader(this.parts.member, "archive").catch(() => {});
+    return this.#using((destinations) => destinations.plan(destination, point));
+  }
+
+  /** Writes a snapshot file of the planned point. */
+  fetch(destination: string, plan: RestorePlan, path: string, job: JobContext): Promise<Revision> {
+    return this.#using((destinations) =>
+      destinations.fetch(
+        { destination, plan, path },
+        (done, total) => job.progress(done, total),
+        (listener) => job.onCancel(listener),
+      ),
+    );
+  }
+
+  /** Archives the rest of the log before the member stops. */
+  async stop(): Promise<void> {
+    if (this.#scheduler === undefined) return;
+    await Promise.race([this.#scheduler.answer("archive"), this.parts.member.pause(stopPatienceMs)]);
+  }
+
+  get #stored(): StoredSchedule | undefined {
+    return storedSchedule(this.parts.member.state.records);
+  }
+
+  get #version(): number {
+    return this.parts.member.state.records.get(...scheduleRecord)?.version ?? 0;
+  }
+
+  async #store(
+    change: Partial<StoredSchedule>,
+    call: Pick<Call, "caller">,
+    ifVersion?: number,
+  ): Promise<void> {
+    const stored: StoredSchedule = { ...this.#stored, ...change, setAtMs: this.parts.clock.wallMs() };
+    await this.#records.put(...scheduleRecord, JSON.stringify(stored), call, ifVersion);
+  }
+
+  async #using<Result>(work: (destinations: Destinations) => Promise<Result>): Promise<Result> {
+    try {
+      return await work(await this.#loadDestinations());
+    } catch (error) {
+      throw error instanceof BackupError ? new StoreError(codes[error.kind], error.message) : error;
+    }
+  }
+
+  async #loadDestinations(): Promise<Destinations> {
+    const loaded = await import("../../backup/destinations");
+    return (this.#destinations ??= new loaded.Destinations(this.s3));
+  }
+
+  async #loadScheduler(): Promise<Scheduler> {
+    const [loaded, destinations] = await Promise.all([import("./scheduler"), this.#loadDestinations()]);
+    return (this.#scheduler ??= new loaded.Scheduler(this.parts, destinations));
+  }
+}

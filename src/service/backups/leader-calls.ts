@@ -1,0 +1,42 @@
+/** What members ask the leader about backups, because only it runs them. */
+import { type Static, Type } from "@sinclair/typebox";
+import { refuse } from "../../errors";
+import { noMember } from "../../ids";
+import type { Member } from "../../member/member";
+import { decodeJson, encodeJson, oneOf } from "../../member/requests/peer-json";
+import { answerOf } from "../status/other-member";
+
+const method = "backups";
+const QuestionShape = Type.Object({ ask: oneOf("activity", "back-up", "archive") });
+export type Ask = Static<typeof QuestionShape>["ask"];
+
+const timeoutsMs: Readonly<Record<Ask, number>> = {
+  activity: 1_000,
+  archive: 30_000,
+  "back-up": 6 * 3_600_000,
+};
+
+const ActivityShape = Type.Object({
+  destination: Type.String(),
+  running: Type.Optional(Type.Object({ done: Type.Number(), total: Type.Number() })),
+  archivedIndex: Type.Optional(Type.Number()),
+  archivedUntilMs: Type.Optional(Type.Number()),
+  /** The backup that was asked for, or why the work has failed. */
+  backup: Type.Optional(Type.String()),
+  error: Type.Optional(Type.String()),
+});
+/** What the leader does at one destination. */
+export type Activity = Readonly<Static<typeof ActivityShape>>;
+
+export async function askLeader(member: Member, ask: Ask): Promise<Activity[]> {
+  if (member.leader === noMember) throw refuse("noLeader");
+  const answer = await answerOf(member.call(member.leader, method, encodeJson({ ask }), timeoutsMs[ask]));
+  return decodeJson(Type.Array(ActivityShape), answer);
+}
+
+export function answerAsLeader(member: Member, answer: (ask: Ask) => Promise<Activity[]>): void {
+  member.calls.answer(method, async (_from, body) => {
+    if (!member.isLeader) throw refuse("leaderChanged");
+    return encodeJson(await answer(decodeJson(QuestionShape, body).ask));
+  });
+}

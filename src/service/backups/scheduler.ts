@@ -1,0 +1,176 @@
+/**
+ * Follows the replicated schedule. The leader has a runner for each destination. Every member keeps the entries
+ * that are not archived yet, because it may lead next. Without a schedule there is no timer.
+ */
+import { thisMember } from "../../api/caller";
+import type { Destinations } from "../../backup/destinations";
+import { healthByDestination } from "../../backup/health";
+import type { Leader } from "../../backup/leader";
+import { storedProgress, storedSchedule } from "../../backup/records";
+import { Runner } from "../../backup/runner";
+import { messageOf, refuse } from "../../errors";
+import { hex16 } from "../../ids";
+import type { Logger } from "../../log";
+import type { Member } from "../../member/member";
+import type { CancelTimer, Clock } from "../../ports";
+import { backupProgressKind } from "../../state/record-table";
+import { RecordService } from "../records";
+import { type Activity, type Ask, askLeader } from "./leader-calls";
+
+const tickMs = 1_000;
+const askIntervalMs = 5_000;
+/** A destination that fails for long must not fill the members' disks. Above this the archive gets a gap. */
+const heldLogBytesMax = 1024 ** 3;
+
+export interface SchedulerParts {
+  readonly member: Member;
+  readonly clock: Clock;
+  readonly log: Logger;
+  readonly count: Leader["count"];
+}
+
+export class Scheduler {
+  readonly #runners = new Map<string, Runner>();
+  readonly #overdue = new Set<string>();
+  #cancelTimer: CancelTimer | undefined;
+  #archivedIndex = 0;
+  #askedAtMs = -Infinity;
+
+  constructor(
+    private readonly parts: SchedulerParts,
+    private readonly destinations: Destinations,
+  ) {
+    parts.member.onStop(() => this.#cancelTimer?.());
+  }
+
+  /** Call this when the schedule may have changed. */
+  tick(): void {
+    const { member, clock, log } = this.parts;
+    this.#cancelTimer?.();
+    if (member.stopping) return;
+    const failed = (error: unknown) =>
+      log.warn("cannot follow the backup schedule", { error: messageOf(error) });
+    try {
+      const schedule = storedSchedule(member.state.records)?.schedule;
+      this.#holdLog(schedule !== undefined && schedule.logInterval !== "off");
+      for (const [destination, { leader }] of this.#runners) {
+        if (!leader.isCurrent() || !schedule?.to.includes(destination)) this.#runners.delete(destination);
+      }
+      if (schedule === undefined) return;
+      this.#cancelTimer = clock.after(tickMs - (clock.wallMs() % tickMs) + 1, () => this.tick());
+      if (!member.isLeader) return;
+      for (const destination of schedule.to) {
+        const runner =
+          this.#runners.get(destination) ??
+          new Runner(this.#leaderFor(destination), this.destinations.catalog(destination), schedule);
+        this.#runners.set(destination, runner);
+        runner.follow(schedule);
+        runner.tick().catch(failed);
+      }
+      this.#reportAlarms();
+    } catch (error) {
+      failed(error);
+    }
+  }
+
+  /** Empty unless this member leads. */
+  activity(): Activity[] {
+    return [...this.#runners].map(([destination, { running, archiver }]) => ({
+      destination,
+      ...(running && { running }),
+      ...(archiver?.index !== undefined && { archivedIndex: archiver.index }),
+      ...(archiver?.untilMs !== undefined && { archivedUntilMs: archiver.untilMs }),
+    }));
+  }
+
+  async answer(ask: Ask): Promise<Activity[]> {
+    if (ask === "activity") return this.activity();
+    this.tick();
+    return Promise.all(
+      [...this.#runners].map(async ([destination, runner]) => {
+        try {
+          if (ask === "back-up") return { destination, backup: (await runner.backUp()).name };
+          await runner.archive(true);
+          return { destination };
+        } catch (error) {
+          return { destination, error: messageOf(error) };
+        }
+      }),
+    );
+  }
+
+  #holdLog(archives: boolean): void {
+    const { member, clock } = this.parts;
+    const holds = archives && !member.space.isShort && member.log.sizeBytes < heldLogBytesMax;
+    member.housekeeping.keepForArchive = holds ? this.#archivedIndex : undefined;
+    const isBehind = this.#archivedIndex < member.state.appliedIndex;
+    if (!archives || !isBehind || clock.monotonicMs() - this.#askedAtMs < askIntervalMs) return;
+    this.#askedAtMs = clock.monotonicMs();
+    askLeader(member, "activity").then(
+      (all) => {
+        if (all.length > 0)
+          this.#archivedIndex = Math.min(...all.map(({ archivedIndex = 0 }) => archivedIndex));
+      },
+      // More of the log stays until the next answer.
+      () => {},
+    );
+  }
+
+  #reportAlarms(): void {
+    const { member, clock, log } = this.parts;
+    for (const { destination, series, overdue, newest } of healthByDestination(
+      member.state.records,
+      clock.wallMs(),
+    )) {
+      if (series === undefined || overdue === this.#overdue.has(destination)) continue;
+      const fields = { destination, newest: newest?.name ?? "none" };
+      if (this.#overdue.delete(destination)) log.info("backups are up to date again", fields);
+      else {
+        this.#overdue.add(destination);
+        log.error("alarm: the newest good backup is too old", fields);
+      }
+    }
+  }
+
+  #leaderFor(destination: string): Leader {
+    const { member, clock, log, count } = this.parts;
+    const { term, state } = member;
+    const leader: Leader = {
+      cluster: hex16(member.clusterId),
+      state,
+      log: member.log,
+      wallMs: () => clock.wallMs(),
+      monotonicMs: () => clock.monotonicMs(),
+      isCurrent: () =>
+        member.isLeader &&
+        member.term === term &&
+        !member.stopping &&
+        this.#runners.get(destination)?.leader === leader,
+      async confirm() {
+        await member.linearizable();
+        if (!leader.isCurrent()) throw refuse("leaderChanged");
+      },
+      async pin() {
+        // Backups of data that may be wrong would push the good ones out.
+        if (member.activeAlarm() === "corrupt") throw refuse("corrupt");
+        return member.snapshots.pin();
+      },
+      progress: () => storedProgress(state.records, destination),
+      async save(progress) {
+        if (!leader.isCurrent()) throw refuse("leaderChanged");
+        const version = state.records.get(backupProgressKind, destination)?.version ?? 0;
+        const text = JSON.stringify(progress);
+        await new RecordService(member).put(
+          backupProgressKind,
+          destination,
+          text,
+          { caller: thisMember },
+          version,
+        );
+      },
+      report: (level, message, fields) => log[level](message, { destination, ...fields }),
+      count,
+    };
+    return leader;
+  }
+}
