@@ -29,6 +29,8 @@ export interface Call {
   readonly userAgent?: string | undefined;
   /** Where services note what the request has done. Absent for the member's own calls. */
   readonly trace?: Trace | undefined;
+  /** The header `keelson-confirm`: the protected prefixes in which the call may delete ranges. */
+  readonly confirm?: string | undefined;
   /** A write with this key is applied only once, even if it is sent again. */
   readonly idempotency?: Idempotency | undefined;
   /** True after the caller cancelled, its deadline passed, its connection closed, or the server stops. */

@@ -9,7 +9,7 @@ export class PlainCall extends Cancelable implements Call {
     readonly caller: Caller,
     readonly idempotency?: Idempotency,
     /** The request, which is only asked for its address when somebody needs that. */
-    private readonly request?: Pick<Call, "remote" | "userAgent" | "trace">,
+    private readonly request?: Pick<Call, "remote" | "confirm" | "userAgent" | "trace">,
   ) {
     super();
   }
@@ -20,6 +20,10 @@ export class PlainCall extends Cancelable implements Call {
 
   get userAgent(): string | undefined {
     return this.request?.userAgent;
+  }
+
+  get confirm(): string | undefined {
+    return this.request?.confirm;
   }
 
   get remote(): string | undefined {

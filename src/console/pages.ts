@@ -9,6 +9,7 @@ import { members } from "./pages/members";
 import { membershipActions, membershipPages } from "./pages/membership";
 import { metrics } from "./pages/metrics";
 import { overview } from "./pages/overview";
+import { endRollback, rollbacksPage } from "./pages/rollbacks";
 import { snapshotActions, snapshotPages } from "./pages/snapshots";
 import { chooseTheme } from "./theme";
 
@@ -18,6 +19,7 @@ export const pages: readonly Page[] = [
   ...membershipPages,
   member,
   ...keyPages,
+  rollbacksPage,
   ...snapshotPages,
   metrics,
   ...helpPages,
@@ -38,5 +40,6 @@ export const actions: readonly Action[] = [
   ...membershipActions,
   ...session,
   ...keyActions,
+  endRollback,
   ...snapshotActions,
 ];

@@ -15,6 +15,11 @@ import { Jobs } from "../service/jobs";
 import { KeyBrowser } from "../service/key-browser";
 import type { Measures } from "../service/status/member-status";
 import { Overview } from "../service/status/overview";
+import { MomentService } from "../service/moments";
+import { ProtectionService } from "../service/protection";
+import { RollbackService } from "../service/rollbacks";
+import { SpaceService } from "../service/space";
+import { WatcherService } from "../service/watchers";
 import { Snapshots } from "../service/snapshots";
 import { Console } from "../console/console";
 import { explorerPage } from "../console/explorer/explorer";
@@ -79,12 +84,18 @@ export function createHttpApis(parts: HttpApiParts) {
   const snapshots = new Snapshots(member, () => systemClock.wallMs());
   const bootId = `${hexId(member.id)}-${Date.now().toString(36)}`;
   const wallMs = () => systemClock.wallMs();
+  const status = new ClusterStatus(member, systemClock, measures, activity, snapshots);
   const restServices = {
     ...services,
     store: member.state,
     history: new HistoryService(member),
+    moments: new MomentService(member, wallMs),
+    protection: new ProtectionService(member),
+    rollbacks: new RollbackService(member),
+    space: new SpaceService(member, status, wallMs),
+    watchers: new WatcherService(member, services.watch),
     browser: new KeyBrowser(member),
-    status: new ClusterStatus(member, systemClock, measures, activity, snapshots),
+    status,
     activity: new Activity(member, activity),
     overview: new Overview(member),
     snapshots,

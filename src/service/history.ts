@@ -1,11 +1,14 @@
-/** Reads the earlier versions of a key, and the times at which revisions were written. */
+/** Reads the earlier versions of a key, and when and by whom revisions were written. */
 import { fromBinary } from "@bufbuild/protobuf";
 import type { Call } from "../api/call";
 import { toBinaryString } from "../bytes";
 import type { Revision } from "../ids";
 import type { Member } from "../member/member";
 import { type KeyValue, KeyValueSchema } from "../proto/gen/etcd/kv_pb";
+import type { Writer } from "../state/writers";
 import { checkRead } from "./permissions";
+
+export type { Writer };
 
 /** An answer ends with the version that brings it above this many bytes. */
 const answerBytesMax = 4 * 1024 ** 2;
@@ -48,6 +51,16 @@ export class HistoryService {
   /** When a revision was written, exact to a second. Undefined if that time is no longer recorded. */
   timeOf(revision: bigint, _call: Call): number | undefined {
     return this.#member.state.timeOf(Number(revision));
+  }
+
+  /** Who wrote a revision. Undefined if that is not recorded. Show it only with a key that the caller has read. */
+  writerOf(revision: bigint, _call: Call): Writer | undefined {
+    return this.#member.state.writerOf(Number(revision));
+  }
+
+  /** Resolves when this member has every write that was acknowledged before. */
+  catchUp(_call: Call): Promise<void> {
+    return this.#member.linearizable();
   }
 
   /**

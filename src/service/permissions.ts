@@ -4,7 +4,7 @@
  */
 import type { Call } from "../api/call";
 import type { Caller } from "../api/caller";
-import { emptyBytes } from "../bytes";
+import { emptyBytes, fromBinaryString, prefixRangeEnd } from "../bytes";
 import { type RefusalName, refuse } from "../errors";
 import type { LeaseId } from "../ids";
 import type { Member } from "../member/member";
@@ -23,6 +23,11 @@ export function checkRead(
 ): void {
   const refusal = refusalOfRead(member, call, key, rangeEnd);
   if (refusal !== undefined) throw refuse(refusal);
+}
+
+/** Throws if the caller may not read all keys with this prefix, which is a binary string. */
+export function checkReadPrefix(member: Judge, call: Pick<Call, "caller">, prefix: string): void {
+  checkRead(member, call, fromBinaryString(prefix || "\0"), prefixRangeEnd(fromBinaryString(prefix)));
 }
 
 export function refusalOfRead(

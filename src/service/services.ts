@@ -13,6 +13,11 @@ import type { Activity } from "./status/activity/activity";
 import type { ClusterStatus } from "./status/cluster-status";
 import type { Overview } from "./status/overview";
 import type { Snapshots } from "./snapshots";
+import type { MomentService } from "./moments";
+import type { ProtectionService } from "./protection";
+import type { RollbackService } from "./rollbacks";
+import type { SpaceService } from "./space";
+import type { WatcherService } from "./watchers";
 import type { WatchService } from "./watch";
 
 /** The properties of the store that REST shows. */
@@ -32,6 +37,11 @@ export interface ApiServices {
   readonly cluster: ClusterService;
   readonly maintenance: MaintenanceService;
   readonly history: HistoryService;
+  readonly moments: MomentService;
+  readonly protection: ProtectionService;
+  readonly rollbacks: RollbackService;
+  readonly space: SpaceService;
+  readonly watchers: WatcherService;
   readonly browser: KeyBrowser;
   readonly status: ClusterStatus;
   readonly activity: Activity;

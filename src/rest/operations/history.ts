@@ -1,4 +1,4 @@
-/** The history of one key: all its revisions that are not compacted, with their times. */
+/** The history of one key: all its revisions that are not compacted, with their times and writers. */
 import { KV } from "../../proto/gen/etcd/rpc_pb";
 import { rulesOf } from "../../api/methods";
 import { Type } from "@sinclair/typebox";
@@ -22,9 +22,17 @@ const query = {
   serializable: flag("Answer from this member's own state, which may be a little behind."),
 } as const;
 
+const WriterShape = named("Writer", {
+  user: Type.String({ description: "Empty while authentication is off." }),
+  address: Type.String({
+    description: 'The IP address of the client, or "unix". Empty for writes of the cluster itself.',
+  }),
+  by: Type.Union(["client", "admin-token", "lease-expiry", "rollback"].map((by) => Type.Literal(by))),
+});
 const KeyVersion = named("KeyVersion", {
   ...changeProperties,
   time: Type.Optional(Type.String({ format: "date-time", description: "When, to a second." })),
+  writer: Type.Optional(WriterShape),
 });
 const KeyHistory = named("KeyHistory", {
   revision: Decimal,
@@ -53,9 +61,10 @@ async function history(
     200,
     {
       revision: String(found.revision),
-      versions: found.versions.map((kv) =>
-        versionJson(kv, keysOnly, timeText(kv.modRevision, services, call)),
-      ),
+      versions: found.versions.map((kv) => ({
+        ...versionJson(kv, keysOnly, timeText(kv.modRevision, services, call)),
+        writer: services.history.writerOf(kv.modRevision, call),
+      })),
       more: found.more,
       ...(found.more && last !== undefined ? { before: last.modRevision } : {}),
     },
@@ -70,7 +79,7 @@ function at(path: string, tail: TailParameter, suffix: string, example: string):
     path,
     tag: "lists",
     summary: "All retained revisions of a key",
-    description: "Puts and deletions, newest first, back to what compaction left.",
+    description: "Puts and deletions with who made them, newest first, back to what compaction left.",
     rules: rulesOf(KV.method.range),
     write: "no",
     tail,

@@ -6,6 +6,7 @@ import type { Member } from "../../member/member";
 import { AlarmType } from "../../proto/gen/etcd/rpc_pb";
 import { etcdLevel, keelsonVersion } from "../../version";
 import { CommitTimes } from "./commit-times";
+import { type Growth, growthOf } from "./growth";
 import { oneOf } from "../../member/requests/peer-json";
 import { ClusterEventShape, RecentEvents } from "./recent-events";
 import {
@@ -80,7 +81,10 @@ export const MemberStatusShape = Type.Object({
   databaseBytesInUse: Type.Number(),
   /** Absent if there is no quota. */
   quotaBytes: Type.Optional(Type.Number()),
+  /** Absent if the database does not grow. */
   growthBytesPerDay: Type.Optional(Type.Number()),
+  /** The time over which the growth was measured. Absent while it is not known. */
+  growthSpanMs: Type.Optional(Type.Number()),
   diskFreeBytes: Type.Optional(Type.Number()),
   logBytes: Type.Number(),
   fsyncP99Ms: Type.Optional(Type.Number()),
@@ -196,6 +200,7 @@ export class OwnStatus {
   #term = 0;
   #leaderSinceMs: number | undefined;
   lastSnapshot: MemberStatus["lastSnapshot"];
+  #grown: { readonly step: number; readonly growth: Growth | undefined } | undefined;
 
   constructor(member: Member, measures: Measures, activity: ActivitySources) {
     this.#activity = activity;
@@ -325,16 +330,16 @@ export class OwnStatus {
     return trips;
   }
 
-  /** Undefined if the database does not grow, or if there are figures for less than five minutes. */
-  #growthBytesPerDay(): number | undefined {
-    const { last } = this.series;
-    const sizes = this.series.column("databaseBytes", last - 719, last);
-    const first = sizes.findIndex((size) => size !== null);
-    const steps = sizes.length - 1 - first;
-    const newest = sizes.at(-1);
-    if (first === -1 || steps < 60 || newest === null || newest === undefined) return undefined;
-    const growth = (newest - sizes[first]!) / (steps * seriesStepMs);
-    return growth <= 0 ? undefined : growth * 86_400_000;
+  /** Computed once for each new point. */
+  #growth(): Growth | undefined {
+    const { last, points, stepMs } = this.series;
+    if (this.#grown?.step !== last) {
+      this.#grown = {
+        step: last,
+        growth: growthOf(this.series.column("databaseBytes", last - points + 1, last), stepMs),
+      };
+    }
+    return this.#grown.growth;
   }
 
   /** Returns the current status. */
@@ -374,7 +379,8 @@ export class OwnStatus {
       databaseBytes: sizes.totalBytes,
       databaseBytesInUse: sizes.inUseBytes,
       ...present("quotaBytes", options.quotaBytes < 0 ? undefined : options.quotaBytes),
-      ...present("growthBytesPerDay", this.#growthBytesPerDay()),
+      ...present("growthBytesPerDay", this.#growth()?.bytesPerDay || undefined),
+      ...present("growthSpanMs", this.#growth()?.spanMs),
       ...present("diskFreeBytes", measures.diskFreeBytes()),
       logBytes: member.counters().logBytes,
       ...present("fsyncP99Ms", this.#fsyncs.p99Ms(measures.fsyncs())),

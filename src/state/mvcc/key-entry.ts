@@ -137,6 +137,13 @@ export class KeyEntry {
     return low;
   }
 
+  /** Number of versions that a compaction at this revision removes; see `sweep.ts`. */
+  removedBy(revision: Revision): number {
+    const upTo = this.retainedUpTo(revision);
+    if (upTo === 0) return 0;
+    return this.sequenceAt(revision) === 0 && this.mainOf(upTo - 1) < revision ? upTo : upTo - 1;
+  }
+
   /** Removes the oldest version, whose record has this many bytes. There must be a newer one. */
   dropOldest(bytes = 0): void {
     const older = this.#older as number[];

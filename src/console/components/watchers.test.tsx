@@ -1,0 +1,17 @@
+/** @jsxImportSource #console */
+import { expect, test } from "bun:test";
+import { Watchers } from "./watchers";
+import { WriterName } from "./writer";
+
+test("while a member is silent, it is not said that nobody watches", () => {
+  expect((<Watchers found={{ watches: 0, clients: [], silent: [] }} />).text).toContain("No client watches");
+  const { text } = <Watchers found={{ watches: 0, clients: [], silent: ["m3"] }} />;
+  expect(text).not.toContain("No client watches");
+  expect(text).toContain("m3, which did not answer");
+});
+
+test("the name of a user cannot hide or reverse the address behind it", () => {
+  const { text } = <WriterName writer={{ user: "<b>\u202eroot", address: "192.0.2.1", by: "client" }} />;
+  expect(text).not.toMatch(/<b>|\u202e/);
+  expect(text).toContain("192.0.2.1");
+});

@@ -1,0 +1,45 @@
+/** @jsxImportSource #console */
+/** The clients that watch a key. */
+import type { FoundWatchers } from "../../service/watchers";
+import type { Html } from "../html";
+import { countOf, plural } from "../text";
+import { plainText } from "../words";
+import { Table } from "./table";
+
+export function Watchers({ found }: { readonly found: FoundWatchers }): Html {
+  const { watches, silent } = found;
+  const none = silent.length === 0 ? "No client watches this key." : "No watch on this key is known.";
+  return (
+    <div class="stack-tight watchers">
+      <p>{watches === 0 ? none : `${plural(watches, "watch covers", "watches cover")} this key.`}</p>
+      <WatchingClients found={found} />
+    </div>
+  );
+}
+
+export function WatchingClients({ found: { clients, silent } }: { readonly found: FoundWatchers }): Html {
+  return (
+    <>
+      {clients.length > 0 && (
+        <Table
+          caption="Clients that watch"
+          rows={clients}
+          columns={[
+            {
+              head: "Client",
+              names: true,
+              cell: ({ address }) =>
+                address === "" ? "this console" : address === "@" ? "Unix socket" : <code>{address}</code>,
+            },
+            { head: "User", cell: ({ user }) => plainText(user) || <span class="muted">none</span> },
+            { head: "Member", cell: ({ member }) => plainText(member) },
+            { head: "Watches", numeric: true, cell: ({ watches }) => countOf(watches) },
+          ]}
+        />
+      )}
+      {silent.length > 0 && (
+        <p class="muted">{`Not counted: the clients of ${plainText(silent.join(", "))}, which did not answer.`}</p>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,150 @@
+/** @jsxImportSource #console */
+/** Values that were saved with a way back: their list, the banner on the key's page, and the two ways to end one. */
+import { fromBinaryString, toBinaryString } from "../../bytes";
+import { refuse } from "../../errors";
+import type { Rollback } from "../../service/rollbacks";
+import { Empty, NoticeBox } from "../components/boxes";
+import { Button } from "../components/button";
+import { Form } from "../components/form";
+import { Live } from "../components/live";
+import { Table } from "../components/table";
+import { Bytes, Commands } from "../components/values";
+import type { Html } from "../html";
+import type { Action, Page, PageRequest } from "../page";
+import { plainLine } from "../values/visible";
+import { curl } from "./keys/commands";
+import { keyHref } from "./keys/place";
+
+function timeLeft({ untilMs }: Rollback, nowMs: number): string {
+  const seconds = Math.ceil((untilMs - nowMs) / 1_000);
+  if (seconds <= 0) return "now";
+  return seconds < 60 ? `in ${seconds} s` : `in ${Math.floor(seconds / 60)} min ${seconds % 60} s`;
+}
+
+function outcome({ previousRevision }: Rollback): string {
+  return previousRevision === 0
+    ? "The key is deleted again"
+    : `The value of revision ${previousRevision} returns`;
+}
+
+/** Live cells may not contain forms, so the buttons belong to a form outside of the cell. */
+export function RollbackBanner({
+  request,
+  keyBytes,
+}: {
+  readonly request: PageRequest;
+  readonly keyBytes: Uint8Array;
+}): Html {
+  const key = toBinaryString(keyBytes);
+  const rollback = request.services.rollbacks.list(request.call).find((one) => one.key === key);
+  return (
+    <div class="rollback">
+      <Form request={request} action="/rollbacks/end" id="end-rollback" class="bare" />
+      <Live id="rollback" as="div" still>
+        {rollback !== undefined && (
+          <NoticeBox tone="warn" title="This value is not confirmed yet">
+            <p>{`${outcome(rollback)} at ${new Date(rollback.untilMs).toISOString().slice(11, 19)} UTC, unless you keep this value. That happens even if you close this page.`}</p>
+            <div class="row">
+              <Button
+                kind="primary"
+                icon="check"
+                form="end-rollback"
+                name="keep"
+                value={String(rollback.revision)}
+              >
+                Keep this value
+              </Button>
+              <Button
+                icon="rotate-ccw"
+                form="end-rollback"
+                name="roll-back"
+                value={String(rollback.revision)}
+              >
+                Roll back now
+              </Button>
+            </div>
+          </NoticeBox>
+        )}
+      </Live>
+      {/* A cell of its own, so that the buttons are not replaced each second. */}
+      <Live id="rollback-left" as="p" class="rollback-left" still>
+        {rollback !== undefined && `Rollback ${timeLeft(rollback, request.nowMs)}`}
+      </Live>
+    </div>
+  );
+}
+
+export const rollbacksPage: Page = {
+  path: "/rollbacks",
+  section: "keys",
+  permission: "user",
+  live: true,
+  render({ services, call, nowMs, origin }) {
+    const pending = services.rollbacks.list(call);
+    const href = ({ key }: Rollback) => keyHref(fromBinaryString(key));
+    return {
+      title: "Pending rollbacks",
+      trail: [{ text: "Keys", href: "/ui/keys" }],
+      body: (
+        <div class="stack">
+          <Live id="rollbacks" as="div" still>
+            {pending.length === 0 ? (
+              <Empty title="No value waits for its confirmation">
+                <p>
+                  When you edit a key, you can save it with a way back: the old value returns unless you
+                  confirm the new one.
+                </p>
+              </Empty>
+            ) : (
+              <Table
+                caption="Pending rollbacks"
+                rows={pending}
+                rowHref={href}
+                columns={[
+                  {
+                    head: "Key",
+                    names: true,
+                    cell: (one) => (
+                      <a href={href(one)}>
+                        <Bytes of={fromBinaryString(one.key)} />
+                      </a>
+                    ),
+                  },
+                  { head: "Unless it is confirmed", bare: true, cell: outcome },
+                  { head: "When", bare: true, numeric: true, cell: (one) => timeLeft(one, nowMs) },
+                ]}
+              />
+            )}
+          </Live>
+          <Commands of={[curl(origin, "/rollbacks")]} />
+        </div>
+      ),
+    };
+  },
+};
+
+export const endRollback: Action = {
+  path: "/rollbacks/end",
+  section: "keys",
+  permission: "write",
+  async run({ form, services, call, origin }) {
+    const how = form.text("keep") === undefined ? "roll-back" : "keep";
+    await services.history.catchUp(call);
+    const rollback = services.rollbacks
+      .list(call)
+      .find(({ revision }) => String(revision) === form.text(how));
+    if (rollback === undefined) throw refuse("rollbackNotFound");
+    const revision = await services.rollbacks.end(BigInt(rollback.revision), how, call);
+    const key = fromBinaryString(rollback.key);
+    const name = plainLine(key, 80);
+    return {
+      kind: "done",
+      to: keyHref(key, how === "roll-back" && rollback.previousRevision === 0 ? "/history" : ""),
+      notice: {
+        tone: "ok",
+        text: how === "keep" ? `${name} keeps its new value` : `${name} rolled back at revision ${revision}`,
+      },
+      command: curl(origin, `/rollbacks/${rollback.revision}/${how}`, "-X POST").text,
+    };
+  },
+};

@@ -1,0 +1,166 @@
+/** Named moments (`state/moments.ts`). Root names and deletes them. Their keys are read with the permissions of today. */
+import { create, fromBinary } from "@bufbuild/protobuf";
+import type { Call } from "../api/call";
+import { Gate } from "../api/gate";
+import { emptyBytes } from "../bytes";
+import { GrpcCode, refuse, StoreError } from "../errors";
+import { recordsLevel } from "../feature-level";
+import type { Member } from "../member/member";
+import { type KeyValue, KeyValueSchema } from "../proto/gen/etcd/kv_pb";
+import { NameMomentSchema } from "../proto/gen/keelson/command_pb";
+import { type Moment, momentKind } from "../state/moments";
+import { keyRange } from "../state/mvcc/key-range";
+import { prefixEndOf } from "../state/mvcc/listing";
+import { checkRead } from "./permissions";
+import { RecordService } from "./records";
+
+export const momentKeptMsDefault = 7 * 86_400_000;
+/** An answer ends with the key that brings it above this many bytes. */
+const answerBytesMax = 4 * 1024 ** 2;
+
+export interface MomentInfo extends Moment {
+  /** What this member keeps apart for it. */
+  readonly keptBytes: number;
+  /** True if this member has given it up for lack of space. */
+  readonly lost: boolean;
+}
+
+interface NewMoment {
+  readonly name: string;
+  readonly untilMs: number;
+  /** By default the newest one. */
+  readonly revision?: bigint | undefined;
+  readonly prefix?: Uint8Array | undefined;
+}
+
+interface MomentRange {
+  readonly key: Uint8Array;
+  readonly rangeEnd: Uint8Array;
+  readonly limit: number;
+}
+
+/** What is wrong with the name of a moment. It is typed where revisions and times are, so it must look like neither. */
+export function faultOfName(name: string): string | undefined {
+  if (!/^\p{L}[^\p{C}\p{Zl}\p{Zp}]{0,79}$/u.test(name) || name !== name.trim()) {
+    return "A name begins with a letter and has up to 80 visible characters, such as: before deploy 42.";
+  }
+  return /^(now|today|yesterday)$/i.test(name) ? "This word means a time: choose another name." : undefined;
+}
+
+export class MomentService {
+  readonly #member: Member;
+  readonly #records: RecordService;
+  readonly #wallMs: () => number;
+  readonly #reads = new Gate(4, 100);
+
+  constructor(member: Member, wallMs: () => number) {
+    this.#member = member;
+    this.#records = new RecordService(member);
+    this.#wallMs = wallMs;
+  }
+
+  /** The most bytes that this member keeps for all moments together. */
+  get bytesMax(): number {
+    return this.#member.state.moments.bytesMax;
+  }
+
+  /** As far as this member has applied them, newest revision first. */
+  list(_call: Call): MomentInfo[] {
+    const { moments } = this.#member.state;
+    return moments
+      .list()
+      .map((moment) => ({
+        ...moment,
+        keptBytes: moments.usageOf(moment).bytes,
+        lost: moments.usageOf(moment).lost,
+      }))
+      .sort((a, b) => b.revision - a.revision);
+  }
+
+  /** Throws the refusal `momentNotFound`. */
+  get(name: string, call: Call): MomentInfo {
+    const moment = this.list(call).find((one) => one.name === name);
+    if (moment === undefined) throw refuse("momentNotFound");
+    return moment;
+  }
+
+  /** Refusals: `momentExists`, `compacted`, `futureRev`, `tooManyRecords`, `olderMembers`. */
+  async name(
+    { name, untilMs, revision = 0n, prefix = emptyBytes }: NewMoment,
+    call: Call,
+  ): Promise<MomentInfo> {
+    const fault = faultOfName(name);
+    if (fault !== undefined) throw new StoreError(GrpcCode.invalidArgument, fault);
+    this.#checkUntil(untilMs);
+    if (!(await this.#member.reachesLevel(recordsLevel))) throw refuse("olderMembers");
+    const value = create(NameMomentSchema, { name, revision, prefix, untilMs: BigInt(untilMs) });
+    await this.#member.write({ case: "nameMoment", value }, "record", call);
+    return this.get(name, call);
+  }
+
+  /** Changes the time at which a moment ends. */
+  async keepUntil(name: string, untilMs: number, call: Call): Promise<MomentInfo> {
+    this.#checkUntil(untilMs);
+    const { value, version } = await this.#record(name);
+    await this.#records.put(
+      momentKind,
+      name,
+      JSON.stringify({ ...(JSON.parse(value) as Moment), untilMs }),
+      call,
+      version,
+    );
+    return this.get(name, call);
+  }
+
+  async delete(name: string, call: Call): Promise<void> {
+    await this.#records.delete(momentKind, name, call, (await this.#record(name)).version);
+  }
+
+  async #record(name: string) {
+    const record = await this.#records.get(momentKind, name);
+    if (record === undefined) throw refuse("momentNotFound");
+    return record;
+  }
+
+  #checkUntil(untilMs: number): void {
+    if (untilMs <= this.#wallMs())
+      throw new StoreError(GrpcCode.invalidArgument, '"until" must lie in the future.');
+  }
+
+  /**
+   * The keys of a range as they were at a moment. There may be fewer than `limit` although `more` is true. A
+   * range that reaches beyond the moment's prefix is refused, because keys would seem not to have existed.
+   */
+  range(name: string, range: MomentRange, call: Call): Promise<{ kvs: KeyValue[]; more: boolean }> {
+    return this.#reads.pass(() => this.#range(name, range, call), call);
+  }
+
+  async #range(name: string, { key, rangeEnd, limit }: MomentRange, call: Call) {
+    const member = this.#member;
+    checkRead(member, call, key, rangeEnd);
+    member.consistency.refuseWhenDamaged();
+    const moment = this.get(name, call);
+    const { low, high } = keyRange(key, rangeEnd);
+    const end = prefixEndOf(moment.prefix);
+    if (low < moment.prefix || (end !== undefined && (high === undefined || high > end))) {
+      const prefix = JSON.stringify(Buffer.from(moment.prefix, "latin1").toString());
+      throw new StoreError(
+        GrpcCode.invalidArgument,
+        `This moment has only the keys with the prefix ${prefix}.`,
+      );
+    }
+    const kvs: KeyValue[] = [];
+    for (let from = low, bytes = 0; ; await member.yield()) {
+      if (member.stopping) throw refuse("stopped");
+      if (call.canceled) throw refuse("canceled");
+      const { records, next } = member.state.moments.read(moment, from, high);
+      for (const record of records) {
+        if (kvs.length >= limit || bytes >= answerBytesMax) return { kvs, more: true };
+        kvs.push(fromBinary(KeyValueSchema, record));
+        bytes += record.length;
+      }
+      if (next === undefined) return { kvs, more: false };
+      from = next;
+    }
+  }
+}

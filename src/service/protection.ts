@@ -1,0 +1,56 @@
+/** Protected prefixes (`state/protected-prefixes.ts`). Prefixes are returned as binary strings. */
+import type { Call } from "../api/call";
+import { PlainCall } from "../api/plain-call";
+import { toBinaryString } from "../bytes";
+import { refuse } from "../errors";
+import type { Member } from "../member/member";
+import { keyRange } from "../state/mvcc/key-range";
+import { confirmationOf, protectedIn, protectedKind } from "../state/protected-prefixes";
+import { checkRoot } from "./permissions";
+import { RecordService } from "./records";
+
+export { confirmationOf };
+
+/** The same call, which may delete ranges in these prefixes. */
+export function confirming(call: Call, prefixes: readonly string[]): Call {
+  const confirmed = new PlainCall(call.caller, call.idempotency, {
+    remote: call.remote,
+    confirm: confirmationOf(prefixes),
+  });
+  call.onCancel(() => confirmed.cancel());
+  return confirmed;
+}
+
+export class ProtectionService {
+  readonly #member: Member;
+  readonly #records: RecordService;
+
+  constructor(member: Member) {
+    this.#member = member;
+    this.#records = new RecordService(member);
+  }
+
+  /** As far as this member has applied them. */
+  list(call: Call): string[] {
+    checkRoot(this.#member, call);
+    return this.#records.local(protectedKind).map(({ name }) => name);
+  }
+
+  /** The prefixes that a deletion of this range has to confirm. */
+  covering(key: Uint8Array, rangeEnd: Uint8Array, _call: Call): string[] {
+    return protectedIn(this.#member.state.records, keyRange(key, rangeEnd));
+  }
+
+  async protect(prefix: Uint8Array, call: Call): Promise<void> {
+    if (prefix.length === 0) throw refuse("emptyKey");
+    await this.#records.put(protectedKind, toBinaryString(prefix), "", call);
+  }
+
+  /** False if the prefix was not protected. */
+  async unprotect(prefix: Uint8Array, call: Call): Promise<boolean> {
+    const record = await this.#records.get(protectedKind, toBinaryString(prefix));
+    checkRoot(this.#member, call);
+    if (record !== undefined) await this.#records.delete(protectedKind, record.name, call);
+    return record !== undefined;
+  }
+}

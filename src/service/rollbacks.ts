@@ -1,0 +1,58 @@
+/** Puts that are rolled back unless they are confirmed in time (`state/rollbacks.ts`). */
+import { create } from "@bufbuild/protobuf";
+import type { Call } from "../api/call";
+import { emptyBytes, fromBinaryString } from "../bytes";
+import { refuse } from "../errors";
+import { recordsLevel } from "../feature-level";
+import type { Revision } from "../ids";
+import type { Member } from "../member/member";
+import type { PutRequest } from "../proto/gen/etcd/rpc_pb";
+import { EndRollbackSchema, PutWithRollbackSchema } from "../proto/gen/keelson/command_pb";
+import type { Rollback } from "../state/rollbacks";
+import { checkPut } from "../state/validate";
+import { refusalOfRead } from "./permissions";
+
+export type { Rollback };
+
+export const rollbackSecondsDefault = 300;
+
+export class RollbackService {
+  readonly #member: Member;
+
+  constructor(member: Member) {
+    this.#member = member;
+  }
+
+  /**
+   * With `ifModRevision` the key must have that mod revision, and with 0 it must not exist. Refusals: those of a
+   * put, `keyChanged`, `tooManyRecords`, `olderMembers`.
+   */
+  async put(
+    put: PutRequest,
+    options: { readonly ifModRevision?: bigint; readonly seconds: number },
+    call: Call,
+  ): Promise<{ revision: Revision }> {
+    checkPut(put);
+    if (!(await this.#member.reachesLevel(recordsLevel))) throw refuse("olderMembers");
+    const value = create(PutWithRollbackSchema, { put, ...options });
+    return this.#member.write({ case: "putWithRollback", value }, "put", call);
+  }
+
+  /** The pending ones whose keys the caller may read, as far as this member has applied them. The next one is first. */
+  list(call: Call): Rollback[] {
+    const { rollbacks } = this.#member.state;
+    const mayRead = ({ key }: Rollback) =>
+      refusalOfRead(this.#member, call, fromBinaryString(key), emptyBytes) === undefined;
+    return rollbacks
+      .list()
+      .filter((one) => rollbacks.applies(one) && mayRead(one))
+      .sort((a, b) => a.untilMs - b.untilMs);
+  }
+
+  /** Keeps the value that was put at this revision, or rolls it back now. Resolves with the store's revision. */
+  async end(revision: bigint, how: "keep" | "roll-back", call: Call): Promise<Revision> {
+    if (!(await this.#member.reachesLevel(recordsLevel))) throw refuse("rollbackNotFound");
+    const value = create(EndRollbackSchema, { revision, keep: how === "keep" });
+    return (await this.#member.write({ case: "endRollback", value }, "record", call)).revision;
+  }
+}

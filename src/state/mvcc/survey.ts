@@ -1,0 +1,232 @@
+/**
+ * Finds out what takes the space below a prefix, in one walk over the key index. It reads no rows, and holds no
+ * revision: keys that change between slices count as they are when the walk reaches them.
+ *
+ * The index knows the bytes of a key's older versions only in sum. So the bytes of a part of them are estimated.
+ */
+import type { Revision } from "../../ids";
+import type { KeyEntry } from "./key-entry";
+import type { KeyIndex } from "./key-index";
+import { prefixEndOf } from "./listing";
+import { Usage } from "./usage";
+
+const groupsMax = 30;
+const keysMax = 10;
+/** The cause of growth is looked for in prefixes of up to this many levels. */
+const levelsMax = 6;
+
+type Index = Pick<KeyIndex, "walk" | "countEntries">;
+
+/** All strings are binary. */
+export interface SurveyQuery {
+  readonly prefix: string;
+  /** Versions after this revision count as recent. */
+  readonly since: Revision;
+  /** The revision of the compaction whose effect is counted. */
+  readonly compactAt: Revision;
+}
+
+/** The keys with a prefix. */
+export class Group extends Usage {
+  /** Bytes of recent versions that are still stored. */
+  recentBytes = 0;
+
+  constructor(public prefix: string) {
+    super();
+  }
+}
+
+export interface RankedKey {
+  readonly key: string;
+  readonly exists: boolean;
+  readonly bytes: number;
+  readonly versions: number;
+  readonly historyBytes: number;
+  readonly recentVersions: number;
+}
+
+/** The longest prefix that has more than half of the recent bytes. */
+export interface Cause {
+  readonly prefix: string;
+  bytes: number;
+  /** The part of `bytes` that is the value of new keys. The rest has replaced versions, which are history now. */
+  newKeyBytes: number;
+}
+
+export interface Findings {
+  readonly total: Group;
+  /** The largest prefixes of the first level at which the keys differ. */
+  readonly groups: readonly Group[];
+  /** Smaller prefixes, and keys without a further level. */
+  readonly rest: Group;
+  readonly largest: readonly RankedKey[];
+  /** By recent versions, and then by all stored ones. */
+  readonly mostChanged: readonly RankedKey[];
+  readonly cause: Cause | undefined;
+  readonly compactable: { readonly versions: number; readonly bytes: number };
+}
+
+/** The items with the highest scores, highest first. */
+class Best<Item> {
+  readonly items: Item[] = [];
+  readonly #scores: number[] = [];
+  /** An item needs more than this to get in. */
+  bar = 0;
+
+  constructor(readonly itemsMax: number) {}
+
+  /** Returns the item that has no place any more. */
+  add(item: Item, score: number): Item | undefined {
+    if (score <= this.bar) return item;
+    const at = this.#scores.findLastIndex((other) => other >= score) + 1;
+    this.#scores.splice(at, 0, score);
+    this.items.splice(at, 0, item);
+    if (this.items.length <= this.itemsMax) return undefined;
+    this.#scores.pop();
+    this.bar = this.#scores.at(-1)!;
+    return this.items.pop();
+  }
+}
+
+export class Survey {
+  readonly #index: Index;
+  readonly #query: SurveyQuery;
+  readonly #high: string | undefined;
+  readonly #level: string;
+  #from: string;
+  #group: Group | undefined;
+  readonly #rest: Group;
+  readonly #groups = new Best<Group>(groupsMax);
+  readonly #largest = new Best<RankedKey>(keysMax);
+  readonly #mostChanged = new Best<RankedKey>(keysMax);
+  /** For each number of levels: the prefix of the last recent key, and the one with the most recent bytes. */
+  readonly #path: Cause[];
+  readonly #heaviest: Cause[] = [];
+  readonly #compactable = { versions: 0, bytes: 0 };
+
+  constructor(index: Index, query: SurveyQuery) {
+    this.#index = index;
+    this.#query = query;
+    this.#from = query.prefix;
+    this.#high = prefixEndOf(query.prefix);
+    this.#level = this.#joined(query.prefix);
+    this.#rest = new Group(query.prefix);
+    this.#path = [{ prefix: query.prefix, bytes: 0, newKeyBytes: 0 }];
+  }
+
+  /** Visits up to `visitsMax` keys. Returns the findings after the last one. */
+  next(visitsMax: number): Findings | undefined {
+    let left = visitsMax;
+    this.#index.walk(this.#from, this.#high, (key, entry) => {
+      if (left-- > 0) this.#visit(key, entry);
+      else this.#from = key;
+      return left >= 0;
+    });
+    return left < 0 ? undefined : this.#findings();
+  }
+
+  #visit(key: string, entry: KeyEntry): void {
+    const { since, compactAt } = this.#query;
+    const { retained, bytes, live, main } = entry;
+    const group = this.#groupOf(key);
+    group.count(entry, 1);
+    const meanBytes = retained === 1 ? 0 : entry.olderBytes / (retained - 1);
+    const recent = retained - entry.retainedUpTo(since);
+    if (recent > 0) {
+      const recentBytes = bytes + Math.round((recent - 1) * meanBytes);
+      group.recentBytes += recentBytes;
+      this.#blame(key, recentBytes, entry.create > since ? bytes : 0);
+    }
+    const removed = entry.removedBy(compactAt);
+    this.#compactable.versions += removed;
+    this.#compactable.bytes +=
+      !live && main < compactAt ? entry.olderBytes + bytes : Math.round(removed * meanBytes);
+    if (live && bytes > this.#largest.bar) this.#largest.add(ranked(key, entry, recent), bytes);
+    const changes = retained === 1 ? 0 : recent + 1 - 1 / retained;
+    if (changes > this.#mostChanged.bar) this.#mostChanged.add(ranked(key, entry, recent), changes);
+  }
+
+  #groupOf(key: string): Group {
+    if (this.#group !== undefined && key.startsWith(this.#group.prefix)) return this.#group;
+    this.#closeGroup();
+    // A key that was written since the walk began may lie outside of the level.
+    const child = key.startsWith(this.#level) ? childOf(this.#level, key) : undefined;
+    return child === undefined ? this.#rest : (this.#group = new Group(child));
+  }
+
+  #closeGroup(): void {
+    const group = this.#group;
+    this.#group = undefined;
+    const dropped = group && this.#groups.add(group, group.bytes + group.historyBytes);
+    if (dropped !== undefined) addGroup(this.#rest, dropped);
+  }
+
+  #blame(key: string, bytes: number, newKeyBytes: number): void {
+    const path = this.#path;
+    while (!key.startsWith(path.at(-1)!.prefix)) path.pop();
+    while (path.length <= levelsMax) {
+      const prefix = childOf(path.at(-1)!.prefix, key);
+      if (prefix === undefined) break;
+      path.push({ prefix, bytes: 0, newKeyBytes: 0 });
+    }
+    for (let level = 0; level < path.length; level++) {
+      const cause = path[level]!;
+      cause.bytes += bytes;
+      cause.newKeyBytes += newKeyBytes;
+      if (cause.bytes > (this.#heaviest[level]?.bytes ?? 0)) this.#heaviest[level] = cause;
+    }
+  }
+
+  /** Lengthens a prefix by the levels that all its keys share. */
+  #joined(prefix: string): string {
+    const count = (of: string) => this.#index.countEntries(of, prefixEndOf(of));
+    let first = "";
+    this.#index.walk(prefix, prefixEndOf(prefix), (key) => {
+      first = key;
+      return false;
+    });
+    const keys = count(prefix);
+    let joined = prefix;
+    for (let level = 0; level < levelsMax; level++) {
+      const child = childOf(joined, first);
+      if (child === undefined || count(child) < keys) break;
+      joined = child;
+    }
+    return joined;
+  }
+
+  #findings(): Findings {
+    this.#closeGroup();
+    const total = new Group(this.#level);
+    const groups = this.#groups.items;
+    for (const group of groups) group.prefix = this.#joined(group.prefix);
+    for (const group of [...groups, this.#rest]) addGroup(total, group);
+    return {
+      total,
+      groups,
+      rest: this.#rest,
+      largest: this.#largest.items,
+      mostChanged: this.#mostChanged.items,
+      cause: this.#heaviest.findLast(({ bytes }) => 2 * bytes > total.recentBytes),
+      compactable: this.#compactable,
+    };
+  }
+}
+
+/** The prefix of a key that is one level longer than `prefix`. */
+function childOf(prefix: string, key: string): string | undefined {
+  const at = key.indexOf("/", prefix.length);
+  return at === -1 ? undefined : key.slice(0, at + 1);
+}
+
+function addGroup(sum: Group, group: Group): void {
+  sum.add(group);
+  sum.recentBytes += group.recentBytes;
+}
+
+function ranked(key: string, entry: KeyEntry, recentVersions: number): RankedKey {
+  const usage = new Usage();
+  usage.count(entry, 1);
+  const { bytes, versions, historyBytes } = usage;
+  return { key, exists: entry.live, bytes, versions, historyBytes, recentVersions };
+}
