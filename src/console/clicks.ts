@@ -6,6 +6,18 @@ const stepsMax = 500;
 /** For all commands of one session. */
 const charactersMax = 256 * 1024;
 
+const head = `#!/usr/bin/env bash
+# Changes made in the Keelson console. Read them before you run this.
+# To log in, set ETCDCTL_USER and ETCDCTL_PASSWORD; for TLS, ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY.
+set -euo pipefail
+command -v etcdctl > /dev/null || etcdctl() { keelson ctl "$@"; }`;
+
+/** Lets curl take the same variables, and fail when a request does. */
+const curlFunction = `curl() {
+  command curl -fsS \${ETCDCTL_USER:+-u "$ETCDCTL_USER\${ETCDCTL_PASSWORD:+:$ETCDCTL_PASSWORD}"} \\
+    \${ETCDCTL_CACERT:+--cacert "$ETCDCTL_CACERT"} \${ETCDCTL_CERT:+--cert "$ETCDCTL_CERT" --key "$ETCDCTL_KEY"} "$@"
+}`;
+
 export interface Step {
   readonly atMs: number;
   /** What the console said of the result. */
@@ -38,9 +50,8 @@ export class Clicks {
   /** The script stops where a step is missing, because later ones may depend on it. */
   script(): string {
     const stop = (why: string): string => `echo '${why}' >&2; exit 1`;
-    const parts = [
-      "#!/usr/bin/env bash\n# Changes made in the Keelson console. Read them before you run this.\nset -euo pipefail",
-    ];
+    const parts = [head];
+    if (this.steps.some(({ command }) => command?.includes("curl "))) parts.push(curlFunction);
     if (this.dropped > 0) parts.push(stop(`The first ${this.dropped} steps were not kept.`));
     for (const { atMs, text, command } of this.steps) {
       // Keys and names may contain line ends, which would end the comment.

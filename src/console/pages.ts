@@ -12,6 +12,8 @@ import { overview } from "./pages/overview";
 import { endRollback, rollbacksPage } from "./pages/rollbacks";
 import { snapshotActions, snapshotPages } from "./pages/snapshots";
 import { chooseTheme } from "./theme";
+import { accessActions, accessPages } from "./pages/access/all";
+import { clearScript, script } from "./pages/script";
 
 export const pages: readonly Page[] = [
   overview,
@@ -22,6 +24,8 @@ export const pages: readonly Page[] = [
   rollbacksPage,
   ...snapshotPages,
   metrics,
+  ...accessPages,
+  script,
   ...helpPages,
   kit,
   login,
@@ -39,6 +43,8 @@ export const actions: readonly Action[] = [
   chooseTheme,
   ...membershipActions,
   ...session,
+  ...accessActions,
+  clearScript,
   ...keyActions,
   endRollback,
   ...snapshotActions,

@@ -1,0 +1,161 @@
+/** @jsxImportSource #console */
+/** What the pages of users and roles share. */
+import { passwordBytesMax } from "../../../service/passwords";
+import { Button, LinkButton } from "../../components/button";
+import { Form, QueryForm } from "../../components/form";
+import { TextField } from "../../components/text-field";
+import { Commands, shellQuoted } from "../../components/values";
+import type { Form as PostedForm } from "../../form";
+import type { Child, Html } from "../../html";
+import type { Outcome, PageContent, PageRequest } from "../../page";
+import { address } from "../../query";
+import { plainText } from "../../words";
+
+const nameCharactersMax = 256;
+/** A list shows at most this many users or roles, and offers a filter. */
+const rowsMax = 200;
+
+/** A form that is shown again, with what is wrong by the name of the field. */
+export interface Slips {
+  readonly form?: PostedForm;
+  readonly problems: Readonly<Record<string, string | undefined>>;
+}
+
+export const noSlips: Slips = { problems: {} };
+
+export function hasProblems(problems: Slips["problems"]): boolean {
+  return Object.values(problems).some((problem) => problem !== undefined);
+}
+
+export function again(content: PageContent): Outcome {
+  return { kind: "page", content: { ...content, status: 422 } };
+}
+
+/** Without a command for one of the changes, the whole step has none. */
+export function done(
+  to: string,
+  text: string,
+  ...commands: readonly (string | undefined)[]
+): Outcome & { kind: "done" } {
+  const notice = { tone: "ok", text: plainText(text) } as const;
+  if (commands.includes(undefined)) return { kind: "done", to, notice };
+  const command = commands.join("\n");
+  return {
+    kind: "done",
+    to,
+    command,
+    notice: { ...notice, body: <Commands of={[{ tool: "etcdctl", text: command }]} /> },
+  };
+}
+
+/** An etcdctl command with these names as its last arguments. */
+export function ctl({ origin }: PageRequest, command: string, ...names: readonly string[]): string {
+  const end = names.some((name) => name.startsWith("-")) ? ["--"] : [];
+  return [`etcdctl --endpoints=${shellQuoted(origin)}`, command, ...end, ...names.map(shellQuoted)].join(" ");
+}
+
+/** Commands take a password from this variable, so that they contain none. */
+export function passwordVariable(user: string): string {
+  return `"\${PASSWORD_${user.replace(/\W/g, "_")}:?}"`;
+}
+
+export const userHref = (name: string): string => address("/ui/user", { name });
+export const roleHref = (name: string): string => address("/ui/role", { name });
+
+export function Names({
+  of,
+  href,
+}: {
+  readonly of: readonly string[];
+  readonly href: (name: string) => string;
+}): Html {
+  const shownMax = 20;
+  if (of.length === 0) return <span class="muted">none</span>;
+  return (
+    <span class="names">
+      {of.slice(0, shownMax).map((name) => (
+        <a href={href(name)}>{plainText(name)}</a>
+      ))}
+      {of.length > shownMax && <span class="muted">{`and ${of.length - shownMax} more`}</span>}
+    </span>
+  );
+}
+
+export function nameProblem(name: string, taken: readonly { readonly name: string }[]): string | undefined {
+  if (name === "") return "Give a name.";
+  if (name.length > nameCharactersMax || /\p{C}/u.test(name))
+    return `At most ${nameCharactersMax} characters, and no invisible ones.`;
+  return taken.some((one) => one.name === name) ? "This name is taken." : undefined;
+}
+
+export function NewPassword({ problems, label = "Password" }: Slips & { readonly label?: string }): Html {
+  const input = { type: "password", autocomplete: "new-password" } as const;
+  return (
+    <>
+      <TextField label={label} name="password" problem={problems["password"]} {...input} />
+      <TextField label="Repeat it" name="repeated" problem={problems["repeated"]} {...input} />
+    </>
+  );
+}
+
+export function passwordProblems(form: PostedForm): Slips["problems"] {
+  const password = form.text("password") ?? "";
+  if (password === "") return { password: "Give a password." };
+  if (Buffer.byteLength(password) > passwordBytesMax)
+    return { password: `At most ${passwordBytesMax} bytes.` };
+  return password === form.text("repeated") ? {} : { repeated: "The two passwords differ." };
+}
+
+export function Hidden({ fields }: { readonly fields: Readonly<Record<string, string>> }): Html {
+  return (
+    <>
+      {Object.entries(fields).map(([name, value]) => (
+        <input type="hidden" name={name} value={value} />
+      ))}
+    </>
+  );
+}
+
+/** The preview of a change that takes something away. */
+export function Confirmation(properties: {
+  readonly request: PageRequest;
+  readonly action: string;
+  readonly verb: string;
+  readonly back: string;
+  readonly command: string;
+  readonly children?: Child;
+}): Html {
+  const { request, action, verb, back, command, children } = properties;
+  return (
+    <div class="stack narrow-page">
+      <Form request={request} action={action}>
+        {children}
+        <div class="actions">
+          <Button kind="danger">{verb}</Button>
+          <LinkButton kind="quiet" href={back}>
+            Leave it as it is
+          </LinkButton>
+        </div>
+      </Form>
+      <Commands of={[{ tool: "etcdctl", text: command }]} />
+    </div>
+  );
+}
+
+/** The rows of a list that fit the URL's filter, and the form of that filter if the list is long. */
+export function filtered<Row extends { readonly name: string }>(
+  { query }: PageRequest,
+  path: string,
+  all: readonly Row[],
+) {
+  const find = query.text("find") ?? "";
+  const found = all.filter(({ name }) => name.toLowerCase().includes(find.toLowerCase()));
+  const filter = (all.length > 20 || find !== "") && (
+    <QueryForm action={path} class="inline" role="search">
+      <TextField label="Name contains" name="find" type="search" value={find} />
+      <Button>Filter</Button>
+      {found.length > rowsMax && <p class="muted">{`The first ${rowsMax} of ${found.length}.`}</p>}
+    </QueryForm>
+  );
+  return { rows: found.slice(0, rowsMax), filter };
+}

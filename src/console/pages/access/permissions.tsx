@@ -1,0 +1,120 @@
+/** @jsxImportSource #console */
+/** Permissions in words, and the fields that name their keys. */
+import { compareBytes, emptyBytes, prefixRangeEnd } from "../../../bytes";
+import { Permission_Type as Type } from "../../../proto/gen/etcd/auth_pb";
+import type { Grant, Keys } from "../../../service/rights";
+import { Field, Select } from "../../components/form";
+import { Table } from "../../components/table";
+import { TextField } from "../../components/text-field";
+import type { Html } from "../../html";
+import type { Query } from "../../query";
+import { plainLine } from "../../values/visible";
+import { Names, roleHref, type Slips } from "./parts";
+
+/** `value` is the word of etcdctl. */
+export const accesses = [
+  { value: "read", text: "read", type: Type.READ },
+  { value: "write", text: "write", type: Type.WRITE },
+  { value: "readwrite", text: "read and write", type: Type.READWRITE },
+] as const;
+
+/** Clients can store a type that does not exist. It permits nothing. */
+export function accessWords(type: Type): string {
+  return accesses.find((access) => access.type === type)?.text ?? "nothing";
+}
+
+const scopes = [
+  { value: "prefix", text: "Prefix" },
+  { value: "key", text: "One key" },
+  { value: "range", text: "Range" },
+  { value: "all", text: "All keys" },
+] as const;
+
+const zero = Uint8Array.of(0);
+
+export function scopeOf({ key, rangeEnd }: Keys): (typeof scopes)[number]["value"] | "from" {
+  if (rangeEnd.length === 0) return "key";
+  if (compareBytes(rangeEnd, zero) === 0) return compareBytes(key, zero) <= 0 ? "all" : "from";
+  return compareBytes(rangeEnd, prefixRangeEnd(key)) === 0 ? "prefix" : "range";
+}
+
+function wordsOf(keys: Keys): readonly (string | Uint8Array)[] {
+  const { key, rangeEnd } = keys;
+  return {
+    key: [key],
+    all: ["all keys"],
+    prefix: ["keys with prefix ", key],
+    from: ["keys from ", key, " on"],
+    range: ["keys from ", key, " to before ", rangeEnd],
+  }[scopeOf(keys)];
+}
+
+export function keysText(keys: Keys): string {
+  return wordsOf(keys)
+    .map((word) => (typeof word === "string" ? word : plainLine(word)))
+    .join("");
+}
+
+export function KeysWords({ of }: { readonly of: Keys }): Html {
+  return (
+    <span>
+      {wordsOf(of).map((word) => (typeof word === "string" ? word : <code>{plainLine(word)}</code>))}
+    </span>
+  );
+}
+
+/** A form or a query. */
+type Given = Pick<Query, "text" | "bytes">;
+
+export function KeysFields({
+  given,
+  problems,
+  scope,
+}: Slips & { readonly given: Given | undefined; readonly scope: string }): Html {
+  return (
+    <>
+      <Field label="Scope" for="scope">
+        <Select id="scope" name="scope" value={given?.text("scope") ?? scope} options={scopes} />
+      </Field>
+      <TextField label="Key" name="key" mono value={given?.text("key")} problem={problems["key"]} />
+      <TextField
+        label="Range end"
+        name="end"
+        mono
+        width={20}
+        placeholder="empty: to the last"
+        value={given?.text("end")}
+        problem={problems["end"]}
+      />
+    </>
+  );
+}
+
+/** Reads {@link KeysFields}. `keys` is absent if there are problems. */
+export function keysOf(given: Given): Slips & { readonly keys?: Keys } {
+  const [key = emptyBytes, end = emptyBytes] = [given.bytes("key"), given.bytes("end")];
+  const scope = given.text("scope");
+  if (scope === "all") return { problems: {}, keys: { key: zero, rangeEnd: zero } };
+  if (key.length === 0) return { problems: { key: "Give a key, or choose all keys." } };
+  if (scope !== "range")
+    return { problems: {}, keys: { key, rangeEnd: scope === "prefix" ? prefixRangeEnd(key) : emptyBytes } };
+  if (end.length > 0 && compareBytes(key, end) >= 0)
+    return { problems: { end: "It has to sort after the key." } };
+  return { problems: {}, keys: { key, rangeEnd: end.length === 0 ? zero : end } };
+}
+
+export function GrantsTable({ grants }: { readonly grants: readonly Grant[] }): Html {
+  return (
+    <Table
+      caption="Permissions by role"
+      class="access-table"
+      rows={grants}
+      empty="No keys at all."
+      columns={[
+        { head: "Keys", names: true, cell: ({ permission }) => <KeysWords of={permission} /> },
+        { head: "May", cell: ({ permission }) => accessWords(permission.permType) },
+        { head: "By role", cell: ({ role }) => <Names of={[role]} href={roleHref} /> },
+      ]}
+    />
+  );
+}

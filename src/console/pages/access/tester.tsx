@@ -1,0 +1,95 @@
+/** @jsxImportSource #console */
+/** The permission tester: may this user read or write these keys, and by which role? */
+import { create } from "@bufbuild/protobuf";
+import { AuthUserGetRequestSchema } from "../../../proto/gen/etcd/rpc_pb";
+import type { KeyAccess, Keys } from "../../../service/rights";
+import { Empty, NoticeBox } from "../../components/boxes";
+import { Button, LinkButton } from "../../components/button";
+import { Field, QueryForm, Select } from "../../components/form";
+import type { Html } from "../../html";
+import type { Page, PageRequest } from "../../page";
+import { plainText } from "../../words";
+import { noSlips } from "./parts";
+import { accesses, GrantsTable, KeysFields, keysOf, keysText } from "./permissions";
+import { trail } from "./users";
+
+export const tester: Page = {
+  path: "/users/test",
+  section: "users",
+  // Users without the role root may only ask about themselves.
+  permission: "user",
+  async render(request) {
+    const { query, services, call, may } = request;
+    const title = "Test a permission";
+    const names = may.root ? services.rights.users(call).map(({ name }) => name) : [call.caller.user];
+    if (names.length === 0) {
+      const add = <LinkButton href="/ui/users/add">Add user</LinkButton>;
+      return { title, trail, body: <Empty title="No users yet.">{add}</Empty> };
+    }
+    const user = query.text("user") ?? names[0]!;
+    const access = query.text("access") === "write" ? "write" : "read";
+    const { keys, problems }: ReturnType<typeof keysOf> = query.has("key") ? keysOf(query) : noSlips;
+    const isKnown = services.rights.user(user, call) !== undefined;
+    return {
+      title,
+      trail: may.root ? trail : [{ text: "What I may do", href: "/ui/account" }],
+      body: (
+        <div class="stack">
+          <QueryForm action="/users/test" class="inline fields">
+            <Field
+              label="User"
+              for="user"
+              problem={isKnown ? undefined : `There is no user ${plainText(user)}.`}
+            >
+              <Select
+                id="user"
+                name="user"
+                value={user}
+                options={names.map((value) => ({ value, text: plainText(value) }))}
+              />
+            </Field>
+            <Field label="Access" for="access">
+              <Select id="access" name="access" value={access} options={accesses.slice(0, 2)} />
+            </Field>
+            <KeysFields given={query} problems={problems} scope="key" />
+            <Button kind="primary">Test</Button>
+          </QueryForm>
+          {keys !== undefined && isKnown && (await answerOf(request, user, access, keys))}
+        </div>
+      ),
+    };
+  },
+};
+
+async function answerOf(
+  { services, call, needsUser }: PageRequest,
+  name: string,
+  access: KeyAccess,
+  keys: Keys,
+): Promise<Html> {
+  // This waits until the member knows all changes so far.
+  const { roles } = await services.auth.userGet(create(AuthUserGetRequestSchema, { name }), call);
+  const { isPermitted, grants } = services.rights.test(name, access, keys, call);
+  const by = roles.includes("root") ? ["root"] : [...new Set(grants.map(({ role }) => role))];
+  const answer = isPermitted ? `Yes, by ${by.length === 1 ? "role" : "roles"} ${by.join(", ")}.` : "No.";
+  const shown = grants.length > 0 ? grants : services.rights.grants(name, call);
+  return (
+    <div>
+      <NoticeBox
+        tone={isPermitted ? "ok" : "bad"}
+        role="status"
+        title={plainText(`May ${name} ${access} ${keysText(keys)}? ${answer}`)}
+      >
+        {!isPermitted && (
+          <p>
+            {grants.length > 0
+              ? "The permissions below cover only a part of these keys. A request needs all of them."
+              : "No role permits it. Below are all permissions of this user."}
+          </p>
+        )}
+        {!needsUser && <p>This counts once authentication is on. Until then everybody may do everything.</p>}
+      </NoticeBox>
+      {!roles.includes("root") && <GrantsTable grants={shown} />}
+    </div>
+  );
+}

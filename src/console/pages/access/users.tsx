@@ -1,0 +1,401 @@
+/** @jsxImportSource #console */
+/** The list of users, and the pages of one user. */
+import { create } from "@bufbuild/protobuf";
+import {
+  AuthUserAddRequestSchema,
+  AuthUserChangePasswordRequestSchema,
+  AuthUserDeleteRequestSchema,
+  AuthUserGrantRoleRequestSchema,
+  AuthUserRevokeRoleRequestSchema,
+} from "../../../proto/gen/etcd/rpc_pb";
+import type { UserView } from "../../../service/rights";
+import { Problem } from "../../../transport/http/problem";
+import { Panel, Section } from "../../components/boxes";
+import { Button, LinkButton } from "../../components/button";
+import { Checkbox, Field, Form, Select } from "../../components/form";
+import { State } from "../../components/state";
+import { Table } from "../../components/table";
+import { TextField } from "../../components/text-field";
+import type { Html } from "../../html";
+import type { Action, Page, PageContent, PageRequest } from "../../page";
+import { address } from "../../query";
+import { plainText } from "../../words";
+import {
+  again,
+  Confirmation,
+  ctl,
+  done,
+  filtered,
+  hasProblems,
+  Hidden,
+  nameProblem,
+  Names,
+  NewPassword,
+  noSlips,
+  passwordProblems,
+  passwordVariable,
+  roleHref,
+  userHref,
+} from "./parts";
+import { GrantsTable } from "./permissions";
+import { rolesOf } from "./roles";
+
+const place = { section: "users", permission: "root" } as const;
+export const trail = [{ text: "Users", href: "/ui/users" }];
+
+function userOf({ services, call }: PageRequest, name = ""): UserView {
+  const user = services.rights.user(name, call);
+  if (user !== undefined) return user;
+  throw new Problem("not-found", `There is no user ${plainText(name)}.`, {
+    fix: "Choose one from the users.",
+  });
+}
+
+export function UsersTable({
+  users,
+  empty,
+}: {
+  readonly users: readonly UserView[];
+  readonly empty: string;
+}): Html {
+  return (
+    <Table
+      caption="Users"
+      class="access-table"
+      rows={users}
+      rowHref={({ name }) => userHref(name)}
+      empty={empty}
+      columns={[
+        { head: "User", names: true, cell: ({ name }) => <Names of={[name]} href={userHref} /> },
+        {
+          head: "Roles",
+          cell: ({ roles }) =>
+            roles.length === 0 ? (
+              <State tone="warn">None: may use no key</State>
+            ) : (
+              <Names of={roles} href={roleHref} />
+            ),
+        },
+        { head: "Logs in with", cell: ({ hasPassword }) => (hasPassword ? "password" : "certificate only") },
+      ]}
+    />
+  );
+}
+
+function listContent(request: PageRequest): PageContent {
+  const { needsUser, services, call } = request;
+  const { rows, filter } = filtered(request, "/users", services.rights.users(call));
+  return {
+    title: "Users",
+    actions: (
+      <>
+        <LinkButton href="/ui/users/test">Test a permission</LinkButton>
+        <LinkButton href="/ui/users/add" kind={needsUser ? "primary" : "secondary"} icon="plus">
+          Add user
+        </LinkButton>
+      </>
+    ),
+    body: (
+      <div class="stack">
+        <Panel class="auth-state">
+          <div>
+            <State tone={needsUser ? "ok" : "warn"}>{`Authentication is ${needsUser ? "on" : "off"}`}</State>
+            <p class="muted">
+              {needsUser
+                ? "Clients log in, and may do what their roles permit."
+                : "Every client may do everything. You can prepare users and roles first."}
+            </p>
+          </div>
+          {needsUser ? (
+            <LinkButton href="/ui/users/disable" kind="quiet">
+              Turn it off
+            </LinkButton>
+          ) : (
+            <LinkButton href="/ui/users/enable" kind="primary">
+              Turn on authentication
+            </LinkButton>
+          )}
+        </Panel>
+        {filter}
+        <UsersTable users={rows} empty={filter === false ? "No users yet." : "No user has such a name."} />
+      </div>
+    ),
+  };
+}
+
+function addContent(request: PageRequest, { form, problems } = noSlips): PageContent {
+  return {
+    title: "Add user",
+    trail,
+    body: (
+      <Form request={request} action="/users/add" class="narrow">
+        <TextField
+          label="Name"
+          name="name"
+          required
+          autofocus
+          value={form?.text("name")}
+          problem={problems["name"]}
+        />
+        <NewPassword problems={problems} />
+        <Checkbox name="certificate" checked={form?.text("certificate") !== undefined}>
+          Certificate only <span class="muted">– its common name is the user; needs --client-cert-auth</span>
+        </Checkbox>
+        <Button kind="primary">Add user</Button>
+      </Form>
+    ),
+  };
+}
+
+function MayDo({ request, user }: { readonly request: PageRequest; readonly user: UserView }): Html {
+  if (user.roles.includes("root")) return <p>Everything, by the role root.</p>;
+  return <GrantsTable grants={request.services.rights.grants(user.name, request.call)} />;
+}
+
+function userContent(request: PageRequest, user: UserView, { problems } = noSlips): PageContent {
+  const { name, roles } = user;
+  const fixed = name === "root" && request.needsUser ? "Not while authentication is on" : undefined;
+  const options = rolesOf(request)
+    .filter((role) => !roles.includes(role.name))
+    .map((role) => ({ value: role.name, text: plainText(role.name) }));
+  const revoke = (role: string): Html => (
+    <Form request={request} action="/user/revoke" class="bare row-form">
+      <Hidden fields={{ name, role }} />
+      <Button label={`Revoke ${plainText(role)}`} reason={role === "root" ? fixed : undefined}>
+        Revoke
+      </Button>
+    </Form>
+  );
+  return {
+    title: plainText(name),
+    trail,
+    actions: (
+      <>
+        <LinkButton href={address("/ui/users/test", { user: name })}>Test a permission</LinkButton>
+        <LinkButton href={address("/ui/user/delete", { name })} icon="trash-2" reason={fixed}>
+          Delete user
+        </LinkButton>
+      </>
+    ),
+    body: (
+      <>
+        <div class="halves">
+          <Section title="Roles">
+            <div class="stack">
+              <Table
+                caption="Roles"
+                class="access-table"
+                rows={roles}
+                empty="None yet."
+                columns={[
+                  { head: "Role", names: true, cell: (role) => <Names of={[role]} href={roleHref} /> },
+                  {
+                    head: "Actions",
+                    bare: true,
+                    priority: 1,
+                    headContent: <span class="unseen">Actions</span>,
+                    cell: revoke,
+                  },
+                ]}
+              />
+              {options.length > 0 && (
+                <Form request={request} action="/user/grant" class="inline fields">
+                  <Hidden fields={{ name }} />
+                  <Field label="Another role" for="role" problem={problems["role"]}>
+                    <Select id="role" name="role" options={[{ value: "", text: "Choose…" }, ...options]} />
+                  </Field>
+                  <Button kind="primary">Grant role</Button>
+                </Form>
+              )}
+            </div>
+          </Section>
+          <Section
+            title="Password"
+            lead={
+              user.hasPassword
+                ? "A change ends all sessions and tokens of this user, on all members."
+                : "None: this user logs in with a certificate of the same name."
+            }
+          >
+            {user.hasPassword && (
+              <Form request={request} action="/user/password">
+                <Hidden fields={{ name }} />
+                <NewPassword label="New password" problems={problems} />
+                <Button>Change password</Button>
+              </Form>
+            )}
+          </Section>
+        </div>
+        <Section title="Permissions">
+          <MayDo request={request} user={user} />
+        </Section>
+      </>
+    ),
+  };
+}
+
+function accountContent(request: PageRequest): PageContent {
+  const title = "What I may do";
+  if (!request.needsUser) return { title, body: <p>Everything: authentication is off.</p> };
+  const { kind, user } = request.call.caller;
+  return {
+    title,
+    actions: <LinkButton href={address("/ui/users/test", { user })}>Test a permission</LinkButton>,
+    body: (
+      <div class="stack">
+        <p class="muted">
+          {kind === "admin"
+            ? "You use the admin token, which acts as root."
+            : `You are ${plainText(user)}. Users with the role root change roles and passwords.`}
+        </p>
+        <MayDo request={request} user={userOf(request, user)} />
+      </div>
+    ),
+  };
+}
+
+/** Without a password, the user logs in by certificate. Returns the command that does the same. */
+export async function addUser(
+  request: PageRequest,
+  name: string,
+  password: string | undefined,
+): Promise<string> {
+  const noPassword = password === undefined;
+  const user = create(AuthUserAddRequestSchema, { name, password: password ?? "", options: { noPassword } });
+  await request.services.auth.userAdd(user, request.call);
+  return ctl(
+    request,
+    `user add ${noPassword ? "--no-password" : `--new-user-password ${passwordVariable(name)}`}`,
+    name,
+  );
+}
+
+/** Returns the command that does the same. */
+export async function grantRole(request: PageRequest, user: string, role: string): Promise<string> {
+  await request.services.auth.userGrantRole(
+    create(AuthUserGrantRoleRequestSchema, { user, role }),
+    request.call,
+  );
+  return ctl(request, "user grant-role", user, role);
+}
+
+export const userPages: readonly Page[] = [
+  { ...place, path: "/users", render: listContent },
+  { ...place, path: "/users/add", render: (request) => addContent(request) },
+  {
+    ...place,
+    path: "/user",
+    render: (request) => userContent(request, userOf(request, request.query.text("name"))),
+  },
+  { ...place, path: "/account", permission: "user", render: accountContent },
+  {
+    ...place,
+    path: "/user/delete",
+    render(request) {
+      const { name } = userOf(request, request.query.text("name"));
+      const verb = `Delete ${plainText(name)}`;
+      return {
+        title: verb,
+        trail,
+        body: (
+          <Confirmation
+            request={request}
+            action="/user/delete"
+            verb={verb}
+            back={userHref(name)}
+            command={ctl(request, "user delete", name)}
+          >
+            <Hidden fields={{ name }} />
+            <p>All sessions, tokens and watches of this user end at once. No key is deleted.</p>
+            {name === request.call.caller.user && (
+              <State tone="warn">This is you: you will be signed out.</State>
+            )}
+          </Confirmation>
+        ),
+      };
+    },
+  },
+];
+
+export const userActions: readonly Action[] = [
+  {
+    ...place,
+    path: "/users/add",
+    async run(request) {
+      const { form, services, call } = request;
+      const name = form.text("name")?.trim() ?? "";
+      const hasPassword = form.text("certificate") === undefined;
+      const colon =
+        hasPassword && name.includes(":")
+          ? "No colon: clients put one between name and password."
+          : undefined;
+      const unused = form.text("password")
+        ? { password: "Leave this empty for a user with a certificate only." }
+        : {};
+      const problems = {
+        name: nameProblem(name, services.rights.users(call)) ?? colon,
+        ...(hasPassword ? passwordProblems(form) : unused),
+      };
+      if (hasProblems(problems)) return again(addContent(request, { form, problems }));
+      const command = await addUser(request, name, hasPassword ? form.text("password") : undefined);
+      return done(userHref(name), `User ${name} added`, command);
+    },
+  },
+  {
+    ...place,
+    path: "/user/grant",
+    async run(request) {
+      const user = userOf(request, request.form.text("name"));
+      const role = request.form.text("role") ?? "";
+      if (role === "") return again(userContent(request, user, { problems: { role: "Choose a role." } }));
+      return done(
+        userHref(user.name),
+        `${user.name} has the role ${role}`,
+        await grantRole(request, user.name, role),
+      );
+    },
+  },
+  {
+    ...place,
+    path: "/user/revoke",
+    async run(request) {
+      const { form, services, call } = request;
+      const { name } = userOf(request, form.text("name"));
+      const role = form.text("role") ?? "";
+      await services.auth.userRevokeRole(create(AuthUserRevokeRoleRequestSchema, { name, role }), call);
+      const to = services.rights.of(call).root ? userHref(name) : "/ui/account";
+      return done(to, `${name} lost the role ${role}`, ctl(request, "user revoke-role", name, role));
+    },
+  },
+  {
+    ...place,
+    path: "/user/password",
+    async run(request) {
+      const { form, services, call } = request;
+      const user = userOf(request, form.text("name"));
+      const { name } = user;
+      if (!user.hasPassword) throw new Problem("conflict", "This user logs in with a certificate only.");
+      const problems = passwordProblems(form);
+      if (hasProblems(problems)) return again(userContent(request, user, { problems }));
+      const password = form.text("password")!;
+      await services.auth.userChangePassword(
+        create(AuthUserChangePasswordRequestSchema, { name, password }),
+        call,
+      );
+      const isOwn = call.caller.kind === "user" && call.caller.user === name;
+      return {
+        ...done(userHref(name), `Password of ${name} changed`, ctl(request, "user passwd", name)),
+        signIn: isOwn ? name : undefined,
+      };
+    },
+  },
+  {
+    ...place,
+    path: "/user/delete",
+    async run(request) {
+      const { name } = userOf(request, request.form.text("name"));
+      await request.services.auth.userDelete(create(AuthUserDeleteRequestSchema, { name }), request.call);
+      return done("/ui/users", `User ${name} deleted`, ctl(request, "user delete", name));
+    },
+  },
+];

@@ -1,0 +1,64 @@
+/** @jsxImportSource #console */
+/** The changes that this session has made, as a shell script. */
+import { Empty } from "../components/boxes";
+import { Button, LinkButton } from "../components/button";
+import { Form } from "../components/form";
+import { Commands } from "../components/values";
+import type { Action, Page } from "../page";
+import { plural } from "../text";
+
+export const script: Page = {
+  path: "/script",
+  section: "script",
+  permission: "user",
+  render(request) {
+    const { clicks, query } = request;
+    const title = "My clicks as a script";
+    if (query.has("download")) {
+      const headers = {
+        "content-type": "text/x-shellscript; charset=utf-8",
+        "content-disposition": 'attachment; filename="keelson-clicks.sh"',
+      };
+      return { status: 200, headers, body: clicks.script() };
+    }
+    if (clicks.steps.length === 0) {
+      const lead = (
+        <p>
+          Each change that you make in this console appears here as a command, for a runbook or another
+          cluster.
+        </p>
+      );
+      return { title, body: <Empty title="You have changed nothing yet.">{lead}</Empty> };
+    }
+    return {
+      title,
+      actions: (
+        <>
+          <Form request={request} action="/script/clear" class="bare">
+            <Button>Start over</Button>
+          </Form>
+          <LinkButton href="/ui/script?download" kind="primary" icon="download" download>
+            Download
+          </LinkButton>
+        </>
+      ),
+      body: (
+        <div class="stack">
+          <p class="muted">{`${plural(clicks.steps.length, "change")} of this session, kept until you sign out or this member restarts.`}</p>
+          <Commands title="" of={[{ tool: "bash", text: clicks.script() }]} />
+        </div>
+      ),
+    };
+  },
+};
+
+export const clearScript: Action = {
+  path: "/script/clear",
+  section: "script",
+  permission: "user",
+  personal: true,
+  run({ clicks }) {
+    clicks.clear();
+    return { kind: "done", to: "/ui/script" };
+  },
+};
