@@ -150,3 +150,10 @@ test("a look that fails ends nothing: the next one finds what it missed", () => 
   ports.look();
   expect(ports.scheduled).toEqual([2]);
 });
+
+test("the compilers of a favoured process are no further behind than those of another", () => {
+  const nices: number[] = [];
+  const ports = world(new Map([[2, "JITWorker"]]));
+  startBackgroundThreads({ ...ports, nice: () => -19, schedule: (_, { nice }) => void nices.push(nice) });
+  expect(nices).toEqual([-9]);
+});

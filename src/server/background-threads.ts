@@ -53,7 +53,9 @@ export function startBackgroundThreads(ports: ThreadPorts = systemPorts): () => 
   const prioritize = (thread: number, name: string, own: number): void => {
     if (backgroundNames.has(name)) {
       // The priority is never raised: only root may do that, and a low one was set on purpose.
-      ports.schedule(thread, { ...background, nice: Math.max(background.nice, ports.nice(thread)) });
+      // With a greater distance to a favoured event loop they would starve, and it would wait for them.
+      const nice = Math.max(background.nice + Math.min(0, own), ports.nice(thread));
+      ports.schedule(thread, { ...background, nice });
     } else if (thread === ports.own || servingName.test(name)) {
       ports.schedule(thread, { nice: own, sliceNs: servingSliceNs });
     }
