@@ -1,6 +1,5 @@
 /** Creates the OpenAPI 3.0.3 document. Elysia's plugin writes it from the descriptions of the routes. */
 import { isDeepStrictEqual } from "node:util";
-import { swagger } from "@elysiajs/swagger";
 import type { TSchema } from "@sinclair/typebox";
 import { Elysia } from "elysia";
 import { basePath } from "../api/paths";
@@ -29,6 +28,7 @@ type Schemas = Record<string, object>;
 
 /** Returns the document as JSON text. */
 export async function openApiDocument(operations: readonly Operation[]): Promise<string> {
+  const { swagger } = await import("@elysiajs/swagger");
   const schemas: Schemas = {};
   // This app only serves to create the document. In the app that handles requests, the plugin would use the
   // compiled validator of a body in place of its description.

@@ -24,12 +24,13 @@ type Answer = ServerReflectionResponse["messageResponse"];
 
 /** Describes every service in the method table, under each of its names. */
 export class ReflectionService {
-  readonly #services: readonly string[];
+  #services: readonly string[] = [];
   readonly #files = new Map<string, DescFile>();
   /** Maps the full name of a service, method, message or enum to the file that declares it. */
   readonly #symbols = new Map<string, DescFile>();
 
-  constructor() {
+  /** Runs at the first request, because most members never get one. */
+  #collect(): void {
     const services = new Set<string>();
     for (const { desc, pathAliases } of methods) {
       services.add(desc.parent.typeName);
@@ -55,6 +56,7 @@ export class ReflectionService {
 
   /** Answers one request. For an unknown name the response has an error, and the stream continues. */
   answer(request: ServerReflectionRequest, _call: Call): ServerReflectionResponse {
+    if (this.#services.length === 0) this.#collect();
     return create(ServerReflectionResponseSchema, {
       validHost: request.host,
       originalRequest: request,

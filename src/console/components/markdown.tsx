@@ -23,15 +23,30 @@ export interface MarkdownText {
   readonly body: Html;
 }
 
-/** Parses a text. The first heading becomes the title and is left out of the body. */
+/**
+ * The first heading becomes the title and is left out of the body. The rest is parsed when it is first read,
+ * because the whole manual would take a fifth of a member's start.
+ */
 export function markdown(text: string): MarkdownText {
+  let parsed: Omit<MarkdownText, "title"> | undefined;
+  return {
+    title: /^#+ +(.*)/m.exec(text)?.[1] ?? "",
+    get headings() {
+      return (parsed ??= parse(text)).headings;
+    },
+    get body() {
+      return (parsed ??= parse(text)).body;
+    },
+  };
+}
+
+function parse(text: string): Omit<MarkdownText, "title"> {
   const tokens = marked.lexer(text);
   const first = tokens.find((token): token is Tokens.Heading => token.type === "heading");
   const headings = tokens.filter(
     (token): token is Tokens.Heading => token.type === "heading" && (token as Tokens.Heading).depth === 2,
   );
   return {
-    title: first?.text ?? "",
     headings: headings.map((heading) => heading.text),
     body: <>{tokens.filter((token) => token !== first).map(block)}</>,
   };
