@@ -63,6 +63,10 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
     this.#rawQuery = query;
   }
 
+  get confirm(): string | undefined {
+    return this.header("keelson-confirm");
+  }
+
   get remote(): string {
     return this.plain.remote ?? "@";
   }
@@ -158,7 +162,7 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
     const given = this.header("idempotency-key");
     if (given === undefined || operation.write === "no") return;
     if (operation.write === "local") {
-      throw new Problem("bad-parameter", "This operation is not replicated, so it takes no Idempotency-Key.");
+      throw new Problem("bad-parameter", "This operation takes no Idempotency-Key.");
     }
     if (!idempotencyKeyPattern.test(given)) {
       throw new Problem(

@@ -172,7 +172,7 @@ export async function leave(kv: KvBackend, place: Place, call: Call): Promise<Tx
  * stays until its lease expires.
  */
 export async function leaveQuietly(kv: KvBackend, place: Place, call: Call): Promise<boolean> {
-  const detached = new PlainCall(call.caller);
+  const detached = new PlainCall(call.caller, undefined, call);
   try {
     await leave(kv, place, detached);
     return true;

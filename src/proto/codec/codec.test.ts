@@ -41,6 +41,7 @@ function valueOf(field: DescField, depth: number, odd: boolean): unknown {
     case ScalarType.UINT64:
     case ScalarType.FIXED64:
       return bits;
+    case ScalarType.FIXED32:
     case ScalarType.UINT32:
       return Number(BigInt.asUintN(odd ? 32 : 28, bits));
     default:

@@ -7,7 +7,7 @@ export const unusual = new Error("left to the protobuf library");
 
 interface Scalar {
   /** The name of the method that reads or writes it. */
-  readonly method: "bool" | "int31" | "int64" | "uint64" | "fixed64" | "bytes" | "string";
+  readonly method: "bool" | "int31" | "int64" | "uint64" | "fixed32" | "fixed64" | "bytes" | "string";
   readonly wireType: number;
   /** Source code of the default value. */
   readonly zero: string;
@@ -21,6 +21,7 @@ const scalars: Partial<Record<ScalarType, Scalar>> = {
   [ScalarType.UINT32]: smallNumber,
   [ScalarType.INT64]: { method: "int64", wireType: 0, zero: "0n" },
   [ScalarType.UINT64]: { method: "uint64", wireType: 0, zero: "0n" },
+  [ScalarType.FIXED32]: { method: "fixed32", wireType: 5, zero: "0" },
   [ScalarType.FIXED64]: { method: "fixed64", wireType: 1, zero: "0n" },
   [ScalarType.BYTES]: { method: "bytes", wireType: lengthDelimited, zero: "emptyBytes" },
   [ScalarType.STRING]: { method: "string", wireType: lengthDelimited, zero: '""' },

@@ -37,6 +37,11 @@ export class Reader {
     return word.getBigUint64(0, true);
   }
 
+  fixed32(): number {
+    for (let i = 0; i < 4; i++) word.setUint8(i, this.source[this.at++]!);
+    return word.getUint32(0, true);
+  }
+
   fixed64(): bigint {
     for (let i = 0; i < 8; i++) word.setUint8(i, this.source[this.at++]!);
     return word.getBigUint64(0, true);

@@ -59,6 +59,12 @@ export class Writer {
     this.#varint(word.getInt32(0, true), word.getInt32(4, true));
   }
 
+  fixed32(value: number): void {
+    if (value >>> 0 !== value) throw unusual;
+    if (this.#at < 4) this.#grow(4);
+    for (let shift = 24; shift >= 0; shift -= 8) this.#buffer[--this.#at] = value >>> shift;
+  }
+
   fixed64(value: bigint): void {
     setUnsigned(value);
     if (this.#at < 8) this.#grow(8);

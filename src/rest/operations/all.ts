@@ -9,6 +9,11 @@ import { kvOperations } from "./kv";
 import { leaseOperations, lockOperations } from "./leases";
 import { maintenanceOperations } from "./maintenance";
 import { getOverview } from "./overview";
+import { momentOperations } from "./moments";
+import { protectionOperations } from "./protection";
+import { rollbackOperations } from "./rollbacks";
+import { spaceOperations } from "./space";
+import { watcherOperations } from "./watchers";
 import { txnOperations } from "./txn";
 import { watchOperations } from "./watch";
 
@@ -24,5 +29,10 @@ export const operations: readonly Operation[] = [
   getOverview,
   getActivity,
   ...maintenanceOperations,
+  ...momentOperations,
+  ...protectionOperations,
+  ...rollbackOperations,
+  ...spaceOperations,
+  ...watcherOperations,
   ...backupOperations,
 ];

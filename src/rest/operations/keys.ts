@@ -22,6 +22,7 @@ import type { PlainCall } from "../../api/plain-call";
 import { type Cursor, decodeCursor, encodeCursor } from "../cursor";
 import { keyValueJson, metadataJson } from "../../transport/http/key-json";
 import { operation, type Operation, type Read, type RestRequest } from "../operation";
+import { confirmHeader } from "./protection";
 import { base64Parameter, choice, decimal, either, flag, integer, textParameter, word } from "../parameters";
 import { Problem } from "../../transport/http/problem";
 import { PullStream } from "../../api/pull-stream";
@@ -402,13 +403,14 @@ export const keysOperations: readonly Operation[] = [
     rules: rulesOf(KV.method.deleteRange),
     write: "replicated",
     query: deleteQuery,
+    headers: confirmHeader,
     answers: {
       200: {
         description: "They are gone.",
         content: [{ kind: "json", schema: DeleteResult }],
       },
     },
-    problems: ["bad-parameter", "corrupt"],
+    problems: ["bad-parameter", "protected", "corrupt"],
     examples: [{ summary: "Delete a folder", target: "/keys?prefix=folder/", status: 200 }],
     async handle(request, { kv }) {
       const range = rangeOf(request.query);

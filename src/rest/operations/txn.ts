@@ -25,6 +25,7 @@ import { type Answer, json, jsonHeaders, jsonText } from "../../transport/http/a
 import { optionalBytes, requiredBytes, requiredKey } from "../../transport/http/byte-fields";
 import { keyValueJson } from "../../transport/http/key-json";
 import { operation, type Operation } from "../operation";
+import { confirmHeader } from "./protection";
 import { Problem } from "../../transport/http/problem";
 import { rangeOf } from "../ranges";
 import { bytesProperties, Decimal, HexIdIn, Key, named, PreviousKey, strict } from "../schemas";
@@ -358,10 +359,19 @@ export const txnOperations: readonly Operation[] = [
     rules: rulesOf(KV.method.txn),
     write: "replicated",
     body: { kind: "json", schema: TxnShape },
+    headers: confirmHeader,
     answers: {
       200: { description: "One of the lists ran.", content: [{ kind: "json", schema: ResultShape }] },
     },
-    problems: ["bad-base64", "empty-key", "lease-not-found", "key-not-found", "no-space", "corrupt"],
+    problems: [
+      "bad-base64",
+      "empty-key",
+      "lease-not-found",
+      "key-not-found",
+      "protected",
+      "no-space",
+      "corrupt",
+    ],
     examples: [
       {
         summary: "Create a key unless it exists",

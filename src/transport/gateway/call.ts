@@ -112,6 +112,10 @@ export abstract class GatewayCall extends Cancelable implements Call, ClientMeta
     return this.request.headers["user-agent"];
   }
 
+  get confirm(): string | undefined {
+    return this.metadata("keelson-confirm") ?? this.request.headers["keelson-confirm"]?.toString();
+  }
+
   get remote(): string {
     return remoteAddress(this.request.socket);
   }

@@ -17,6 +17,7 @@ export class CallHead implements Credentials {
   readonly version: string | undefined;
   readonly versionIsUtf8: boolean;
   readonly hasLeader: boolean;
+  readonly confirm: string | undefined;
   readonly token: string | undefined;
   /** Whether the client may compress its messages with gzip. */
   gzip = false;
@@ -32,6 +33,7 @@ export class CallHead implements Credentials {
     readonly connection: Pick<Credentials, "commonName"> = {},
   ) {
     this.token = tokenIn((name) => headers.get(name));
+    this.confirm = headers.get("keelson-confirm");
     this.version = headers.get("client-api-version");
     this.versionIsUtf8 = this.version === undefined || isUtf8Header(this.version);
     this.hasLeader = headers.get("hasleader") === "true";

@@ -115,6 +115,10 @@ export abstract class GrpcCall extends Cancelable implements Call, StreamReceive
     return this.bound.method;
   }
 
+  get confirm(): string | undefined {
+    return this.head.confirm;
+  }
+
   get remote(): string {
     return this.connection.remote;
   }

@@ -14,6 +14,7 @@ const requestHeaders = [
   "if-range",
   "range",
   "idempotency-key",
+  "keelson-confirm",
   "last-event-id",
   "x-request-id",
 ];

@@ -47,6 +47,11 @@ export const problemKinds = {
   },
   "not-acceptable": { status: 406, title: "No such form", fix: "Accept one of the forms that /docs lists." },
   conflict: { status: 409, title: "The state does not allow it", fix: "Read the state and decide anew." },
+  protected: {
+    status: 409,
+    title: "The prefix is protected",
+    fix: "If you mean it, send the header Keelson-Confirm that the detail names.",
+  },
   locked: { status: 409, title: "Somebody else holds the lock", fix: "Wait longer, or try again." },
   compacted: {
     status: 410,
@@ -181,6 +186,7 @@ const kindOfRefusal: Partial<Record<RefusalName, ProblemKind>> = {
   emptyKey: "empty-key",
   compacted: "compacted",
   futureRev: "bad-parameter",
+  protectedPrefix: "protected",
   noSpace: "no-space",
   leaseNotFound: "lease-not-found",
   leaseTTLTooLarge: "bad-parameter",
@@ -227,6 +233,15 @@ const kindByCode: Readonly<Record<GrpcCode, ProblemKind>> = {
   [GrpcCode.unauthenticated]: "unauthorized",
 };
 
+/** Advice for the refusals to which that of their kind does not apply. */
+const fixOfRefusal: Partial<Record<RefusalName, string>> = {
+  olderMembers: "Finish the upgrade, and start or remove the members that are away.",
+  momentExists: "Choose another name, or delete that moment first.",
+  momentNotFound: "Look at the list of moments: it may have ended.",
+  momentLost: "Take its keys from a snapshot. A moment of one prefix needs less space.",
+  rollbackNotFound: "The history of the key shows what happened.",
+};
+
 /** Value of the Retry-After header, in seconds, for problems that may soon be over. */
 const retryAfterSeconds: Partial<Record<ProblemKind, string>> = {
   "too-many-requests": "1",
@@ -237,7 +252,8 @@ const retryAfterSeconds: Partial<Record<ProblemKind, string>> = {
 /** Converts an error of the store into a problem. */
 export function problemOf(error: StoreError, more: ProblemDetails = {}): Problem {
   const kind = (error.refusal && kindOfRefusal[error.refusal]) ?? kindByCode[error.code];
-  return new Problem(kind, error.message, { ...more, cause: error });
+  const fix = error.refusal && fixOfRefusal[error.refusal];
+  return new Problem(kind, error.message, { ...(fix === undefined ? {} : { fix }), ...more, cause: error });
 }
 
 /** Headers of a problem's answer. */
