@@ -71,6 +71,13 @@ export interface TlsSettings {
   readonly maxVersion: TlsVersion;
 }
 
+/** As whom a member that joins logs in. The file counts more than the password. */
+export interface JoinLogin {
+  readonly user: string;
+  readonly password: string | undefined;
+  readonly passwordFile: string | undefined;
+}
+
 /** How a member that joins connects to the cluster. The files are in PEM form. */
 export interface JoinTls {
   readonly caFile?: string | undefined;
@@ -169,6 +176,7 @@ export interface ServerOptions {
   readonly joinEndpoints: readonly Endpoint[];
   /** How to connect to {@link joinEndpoints}. What is absent is taken from {@link clientTls}. */
   readonly joinTls: JoinTls;
+  readonly joinLogin: JoinLogin | undefined;
   /** Only with {@link joinEndpoints}: the member stays a learner instead of becoming a voter. */
   readonly joinAsLearner: boolean;
   readonly forceNewCluster: boolean;

@@ -21,6 +21,7 @@ export function callMember<Method extends DescMethodUnary>(
   request: MessageShape<Method["input"]>,
   timeoutMs: number,
   tls: ClientTls = {},
+  token?: string,
 ): Promise<MessageShape<Method["output"]>> {
   const { promise, resolve, reject } = Promise.withResolvers<MessageShape<Method["output"]>>();
   let session: ClientHttp2Session | undefined;
@@ -49,6 +50,7 @@ export function callMember<Method extends DescMethodUnary>(
       [constants.HTTP2_HEADER_PATH]: `/${method.parent.typeName}/${method.name}`,
       [constants.HTTP2_HEADER_CONTENT_TYPE]: "application/grpc",
       [constants.HTTP2_HEADER_TE]: "trailers",
+      ...(token !== undefined && { token }),
     });
     const chunks: Buffer[] = [];
     let bytes = 0;

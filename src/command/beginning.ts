@@ -136,7 +136,9 @@ function ownCluster(
 /** Throws when flags ask both to join a running cluster and to found a new one. */
 function refuseJoinOfFounder(settings: Settings, values: FlagValues, refuse: Refuse): void {
   if (values.join.length === 0) {
-    if (values["join-as-learner"]) refuse("join-as-learner", "goes together with --join");
+    for (const name of ["join-as-learner", "join-user", "join-password-file"] as const) {
+      if (values[name]) refuse(name, "goes together with --join");
+    }
     for (const name of ["cacert", "cert", "key", "insecure-skip-tls-verify"] as const) {
       if (!values[name]) continue;
       refuse(name, "goes together with --join; for this member's own certificate there is --cert-file");
@@ -163,6 +165,24 @@ export function readJoinTls(
   };
   const urls = values.join.map(({ url }) => url);
   return new ClientTlsSettings(flags, environment).for(urls, (line) => warnings.push(line));
+}
+
+/** The user for --join: that of its flags, and otherwise of the variables of etcdctl. */
+export function readJoinLogin(
+  values: FlagValues,
+  environment: Readonly<Record<string, string | undefined>>,
+  refuse: Refuse,
+): ServerOptions["joinLogin"] {
+  // Flags are shown in the log, in the console and by ps.
+  if (values["join-user"].includes(":"))
+    refuse("join-user", "takes a name alone; put the password into --join-password-file");
+  if (values.join.length === 0) return undefined;
+  const passwordFile = values["join-password-file"] || undefined;
+  const [user = "", ...rest] = (values["join-user"] || (environment["ETCDCTL_USER"] ?? "")).split(":");
+  if (user === "" && passwordFile !== undefined)
+    refuse("join-password-file", "goes together with --join-user");
+  const password = rest.length > 0 ? rest.join(":") : environment["ETCDCTL_PASSWORD"];
+  return user === "" ? undefined : { user, password, passwordFile };
 }
 
 /** The settings for DNS discovery. Throws when the members are also listed in another flag. */

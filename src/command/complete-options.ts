@@ -2,7 +2,7 @@
 import { isIP } from "node:net";
 import { quotaBytesDefault } from "../limits";
 import { readBackupSettings } from "./backup-settings";
-import { BeginningProblems, readBeginning, readJoinTls } from "./beginning";
+import { BeginningProblems, readBeginning, readJoinLogin, readJoinTls } from "./beginning";
 import { formatDurationMs } from "./duration";
 import { withoutRepetition } from "./endpoint";
 import { isUnspecified } from "../server-options";
@@ -155,6 +155,7 @@ export function buildOptions(
       : undefined,
     ...beginning,
     joinTls,
+    joinLogin: readJoinLogin(values, environment, refuse),
     beginningProblem: problems.first,
     initialClusterToken: values["initial-cluster-token"],
     initialClusterState: values["initial-cluster-state"],

@@ -474,6 +474,12 @@ const flags = {
     "",
     "client URLs of a running cluster: a member without data adds itself there and catches up; with data, no effect",
   ),
+  "join-user": clustering(text, "", "with --join: a user with the role root; ETCDCTL_USER by default"),
+  "join-password-file": clustering(
+    text,
+    "",
+    "with --join: file with that user's password; ETCDCTL_PASSWORD by default",
+  ),
   "join-as-learner": clustering(
     boolean,
     "false",

@@ -93,6 +93,7 @@ test("without anything said, a member serves etcd's ports with etcd's defaults f
     corsOrigins: undefined,
     hostWhitelist: undefined,
     adminTokenFile: undefined,
+    joinLogin: undefined,
     auditLog: "default",
     auditLogRotation: {
       maxSizeBytes: 10 * 1024 ** 2,

@@ -13,7 +13,7 @@ import { systemClock, systemRng } from "../member/system";
 import { names, serviceRecords } from "../client/names";
 import { type Metrics } from "../metrics/metrics";
 import { askPeers, type BeginningIo } from "../start/beginning";
-import { callMember } from "../client/grpc-call";
+import { callsAs } from "../start/join-login";
 import { discoverMembers } from "../start/discovery";
 import type { PeerPages, PeerTransport } from "../transport/peer/options";
 import { createPeers } from "../transport/peer/peers";
@@ -100,7 +100,7 @@ export function beginningIo(options: ServerOptions, log: Logger, disk: Disk): Be
     disk,
     addresses,
     findInitialCluster,
-    call: (url, method, request, timeoutMs) => callMember(url, method, request, timeoutMs, joinTls),
+    call: callsAs(options.joinLogin, joinTls),
     askPeers: (urls, timeoutMs) => askPeers(urls, timeoutMs, peerTls),
     pause: (durationMs) => new Promise((resolve) => void systemClock.after(durationMs, resolve)),
     waiting: (reason, fields) =>

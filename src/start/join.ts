@@ -60,6 +60,8 @@ const temporaryErrors: ReadonlySet<string> = new Set<string>(
       "notCapable",
       "requestTooManyRequests",
       "notSupportedForLearner",
+      "authOldRevision",
+      "tooManyLogins",
     ] as const
   ).map((name) => refusals[name].text),
 );
@@ -166,7 +168,9 @@ export async function listMembers(url: string, io: Pick<JoinIo, "call">, timeout
 /** While authentication is on, only a user with the role root may add members. */
 function adviceOn({ message }: StoreError): string {
   const needsRoot = message === refusals.userEmpty.text || message === refusals.permissionDenied.text;
-  return needsRoot ? "; add this member with etcdctl --user root member add, and start it as that says" : "";
+  return needsRoot
+    ? "; name a user with the role root in --join-user, and its password in --join-password-file"
+    : "";
 }
 
 function isTemporary({ code, message }: StoreError): boolean {

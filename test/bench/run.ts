@@ -84,8 +84,13 @@ async function sample(scenario: Scenario, subject: Subject, quick: boolean): Pro
     get lastStartMs() {
       return lastStartMs;
     },
-    async start(flags = []) {
-      const options = { dataDir: join(scratch, "data"), flags, readyTimeoutMs: 120_000 };
+    async start(flags = [], port) {
+      const options = {
+        dataDir: join(scratch, "data"),
+        flags,
+        readyTimeoutMs: 120_000,
+        ...(port && { port }),
+      };
       const beginMs = performance.now();
       const server = await (kind === "etcd"
         ? startEtcd({ ...options, fsync: true })

@@ -14,6 +14,7 @@ import {
 } from "../../src/proto/gen/etcd/rpc_pb";
 import type { Cluster } from "../tools/cluster";
 import type { Server } from "../tools/server";
+import { accessScenarios } from "./access-scenarios";
 import { clusterScenarios } from "./cluster-scenarios";
 import { restScenarios } from "./rest-scenarios";
 import { type LoadResult, runBench, runH2load, targetOf } from "./load";
@@ -45,7 +46,7 @@ export interface Row {
 
 /** What a scenario may use: one kind of server on one data directory, started when it asks. */
 export interface Bench {
-  start(flags?: readonly string[]): Promise<Server>;
+  start(flags?: readonly string[], port?: number): Promise<Server>;
   /** Three members side by side, each syncing its log. */
   startCluster(flags?: readonly string[]): Promise<Cluster>;
   /** Time from the process's start until it serves, in milliseconds. */
@@ -330,6 +331,7 @@ export const scenarios: readonly Scenario[] = [
     run: compactionCycles,
   },
   ...restScenarios,
+  ...accessScenarios,
   ...clusterScenarios,
 ];
 

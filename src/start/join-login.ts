@@ -1,0 +1,43 @@
+/** Logs in for the calls of `--join`, which need the role root while authentication is on. */
+import { readFileSync } from "node:fs";
+import { create } from "@bufbuild/protobuf";
+import { callMember } from "../client/grpc-call";
+import type { ClientTls } from "../client/tls";
+import { messageOf, refusals } from "../errors";
+import { Auth, AuthenticateRequestSchema } from "../proto/gen/etcd/rpc_pb";
+import { readSavedText } from "../saved-text";
+import type { JoinLogin } from "../server-options";
+import type { JoinIo } from "./join";
+
+/** Each call logs in anew, because joining may wait for longer than a token lives. */
+export function callsAs(login: JoinLogin | undefined, tls: ClientTls): JoinIo["call"] {
+  let password: string | undefined;
+  return async (url, method, request, timeoutMs) => {
+    let token: string | undefined;
+    if (login !== undefined) {
+      // Read late and once: the file may be a pipe, and a member that has joined starts without it.
+      password ??= passwordOf(login);
+      const credentials = create(AuthenticateRequestSchema, { name: login.user, password });
+      try {
+        ({ token } = await callMember(url, Auth.method.authenticate, credentials, timeoutMs, tls));
+      } catch (error) {
+        if (messageOf(error) !== refusals.authNotEnabled.text) throw error;
+      }
+    }
+    return callMember(url, method, request, timeoutMs, tls, token);
+  };
+}
+
+function passwordOf({ user, password, passwordFile }: JoinLogin): string {
+  if (passwordFile === undefined) {
+    if (password !== undefined) return password;
+    throw new Error(
+      `--join needs the password of ${user}: give --join-password-file, or set ETCDCTL_PASSWORD`,
+    );
+  }
+  try {
+    return readSavedText(readFileSync(passwordFile)).replace(/[\r\n]+$/, "");
+  } catch (error) {
+    throw new Error(`--join-password-file: ${passwordFile}: ${messageOf(error)}`, { cause: error });
+  }
+}
