@@ -40,6 +40,10 @@ export class KeyIndex {
 
   /** Returns the entry of a key. `insert`, `remove` and `adjustLive` then work on this key. */
   find(key: string): KeyEntry | undefined {
+    // A guarded write looks for its key twice.
+    const last = this.#leaves[this.#leafAt];
+    if (last !== undefined && this.#slotAt < last.keys.length && last.keys[this.#slotAt] === key)
+      return last.entries[this.#slotAt];
     this.#leafAt = this.#leafOf(key);
     const leaf = this.#leaves[this.#leafAt]!;
     this.#slotAt = lowerBound(leaf.keys, key);

@@ -175,6 +175,7 @@ export class RangeRun implements SlicedRange {
   /** Reads the whole range at once. */
   all(): RangeSlice {
     this.#atOnce = true;
+    if (this.#phase === "emit" && this.#countKnown && !this.#plan.keysOnly) return this.#allNewest();
     const records: Uint8Array[] = [];
     for (;;) {
       const slice = this.next(Infinity, Infinity);
@@ -182,6 +183,16 @@ export class RangeRun implements SlicedRange {
       for (const record of slice.records) records.push(record);
       if (slice.done) return { ...slice, records };
     }
+  }
+
+  /** The usual list: newest values in key order. It needs none of the bookkeeping of slices. */
+  #allNewest(): RangeSlice {
+    const sequences: number[] = [];
+    const limit = this.#left;
+    this.#walk((_, entry) => !entry.live || sequences.push(entry.sequence) < limit);
+    const records = this.#read(sequences, Infinity);
+    this.#finish();
+    return { done: true, records, count: this.#count, more: this.#more };
   }
 
   #emitOrdered(records: Uint8Array[], keysMax: number, bytesMax: number): void {

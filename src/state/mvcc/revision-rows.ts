@@ -1,6 +1,7 @@
 /** The rows of the revisions table: appended once, read by sequence number, removed by compaction. */
 import type { Statement } from "bun:sqlite";
 import type { Revision } from "../../ids";
+import { emptyBytes } from "../../bytes";
 import { open, plainKeyId, seal, sealOverheadBytes } from "../../seal";
 import { DamagedStateError } from "../damage";
 import type { RowValues } from "../kept-writes";
@@ -124,12 +125,12 @@ export class RevisionRows {
    * are read often.
    */
   readMany(sequences: readonly number[], keep: boolean): Uint8Array[] {
-    const records: Uint8Array[] = Array.from({ length: sequences.length });
+    const records: Uint8Array[] = [];
     const missing: number[] = [];
     for (let at = 0; at < sequences.length; at++) {
       const cached = this.#cache.get(sequences[at]!);
       if (cached === undefined) missing.push(at);
-      else records[at] = cached;
+      records.push(cached ?? emptyBytes);
     }
     let at = 0;
     if (missing.length >= batchRows) this.#journal.read();
