@@ -95,7 +95,9 @@ export class RestApi {
       app.route(method, route, ({ request }) => this.#answer(operation, exchangeOf(request)), {
         config: {},
         transform: async (context) => {
-          context.body = await this.#read(operation, exchangeOf(context.request));
+          const exchange = exchangeOf(context.request);
+          await this.#read(operation, exchange);
+          context.body = exchange.body;
         },
         ...(body?.kind === "json" ? { body: bodyCheck(body.schema) } : {}),
       });
@@ -152,8 +154,8 @@ export class RestApi {
     return headers["allow"]?.split(", ") ?? [];
   }
 
-  /** Lets a request in, and reads it; answers its body. */
-  async #read(operation: Operation, exchange: Exchange): Promise<unknown> {
+  /** Lets a request in, and reads it. */
+  #read(operation: Operation, exchange: Exchange): Promise<void> {
     exchange.operation = operation;
     if (this.#stopping) throw new Problem("unavailable", "The server stops.");
     this.#admission.admit(operation.rules, exchange.caller, exchange.isSerializable(operation));
@@ -161,8 +163,7 @@ export class RestApi {
       throw new Problem("too-many-requests", "Too many requests are being answered.");
     }
     this.#open.add(exchange);
-    await exchange.read(operation, this.#options.requestBytesMax ?? requestBytesMaxDefault);
-    return exchange.body;
+    return exchange.read(operation, this.#options.requestBytesMax ?? requestBytesMaxDefault);
   }
 
   async #answer(operation: Operation, exchange: Exchange): Promise<Answer> {

@@ -11,7 +11,7 @@ import {
   CompareSchema,
   DeleteRangeRequestSchema,
   KV,
-  PutRequestSchema,
+  type PutRequest,
   RangeRequestSchema,
   type RequestOp,
   RequestOpSchema,
@@ -244,7 +244,15 @@ async function put(
   const conditions = conditionsOf(request);
   const conditional = conditions.ifMatch !== undefined || conditions.ifNoneMatch !== undefined;
   const key = request.tail;
-  const message = create(PutRequestSchema, { key, value: request.body, lease, ignoreLease, prevKv: prev });
+  const message: PutRequest = {
+    $typeName: "etcdserverpb.PutRequest",
+    key,
+    value: request.body,
+    lease,
+    prevKv: prev,
+    ignoreValue: false,
+    ignoreLease,
+  };
   if (!conditional && !ignoreLease && !prev) {
     const { revision, version } = await kv.putVersion(message, request.call(KV.method.put));
     // This put created the revision, so it is the key's mod revision. If this is the key's first version,

@@ -12,7 +12,7 @@ export interface RawTarget {
 
 /** Splits a request target, which may also be an absolute URL. Undefined when it has no path. */
 export function rawTarget(target: string): RawTarget | undefined {
-  const absolute = /^https?:\/\/[^/?#]*/i.exec(target);
+  const absolute = target.startsWith("/") ? null : /^https?:\/\/[^/?#]*/i.exec(target);
   const origin = absolute === null ? target : target.slice(absolute[0].length) || "/";
   if (!origin.startsWith("/")) return undefined;
   const mark = origin.indexOf("?");
@@ -49,7 +49,7 @@ export function percentDecode(text: string, plusIsSpace: boolean): Uint8Array | 
     }
     bytes[length++] = code;
   }
-  return bytes.subarray(0, length);
+  return length === bytes.length ? bytes : bytes.subarray(0, length);
 }
 
 /**

@@ -9,6 +9,7 @@ export interface LaneAnswer {
   readonly body?: string | Uint8Array | undefined;
 }
 
+const unprintable = /[^\t\x20-\x7e]/;
 const statusLines = new Map<number, string>();
 let dateSecond = -1;
 let dateLine = "";
@@ -39,7 +40,7 @@ export function answerBytes({ status, headers, body }: LaneAnswer, close: boolea
   for (const name in headers) {
     const value = headers[name]!;
     // If a value could contain a line end, whoever chose the value could write the rest of the answer.
-    assert(/^[\t\x20-\x7e]*$/.test(value), "a response header holds a control character");
+    assert(!unprintable.test(value), "a response header holds a control character");
     if (name !== "connection") head += `${name}: ${value}\r\n`;
   }
   head += date();

@@ -177,7 +177,7 @@ class LaneConnection {
     lane.pendingBytes -= end;
     this.#busy = true;
     lane.deadlines.set(socket, Infinity);
-    void this.#serve(head, bytes.subarray(head.end, end));
+    void this.#serve(head, end === head.end ? nothing : bytes.subarray(head.end, end));
   }
 
   #takes({ method, target, block }: RequestHead): boolean {
