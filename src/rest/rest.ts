@@ -57,6 +57,17 @@ function routeOf({ path, tail }: Operation): string {
   return tail === undefined ? path.replace(/\{(\w+)\}/g, ":$1") : path.replace(/\{.*/, "*");
 }
 
+/**
+ * The operations on single keys, by method. They need neither a router nor a check of their body, and take
+ * their steps without Elysia, which saves a tenth of their processor time.
+ */
+const keyOperations: ReadonlyMap<string, Operation> = new Map(
+  operations
+    .filter((operation) => routeOf(operation) === "/kv/*")
+    .map((operation) => [operation.method, operation]),
+);
+const keyPath = `${basePath}/kv/`;
+
 function onlyReads({ method }: PlainRequest): boolean {
   return method === "GET" || method === "HEAD";
 }
@@ -128,7 +139,19 @@ export class RestApi {
    */
   async ask(plain: PlainRequest, callerOf: () => Caller = () => nobody): Promise<Answer> {
     const exchange = new Exchange(plain, this.#requestId(plain), callerOf);
-    const answer = (await this.#app.fetch(exchange as unknown as Request)) as unknown as Answer;
+    const ofKey = plain.target.startsWith(keyPath) ? keyOperations.get(exchange.method) : undefined;
+    let answer: Answer;
+    if (ofKey === undefined)
+      answer = (await this.#app.fetch(exchange as unknown as Request)) as unknown as Answer;
+    else {
+      try {
+        exchange.caller = callerOf();
+        await this.#read(ofKey, exchange);
+        answer = await this.#answer(ofKey, exchange);
+      } catch (error) {
+        answer = this.#refusal(exchange, error);
+      }
+    }
     if (!exchange.streaming) {
       this.#open.delete(exchange);
       const { operation, trace } = exchange;

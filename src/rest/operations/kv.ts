@@ -196,20 +196,20 @@ const valueHeaders = {
   "x-content-type-options": "nosniff",
 } as const;
 
+/** A copy of this costs less than a new message. */
+const emptyRange = create(RangeRequestSchema);
+
 async function get(
   request: RestRequest<unknown, { revision: bigint; time: number; serializable: boolean }, unknown>,
   services: ApiServices,
 ): Promise<Answer> {
   const conditions = conditionsOf(request);
   const call = request.call();
-  const answer = await services.kv.getKey(
-    create(RangeRequestSchema, {
-      key: request.tail,
-      revision: await revisionOf(request.query, services, call),
-      serializable: request.query.serializable ?? false,
-    }),
-    call,
-  );
+  const range = { ...emptyRange };
+  range.key = request.tail;
+  range.revision = await revisionOf(request.query, services, call);
+  range.serializable = request.query.serializable ?? false;
+  const answer = await services.kv.getKey(range, call);
   const revision = BigInt(answer.revision);
   const found = answer.kv;
   const { ifMatch, ifNoneMatch } = conditions;
@@ -227,7 +227,7 @@ async function get(
   if (ifNoneMatch !== undefined && matches(ifNoneMatch, found.modRevision)) {
     return { status: 304, headers: { ...headers, "cache-control": "no-cache" } };
   }
-  return { status: 200, headers: { ...valueHeaders, ...headers }, body: found.value };
+  return { status: 200, headers: Object.assign(headers, valueHeaders), body: found.value };
 }
 
 interface PutQuery {
