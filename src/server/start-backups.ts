@@ -1,4 +1,4 @@
-/** Starts scheduled backups with their metrics, and applies the flags that set the schedule. */
+/** Starts scheduled backups with their metrics. */
 import type { Logger } from "../log";
 import type { Member } from "../member/member";
 import { systemClock } from "../member/system";
@@ -9,7 +9,6 @@ import { Backups } from "../service/backups/backups";
 
 export function startBackups(member: Member, options: ServerOptions, log: Logger, metrics: Metrics): Backups {
   const count = showBackups(metrics, () => backups.local().destinations);
-  const backups: Backups = new Backups({ member, clock: systemClock, log, count }, options.s3);
-  if (options.backupSchedule !== undefined) void backups.applyFlags(options.backupSchedule);
+  const backups: Backups = new Backups({ member, clock: systemClock, log, count }, options);
   return backups;
 }

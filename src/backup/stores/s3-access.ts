@@ -34,6 +34,10 @@ export function readS3Access(settings: S3Settings, environment: Variables): S3Ac
         : "S3 needs credentials: give --s3-credentials-file, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
     );
   }
+  // Bun's client would send this token, which belongs to other keys and maybe to another server.
+  const stray = ["S3_SESSION_TOKEN", "AWS_SESSION_TOKEN"].find((name) => environment[name]);
+  if (sessionToken === "" && stray !== undefined)
+    throw new BackupError("invalid", `${stray} does not belong to the S3 credentials in use; unset it`);
   return {
     endpoint: parseS3Endpoint(endpoint || `https://s3.${region}.amazonaws.com`),
     region,

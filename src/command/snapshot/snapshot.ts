@@ -5,6 +5,7 @@ import { parseClientEndpoints } from "../client-endpoints";
 import { type ClientTlsFlags, clientTlsFlags, ClientTlsSettings } from "../client-tls";
 import { BadValue } from "../flag-types";
 import { readTokenFile } from "../token-file";
+import { addBackupCommands, type BackupFlags, isDestination, restoreBackup } from "./backups";
 import { checkSnapshot, type SnapshotFacts } from "./file";
 import { addMemberFlags, type MemberFlags, newMemberOf } from "./member-flags";
 import { type OutputFlags, print, runProgram, tell, withOutputFlags, withProgress } from "./output";
@@ -66,6 +67,7 @@ export async function runSnapshot(argv: readonly string[]): Promise<number> {
     .option(...skipHashCheck)
     .action(runRestore);
   addMemberFlags(restoring);
+  addBackupCommands(program, restoring);
   return runProgram(program, argv);
 }
 
@@ -119,7 +121,8 @@ async function runVerify(file: string, flags: FileFlags & { readonly workDir: st
   print(flags, await withProgress(flags, (report) => verify(file, flags.workDir, report, flags)));
 }
 
-async function runRestore(file: string, flags: FileFlags & MemberFlags): Promise<void> {
+async function runRestore(file: string, flags: FileFlags & MemberFlags & BackupFlags): Promise<void> {
+  if (isDestination(file, flags)) return restoreBackup(file, flags);
   const options = { ...newMemberOf(flags), file, skipHashCheck: flags.skipHashCheck };
   print(flags, await withProgress(flags, (report) => restore(options, report)));
 }

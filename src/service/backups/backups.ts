@@ -9,7 +9,7 @@ import type { RestorePlan, RestorePoint } from "../../backup/restore-plan";
 import { BadSchedule, checkSchedule, type ScheduleInput } from "../../backup/schedule";
 import { GrpcCode, isRefusal, messageOf, refuse, StoreError } from "../../errors";
 import type { Revision } from "../../ids";
-import type { BackupSchedule, S3Settings } from "../../server-options";
+import type { BackupSchedule, ServerOptions } from "../../server-options";
 import type { JobContext } from "../jobs";
 import { RecordService } from "../records";
 import { type Activity, answerAsLeader, askLeader } from "./leader-calls";
@@ -43,7 +43,7 @@ export class Backups {
 
   constructor(
     private readonly parts: SchedulerParts,
-    private readonly s3: S3Settings,
+    private readonly options: Pick<ServerOptions, "backupSchedule" | "s3">,
   ) {
     const { member, log } = parts;
     this.#records = new RecordService(member);
@@ -57,8 +57,11 @@ export class Backups {
         (error: unknown) => log.error("cannot follow the backup schedule", { error: messageOf(error) }),
       );
     };
-    this.#records.onChange(follow);
-    follow();
+    // The flags come first: a restored copy that is told "off" must not write to the old destinations.
+    void this.#applyFlags().then(() => {
+      this.#records.onChange(follow);
+      follow();
+    });
   }
 
   /** What this member knows without asking. */
@@ -116,7 +119,9 @@ export class Backups {
    * Sets the schedule unless the same flags have set it before, so that a restart does not undo a change
    * through REST or console. Tries until the cluster accepts it. Never rejects.
    */
-  async applyFlags(wanted: BackupSchedule | "off"): Promise<void> {
+  async #applyFlags(): Promise<void> {
+    const wanted = this.options.backupSchedule;
+    if (wanted === undefined) return;
     const { member, log } = this.parts;
     const schedule = wanted === "off" ? undefined : wanted;
     const flags = JSON.stringify(wanted);
@@ -217,7 +222,7 @@ export class Backups {
 
   async #loadDestinations(): Promise<Destinations> {
     const loaded = await import("../../backup/destinations");
-    return (this.#destinations ??= new loaded.Destinations(this.s3));
+    return (this.#destinations ??= new loaded.Destinations(this.options.s3));
   }
 
   async #loadScheduler(): Promise<Scheduler> {

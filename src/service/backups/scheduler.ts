@@ -13,7 +13,7 @@ import { hex16 } from "../../ids";
 import type { Logger } from "../../log";
 import type { Member } from "../../member/member";
 import type { CancelTimer, Clock } from "../../ports";
-import { backupProgressKind } from "../../state/record-table";
+import { backupProgressKind, recordLimits } from "../../state/record-table";
 import { RecordService } from "../records";
 import { type Activity, type Ask, askLeader } from "./leader-calls";
 
@@ -159,6 +159,7 @@ export class Scheduler {
       async save(progress) {
         if (!leader.isCurrent()) throw refuse("leaderChanged");
         const version = state.records.get(backupProgressKind, destination)?.version ?? 0;
+        if (version === 0) await forgetOldDestination(member);
         const text = JSON.stringify(progress);
         await new RecordService(member).put(
           backupProgressKind,
@@ -173,4 +174,16 @@ export class Scheduler {
     };
     return leader;
   }
+}
+
+/** A destination that returns to the schedule continues its series, so its record stays while there is room. */
+async function forgetOldDestination(member: Member): Promise<void> {
+  const { records } = member.state;
+  if (records.count(backupProgressKind) < recordLimits.perKind) return;
+  const used = storedSchedule(records)?.schedule?.to ?? [];
+  const [oldest] = records
+    .list(backupProgressKind)
+    .filter(({ name }) => !used.includes(name))
+    .sort((a, b) => a.version - b.version);
+  await new RecordService(member).delete(backupProgressKind, oldest!.name, { caller: thisMember });
 }

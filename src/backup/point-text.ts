@@ -1,0 +1,20 @@
+/** Reads the moment or revision that somebody wants to restore. */
+import { BackupError } from "./backup-error";
+
+/** RFC 3339, where seconds may be missing. The zone may not: a guess could be hours off. */
+export function parseMoment(text: string): number {
+  const [, day, time, zone] =
+    /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:[.,]\d{1,9})?)?) ?(Z|UTC|[+-]\d\d:?\d\d)$/.exec(
+      text.trim().toUpperCase(),
+    ) ?? [];
+  const timeMs = Date.parse(`${day}T${time?.replace(",", ".")}${zone?.replace("UTC", "Z")}`);
+  // The parser takes 30 February for a day in March.
+  if (day !== undefined && !Number.isNaN(timeMs) && new Date(day).toISOString().startsWith(day))
+    return timeMs;
+  throw new BackupError("invalid", `"${text}" is not a time with its zone, such as 2030-01-02T03:04:05Z`);
+}
+
+export function parseRevision(text: string): number {
+  if (/^[1-9]\d*$/.test(text) && Number.isSafeInteger(Number(text))) return Number(text);
+  throw new BackupError("invalid", `"${text}" is not a revision, which is a whole number from 1 on`);
+}

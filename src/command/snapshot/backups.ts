@@ -1,0 +1,154 @@
+/** The subcommands of `keelson snapshot` that read scheduled backups from a folder or a bucket. */
+import { existsSync, statSync } from "node:fs";
+import { dirname } from "node:path";
+import { type Command, Option } from "commander";
+import { BackupError } from "../../backup/backup-error";
+import { fromWorkingDirectory, isUrl } from "../../backup/destination";
+import { Destinations } from "../../backup/destinations";
+import { fetchSnapshot } from "../../backup/fetch";
+import { listingJson } from "../../backup/json";
+import { parseMoment, parseRevision } from "../../backup/point-text";
+import { buildDatabase } from "../../backup/replay";
+import { BadUsage } from "../bad-usage";
+import { type MemberFlags, newMemberOf } from "./member-flags";
+import { type OutputFlags, print, tell, withOutputFlags, withProgress } from "./output";
+import { makeDataDirectory } from "./restore";
+
+export interface BackupFlags extends OutputFlags {
+  readonly s3Endpoint?: string;
+  readonly s3Region?: string;
+  readonly s3CredentialsFile?: string;
+  readonly backup?: string;
+  readonly toRevision?: number;
+  readonly toTime?: number;
+  readonly series?: string;
+}
+
+/** Adds `list` and `fetch`, and the options with which `restore` reads a destination. */
+export function addBackupCommands(program: Command, restoring: Command): void {
+  const listing = withOutputFlags(program.command("list <destination>"))
+    .description("show the backups in a folder or s3://bucket/prefix, and the moments that can be restored")
+    .action(runList);
+  const fetching = withOutputFlags(program.command("fetch <destination> <file>"))
+    .description("make a snapshot file of a backup, a revision or a moment; by default the newest")
+    .action(runFetch);
+  for (const command of [restoring, fetching]) {
+    command
+      .optionsGroup("From a folder of backups or s3://bucket/prefix:")
+      .addOption(
+        new Option("--backup <name>", "this backup, without the log after it").conflicts([
+          "toRevision",
+          "toTime",
+        ]),
+      )
+      .addOption(
+        parsed("--to-revision <number>", "the store at this revision", parseRevision).conflicts("toTime"),
+      )
+      .addOption(
+        parsed("--to-time <time>", "the store at this moment, such as 2030-01-02T03:04:05Z", parseMoment),
+      )
+      .option("--series <id>", "whose backups, if those of several clusters are there");
+  }
+  for (const command of [restoring, fetching, listing]) {
+    command
+      .addOption(
+        new Option("--s3-endpoint <url>", "unless given, AWS_ENDPOINT_URL or Amazon's").env(
+          "KEELSON_S3_ENDPOINT",
+        ),
+      )
+      .addOption(
+        new Option("--s3-region <region>", "unless given, AWS_REGION or us-east-1").env("KEELSON_S3_REGION"),
+      )
+      .addOption(
+        new Option(
+          "--s3-credentials-file <path>",
+          "unless given, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
+        ).env("KEELSON_S3_CREDENTIALS_FILE"),
+      );
+  }
+}
+
+function parsed(flags: string, description: string, parse: (text: string) => number): Option {
+  const option = new Option(flags, description);
+  return option.argParser((text) => {
+    try {
+      return parse(text);
+    } catch (error) {
+      throw error instanceof BackupError ? new BadUsage(`${option.long}: ${error.message}`) : error;
+    }
+  });
+}
+
+/** Whether `restore` is to read a destination, and not one file. */
+export function isDestination(source: string, { backup, toRevision, toTime, series }: BackupFlags): boolean {
+  return isUrl(source) || isFolder(source) || (backup ?? toRevision ?? toTime ?? series) !== undefined;
+}
+
+function isFolder(path: string): boolean {
+  return existsSync(path) && statSync(path).isDirectory();
+}
+
+function open(source: string, flags: BackupFlags) {
+  if (!isUrl(source) && !isFolder(source))
+    throw new BackupError("missing", `${source} is no folder; name what the schedule has in --backup-to`);
+  const { s3Endpoint: endpoint, s3Region: region, s3CredentialsFile: credentialsFile } = flags;
+  return {
+    destination: fromWorkingDirectory(source),
+    destinations: new Destinations({ endpoint, region, credentialsFile }),
+  };
+}
+
+async function planOf(source: string, flags: BackupFlags) {
+  const { destination, destinations } = open(source, flags);
+  const { backup, toRevision: revision, toTime: timeMs, series } = flags;
+  const plan = await destinations.plan(destination, {
+    name: backup?.replace(/\.db$/, ""),
+    revision,
+    timeMs,
+    series,
+  });
+  return { plan, store: destinations.catalog(destination).store };
+}
+
+export async function restoreBackup(source: string, flags: BackupFlags & MemberFlags): Promise<void> {
+  const member = newMemberOf(flags);
+  const { plan, store } = await planOf(source, flags);
+  const { name: backup, sha256, alarms } = plan.backup;
+  let reachedRevision = 0;
+  const restored = await withProgress(flags, (report) =>
+    makeDataDirectory(member, async (path) => {
+      const { revision, appliedIndex } = await buildDatabase(store, plan, path, report);
+      reachedRevision = revision;
+      // Members that were restored to different entries must not form one cluster.
+      return { sha256: Bun.SHA256.hash(`${sha256} ${appliedIndex}`, "hex"), alarms: alarms.length };
+    }),
+  );
+  print(flags, { ...restored, backup, reachedRevision });
+}
+
+async function runFetch(source: string, file: string, flags: BackupFlags): Promise<void> {
+  if (existsSync(file)) throw new BackupError("invalid", `${file} exists already; name a new file`);
+  if (!isFolder(dirname(file))) throw new BackupError("invalid", `the folder of ${file} does not exist`);
+  const { plan, store } = await planOf(source, flags);
+  const revision = await withProgress(flags, (report) => fetchSnapshot(store, plan, file, report));
+  print(flags, { file, backup: plan.backup.name, revision, bytes: statSync(file).size });
+}
+
+async function runList(source: string, flags: BackupFlags): Promise<void> {
+  const { destination, destinations } = open(source, flags);
+  const listing = listingJson(destination, await destinations.list(destination));
+  if (flags.writeOut === "json") return print(flags, listing);
+  for (const problem of listing.problems) tell("keelson snapshot", problem);
+  if (listing.backups.length === 0) return tell("keelson snapshot", `${destination} holds no backups`);
+  const row = (name: string, series: string, taken: string, revision: string, bytes: string): string =>
+    `${name.padEnd(34)}${series.padEnd(10)}${taken.padEnd(24)} ${revision.padStart(12)} ${bytes.padStart(12)}\n`;
+  const lines = [
+    row("BACKUP", "SERIES", "TAKEN", "REVISION", "BYTES"),
+    ...listing.backups.map((one) => row(one.name, one.series, one.takenAt, one.revision, one.bytes)),
+    ...listing.spans.map(
+      ({ series, from, until, fromRevision, untilRevision }) =>
+        `series ${series}: any moment from ${from} to ${until}, revisions ${fromRevision} to ${untilRevision}\n`,
+    ),
+  ];
+  process.stdout.write(lines.join(""));
+}
