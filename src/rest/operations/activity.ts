@@ -2,7 +2,8 @@
 import { type Static, Type } from "@sinclair/typebox";
 import { fromBinaryString } from "../../bytes";
 import type { ActivityRow, ActivityView } from "../../service/status/activity/activity";
-import { type Subject, windowNames } from "../../service/status/activity/report";
+import type { Subject } from "../../service/status/activity/report";
+import { windowNames } from "../../service/status/activity/windows";
 import { json } from "../../transport/http/answer";
 import { byteField } from "../../transport/http/byte-fields";
 import { operation, type Operation } from "../operation";

@@ -13,11 +13,10 @@ import {
   type Row,
   type Subject,
   type TableName,
-  type WindowName,
-  windowsMs,
 } from "./report";
 import { type Sight, sightOf } from "./sight";
 import { addRow, byBusyTime, emptyRow, leading, slowest } from "./tally";
+import { type WindowName, windowsMs } from "./windows";
 
 const activityMethod = "activity";
 const Question = Type.Object({ windowMs: Type.Number({ minimum: 0 }) });

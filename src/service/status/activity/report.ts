@@ -108,14 +108,3 @@ export type Report = Readonly<Static<typeof ReportShape>>;
 /** The most rows of one list in a report. */
 export const reportRowsMax = 30;
 
-export const windowsMs = {
-  "10s": 10_000,
-  "1m": 60_000,
-  "5m": 300_000,
-  "15m": 900_000,
-  "1h": 3_600_000,
-  "6h": 21_600_000,
-  "24h": 86_400_000,
-} as const;
-export type WindowName = keyof typeof windowsMs;
-export const windowNames = Object.keys(windowsMs) as WindowName[];

@@ -1,0 +1,128 @@
+/** Asks the REST API of a cluster, at whichever endpoint answers. */
+import { connectionProblem } from "../../client/connection-problem";
+import { fetchServer } from "../../client/direct-fetch";
+import type { ClientOptions } from "../../client/grpc-client";
+import { messageOf } from "../../errors";
+import type { OverviewJson } from "../../rest/operations/overview";
+import { BadUsage } from "../bad-usage";
+import { basicAuthorization, type ConnectionFlags, readConnection, variableOf } from "../connection-flags";
+import { parseDurationMs } from "../duration";
+import { exitCodes, Failure } from "./program";
+import { milliseconds } from "./screen";
+
+export interface RemoteFlags extends ConnectionFlags {
+  readonly commandTimeout?: string;
+  readonly tokenFile?: string;
+}
+
+export interface Survey {
+  readonly overview: OverviewJson;
+  /** One line for each endpoint that gave no answer. */
+  readonly problems: readonly string[];
+}
+
+/** Reads a duration of a flag. Throws {@link BadUsage}. */
+export function durationMs(flag: string, text: string): number {
+  const ms = parseDurationMs(text);
+  if (ms !== undefined && ms > 0 && ms < 2 ** 31) return ms;
+  throw new BadUsage(`${flag}: "${text}" is not a duration such as 500ms or 2s`);
+}
+
+export const canWrite = ({ verdict }: OverviewJson): boolean => ["healthy", "slow", "at-risk", "degraded"].includes(verdict.kind);
+
+export class Remote {
+  /** The endpoint that answered last. */
+  #preferred: string | undefined;
+  readonly #closed = new AbortController();
+
+  private constructor(
+    readonly options: ClientOptions,
+    private readonly authorization: string | undefined,
+    private readonly timeoutMs: number,
+  ) {}
+
+  static async of(flags: RemoteFlags): Promise<Remote> {
+    const timeoutMs = durationMs("--command-timeout", flags.commandTimeout ?? variableOf("command-timeout", process.env)?.text ?? "5s");
+    const options = await readConnection(flags, process.env, (line) => process.stderr.write(`${line}\n`));
+    if (flags.tokenFile === undefined) return new Remote(options, basicAuthorization(options.login), timeoutMs);
+    const { readTokenFile } = await import("../token-file");
+    try {
+      return new Remote(options, `Bearer ${readTokenFile(flags.tokenFile, "--token-file")}`, timeoutMs);
+    } catch (error) {
+      throw new BadUsage(messageOf(error));
+    }
+  }
+
+  /** Ends the requests that are under way. */
+  close(): void {
+    this.#closed.abort();
+  }
+
+  /** Asks all endpoints. The view of one that can write counts, because another may be cut off. */
+  async survey(query = ""): Promise<Survey> {
+    const { endpoints } = this.options;
+    const results = await Promise.allSettled(endpoints.map((endpoint) => this.#ask<OverviewJson>(endpoint, `/overview${query}`)));
+    const views = results.map((result) => (result.status === "fulfilled" ? result.value : undefined));
+    const failures = results.flatMap((result) => (result.status === "rejected" ? [result.reason as Failure] : []));
+    const overview = views.find((view) => view && canWrite(view)) ?? views.find((view) => view);
+    if (overview === undefined) throw together(failures);
+    this.#preferred = endpoints[views.indexOf(overview)];
+    const strangers = views.flatMap((view, at) =>
+      view && view.clusterId !== overview.clusterId ? [`${endpoints[at]}: belongs to another cluster, ${view.clusterId}`] : [],
+    );
+    return { overview, problems: [...failures.map(({ message }) => message), ...strangers] };
+  }
+
+  /** Asks the endpoint that answered last, and then the others. */
+  async get<Answer>(path: string): Promise<Answer> {
+    const failures: Failure[] = [];
+    const { endpoints } = this.options;
+    for (const endpoint of new Set([this.#preferred ?? endpoints[0]!, ...endpoints])) {
+      try {
+        const answer = await this.#ask<Answer>(endpoint, path);
+        this.#preferred = endpoint;
+        return answer;
+      } catch (error) {
+        failures.push(error as Failure);
+      }
+    }
+    throw together(failures);
+  }
+
+  async #ask<Answer>(endpoint: string, path: string): Promise<Answer> {
+    const { authorization, timeoutMs } = this;
+    const signal = AbortSignal.any([AbortSignal.timeout(timeoutMs), this.#closed.signal]);
+    let response: Response;
+    let text: string;
+    try {
+      const headers = authorization === undefined ? {} : { authorization };
+      response = await fetchServer(endpoint, `/api/v1${path}`, { headers, signal, redirect: "manual" }, this.options.tls);
+      text = await response.text();
+    } catch (error) {
+      const problem = signal.aborted ? `no answer within ${milliseconds(timeoutMs)}` : connectionProblem(error, endpoint);
+      throw new Failure(`${endpoint}: ${problem}`, exitCodes.down);
+    }
+    const body = objectIn(text);
+    if (response.ok && Array.isArray(body["members"])) return body as Answer;
+    throw new Failure(`${endpoint}: ${refusalOf(response.status, body, text)}`, exitCodes.attention);
+  }
+}
+
+function together(failures: readonly Failure[]): Failure {
+  return new Failure(failures.map(({ message }) => message).join("; "), Math.min(...failures.map(({ exitCode }) => exitCode)));
+}
+
+function objectIn(text: string): Readonly<Record<string, unknown>> {
+  try {
+    return Object(JSON.parse(text)) as Record<string, unknown>;
+  } catch {
+    return {};
+  }
+}
+
+function refusalOf(status: number, { detail, type }: Readonly<Record<string, unknown>>, text: string): string {
+  if (text.startsWith("Client sent an HTTP request to an HTTPS")) return "the server wants TLS; write https:// and give --cacert";
+  if (typeof detail !== "string") return `this is not Keelson's REST API (HTTP ${status}); for etcd there is keelson ctl endpoint status`;
+  if (type === "urn:keelson:problem:not-found") return "this member runs an older Keelson, which does not have these figures";
+  return status === 401 || status === 403 ? `${detail} Log in with --user or --token-file.` : detail;
+}

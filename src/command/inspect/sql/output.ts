@@ -1,0 +1,68 @@
+/** Writes the rows of a query as they come, so that a million of them need no more memory than a few. */
+import { counted, jsonText, safe, screenFor, table } from "../screen";
+
+export type Value = string | number | bigint | Uint8Array | null;
+type Rows = Iterable<readonly Value[]>;
+
+/** A table is aligned for this many rows at a time. */
+const tableRowsMax = 1_000;
+const cellCharactersMax = 1_000;
+
+function plain(value: Value): string {
+  return typeof value === "string" || value instanceof Uint8Array ? safe(value) : String(value ?? "");
+}
+
+function csv(value: Value): string {
+  if (value instanceof Uint8Array) return `\\x${value.toHex()}`;
+  const text = process.stdout.isTTY ? plain(value) : String(value ?? "");
+  return value === "" || /[",\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
+}
+
+function json(value: Value): string {
+  return typeof value === "bigint" ? String(value) : jsonText(value instanceof Uint8Array ? { base64: value.toBase64() } : value);
+}
+
+/** Keeps both ends of a long value, which is all that a cell can show. */
+function cell(value: Value): string {
+  const isLong = (typeof value === "string" || value instanceof Uint8Array) && value.length > cellCharactersMax;
+  return isLong ? `${safe(value.slice(0, cellCharactersMax / 2))}…${safe(value.slice(-cellCharactersMax / 2))}` : plain(value);
+}
+
+function* tableText(names: readonly string[], rows: Rows): Generator<string> {
+  const screen = screenFor("table");
+  const numeric = names.map(() => true);
+  let page: string[][] = [];
+  let total = 0;
+  const aligned = (): string => {
+    const columns = names.map((name, at) => ({ head: safe(name), right: numeric[at]!, cell: (row: string[]) => row[at]! }));
+    return `${table(columns, page, screen).join("\n")}\n`;
+  };
+  for (const row of rows) {
+    if (page.length === tableRowsMax) {
+      yield aligned();
+      page = [];
+    }
+    row.forEach((value, at) => (numeric[at] &&= typeof value !== "string" && !(value instanceof Uint8Array)));
+    page.push(row.map(cell));
+    total++;
+  }
+  yield `${aligned()}${screen.paint("dim", counted(total, "row"))}\n`;
+}
+
+/** The text of a result, in pieces. */
+export function* resultText(form: string, names: readonly string[], rows: Rows): Generator<string> {
+  if (form === "table") yield* tableText(names, rows);
+  else if (form === "simple") for (const row of rows) yield `${row.map(plain).join("\t")}\n`;
+  else if (form === "csv") {
+    yield `${names.map(csv).join()}\n`;
+    for (const row of rows) yield `${row.map(csv).join()}\n`;
+  } else {
+    const labels = names.map(jsonText);
+    let before = "[";
+    for (const row of rows) {
+      yield `${before}{${row.map((value, at) => `${labels[at]}:${json(value)}`).join()}}`;
+      before = ",\n";
+    }
+    yield before === "[" ? "[]\n" : "]\n";
+  }
+}

@@ -1,0 +1,116 @@
+/** The command `keelson sql`: read-only SQL over a snapshot or a data directory. */
+import type { Database } from "bun:sqlite";
+import { statSync } from "node:fs";
+import { createInterface } from "node:readline";
+import { messageOf } from "../../../errors";
+import { readSavedText } from "../../../saved-text";
+import { half, type Progress, snapshotToDatabase } from "../../../storage/snapshot-file";
+import { BadUsage } from "../../bad-usage";
+import { exitCodes, program, runProgram } from "../program";
+import { withProgress } from "../progress";
+import { print, safe } from "../screen";
+import { copyDatabase, databasesIn, openTemporary, walHeaderOf } from "../stored-state";
+import { resultText, type Value } from "./output";
+import { statementsOf } from "./statements";
+import { addViews } from "./views";
+
+const viewHelp = `Views:
+  keys      key, value, size, create_revision, mod_revision, version, lease, time
+  history   type (put or delete) and the same, for every stored version
+  leases    id, ttl, keys
+  members   id, name, learner, peer_urls, client_urls
+  store     revision, compacted_revision, applied_index, keys
+Keys and values are text, or blobs if they are not. Times are in UTC.
+prefix(key, 2) is the first two levels of a key. The dialect is SQLite's.
+`;
+const details = `
+${viewHelp}
+Examples:
+  keelson sql backup.db "SELECT prefix(key, 2), sum(size) FROM keys GROUP BY 1"
+  keelson sql default.keelson "SELECT time, value FROM history WHERE key = 'a'"
+  keelson sql backup.db -w csv "SELECT key, value FROM keys" > keys.csv
+  keelson sql backup.db
+`;
+const pieceCharacters = 64 * 1024;
+
+async function openSource(path: string, skipHashCheck: boolean, progress: Progress) {
+  const stats = statSync(path, { throwIfNoEntry: false });
+  if (stats === undefined) throw new Error(`there is no file or folder ${path}`);
+  const stored = stats.isDirectory() ? databasesIn(path).at(-1) : undefined;
+  const database = await openTemporary((to) => {
+    if (stored === undefined) snapshotToDatabase(path, to, half(progress, 0), { skipHashCheck });
+    else copyDatabase(stored, to);
+  });
+  const revision = addViews(database, half(progress, 1));
+  return { database, revision, mayLag: stored !== undefined && walHeaderOf(stored) !== undefined };
+}
+
+/** Runs one statement. False when the reader of the output has gone. */
+async function answer(database: Database, sql: string, form: string): Promise<boolean> {
+  if (!/^(?:select|with|values|explain(?:\s+query\s+plan)?\s+(?:select|with))\b/i.test(sql)) {
+    throw new Error(`"${sql.split(/\s/, 1)[0]}" begins no query; this command only reads, with SELECT or WITH`);
+  }
+  try {
+    database.prepare(sql).finalize();
+  } catch (error) {
+    const hint = /^no such (?:table|column)/.test(messageOf(error)) ? "; keelson sql --help lists views and columns" : "";
+    throw new Error(messageOf(error) + hint, { cause: error });
+  }
+  // As a subquery, columns of the same name get different ones, so that none is lost in a row's object.
+  using statement = database.prepare<Record<string, Value>, []>(/^explain/i.test(sql) ? sql : `SELECT * FROM (${sql})`);
+  const names = statement.safeIntegers(true).columnNames;
+  const rows = Iterator.from(statement.iterate()).map((row) => names.map((name) => row[name]!));
+  let text = "";
+  for (const piece of resultText(form, names, rows)) {
+    text += piece;
+    if (text.length < pieceCharacters) continue;
+    if (!(await print(text))) return false;
+    text = "";
+  }
+  return print(text);
+}
+
+async function converse(database: Database, form: string): Promise<void> {
+  const lines = createInterface({ input: process.stdin, output: process.stderr, prompt: "sql> " });
+  let typed = "";
+  lines.prompt();
+  for await (const line of lines) {
+    if (typed === "" && /^[.\\]?(?:q|quit|exit);?$/.test(line.trim())) break;
+    if (typed === "" && /^(?:[.\\]|help)/.test(line)) process.stderr.write(viewHelp);
+    else typed += `${line}\n`;
+    const { complete, rest } = statementsOf(typed);
+    if (rest === "") {
+      typed = "";
+      // Lets Ctrl+C end a query that takes too long.
+      process.stdin.setRawMode(false);
+      for (const sql of complete) await answer(database, sql, form).catch((error) => process.stderr.write(`${safe(messageOf(error))}\n`));
+      process.stdin.setRawMode(lines.terminal);
+    }
+    lines.setPrompt(typed === "" ? "sql> " : "...> ");
+    lines.prompt();
+  }
+  lines.close();
+}
+
+export function runSql(words: readonly string[]): Promise<number> {
+  const command = program("sql", "Runs read-only SQL over a snapshot of Keelson or etcd, or a data directory.", details, ["table", "simple", "csv", "json"])
+    .argument("<file-or-folder>", "it is copied to TMPDIR, and never changed")
+    .argument("[query]", "default: standard input, with a prompt on a terminal")
+    .option("--skip-hash-check", "accept a file without a SHA-256, such as etcd's member/snap/db");
+  return runProgram(command, words, exitCodes.attention, async (form) => {
+    const [path = "", given] = command.args;
+    const text = given ?? (process.stdin.isTTY ? undefined : readSavedText(await Bun.stdin.bytes()));
+    const { complete, rest } = statementsOf(text ?? "");
+    const statements = rest === "" ? complete : [...complete, rest];
+    if (text !== undefined && statements.length === 0) throw new BadUsage('the query is empty; try "SELECT key FROM keys"');
+    const { skipHashCheck = false } = command.opts<{ skipHashCheck?: boolean }>();
+    const { database, revision, mayLag } = await withProgress((progress) => openSource(path, skipHashCheck, progress));
+    if (mayLag) process.stderr.write(`As of revision ${revision}. The member runs or has crashed, so its log may have later writes.\n`);
+    if (text === undefined) {
+      process.stderr.write(`${viewHelp}End a query with ";". Ctrl+D quits.\n`);
+      await converse(database, form);
+    }
+    for (const sql of statements) if (!(await answer(database, sql, form))) break;
+    return exitCodes.ok;
+  });
+}

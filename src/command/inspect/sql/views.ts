@@ -1,0 +1,72 @@
+/** Views with readable keys and values, over a private copy of a state database. */
+import type { Database } from "bun:sqlite";
+import { fromBinary } from "@bufbuild/protobuf";
+import { utf8Text } from "../../../bytes";
+import { hex16 } from "../../../ids";
+import { MemberSchema } from "../../../proto/gen/etcd/rpc_pb";
+import { open } from "../../../seal";
+import { parseRecord } from "../../../state/mvcc/record";
+import { RevisionRows } from "../../../state/mvcc/revision-rows";
+import { Journal } from "../../../state/position";
+import type { Progress } from "../../../storage/snapshot-file";
+
+/** SQLite's text functions stop at a NUL, so bytes with one stay a blob too. */
+const readable = (bytes: Uint8Array): string | Uint8Array => (bytes.includes(0) ? undefined : utf8Text(bytes)) ?? bytes;
+
+const versionColumns = `key,
+  CASE WHEN version > 0 THEN (SELECT value_of(record) FROM revisions r WHERE r.sequence = v.sequence) END AS value,
+  size, create_revision, mod_revision, version, lease,
+  (SELECT strftime('%Y-%m-%d %H:%M:%S', time_ms / 1000, 'unixepoch') FROM time_marks
+    WHERE revision <= mod_revision ORDER BY revision DESC LIMIT 1) AS time`;
+
+/** Temporary views hide the stored tables of the same name. */
+const views = {
+  keys: `SELECT ${versionColumns} FROM versions v WHERE version > 0
+    AND NOT EXISTS (SELECT 1 FROM versions later WHERE later.key = v.key AND later.sequence > v.sequence)`,
+  history: `SELECT iif(version > 0, 'put', 'delete') AS type, ${versionColumns} FROM versions v`,
+  leases: `SELECT lower(hex(id)) AS id, granted_ttl_seconds AS ttl,
+    (SELECT count(*) FROM keys WHERE lease = lower(hex(l.id))) AS keys FROM main.leases l`,
+  members: "SELECT * FROM member_rows",
+  store: `SELECT revision, nullif(compacted_revision, -1) AS compacted_revision, applied_index,
+    (SELECT count(*) FROM keys) AS keys FROM position`,
+};
+
+/** The first levels of a key, with their slashes. */
+function prefixOf(key: unknown, levels: unknown): string | null {
+  if (typeof key !== "string") return null;
+  let end = key.startsWith("/") ? 1 : 0;
+  for (let level = 0; level < Math.min(Number(levels), key.length); level++) end = key.indexOf("/", end) + 1 || end;
+  return key.slice(0, end);
+}
+
+/** Checks and indexes all versions, adds the views, and makes the database read-only. Returns its revision. */
+export function addViews(database: Database, progress: Progress): number {
+  const journal = new Journal(database);
+  database.run(`BEGIN;
+    CREATE TEMP TABLE versions (sequence INTEGER PRIMARY KEY, key TEXT, size INTEGER, create_revision INTEGER,
+      mod_revision INTEGER, version INTEGER, lease TEXT);
+    CREATE TEMP TABLE member_rows (id TEXT, name TEXT, learner INTEGER, peer_urls TEXT, client_urls TEXT)`);
+  const insert = database.prepare("INSERT INTO versions VALUES (?, ?, ?, ?, ?, ?, ?)");
+  let done = 0;
+  for (const row of new RevisionRows(journal).all()) {
+    const record = row.record.subarray(row.start);
+    const { keyStart, keyEnd, valueStart, valueEnd, create, version, lease } = parseRecord(record);
+    insert.run(row.sequence, readable(record.subarray(keyStart, keyEnd)), valueEnd - valueStart, create || null, row.main, version, lease === 0n ? null : hex16(lease));
+    if (++done % 10_000 === 0) progress(done, journal.position.rows.count);
+  }
+  for (const { member } of database.query<{ member: Uint8Array }, []>("SELECT member FROM members WHERE removed = 0").all()) {
+    const { ID, name, isLearner, peerURLs, clientURLs } = fromBinary(MemberSchema, member);
+    database.run("INSERT INTO member_rows VALUES (?, ?, ?, ?, ?)", [hex16(ID), name, isLearner, peerURLs.join(), clientURLs.join()]);
+  }
+  database.run(`CREATE INDEX versions_by_key ON versions (key);
+    CREATE INDEX versions_by_lease ON versions (lease) WHERE lease IS NOT NULL; COMMIT`);
+  database.function("value_of", { deterministic: true }, (sealed: Uint8Array) => {
+    const record = open(sealed);
+    const { valueStart, valueEnd } = parseRecord(record);
+    return readable(record.subarray(valueStart, valueEnd));
+  });
+  database.function("prefix", { deterministic: true }, prefixOf);
+  for (const [name, select] of Object.entries(views)) database.run(`CREATE TEMP VIEW ${name} AS ${select}`);
+  database.run("PRAGMA query_only = ON");
+  return journal.position.revision;
+}

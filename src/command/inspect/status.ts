@@ -1,0 +1,97 @@
+/** The command `keelson status`: the verdict, members, alarms and the last backup. */
+import type { OverviewJson } from "../../rest/operations/overview";
+import { exitCodes, Failure, program, runProgram, withConnection } from "./program";
+import { canWrite, Remote, type RemoteFlags, type Survey } from "./remote";
+import { bytes, type Column, count, counted, hanging, jsonText, milliseconds, print, rate, safe, type Screen, screenFor, span, type Style, table } from "./screen";
+
+export type Member = OverviewJson["members"][number];
+
+const details = `
+Exit code: 0 healthy, 1 needs attention, 2 cannot write or cannot be reached, 128 wrong usage.
+
+Examples:
+  keelson status
+  keelson status --endpoints m1:2379,m2:2379,m3:2379 --cacert ca.crt --user root
+  keelson status -w json
+`;
+const linesMax = 10;
+
+export function runStatus(words: readonly string[]): Promise<number> {
+  const command = withConnection(program("status", "Shows how the cluster is.", details));
+  return runProgram(command, words, exitCodes.down, async (form) => {
+    const remote = await Remote.of(command.opts<RemoteFlags>());
+    const survey = await remote.survey().catch((error: Failure) => {
+      // Also without permission: 1 would tell a script that the cluster can write.
+      throw new Failure(error.message, exitCodes.down);
+    });
+    const { overview, problems } = survey;
+    for (const problem of problems) process.stderr.write(`keelson status: ${safe(problem)}\n`);
+    const lines = form === "json" ? [jsonText({ ...overview, endpointProblems: problems })] : statusLines(overview, screenFor(form));
+    await print(`${lines.join("\n")}\n`);
+    return exitCodeOf(survey);
+  });
+}
+
+function exitCodeOf({ overview, problems }: Survey): number {
+  if (!canWrite(overview)) return exitCodes.down;
+  return overview.verdict.kind === "healthy" && problems.length === 0 ? exitCodes.ok : exitCodes.attention;
+}
+
+export const nameOf = ({ name, id }: Pick<Member, "name" | "id">): string => safe(name || id);
+
+export function nameOfId({ members }: { readonly members: readonly Pick<Member, "name" | "id">[] }, id: string): string {
+  return nameOf(members.find((member) => member.id === id) ?? { name: "", id });
+}
+
+export function verdictLines(overview: OverviewJson, screen: Screen): string[] {
+  const { kind, word, sentence } = overview.verdict;
+  const style: Style = kind === "healthy" ? "ok" : canWrite(overview) ? "warn" : "bad";
+  return hanging(`${screen.paint("bold", screen.paint(style, `${safe(word)}:`))} `, safe(sentence), screen);
+}
+
+function memberColumns({ leader }: OverviewJson): Column<Member>[] {
+  const roleOf = ({ id, name, learner, figures }: Member): string => {
+    if (figures === null) return name === "" ? "unstarted" : "silent";
+    return learner ? "learner" : id === leader ? "leader" : "follower";
+  };
+  const figure = (head: string, cell: (figures: NonNullable<Member["figures"]>) => string, optional = true): Column<Member> => ({
+    head,
+    right: true,
+    optional,
+    cell: ({ figures }) => (figures === null ? "-" : cell(figures)),
+  });
+  return [
+    { head: "MEMBER", cell: nameOf },
+    { head: "ROLE", cell: roleOf, style: ({ id, figures }) => (figures === null ? "bad" : id === leader ? "accent" : undefined) },
+    figure("LAG", ({ lagEntries }) => count(lagEntries), false),
+    figure("REQ/S", ({ requestsPerSecond }) => rate(requestsPerSecond)),
+    figure("P99", ({ requestP99Ms }) => milliseconds(requestP99Ms)),
+    figure("FSYNC", ({ fsyncP99Ms }) => milliseconds(fsyncP99Ms)),
+    figure("SIZE", ({ databaseBytes }) => bytes(databaseBytes)),
+    figure("VERSION", ({ version }) => safe(version)),
+    figure("UP", ({ uptimeSeconds }) => span(1_000 * uptimeSeconds)),
+    { head: "ENDPOINT", optional: true, cell: ({ clientUrls }) => safe(clientUrls[0] ?? "-") },
+    { head: "ID", optional: true, cell: ({ id }) => safe(id) },
+  ];
+}
+
+export function statusLines(overview: OverviewJson, screen: Screen): string[] {
+  const { members, memberId, alarms, lastBackup, verdict } = overview;
+  const own = members.find(({ id }) => id === memberId)?.figures;
+  const fact = (label: string, text: string): string[] => hanging(screen.paint("dim", label.padEnd(8)), text, screen);
+  const size = own ? `, ${counted(own.keys, "key")}, ${bytes(own.databaseBytes)}${own.quotaBytes ? ` of ${bytes(own.quotaBytes)}` : ""}` : "";
+  const raised = alarms.map(({ type, member }) => `${safe(type.toUpperCase())} on ${nameOfId(overview, member)}`);
+  const backup = lastBackup && `${span(Date.parse(overview.time) - Date.parse(lastBackup.takenAt))} ago, revision ${lastBackup.revision}, ${lastBackup.place}`;
+  const head = verdictLines(overview, screen);
+  const rest = [
+    ...table(memberColumns(overview), members, screen),
+    ...fact("Data", safe(`revision ${overview.revision}${size}`)),
+    ...fact("Alarms", raised.length === 0 ? "none" : screen.paint("bad", raised.join(", "))),
+    ...fact("Backup", safe(backup ?? "none known")),
+  ];
+  for (const reason of verdict.reasons) {
+    const lines = hanging("  ", safe(reason), screen);
+    if (head.length + lines.length + rest.length <= linesMax) head.push(...lines);
+  }
+  return [...head, ...rest];
+}

@@ -1,0 +1,83 @@
+/** Opens the state of a snapshot file or a data directory, without changing or locking anything there. */
+import { Database } from "bun:sqlite";
+import { closeSync, constants, copyFileSync, existsSync, chmodSync, mkdtempSync, openSync, readdirSync, readSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { databasePathOf } from "../../member/snapshots/generations";
+import { openStateDatabase } from "../../storage/sqlite";
+
+const copyAttemptsMax = 5;
+const walHeaderBytes = 32;
+
+/** The databases of a data directory, oldest first. There are two while a snapshot replaces the state. */
+export function databasesIn(directory: string): string[] {
+  const paths = readdirSync(directory)
+    .flatMap((name) => /^state-(\d+)$/.exec(name)?.[1] ?? [])
+    .map(Number)
+    .sort((a, b) => a - b)
+    .map((generation) => databasePathOf(directory, generation))
+    .filter((path) => existsSync(path));
+  if (paths.length > 0) return paths;
+  throw new Error(
+    existsSync(join(directory, "member", "snap"))
+      ? `${directory} is a data directory of etcd; convert it with keelson migrate --from-data-dir, or use a snapshot`
+      : `${directory} is no data directory of Keelson: it has no state-N/state.db`,
+  );
+}
+
+/** Changes whenever SQLite restarts its write-ahead log. Undefined if the database was closed in order. */
+export function walHeaderOf(path: string): string | undefined {
+  if (!existsSync(`${path}-wal`)) return undefined;
+  const file = openSync(`${path}-wal`, "r");
+  try {
+    const header = Buffer.alloc(walHeaderBytes);
+    return header.toString("hex", 0, readSync(file, header, 0, walHeaderBytes, 0));
+  } finally {
+    closeSync(file);
+  }
+}
+
+/**
+ * Copies a database that a member may be writing. A reader's lock would hold up the member's checkpoints, so
+ * none is taken. Pages that change during the copy are all in the write-ahead log, which is copied after
+ * them, unless it was restarted meanwhile.
+ */
+export function copyDatabase(path: string, to: string): void {
+  for (let attempt = 0; attempt < copyAttemptsMax; attempt++) {
+    const header = walHeaderOf(path);
+    rmSync(`${to}-wal`, { force: true });
+    for (const suffix of header === undefined ? [""] : ["", "-wal"]) {
+      copyFileSync(path + suffix, to + suffix, constants.COPYFILE_FICLONE);
+      chmodSync(to + suffix, 0o600);
+    }
+    if (walHeaderOf(path) === header) return;
+  }
+  throw new Error(`${path} changes faster than it can be copied; take a snapshot with keelson snapshot save, and use that`);
+}
+
+/**
+ * Opens a temporary database that `fill` writes. Its file is unlinked as soon as it is open, so that no copy
+ * of the store stays behind however the command ends. Until then, signals wait.
+ */
+export async function openTemporary(fill: (path: string) => void): Promise<Database> {
+  const signals = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
+  let received: NodeJS.Signals | undefined;
+  const defer = (signal: NodeJS.Signals): void => void (received = signal);
+  const folder = mkdtempSync(join(tmpdir(), "keelson-copy-"));
+  for (const signal of signals) process.on(signal, defer);
+  try {
+    const path = join(folder, "state.db");
+    fill(path);
+    const database = openStateDatabase(path);
+    for (const pragma of ["synchronous = OFF", "journal_mode = OFF", "temp_store = FILE", "locking_mode = EXCLUSIVE"]) database.run(`PRAGMA ${pragma}`);
+    return database;
+  } catch (error) {
+    if (!/ENOSPC|SQLITE_FULL/.test(String((error as { code?: unknown }).code))) throw error;
+    throw new Error(`${tmpdir()} has no room for a copy of the database; set TMPDIR to another folder`, { cause: error });
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+    await Bun.sleep(1);
+    for (const signal of signals) process.off(signal, defer);
+    if (received !== undefined) process.kill(process.pid, received);
+  }
+}

@@ -1,0 +1,209 @@
+/** The screen of `keelson top`: what keys do, and the lines to draw. It knows no terminal and no server. */
+import type { ActivityJson } from "../../../rest/operations/activity";
+import type { OverviewJson } from "../../../rest/operations/overview";
+import { type WindowName, windowNames } from "../../../service/status/activity/windows";
+import { bytes, clipped, count, counted, hanging, rate, safe, type Screen, span, table } from "../screen";
+import { nameOf, nameOfId, verdictLines } from "../status";
+import { type Cell, columnsOf, views } from "./views";
+
+export interface Reading {
+  readonly overview: OverviewJson;
+  readonly activity: ActivityJson;
+}
+
+export const keyHelp = [
+  ["1-8, Tab, :name", "choose a list"],
+  ["j k, arrows, g G", "move; Ctrl+F and Ctrl+B by pages"],
+  ["Enter, d", "all figures of a row, such as the stages of a slow request"],
+  ["/text", "filter; /!text hides"],
+  ["Shift+R C T B K F N", "sort by rate, busy, time, bytes, keys, failed, name"],
+  ["w, m", "next window, next member"],
+  ["Space", "pause"],
+  ["Esc", "back"],
+  ["q, :q, Ctrl+C", "quit"],
+] as const;
+
+const aliases: Readonly<Record<string, string>> = { down: "j", up: "k", home: "g", end: "G", "ctrl+f": "pagedown", "ctrl+b": "pageup", d: "return", right: "tab", left: "shift+tab" };
+
+/** The lines above the lists. */
+export function summaryLines({ overview, activity }: Reading, screen: Screen): string[] {
+  const { total, counts, members, restricted } = activity;
+  const silent = members.filter(({ answered }) => !answered).map(nameOf);
+  const figures = [
+    `Last ${span(1_000 * activity.seconds)}: ${rate(total.perSecond)} req/s`,
+    `${bytes(total.bytesPerSecond)}/s`,
+    `${count(counts.slowRequests)} slow`,
+    counted(counts.watchers, "watcher"),
+    counted(counts.grpcConnections + counts.httpConnections, "connection"),
+  ];
+  return [
+    ...verdictLines(overview, screen),
+    figures.join(", "),
+    ...(silent.length > 0 ? [screen.paint("warn", `No figures from ${silent.join(", ")}.`)] : []),
+    ...(restricted ? [screen.paint("dim", "You see your own requests, and keys that you may read.")] : []),
+  ];
+}
+
+export class Panel {
+  /** Why the figures are old. */
+  problem: string | undefined;
+  paused = false;
+  #selected = 0;
+  #pageRows = 10;
+  #filter = "";
+  #sort: { readonly at: number; readonly reversed: boolean } | undefined;
+  /** What is being typed, beginning with "/" or ":". */
+  #typed: string | undefined;
+  #note = "";
+  /** Help, or the figures of one row. */
+  #sheet: readonly (readonly [string, string])[] | undefined;
+
+  constructor(
+    public reading: Reading,
+    public view: number,
+    public window: WindowName,
+    public member: string | undefined,
+  ) {}
+
+  /** `key` is a character, or a name such as "return" or "ctrl+c". "reload" asks for other figures. */
+  press(key: string): "quit" | "reload" | undefined {
+    this.#note = "";
+    if (key === "ctrl+c") return "quit";
+    if (this.#typed !== undefined) return this.#type(this.#typed, key);
+    if (key === "q") return "quit";
+    const name = aliases[key] ?? key;
+    const hadSheet = this.#sheet !== undefined;
+    this.#sheet = undefined;
+    if (hadSheet && ["escape", "return", "?"].includes(name)) return undefined;
+    const step = { j: 1, k: -1, g: -Infinity, G: Infinity, pagedown: this.#pageRows, pageup: -this.#pageRows }[name];
+    const rows = this.#rows();
+    this.#selected = Math.max(0, Math.min(rows.length - 1, this.#selected + (step ?? 0)));
+    switch (name) {
+      case "/":
+      case ":":
+        this.#typed = name;
+        break;
+      case "?":
+        this.#sheet = keyHelp;
+        break;
+      case "return":
+        this.#sheet = rows[this.#selected]?.map(({ text }, at) => [views[this.view]!.fields[at]!.head, text]);
+        break;
+      case "escape":
+        this.#filter = "";
+        break;
+      case "tab":
+      case "shift+tab":
+        this.#show((this.view + (name === "tab" ? 1 : views.length - 1)) % views.length);
+        break;
+      case " ":
+        this.paused = !this.paused;
+        return this.paused ? undefined : "reload";
+      case "w":
+        this.window = windowNames[(windowNames.indexOf(this.window) + 1) % windowNames.length]!;
+        this.paused = false;
+        return "reload";
+      case "m": {
+        const { members } = this.reading.overview;
+        this.member = members[members.findIndex(({ id }) => id === this.member) + 1]?.id;
+        this.paused = false;
+        return "reload";
+      }
+      default:
+        if (views[Number(name) - 1] === undefined) this.#sortBy(name);
+        else this.#show(Number(name) - 1);
+    }
+    return undefined;
+  }
+
+  #show(view: number): void {
+    this.view = view;
+    this.#selected = 0;
+    this.#sort = undefined;
+  }
+
+  #sortBy(key: string): void {
+    const at = views[this.view]!.fields.findIndex(({ sortKey }) => sortKey === key);
+    if (at !== -1) this.#sort = { at, reversed: this.#sort?.at === at && !this.#sort.reversed };
+  }
+
+  #type(before: string, key: string): "quit" | undefined {
+    let typed = before;
+    if (key === "escape") typed = "";
+    else if (key === "backspace") typed = before.replace(/.$/u, "");
+    else if (/^.$/u.test(key)) typed += key;
+    if (before.startsWith("/")) this.#filter = typed.slice(1);
+    this.#typed = typed === "" || key === "return" ? undefined : typed;
+    const word = typed.slice(1).trim();
+    if (key !== "return" || !typed.startsWith(":") || word === "") return undefined;
+    if (/^q(?:uit|!)?$/.test(word)) return "quit";
+    const view = views.findIndex(({ name }) => name.startsWith(word));
+    if (view === -1) this.#note = `There is no list "${safe(word)}".`;
+    else this.#show(view);
+    return undefined;
+  }
+
+  #rows(): Cell[][] {
+    const hides = this.#filter.startsWith("!");
+    const wanted = this.#filter.slice(hides ? 1 : 0).toLowerCase();
+    const rows = views[this.view]!.rows(this.reading.activity).filter(
+      (row) => wanted === "" || hides !== row.some(({ text, value }) => value === undefined && text.toLowerCase().includes(wanted)),
+    );
+    if (this.#sort === undefined) return rows;
+    const { at, reversed } = this.#sort;
+    rows.sort((a, b) => (b[at]!.value ?? 0) - (a[at]!.value ?? 0) || a[at]!.text.localeCompare(b[at]!.text));
+    return reversed ? rows.reverse() : rows;
+  }
+
+  /** Exactly `height` lines, none wider than the screen. */
+  lines(screen: Screen, height: number): string[] {
+    // An old verdict is not shown: it would say "Healthy" of a cluster that is gone.
+    const stale = `${safe(this.problem ?? "")}. The figures are from ${safe(this.reading.overview.time.slice(11, 19))} UTC.`;
+    const summary = this.problem === undefined ? summaryLines(this.reading, screen) : hanging(screen.paint("bad", "Not connected: "), stale, screen);
+    const head = [...summary.slice(0, Math.max(1, height - 8)), "", this.#tabs(screen), ""];
+    const room = Math.max(2, height - head.length - 1);
+    const lines = [...head, ...(this.#sheet === undefined ? this.#list(screen, room) : sheetLines(this.#sheet, screen))];
+    return Array.from({ length: height }, (_, at) => clipped(at === height - 1 ? this.#foot(screen) : (lines[at] ?? ""), screen.columns));
+  }
+
+  #tabs({ columns, paint }: Screen): string {
+    const tabs = views.map(({ name }, at) => {
+      if (at === this.view) return paint("accent", `[${at + 1} ${name}]`);
+      return paint("dim", String(at + 1)) + (columns < 80 ? "" : ` ${name}`);
+    });
+    return tabs.join("  ");
+  }
+
+  #list(screen: Screen, room: number): string[] {
+    const view = views[this.view]!;
+    const rows = this.#rows();
+    if (rows.length === 0) return [`  ${this.#filter === "" ? view.empty : "Nothing matches the filter."}`];
+    this.#pageRows = room - 1;
+    const selected = Math.min(this.#selected, rows.length - 1);
+    const first = Math.max(0, selected - this.#pageRows + 1);
+    const columns = columnsOf(view).map((column, at) =>
+      at === this.#sort?.at ? { ...column, optional: false, head: column.head + (this.#sort.reversed ? "↑" : "↓") } : column,
+    );
+    const [head, ...body] = table(columns, rows, { ...screen, columns: screen.columns - 2 });
+    return [`  ${head}`, ...body.map((line, at) => (at === selected ? screen.paint("inverse", `> ${line}`) : `  ${line}`)).slice(first)];
+  }
+
+  #foot({ paint }: Screen): string {
+    if (this.#typed !== undefined) return `${safe(this.#typed)}_`;
+    if (this.#note !== "") return paint("warn", this.#note);
+    const hints = [
+      ["q", "quit"],
+      ["?", "help"],
+      ["w", this.window],
+      ["m", this.member === undefined ? "all members" : nameOfId(this.reading.overview, this.member)],
+      ["/", safe(this.#filter) || "filter"],
+      this.#sheet === undefined ? ["Enter", "details"] : ["Esc", "back"],
+    ] as const;
+    return (this.paused ? paint("warn", "Paused  ") : "") + hints.map(([key, text]) => `${paint("accent", key)} ${text}`).join("   ");
+  }
+}
+
+function sheetLines(sheet: readonly (readonly [string, string])[], screen: Screen): string[] {
+  const width = Math.max(...sheet.map(([label]) => label.length));
+  return sheet.flatMap(([label, text]) => hanging(`  ${screen.paint("dim", label.padEnd(width))}  `, text, screen, true));
+}

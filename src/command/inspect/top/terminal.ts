@@ -1,0 +1,76 @@
+/** Runs the panel on a terminal, and leaves the terminal as it was, however the command ends. */
+import { constants } from "node:os";
+import { emitKeypressEvents, type Key } from "node:readline";
+import { messageOf } from "../../../errors";
+import { screenFor } from "../screen";
+import type { Panel, Reading } from "./panel";
+
+/** The alternate screen, without cursor and line wrap. */
+const enter = "\x1b[?1049h\x1b[?25l\x1b[?7l";
+const leave = "\x1b[?7h\x1b[?25h\x1b[?1049l";
+
+function keysOf(text: string | undefined, { name = "", ctrl, shift, meta, sequence = "" }: Key): string[] {
+  if (ctrl === true) return [`ctrl+${name}`];
+  // A key that follows Esc quickly arrives as one with Alt.
+  if (meta === true && /^.[ -~]$/.test(sequence)) return ["escape", sequence.slice(1)];
+  if (name === "tab" && shift === true) return ["shift+tab"];
+  return [text !== undefined && /^\P{Cc}$/u.test(text) ? text : name];
+}
+
+/** Resolves with the exit code. */
+export async function runPanel(panel: Panel, read: () => Promise<Reading>, intervalMs: number): Promise<number> {
+  const { stdin, stdout } = process;
+  const { promise: ended, resolve: end } = Promise.withResolvers<number>();
+  let shown = false;
+  let turn = 0;
+  let timer: ReturnType<typeof setTimeout> | undefined;
+  const draw = (): void => {
+    if (!shown) return;
+    const lines = panel.lines(screenFor("table"), stdout.rows || 24);
+    stdout.write(lines.map((line, at) => `\x1b[${at + 1}H\x1b[2K${line}`).join(""));
+  };
+  const show = (on: boolean): void => {
+    if (shown === on) return;
+    shown = on;
+    stdin.setRawMode(on);
+    stdout.write(on ? enter : leave);
+    draw();
+  };
+  const reload = async (): Promise<void> => {
+    clearTimeout(timer);
+    if (panel.paused) return;
+    const own = ++turn;
+    const result = await read().catch(messageOf);
+    if (own !== turn || panel.paused) return;
+    if (typeof result !== "string") panel.reading = result;
+    panel.problem = typeof result === "string" ? result : undefined;
+    draw();
+    timer = setTimeout(reload, intervalMs);
+  };
+  const press = (key: string): void => {
+    if (key === "ctrl+z") {
+      show(false);
+      // The whole job stops, as it would without raw mode. This returns when it is continued.
+      process.kill(0, "SIGTSTP");
+      return show(true);
+    }
+    const wish = panel.press(key);
+    if (wish === "quit") end(0);
+    else if (wish === "reload") void reload();
+    draw();
+  };
+  for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) process.once(signal, () => end(128 + constants.signals[signal]));
+  process.once("exit", () => show(false));
+  stdout.on("resize", draw);
+  emitKeypressEvents(stdin);
+  stdin.on("keypress", (text: string | undefined, key: Key) => keysOf(text, key).forEach(press));
+  stdin.on("end", () => end(0)).on("error", () => end(0));
+  show(true);
+  timer = setTimeout(reload, intervalMs);
+  const exitCode = await ended;
+  turn++;
+  clearTimeout(timer);
+  show(false);
+  stdin.destroy();
+  return exitCode;
+}
