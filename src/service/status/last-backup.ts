@@ -1,0 +1,60 @@
+/** Finds the newest backup: by the schedule, kept by a member, or saved by a client. */
+import { readdir, readFile, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { healthByDestination } from "../../backup/health";
+import type { Records } from "../../backup/records";
+
+/** Only informs, so it is not synced, and one that cannot be read counts as missing. */
+const downloadName = "last-download.json";
+
+interface Taken {
+  readonly takenAtMs: number;
+  readonly revision: number;
+}
+
+export interface LastBackup extends Taken {
+  /** Such as "on m1". All users see it, so it names no destination. */
+  readonly place: string;
+  readonly scheduled?: boolean;
+}
+
+export function newest<Backup extends Taken>(backups: readonly (Backup | undefined)[]): Backup | undefined {
+  return backups.filter((backup) => backup !== undefined).sort((a, b) => b.takenAtMs - a.takenAtMs)[0];
+}
+
+/** Notes that a snapshot was sent to a client up to its last byte. Never rejects. */
+export function noteDownload(dataDirectory: string, { takenAtMs, revision }: Taken): Promise<void> {
+  return writeFile(join(dataDirectory, downloadName), JSON.stringify({ takenAtMs, revision }), { mode: 0o600 }).catch(() => {});
+}
+
+async function described(path: string) {
+  try {
+    const { name = "", takenAtMs, revision } = JSON.parse(await readFile(path, "utf8")) as Taken & { name?: string };
+    return Number.isFinite(takenAtMs) && Number.isFinite(revision) ? { name, takenAtMs, revision } : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** The newest snapshot of a member. One that it has only sent has no name. Never rejects. */
+export async function lastSnapshotIn(dataDirectory: string) {
+  const folder = join(dataDirectory, "snapshots");
+  const files = await readdir(folder).catch(() => []);
+  // Names have the time behind the member's id.
+  const kept = files.filter((file) => file.endsWith(".json")).sort().slice(-1).map((file) => join(folder, file));
+  return newest(await Promise.all([...kept, join(dataDirectory, downloadName)].map(described)));
+}
+
+/** Adds where a snapshot of {@link lastSnapshotIn} is. */
+export function placed(snapshot: (Taken & { readonly name: string }) | undefined, member: string): LastBackup | undefined {
+  return snapshot && { ...snapshot, place: `${snapshot.name === "" ? "downloaded from" : "kept on"} ${member}` };
+}
+
+/** Undefined without a schedule. */
+export function scheduledBackups(records: Records, nowMs: number) {
+  const all = healthByDestination(records, nowMs);
+  if (all.length === 0) return undefined;
+  const last = newest(all.map((health) => health.newest));
+  const backup: LastBackup | undefined = last && { takenAtMs: last.takenAtMs, revision: last.revision, place: "by the schedule", scheduled: true };
+  return { overdue: all.some(({ overdue }) => overdue), newest: backup };
+}
