@@ -13,6 +13,30 @@ export interface CommandRow {
 
 export const commands = [
   {
+    name: "status",
+    usage: "[options]",
+    summary: "verdict, members, alarms and last backup",
+    run: async (words) => (await import("./inspect/status")).runStatus(words),
+  },
+  {
+    name: "top",
+    usage: "[options]",
+    summary: "live requests by client, method and key",
+    run: async (words) => (await import("./inspect/top/top")).runTop(words),
+  },
+  {
+    name: "doctor",
+    usage: "[folder]",
+    summary: "find problems, each with its fix",
+    run: async (words) => (await import("./inspect/doctor/doctor")).runDoctor(words),
+  },
+  {
+    name: "sql",
+    usage: "<file> [query]",
+    summary: "SQL over a snapshot or a data directory",
+    run: async (words) => (await import("./inspect/sql/sql")).runSql(words),
+  },
+  {
     name: "snapshot",
     usage: "<command>",
     summary: "save, check and restore snapshots",

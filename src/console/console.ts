@@ -7,6 +7,7 @@ import type { Admission } from "../api/admission";
 import type { Call } from "../api/call";
 import { nobody } from "../api/caller";
 import { ownCall, PlainCall } from "../api/plain-call";
+import type { HttpObserver } from "../api/observer";
 import { InvariantError } from "../assert";
 import { refuse, StoreError } from "../errors";
 import type { Logger } from "../log";
@@ -75,6 +76,8 @@ interface ConsoleOptions {
   readonly wallMs: () => number;
   /** Identifies this run of the process: in request ids, and for open pages, which then notice a restart. */
   readonly bootId: string;
+  /** Called for each page and action, but not for the updates of open pages. */
+  readonly answered?: HttpObserver;
   /** Called after a broken invariant. The process must end. */
   readonly onFatal?: (error: Error) => void;
 }
@@ -200,9 +203,17 @@ export class Console implements RestHandler {
       isAdmitted: false,
     };
     const answer = await this.#visited(visit);
+    if (visit.path !== livePath) this.#count(visit, answer);
     const headers: Record<string, string> = { ...answer.headers, "x-request-id": visit.requestId };
     if (visit.session.cookie !== undefined) headers["set-cookie"] ??= visit.session.cookie;
     return { ...answer, headers };
+  }
+
+  #count({ node, call: { caller } }: Visit, { body, status }: Answer): void {
+    const { remote, userAgent, trace } = node;
+    const answerBytes = typeof body === "function" ? 0 : (body?.length ?? 0);
+    const request = { caller, remote, userAgent, trace, requestBytes: 0, answerBytes };
+    this.#options.answered?.("Console", request, performance.now() - trace.startedAtMs, status);
   }
 
   async #visited(visit: Visit): Promise<Answer> {

@@ -32,7 +32,7 @@ import { RestApi } from "../rest/rest";
 import type { Gateway } from "../transport/gateway/gateway";
 import type { Admission } from "../api/admission";
 import { healthSource } from "./health-source";
-import { type MeterParts, restMeter } from "./request-meter";
+import { consoleMeter, type MeterParts, restMeter } from "./request-meter";
 import { startBackups } from "./start-backups";
 import type { Services } from "./services";
 import type { AuditLog } from "../service/audit/audit-log";
@@ -84,7 +84,7 @@ export function createHttpApis(parts: HttpApiParts) {
   const snapshots = new Snapshots(member, () => systemClock.wallMs());
   const bootId = `${hexId(member.id)}-${Date.now().toString(36)}`;
   const wallMs = () => systemClock.wallMs();
-  const status = new ClusterStatus(member, systemClock, measures, activity, snapshots);
+  const status = new ClusterStatus(member, systemClock, measures, activity);
   const restServices = {
     ...services,
     store: member.state,
@@ -135,6 +135,7 @@ export function createHttpApis(parts: HttpApiParts) {
     log,
     wallMs,
     bootId,
+    answered: consoleMeter(meter),
     onFatal: fatal,
   });
   const http = createHttpDoor({

@@ -35,6 +35,7 @@ import type { HashAnswer } from "../state/mvcc/hash-kv";
 import type { PinnedSnapshot } from "../storage/jobs/pinned-snapshot";
 import type { Call, ServerStream } from "../api/call";
 import { etcdClusterVersion, etcdLevel } from "../version";
+import { noteDownload } from "./status/last-backup";
 import { Gate } from "../api/gate";
 import { checkRoot } from "./permissions";
 
@@ -227,6 +228,7 @@ export class MaintenanceService {
     let snapshot: PinnedSnapshot | undefined;
     try {
       snapshot = await this.#member.snapshots.pin((listener) => call.onCancel(listener));
+      const taken = { takenAtMs: Date.now(), revision: snapshot.revision };
       const databaseBytes = snapshot.bytes - digestBytes;
       let next = snapshot.read(0, pieceBytes);
       let offset = 0;
@@ -244,6 +246,7 @@ export class MaintenanceService {
         }
       }
       this.#send(stream, await snapshot.digest(), 0);
+      if (!call.canceled) await noteDownload(this.#member.options.dataDirectory, taken);
     } catch (error) {
       if (this.#member.stopping) throw refuse("stopped");
       if (call.canceled) throw refuse("canceled");

@@ -19,6 +19,7 @@ import type { Call } from "../api/call";
 import { thisMember } from "../api/caller";
 import { PlainCall } from "../api/plain-call";
 import { PassingSnapshots } from "./passing-snapshots";
+import { noteDownload } from "./status/last-backup";
 import { answerOf } from "./status/other-member";
 
 const folderName = "snapshots";
@@ -412,8 +413,13 @@ export class Snapshots {
   }
 
   async #read(name: string, offset: number, length: number): Promise<Uint8Array> {
+    const info = this.#passing.info(name);
     const passing = this.#passing.read(name, offset, Math.min(length, pieceBytesMax));
-    if (passing !== undefined) return passing;
+    if (passing !== undefined) {
+      const piece = await passing;
+      if (offset + piece.length === info?.bytes) await noteDownload(this.#member.options.dataDirectory, info);
+      return piece;
+    }
     const file = await open(this.#path(name, "snapshot"), "r");
     try {
       const bytes = Buffer.allocUnsafe(Math.min(length, pieceBytesMax));

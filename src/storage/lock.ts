@@ -3,7 +3,7 @@
  * kernel releases the lock however the process ends. The lock also works between containers that share a
  * volume. The process id in the file is only for people.
  */
-import { closeSync, constants, ftruncateSync, openSync, readFileSync, writeSync } from "node:fs";
+import { closeSync, constants, existsSync, ftruncateSync, openSync, readFileSync, writeSync } from "node:fs";
 import { constants as system } from "node:os";
 import { join } from "node:path";
 import { errorNumber, libc, systemError } from "./libc";
@@ -11,6 +11,7 @@ import { errorNumber, libc, systemError } from "./libc";
 export const lockFileName = "LOCK";
 
 /** Operations of `flock`, from sys/file.h. Their numbers are the same on every Linux. */
+const lockShared = 1;
 const lockExclusive = 2;
 const lockNonBlocking = 4;
 
@@ -60,6 +61,18 @@ export function lockDirectory(directory: string): DirectoryLock {
       held = false;
     },
   };
+}
+
+/** Whether a process holds the directory. Changes nothing in it. */
+export function isLocked(directory: string): boolean {
+  const path = join(directory, lockFileName);
+  if (!existsSync(path)) return false;
+  const descriptor = openSync(path, "r");
+  try {
+    return libc()?.flock(descriptor, lockShared | lockNonBlocking) === -1;
+  } finally {
+    closeSync(descriptor);
+  }
 }
 
 /**

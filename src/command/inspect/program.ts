@@ -19,10 +19,17 @@ export class Failure extends Error {
   }
 }
 
-export function program(name: string, description: string, details: string, forms = ["table", "simple", "json"]): Command {
+export function program(
+  name: string,
+  description: string,
+  details: string,
+  forms = ["table", "simple", "json"],
+): Command {
   return new Command(`keelson ${name}`)
     .description(description)
-    .addOption(new Option("-w, --write-out <form>", "default: table on a terminal, simple in a pipe").choices(forms))
+    .addOption(
+      new Option("-w, --write-out <form>", "default: table on a terminal, simple in a pipe").choices(forms),
+    )
     .addHelpText("after", details)
     .exitOverride()
     .configureOutput({ writeErr: () => {} });
@@ -44,10 +51,14 @@ export async function runProgram(
 ): Promise<number> {
   try {
     command.parse([...words], { from: "user" });
-    return await work(command.opts<{ writeOut?: string }>().writeOut ?? (process.stdout.isTTY ? "table" : "simple"));
+    return await work(
+      command.opts<{ writeOut?: string }>().writeOut ?? (process.stdout.isTTY ? "table" : "simple"),
+    );
   } catch (error) {
     if (error instanceof CommanderError && error.exitCode === 0) return exitCodes.ok;
-    const line = messageOf(error).replace(/^error: /, "").replaceAll(/\s+/g, " ");
+    const line = messageOf(error)
+      .replace(/^error: /, "")
+      .replaceAll(/\s+/g, " ");
     process.stderr.write(`${command.name()}: ${safe(line)}\n`);
     if (error instanceof CommanderError || error instanceof BadUsage) return exitCodes.usage;
     return error instanceof Failure ? error.exitCode : failedCode;

@@ -12,7 +12,12 @@ export async function withProgress<Result>(work: (progress: Progress) => Promise
     return await work((done, total) => {
       if (!process.stderr.isTTY || performance.now() - beganAtMs < quietMs) return;
       if (bar === undefined) {
-        bar = new SingleBar({ format: "{bar} {percentage} %", stream: process.stderr, clearOnComplete: true, linewrap: true });
+        bar = new SingleBar({
+          format: "{bar} {percentage} %",
+          stream: process.stderr,
+          clearOnComplete: true,
+          linewrap: true,
+        });
         bar.start(steps, 0);
       }
       bar.update(Math.min(steps, (steps * done) / total));

@@ -28,7 +28,8 @@ export function durationMs(flag: string, text: string): number {
   throw new BadUsage(`${flag}: "${text}" is not a duration such as 500ms or 2s`);
 }
 
-export const canWrite = ({ verdict }: OverviewJson): boolean => ["healthy", "slow", "at-risk", "degraded"].includes(verdict.kind);
+export const canWrite = ({ verdict }: OverviewJson): boolean =>
+  ["healthy", "slow", "at-risk", "degraded"].includes(verdict.kind);
 
 export class Remote {
   /** The endpoint that answered last. */
@@ -42,9 +43,13 @@ export class Remote {
   ) {}
 
   static async of(flags: RemoteFlags): Promise<Remote> {
-    const timeoutMs = durationMs("--command-timeout", flags.commandTimeout ?? variableOf("command-timeout", process.env)?.text ?? "5s");
+    const timeoutMs = durationMs(
+      "--command-timeout",
+      flags.commandTimeout ?? variableOf("command-timeout", process.env)?.text ?? "5s",
+    );
     const options = await readConnection(flags, process.env, (line) => process.stderr.write(`${line}\n`));
-    if (flags.tokenFile === undefined) return new Remote(options, basicAuthorization(options.login), timeoutMs);
+    if (flags.tokenFile === undefined)
+      return new Remote(options, basicAuthorization(options.login), timeoutMs);
     const { readTokenFile } = await import("../token-file");
     try {
       return new Remote(options, `Bearer ${readTokenFile(flags.tokenFile, "--token-file")}`, timeoutMs);
@@ -61,14 +66,20 @@ export class Remote {
   /** Asks all endpoints. The view of one that can write counts, because another may be cut off. */
   async survey(query = ""): Promise<Survey> {
     const { endpoints } = this.options;
-    const results = await Promise.allSettled(endpoints.map((endpoint) => this.#ask<OverviewJson>(endpoint, `/overview${query}`)));
+    const results = await Promise.allSettled(
+      endpoints.map((endpoint) => this.#ask<OverviewJson>(endpoint, `/overview${query}`)),
+    );
     const views = results.map((result) => (result.status === "fulfilled" ? result.value : undefined));
-    const failures = results.flatMap((result) => (result.status === "rejected" ? [result.reason as Failure] : []));
+    const failures = results.flatMap((result) =>
+      result.status === "rejected" ? [result.reason as Failure] : [],
+    );
     const overview = views.find((view) => view && canWrite(view)) ?? views.find((view) => view);
     if (overview === undefined) throw together(failures);
     this.#preferred = endpoints[views.indexOf(overview)];
     const strangers = views.flatMap((view, at) =>
-      view && view.clusterId !== overview.clusterId ? [`${endpoints[at]}: belongs to another cluster, ${view.clusterId}`] : [],
+      view && view.clusterId !== overview.clusterId
+        ? [`${endpoints[at]}: belongs to another cluster, ${view.clusterId}`]
+        : [],
     );
     return { overview, problems: [...failures.map(({ message }) => message), ...strangers] };
   }
@@ -96,10 +107,17 @@ export class Remote {
     let text: string;
     try {
       const headers = authorization === undefined ? {} : { authorization };
-      response = await fetchServer(endpoint, `/api/v1${path}`, { headers, signal, redirect: "manual" }, this.options.tls);
+      response = await fetchServer(
+        endpoint,
+        `/api/v1${path}`,
+        { headers, signal, redirect: "manual" },
+        this.options.tls,
+      );
       text = await response.text();
     } catch (error) {
-      const problem = signal.aborted ? `no answer within ${milliseconds(timeoutMs)}` : connectionProblem(error, endpoint);
+      const problem = signal.aborted
+        ? `no answer within ${milliseconds(timeoutMs)}`
+        : connectionProblem(error, endpoint);
       throw new Failure(`${endpoint}: ${problem}`, exitCodes.down);
     }
     const body = objectIn(text);
@@ -109,7 +127,10 @@ export class Remote {
 }
 
 function together(failures: readonly Failure[]): Failure {
-  return new Failure(failures.map(({ message }) => message).join("; "), Math.min(...failures.map(({ exitCode }) => exitCode)));
+  return new Failure(
+    failures.map(({ message }) => message).join("; "),
+    Math.min(...failures.map(({ exitCode }) => exitCode)),
+  );
 }
 
 function objectIn(text: string): Readonly<Record<string, unknown>> {
@@ -120,9 +141,16 @@ function objectIn(text: string): Readonly<Record<string, unknown>> {
   }
 }
 
-function refusalOf(status: number, { detail, type }: Readonly<Record<string, unknown>>, text: string): string {
-  if (text.startsWith("Client sent an HTTP request to an HTTPS")) return "the server wants TLS; write https:// and give --cacert";
-  if (typeof detail !== "string") return `this is not Keelson's REST API (HTTP ${status}); for etcd there is keelson ctl endpoint status`;
-  if (type === "urn:keelson:problem:not-found") return "this member runs an older Keelson, which does not have these figures";
+function refusalOf(
+  status: number,
+  { detail, type }: Readonly<Record<string, unknown>>,
+  text: string,
+): string {
+  if (text.startsWith("Client sent an HTTP request to an HTTPS"))
+    return "the server wants TLS; write https:// and give --cacert";
+  if (typeof detail !== "string")
+    return `this is not Keelson's REST API (HTTP ${status}); for etcd there is keelson ctl endpoint status`;
+  if (type === "urn:keelson:problem:not-found")
+    return "this member runs an older Keelson, which does not have these figures";
   return status === 401 || status === 403 ? `${detail} Log in with --user or --token-file.` : detail;
 }

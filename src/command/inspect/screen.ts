@@ -86,9 +86,15 @@ export function table<Row>(all: readonly Column<Row>[], rows: readonly Row[], sc
     return { ...column, cells, width: Math.max(...cells.map((cell) => Bun.stringWidth(cell))) };
   });
   const widthWith = (textMax: number): number =>
-    columns.reduce((sum, { width, right }) => sum + gap.length + (right ? width : Math.min(width, textMax)), -gap.length);
+    columns.reduce(
+      (sum, { width, right }) => sum + gap.length + (right ? width : Math.min(width, textMax)),
+      -gap.length,
+    );
   while (widthWith(36) > screen.columns && columns.some(({ optional }) => optional)) {
-    columns.splice(columns.findLastIndex(({ optional }) => optional), 1);
+    columns.splice(
+      columns.findLastIndex(({ optional }) => optional),
+      1,
+    );
   }
   let textMax = screen.columns;
   while (textMax > 8 && widthWith(textMax) > screen.columns) textMax--;
@@ -104,12 +110,20 @@ export function table<Row>(all: readonly Column<Row>[], rows: readonly Row[], sc
 }
 
 type Figure = number | null | undefined;
-const shown = (format: (value: number) => string) => (value: Figure): string => (typeof value === "number" ? format(value) : "-");
+const shown =
+  (format: (value: number) => string) =>
+  (value: Figure): string =>
+    typeof value === "number" ? format(value) : "-";
 
 export const bytes = shown((count) => written(bytesOf(count)));
 export const milliseconds = shown((ms) => written(millisecondsOf(ms)));
 export const span = shown((ms) => written(spanOf(ms)));
 export const count = shown((value) => String(Math.round(value)).replace(/\B(?=(?:\d{3})+$)/g, ","));
-export const rate = shown((value) => (value >= 9.95 || value === 0 ? count(value) : value < 0.05 ? "<0.1" : value.toFixed(1)));
-export const percent = shown((share) => (share > 0 && share < 0.005 ? "<1 %" : `${Math.round(100 * share)} %`));
-export const counted = (value: number, noun: string): string => `${count(value)} ${noun}${value === 1 ? "" : "s"}`;
+export const rate = shown((value) =>
+  value >= 9.95 || value === 0 ? count(value) : value < 0.05 ? "<0.1" : value.toFixed(1),
+);
+export const percent = shown((share) =>
+  share > 0 && share < 0.005 ? "<1 %" : `${Math.round(100 * share)} %`,
+);
+export const counted = (value: number, noun: string): string =>
+  `${count(value)} ${noun}${value === 1 ? "" : "s"}`;

@@ -2,7 +2,23 @@
 import type { OverviewJson } from "../../rest/operations/overview";
 import { exitCodes, Failure, program, runProgram, withConnection } from "./program";
 import { canWrite, Remote, type RemoteFlags, type Survey } from "./remote";
-import { bytes, type Column, count, counted, hanging, jsonText, milliseconds, print, rate, safe, type Screen, screenFor, span, type Style, table } from "./screen";
+import {
+  bytes,
+  type Column,
+  count,
+  counted,
+  hanging,
+  jsonText,
+  milliseconds,
+  print,
+  rate,
+  safe,
+  type Screen,
+  screenFor,
+  span,
+  type Style,
+  table,
+} from "./screen";
 
 export type Member = OverviewJson["members"][number];
 
@@ -26,7 +42,10 @@ export function runStatus(words: readonly string[]): Promise<number> {
     });
     const { overview, problems } = survey;
     for (const problem of problems) process.stderr.write(`keelson status: ${safe(problem)}\n`);
-    const lines = form === "json" ? [jsonText({ ...overview, endpointProblems: problems })] : statusLines(overview, screenFor(form));
+    const lines =
+      form === "json"
+        ? [jsonText({ ...overview, endpointProblems: problems })]
+        : statusLines(overview, screenFor(form));
     await print(`${lines.join("\n")}\n`);
     return exitCodeOf(survey);
   });
@@ -39,7 +58,10 @@ function exitCodeOf({ overview, problems }: Survey): number {
 
 export const nameOf = ({ name, id }: Pick<Member, "name" | "id">): string => safe(name || id);
 
-export function nameOfId({ members }: { readonly members: readonly Pick<Member, "name" | "id">[] }, id: string): string {
+export function nameOfId(
+  { members }: { readonly members: readonly Pick<Member, "name" | "id">[] },
+  id: string,
+): string {
   return nameOf(members.find((member) => member.id === id) ?? { name: "", id });
 }
 
@@ -54,7 +76,11 @@ function memberColumns({ leader }: OverviewJson): Column<Member>[] {
     if (figures === null) return name === "" ? "unstarted" : "silent";
     return learner ? "learner" : id === leader ? "leader" : "follower";
   };
-  const figure = (head: string, cell: (figures: NonNullable<Member["figures"]>) => string, optional = true): Column<Member> => ({
+  const figure = (
+    head: string,
+    cell: (figures: NonNullable<Member["figures"]>) => string,
+    optional = true,
+  ): Column<Member> => ({
     head,
     right: true,
     optional,
@@ -62,7 +88,11 @@ function memberColumns({ leader }: OverviewJson): Column<Member>[] {
   });
   return [
     { head: "MEMBER", cell: nameOf },
-    { head: "ROLE", cell: roleOf, style: ({ id, figures }) => (figures === null ? "bad" : id === leader ? "accent" : undefined) },
+    {
+      head: "ROLE",
+      cell: roleOf,
+      style: ({ id, figures }) => (figures === null ? "bad" : id === leader ? "accent" : undefined),
+    },
     figure("LAG", ({ lagEntries }) => count(lagEntries), false),
     figure("REQ/S", ({ requestsPerSecond }) => rate(requestsPerSecond)),
     figure("P99", ({ requestP99Ms }) => milliseconds(requestP99Ms)),
@@ -78,10 +108,17 @@ function memberColumns({ leader }: OverviewJson): Column<Member>[] {
 export function statusLines(overview: OverviewJson, screen: Screen): string[] {
   const { members, memberId, alarms, lastBackup, verdict } = overview;
   const own = members.find(({ id }) => id === memberId)?.figures;
-  const fact = (label: string, text: string): string[] => hanging(screen.paint("dim", label.padEnd(8)), text, screen);
-  const size = own ? `, ${counted(own.keys, "key")}, ${bytes(own.databaseBytes)}${own.quotaBytes ? ` of ${bytes(own.quotaBytes)}` : ""}` : "";
-  const raised = alarms.map(({ type, member }) => `${safe(type.toUpperCase())} on ${nameOfId(overview, member)}`);
-  const backup = lastBackup && `${span(Date.parse(overview.time) - Date.parse(lastBackup.takenAt))} ago, revision ${lastBackup.revision}, ${lastBackup.place}`;
+  const fact = (label: string, text: string): string[] =>
+    hanging(screen.paint("dim", label.padEnd(8)), text, screen);
+  const size = own
+    ? `, ${counted(own.keys, "key")}, ${bytes(own.databaseBytes)}${own.quotaBytes ? ` of ${bytes(own.quotaBytes)}` : ""}`
+    : "";
+  const raised = alarms.map(
+    ({ type, member }) => `${safe(type.toUpperCase())} on ${nameOfId(overview, member)}`,
+  );
+  const backup =
+    lastBackup &&
+    `${span(Date.parse(overview.time) - Date.parse(lastBackup.takenAt))} ago, revision ${lastBackup.revision}, ${lastBackup.place}`;
   const head = verdictLines(overview, screen);
   const rest = [
     ...table(memberColumns(overview), members, screen),

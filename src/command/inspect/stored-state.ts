@@ -1,6 +1,17 @@
 /** Opens the state of a snapshot file or a data directory, without changing or locking anything there. */
 import { Database } from "bun:sqlite";
-import { closeSync, constants, copyFileSync, existsSync, chmodSync, mkdtempSync, openSync, readdirSync, readSync, rmSync } from "node:fs";
+import {
+  closeSync,
+  constants,
+  copyFileSync,
+  existsSync,
+  chmodSync,
+  mkdtempSync,
+  openSync,
+  readdirSync,
+  readSync,
+  rmSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { databasePathOf } from "../../member/snapshots/generations";
@@ -52,7 +63,9 @@ export function copyDatabase(path: string, to: string): void {
     }
     if (walHeaderOf(path) === header) return;
   }
-  throw new Error(`${path} changes faster than it can be copied; take a snapshot with keelson snapshot save, and use that`);
+  throw new Error(
+    `${path} changes faster than it can be copied; take a snapshot with keelson snapshot save, and use that`,
+  );
 }
 
 /**
@@ -69,11 +82,19 @@ export async function openTemporary(fill: (path: string) => void): Promise<Datab
     const path = join(folder, "state.db");
     fill(path);
     const database = openStateDatabase(path);
-    for (const pragma of ["synchronous = OFF", "journal_mode = OFF", "temp_store = FILE", "locking_mode = EXCLUSIVE"]) database.run(`PRAGMA ${pragma}`);
+    for (const pragma of [
+      "synchronous = OFF",
+      "journal_mode = OFF",
+      "temp_store = FILE",
+      "locking_mode = EXCLUSIVE",
+    ])
+      database.run(`PRAGMA ${pragma}`);
     return database;
   } catch (error) {
     if (!/ENOSPC|SQLITE_FULL/.test(String((error as { code?: unknown }).code))) throw error;
-    throw new Error(`${tmpdir()} has no room for a copy of the database; set TMPDIR to another folder`, { cause: error });
+    throw new Error(`${tmpdir()} has no room for a copy of the database; set TMPDIR to another folder`, {
+      cause: error,
+    });
   } finally {
     rmSync(folder, { recursive: true, force: true });
     await Bun.sleep(1);

@@ -61,6 +61,7 @@ const OverviewShape = named("Overview", {
   term: Decimal,
   revision: Decimal,
   compactedRevision: orNull(Decimal),
+  compactedAt: orNull(Time, "When that revision was written, if it is known."),
   verdict: named("Verdict", {
     kind: oneOf(verdictKinds),
     word: Type.String(),
@@ -72,6 +73,7 @@ const OverviewShape = named("Overview", {
   }),
   members: Type.Array(MemberShape),
   alarms: Type.Array(named("OverviewAlarm", { type: oneOf(["nospace", "corrupt"]), member: HexId })),
+  backupSchedule: orNull(named("OverviewSchedule", { overdue: Type.Boolean() })),
   lastBackup: orNull(named("LastBackup", { takenAt: Time, revision: Decimal, place: Type.String() })),
 });
 export type OverviewJson = Static<typeof OverviewShape>;
@@ -121,6 +123,7 @@ function overviewJson(
   view: ClusterView,
   machines: ReadonlyMap<string, Machine> | undefined,
   compacted: number,
+  compactedAtMs: number | undefined,
 ): OverviewJson {
   const { verdict, lastBackup } = view;
   return {
@@ -131,9 +134,11 @@ function overviewJson(
     term: String(view.term),
     revision: String(view.revision),
     compactedRevision: compacted < 0 ? null : String(compacted),
+    compactedAt: compactedAtMs === undefined ? null : iso(compactedAtMs),
     verdict: { ...verdict, reasons: [...verdict.reasons] },
     members: view.members.map((member) => memberJson(member, machines?.get(member.id))),
     alarms: [...view.alarms],
+    backupSchedule: view.backupOverdue === undefined ? null : { overdue: view.backupOverdue },
     lastBackup:
       lastBackup === undefined
         ? null
@@ -164,12 +169,21 @@ export const getOverview: Operation = operation({
   },
   problems: ["bad-parameter"],
   examples: [{ summary: "Everything", target: "/overview?machines=true", status: 200 }],
-  async handle(request, { status, store }) {
+  async handle(request, { status, store, history }) {
     const call = request.call();
     const [view, machines] = await Promise.all([
       status.askedView(call),
       request.query.machines === true ? status.machines(call) : undefined,
     ]);
-    return json(200, overviewJson(view, machines, store.compactedRevision));
+    const compacted = store.compactedRevision;
+    return json(
+      200,
+      overviewJson(
+        view,
+        machines,
+        compacted,
+        compacted < 0 ? undefined : history.timeOf(BigInt(compacted), call),
+      ),
+    );
   },
 });

@@ -5,7 +5,6 @@
  */
 import { Type } from "@sinclair/typebox";
 import type { Call } from "../../api/call";
-import { ownCall } from "../../api/plain-call";
 import { hex16, type MemberId } from "../../ids";
 import type { Member } from "../../member/member";
 import { decodeJson, encodeJson } from "../../member/requests/peer-json";
@@ -24,7 +23,7 @@ import { type ClusterEvent, mergedEvents, withNames } from "./recent-events";
 import { type RingName, Series, SeriesPieceShape } from "./series";
 import type { ActivitySources } from "./activity/own-report";
 import { sightOf } from "./activity/sight";
-import type { Snapshots } from "../snapshots";
+import { type LastBackup, lastSnapshotIn, newest, placed, scheduledBackups } from "./last-backup";
 import { judge, type Verdict } from "./verdict";
 
 export interface MemberView {
@@ -62,9 +61,9 @@ export interface ClusterView {
   readonly members: readonly MemberView[];
   readonly alarms: readonly { readonly type: "nospace" | "corrupt"; readonly member: string }[];
   readonly verdict: Verdict;
-  /** The newest snapshot that a member knows of. */
-  readonly lastBackup:
-    { readonly takenAtMs: number; readonly revision: number; readonly place: string } | undefined;
+  readonly lastBackup: LastBackup | undefined;
+  /** Undefined without a schedule. */
+  readonly backupOverdue: boolean | undefined;
   /** The latest events of all members, newest first. */
   readonly events: readonly ClusterEvent[];
 }
@@ -110,8 +109,7 @@ export class ClusterStatus {
   readonly #member: Member;
   readonly #clock: Clock;
   readonly #own: OwnStatus;
-  readonly #settings: readonly Setting[];
-  readonly #snapshots: Snapshots;
+  readonly #measures: Measures;
   readonly #heard = new Map<MemberId, Heard>();
   readonly #asking = new Map<MemberId, Promise<void>>();
   /** For each member that does not answer: when the first unanswered request was sent. */
@@ -119,20 +117,15 @@ export class ClusterStatus {
   readonly #series = new Map<MemberId, Partial<Record<RingName, Copy>>>();
   #cancel: (() => void) | undefined;
   #lookers = 0;
+  #snapshotsTaken = 0;
+  #snapshotBeganAtMs = Number.NEGATIVE_INFINITY;
   #snapshotsSeenAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor(
-    member: Member,
-    clock: Clock,
-    measures: Measures,
-    activity: ActivitySources,
-    snapshots: Snapshots,
-  ) {
+  constructor(member: Member, clock: Clock, measures: Measures, activity: ActivitySources) {
     this.#member = member;
     this.#clock = clock;
     this.#own = new OwnStatus(member, measures, activity);
-    this.#settings = measures.settings;
-    this.#snapshots = snapshots;
+    this.#measures = measures;
     this.clusterId = hex16(member.clusterId);
     member.calls.answer(statusMethod, async () => {
       await this.#lookForSnapshots();
@@ -145,7 +138,7 @@ export class ClusterStatus {
       });
     }
     member.calls.answer(machineMethod, async () => encodeJson(await measures.machine()));
-    member.calls.answer(settingsMethod, () => Promise.resolve(encodeJson(this.#settings)));
+    member.calls.answer(settingsMethod, () => Promise.resolve(encodeJson(measures.settings)));
     member.onStop(() => this.#cancel?.());
     this.#tick();
   }
@@ -196,10 +189,13 @@ export class ClusterStatus {
       };
     });
     const alarms = members.find((member) => member.id === self)?.status?.alarms ?? [];
+    const schedule = scheduledBackups(state.records, this.#clock.wallMs());
+    const backupOverdue = schedule?.overdue;
     const verdict = judge(
       {
         self,
         alarms,
+        backupOverdue,
         members: members.map(({ status, ...member }) => ({
           ...member,
           leader: status?.leader,
@@ -214,11 +210,10 @@ export class ClusterStatus {
     );
     const nameOf = (unnamed: string): string =>
       members.find((member) => member.id === unnamed)?.name || "A new member";
-    const [lastBackup] = members
-      .flatMap(({ name, status }) =>
-        status?.lastSnapshot === undefined ? [] : [{ ...status.lastSnapshot, place: `on ${name}` }],
-      )
-      .sort((a, b) => b.takenAtMs - a.takenAtMs);
+    const lastBackup = newest([
+      schedule?.newest,
+      ...members.map(({ name, status }) => placed(status?.lastSnapshot, name)),
+    ]);
     const events = mergedEvents(
       members.map(({ status }) => status?.events.map((event) => withNames(event, nameOf)) ?? []),
       eventsShown,
@@ -233,6 +228,7 @@ export class ClusterStatus {
       alarms,
       verdict,
       lastBackup,
+      backupOverdue,
       events,
     };
   }
@@ -341,21 +337,16 @@ export class ClusterStatus {
    */
   async #lookForSnapshots(): Promise<void> {
     const nowMs = this.#clock.monotonicMs();
-    if (nowMs - this.#snapshotsSeenAtMs < snapshotLookMs) return;
+    const taken = this.#measures.snapshotsTaken();
+    if (taken !== this.#snapshotsTaken) this.#snapshotBeganAtMs = nowMs;
+    this.#snapshotsTaken = taken;
+    // For a while after a snapshot has begun, it may be finished at any moment.
+    const pauseMs = nowMs - this.#snapshotBeganAtMs < snapshotLookMs ? 0 : snapshotLookMs;
+    if (nowMs - this.#snapshotsSeenAtMs < pauseMs) return;
     this.#snapshotsSeenAtMs = nowMs;
-    const looked = this.#snapshots.own(ownCall).then(
-      (infos) => {
-        const latest = infos.reduce<(typeof infos)[number] | undefined>(
-          (found, info) => (found === undefined || info.takenAtMs > found.takenAtMs ? info : found),
-          undefined,
-        );
-        this.#own.lastSnapshot =
-          latest === undefined
-            ? undefined
-            : { name: latest.name, takenAtMs: latest.takenAtMs, revision: latest.revision };
-      },
-      () => {},
-    );
+    const looked = lastSnapshotIn(this.#member.options.dataDirectory).then((last) => {
+      this.#own.lastSnapshot = last;
+    });
     await Promise.race([looked, this.#member.pause(snapshotWaitMs)]);
   }
 

@@ -24,13 +24,21 @@ export function newest<Backup extends Taken>(backups: readonly (Backup | undefin
 
 /** Notes that a snapshot was sent to a client up to its last byte. Never rejects. */
 export function noteDownload(dataDirectory: string, { takenAtMs, revision }: Taken): Promise<void> {
-  return writeFile(join(dataDirectory, downloadName), JSON.stringify({ takenAtMs, revision }), { mode: 0o600 }).catch(() => {});
+  return writeFile(join(dataDirectory, downloadName), JSON.stringify({ takenAtMs, revision }), {
+    mode: 0o600,
+  }).catch(() => {});
 }
 
 async function described(path: string) {
   try {
-    const { name = "", takenAtMs, revision } = JSON.parse(await readFile(path, "utf8")) as Taken & { name?: string };
-    return Number.isFinite(takenAtMs) && Number.isFinite(revision) ? { name, takenAtMs, revision } : undefined;
+    const {
+      name = "",
+      takenAtMs,
+      revision,
+    } = JSON.parse(await readFile(path, "utf8")) as Taken & { name?: string };
+    return Number.isFinite(takenAtMs) && Number.isFinite(revision)
+      ? { name, takenAtMs, revision }
+      : undefined;
   } catch {
     return undefined;
   }
@@ -41,13 +49,22 @@ export async function lastSnapshotIn(dataDirectory: string) {
   const folder = join(dataDirectory, "snapshots");
   const files = await readdir(folder).catch(() => []);
   // Names have the time behind the member's id.
-  const kept = files.filter((file) => file.endsWith(".json")).sort().slice(-1).map((file) => join(folder, file));
+  const kept = files
+    .filter((file) => file.endsWith(".json"))
+    .sort()
+    .slice(-1)
+    .map((file) => join(folder, file));
   return newest(await Promise.all([...kept, join(dataDirectory, downloadName)].map(described)));
 }
 
 /** Adds where a snapshot of {@link lastSnapshotIn} is. */
-export function placed(snapshot: (Taken & { readonly name: string }) | undefined, member: string): LastBackup | undefined {
-  return snapshot && { ...snapshot, place: `${snapshot.name === "" ? "downloaded from" : "kept on"} ${member}` };
+export function placed(
+  snapshot: (Taken & { readonly name: string }) | undefined,
+  member: string,
+): LastBackup | undefined {
+  return (
+    snapshot && { ...snapshot, place: `${snapshot.name === "" ? "downloaded from" : "kept on"} ${member}` }
+  );
 }
 
 /** Undefined without a schedule. */
@@ -55,6 +72,11 @@ export function scheduledBackups(records: Records, nowMs: number) {
   const all = healthByDestination(records, nowMs);
   if (all.length === 0) return undefined;
   const last = newest(all.map((health) => health.newest));
-  const backup: LastBackup | undefined = last && { takenAtMs: last.takenAtMs, revision: last.revision, place: "by the schedule", scheduled: true };
+  const backup: LastBackup | undefined = last && {
+    takenAtMs: last.takenAtMs,
+    revision: last.revision,
+    place: "by the schedule",
+    scheduled: true,
+  };
   return { overdue: all.some(({ overdue }) => overdue), newest: backup };
 }

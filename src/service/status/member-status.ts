@@ -239,6 +239,7 @@ export class OwnStatus {
         compactedRevision: state.compactedRevision,
         snapshotsInstalled: this.#member.snapshots.receiver.succeeded,
         snapshotsTaken: this.#measures.snapshotsTaken(),
+        quotaCompactions: this.#member.healer.done.compactions,
         stallMs,
       },
       wallMs,

@@ -29,6 +29,8 @@ export interface Observed {
   readonly compactedRevision: number;
   readonly snapshotsInstalled: number;
   readonly snapshotsTaken: number;
+  /** Compactions by which this member has kept below its quota. */
+  readonly quotaCompactions: number;
   /** The longest time in the last second that the event loop was blocked, in milliseconds. */
   readonly stallMs: number;
 }
@@ -116,6 +118,8 @@ export class RecentEvents {
       if (!isIn(now.alarms, type, member))
         tell("ok", `Alarm ${type.toUpperCase()} of ${nameOf(member)} disarmed`);
     }
+    if (now.quotaCompactions > before.quotaCompactions)
+      tell("warn", `${nameOf(this.#self)} was near its quota and compacted old history`);
     if (now.compactedRevision > before.compactedRevision) {
       tell("muted", `Compacted to revision ${now.compactedRevision}`);
     }

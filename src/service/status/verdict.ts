@@ -56,6 +56,7 @@ interface Judged {
   /** The id of the member that makes the verdict. */
   readonly self: string;
   readonly members: readonly JudgedMember[];
+  readonly backupOverdue?: boolean | undefined;
   readonly alarms: readonly { readonly type: string; readonly member: string }[];
 }
 
@@ -98,11 +99,11 @@ function counted(count: number, noun: string): string {
  * Returns the verdict. A learner that was added but has never started is only mentioned, because the
  * cluster does not depend on it yet.
  */
-export function judge({ self, members, alarms }: Judged, sight: Sight = fullSight): Verdict {
+export function judge({ members, ...cluster }: Judged, sight: Sight = fullSight): Verdict {
   const awaited = members.filter(({ learner, name }) => learner && name === "");
   const started = members.filter((member) => !awaited.includes(member));
   const found = withSpeed(
-    judgeStarted({ self, members: started, alarms }),
+    judgeStarted({ ...cluster, members: started }),
     slownessOf(started.filter(isFresh), sight),
   );
   if (awaited.length === 0) return found;
@@ -124,7 +125,7 @@ function withSpeed(found: Verdict, [slowness, ...further]: readonly Slowness[]):
   return { ...verdict("slow", slowness.sentence, reasons), slowness };
 }
 
-function judgeStarted({ self, members, alarms }: Judged): Verdict {
+function judgeStarted({ self, members, alarms, backupOverdue }: Judged): Verdict {
   const own = members.find(({ id }) => id === self);
   if (own === undefined) return verdict("isolated", "This member is not in the cluster's list of members.");
   if (!isFresh(own)) return verdict("unknown", "This member has not measured itself yet.");
@@ -172,6 +173,7 @@ function judgeStarted({ self, members, alarms }: Judged): Verdict {
     ]);
   }
   const dangers = dangersOf(members.filter(isFresh));
+  if (backupOverdue === true) dangers.push("The scheduled backup is overdue.");
   if (silent.length > 0) {
     const left = spare === 0 ? "the next failure stops writes" : `can lose ${spare} more`;
     return verdict(

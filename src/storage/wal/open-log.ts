@@ -187,7 +187,7 @@ function leftoversOf({ index, garbageBytes, spare }: Scan): RecoveredLog["repair
  * Refuses a log that begins after the next entry to apply, or ends before an entry that was applied or
  * committed.
  */
-function checkReach({ index, hardState, snapshot }: Scan, appliedIndex: LogIndex): void {
+export function checkReach({ index, hardState, snapshot }: Scan, appliedIndex: LogIndex): void {
   const segment = index.segments.at(-1)!;
   const damaged = (reason: string) => new LogDamagedError(segment.path, segment.used, reason);
   if (index.lastIndex < appliedIndex) {

@@ -7,6 +7,7 @@ import type { Answer, BodyWriter } from "./answer";
 import type { PlainRequest } from "./plain-request";
 import { Problem } from "./problem";
 import { whenWritable } from "./write";
+import { Trace } from "../../trace";
 import { remoteAddress } from "../remote-address";
 
 /** Limit for all request bodies that are in memory at the same time, in bytes. */
@@ -24,6 +25,8 @@ export function tooLarge(bytesMax: number): Problem {
 }
 
 export class NodeRequest implements PlainRequest {
+  readonly trace = new Trace(performance.now());
+
   constructor(
     readonly message: IncomingMessage,
     readonly response: ServerResponse,
@@ -35,6 +38,9 @@ export class NodeRequest implements PlainRequest {
   }
   get target(): string {
     return this.message.url ?? "";
+  }
+  get userAgent(): string | undefined {
+    return this.message.headers["user-agent"];
   }
   get remote(): string {
     return remoteAddress(this.message.socket);

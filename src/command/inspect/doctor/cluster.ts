@@ -3,14 +3,31 @@ import type { OverviewJson } from "../../../rest/operations/overview";
 import type { Survey } from "../remote";
 import { counted, milliseconds } from "../screen";
 import { type Member, nameOf, nameOfId } from "../status";
-import { clockFix, fail, type Finding, judgeAlarm, judgeBackup, judgeCertificates, judgeFsync, judgeHistory, judgeOpenFiles, judgeSpace, judgeVoters, ok, problemsOr, unknown, warn } from "./findings";
+import {
+  clockFix,
+  fail,
+  type Finding,
+  judgeAlarm,
+  judgeBackup,
+  judgeCertificates,
+  judgeFsync,
+  judgeHistory,
+  judgeOpenFiles,
+  judgeSpace,
+  judgeVoters,
+  ok,
+  problemsOr,
+  unknown,
+  warn,
+} from "./findings";
 
 const skewWarningMs = 500;
 
 type Answering = Member & { readonly figures: NonNullable<Member["figures"]> };
 const names = (members: readonly Member[]): string => members.map(nameOf).join(", ");
 const untold = (check: string): Finding => unknown(check, "No member tells.");
-const worstFirst = <Item>(items: readonly Item[], badness: (item: Item) => number): Item[] => items.toSorted((a, b) => badness(b) - badness(a));
+const worstFirst = <Item>(items: readonly Item[], badness: (item: Item) => number): Item[] =>
+  items.toSorted((a, b) => badness(b) - badness(a));
 
 function quorum({ members, leader }: OverviewJson): Finding {
   const voters = members.filter(({ learner }) => !learner);
@@ -18,27 +35,60 @@ function quorum({ members, leader }: OverviewJson): Finding {
   const answering = voters.filter(({ figures }) => figures !== null).length;
   const spare = answering - Math.floor(voters.length / 2) - 1;
   const text = `No answer from ${names(silent)}. ${answering} of ${counted(voters.length, "voter")} left`;
-  if (spare < 0) return fail("quorum", `${text}: too few to write.`, "Start them again. If they are lost for good, restore a snapshot.");
-  if (leader === null) return fail("quorum", "There is no leader.", "If the election does not end, check the peer ports and the members' logs.");
+  if (spare < 0)
+    return fail(
+      "quorum",
+      `${text}: too few to write.`,
+      "Start them again. If they are lost for good, restore a snapshot.",
+    );
+  if (leader === null)
+    return fail(
+      "quorum",
+      "There is no leader.",
+      "If the election does not end, check the peer ports and the members' logs.",
+    );
   if (silent.length === 0) return judgeVoters(voters.length);
-  return warn("quorum", `${text}: can lose ${spare} more.`, `Start ${names(silent)}, or replace it on the console's page Members.`);
+  return warn(
+    "quorum",
+    `${text}: can lose ${spare} more.`,
+    `Start ${names(silent)}, or replace it on the console's page Members.`,
+  );
 }
 
 function ports(members: readonly Answering[], problems: readonly string[]): Finding[] {
   const cut = members.flatMap((to) => {
     const from = members.filter(({ id, figures }) => id !== to.id && !figures.reaches.includes(to.id));
     const text = `${names(from)} cannot reach ${nameOf(to)} at ${to.peerUrls.join(", ")}.`;
-    return from.length === 0 ? [] : [warn("ports", text, "Open that port, or correct it with keelson ctl member update.")];
+    return from.length === 0
+      ? []
+      : [warn("ports", text, "Open that port, or correct it with keelson ctl member update.")];
   });
   const isLocal = (url: string): boolean => /^unix|\/\/(?:127\.|localhost|\[::1\]|0\.0\.0\.0)/.test(url);
-  const hidden = members.filter(({ clientUrls, peerUrls }) => members.length > 1 && clientUrls.every(isLocal) && !peerUrls.every(isLocal));
+  const hidden = members.filter(
+    ({ clientUrls, peerUrls }) => members.length > 1 && clientUrls.every(isLocal) && !peerUrls.every(isLocal),
+  );
   return problemsOr(
     [
-      ...problems.map((problem) => warn("ports", `${problem}.`, "Check --endpoints, that member's --listen-client-urls, and the firewall.")),
+      ...problems.map((problem) =>
+        warn(
+          "ports",
+          `${problem}.`,
+          "Check --endpoints, that member's --listen-client-urls, and the firewall.",
+        ),
+      ),
       ...cut,
-      ...hidden.map((member) => warn("ports", `${nameOf(member)} advertises ${member.clientUrls.join(", ")}, which other machines cannot use.`, "Set --advertise-client-urls.")),
+      ...hidden.map((member) =>
+        warn(
+          "ports",
+          `${nameOf(member)} advertises ${member.clientUrls.join(", ")}, which other machines cannot use.`,
+          "Set --advertise-client-urls.",
+        ),
+      ),
     ],
-    ok("ports", `Every endpoint answers${members.length > 1 ? `, and ${names(members)} reach each other` : ""}.`),
+    ok(
+      "ports",
+      `Every endpoint answers${members.length > 1 ? `, and ${names(members)} reach each other` : ""}.`,
+    ),
   );
 }
 
@@ -48,7 +98,11 @@ function clock(members: readonly Answering[]): Finding {
   const [first, last] = [sorted[0]!, sorted.at(-1)!];
   const apartMs = first.figures.clockAheadMs - last.figures.clockAheadMs;
   if (apartMs < skewWarningMs) return ok("clock", "The members' clocks agree.");
-  return warn("clock", `The clock of ${nameOf(first)} is ${milliseconds(apartMs)} ahead of ${nameOf(last)}.`, clockFix);
+  return warn(
+    "clock",
+    `The clock of ${nameOf(first)} is ${milliseconds(apartMs)} ahead of ${nameOf(last)}.`,
+    clockFix,
+  );
 }
 
 function versions(members: readonly Answering[]): Finding {
@@ -56,62 +110,116 @@ function versions(members: readonly Answering[]): Finding {
   const text = `${groups.map(([version, group]) => `${version} on ${names(group)}`).join("; ")}.`;
   if (groups.length > 1) return warn("versions", text, "Finish the upgrade, one member at a time.");
   const older = members.filter(({ machine }) => machine === undefined);
-  if (older.length > 0) return warn("versions", `${names(older)} cannot be examined fully.`, "That is an older build. Finish the upgrade, one member at a time.");
+  if (older.length > 0)
+    return warn(
+      "versions",
+      `${names(older)} cannot be examined fully.`,
+      "That is an older build. Finish the upgrade, one member at a time.",
+    );
   const alike = [...Map.groupBy(members, ({ figures }) => figures.settingsHash).values()];
   if (alike.length <= 1) return ok("versions", text);
-  return warn("versions", `The settings differ: ${alike.map(names).join(" against ")}.`, "Compare them on the console's member pages, and use the same flags.");
+  return warn(
+    "versions",
+    `The settings differ: ${alike.map(names).join(" against ")}.`,
+    "Compare them on the console's member pages, and use the same flags.",
+  );
 }
 
 function compaction({ members, revision, compactedRevision, compactedAt, time }: OverviewJson): Finding {
   const off = members.filter(({ machine }) => machine?.autoCompaction === false);
   const on = members.filter(({ machine }) => machine?.autoCompaction === true);
-  if (off.length === 0) return on.length === 0 ? untold("compaction") : ok("compaction", "Automatic compaction is on.");
-  if (on.length > 0) return warn("compaction", `Automatic compaction is off on ${names(off)}.`, "Only the leader compacts. Give all members the same --auto-compaction-retention.");
+  if (off.length === 0)
+    return on.length === 0 ? untold("compaction") : ok("compaction", "Automatic compaction is on.");
+  if (on.length > 0)
+    return warn(
+      "compaction",
+      `Automatic compaction is off on ${names(off)}.`,
+      "Only the leader compacts. Give all members the same --auto-compaction-retention.",
+    );
   const ageMs = compactedAt === null ? undefined : Date.parse(time) - Date.parse(compactedAt);
-  return judgeHistory("Automatic compaction is off. ", Number(revision), compactedRevision === null ? undefined : Number(compactedRevision), ageMs);
+  return judgeHistory(
+    "Automatic compaction is off. ",
+    Number(revision),
+    compactedRevision === null ? undefined : Number(compactedRevision),
+    ageMs,
+  );
 }
 
 export function examineCluster({ overview, problems }: Survey): Finding[] {
   const { verdict, alarms, lastBackup, backupSchedule } = overview;
   const nowMs = Date.parse(overview.time);
   const members = overview.members.filter((member): member is Answering => member.figures !== null);
-  const machines = members.flatMap((member) => (member.machine === undefined ? [] : [{ ...member.machine, name: nameOf(member) }]));
+  const machines = members.flatMap((member) =>
+    member.machine === undefined ? [] : [{ ...member.machine, name: nameOf(member) }],
+  );
   const syncs = members.flatMap((member) => {
     const p99Ms = member.figures.fsyncP99Ms ?? member.machine?.fsyncP99Ms;
     return typeof p99Ms === "number" ? [{ name: nameOf(member), p99Ms }] : [];
   });
   const open = members.filter(({ figures }) => figures.openWithoutTls);
-  const certificates = machines.flatMap(({ name, certificates: own }) => own.map(({ file, expiresAt }) => ({ name: `${file} of ${name}`, atMs: Date.parse(expiresAt) })));
+  const certificates = machines.flatMap(({ name, certificates: own }) =>
+    own.map(({ file, expiresAt }) => ({ name: `${file} of ${name}`, atMs: Date.parse(expiresAt) })),
+  );
   return [
     quorum(overview),
-    ...problemsOr(alarms.map(({ type, member }) => judgeAlarm(type, nameOfId(overview, member))), ok("alarms", "None is raised.")),
-    verdict.slowness === undefined ? ok("speed", "No member is found slow.") : warn("speed", verdict.slowness.sentence, `${verdict.slowness.fix} See keelson top.`),
+    ...problemsOr(
+      alarms.map(({ type, member }) => judgeAlarm(type, nameOfId(overview, member))),
+      ok("alarms", "None is raised."),
+    ),
+    verdict.slowness === undefined
+      ? ok("speed", "No member is found slow.")
+      : warn("speed", verdict.slowness.sentence, `${verdict.slowness.fix} See keelson top.`),
     ...problemsOr(
       [
-        ...machines.filter((machine) => !machine.syncs).map(({ name }) => fail("disk", `${name} does not sync: a power cut loses acknowledged writes.`, "Remove --unsafe-no-fsync.")),
+        ...machines
+          .filter((machine) => !machine.syncs)
+          .map(({ name }) =>
+            fail(
+              "disk",
+              `${name} does not sync: a power cut loses acknowledged writes.`,
+              "Remove --unsafe-no-fsync.",
+            ),
+          ),
         ...worstFirst(syncs, ({ p99Ms }) => p99Ms).map(({ name, p99Ms }) => judgeFsync(`on ${name}`, p99Ms)),
       ],
       untold("disk"),
     ),
     ...problemsOr(
-      worstFirst(members, ({ figures }) => figures.databaseBytes).map(({ figures, ...member }) => judgeSpace(`of ${nameOf(member)}`, figures.databaseBytes, figures.quotaBytes, figures.diskFreeBytes)),
+      worstFirst(members, ({ figures }) => figures.databaseBytes).map(({ figures, ...member }) =>
+        judgeSpace(`of ${nameOf(member)}`, figures.databaseBytes, figures.quotaBytes, figures.diskFreeBytes),
+      ),
       untold("space"),
     ),
     clock(members),
     ...ports(members, problems),
     ...problemsOr(
       [
-        ...(open.length === 0 ? [] : [warn("certificates", `Other machines reach ${names(open)} without TLS.`, "Make certificates with keelson certs, and listen on https:// URLs.")]),
+        ...(open.length === 0
+          ? []
+          : [
+              warn(
+                "certificates",
+                `Other machines reach ${names(open)} without TLS.`,
+                "Make certificates with keelson certs, and listen on https:// URLs.",
+              ),
+            ]),
         ...judgeCertificates(certificates, nowMs),
       ],
       ok("certificates", "None is in use."),
     ),
     versions(members),
     ...problemsOr(
-      worstFirst(machines, ({ openFiles, openFilesMax }) => openFiles / openFilesMax).map(({ name, openFiles, openFilesMax }) => judgeOpenFiles(name, openFiles, openFilesMax)),
+      worstFirst(machines, ({ openFiles, openFilesMax }) => openFiles / openFilesMax).map(
+        ({ name, openFiles, openFilesMax }) => judgeOpenFiles(name, openFiles, openFilesMax),
+      ),
       untold("descriptors"),
     ),
     compaction(overview),
-    judgeBackup(lastBackup === null ? undefined : { ageMs: nowMs - Date.parse(lastBackup.takenAt), place: lastBackup.place }, backupSchedule ?? undefined),
+    judgeBackup(
+      lastBackup === null
+        ? undefined
+        : { ageMs: nowMs - Date.parse(lastBackup.takenAt), place: lastBackup.place },
+      backupSchedule ?? undefined,
+    ),
   ];
 }

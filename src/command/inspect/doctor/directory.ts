@@ -8,7 +8,7 @@ import { newestLevel } from "../../../feature-level";
 import { hex16 } from "../../../ids";
 import { AlarmType } from "../../../proto/gen/etcd/rpc_pb";
 import type { ServerOptions } from "../../../server-options";
-import { lastSnapshotIn, scheduledBackups } from "../../../service/status/last-backup";
+import { lastSnapshotIn, newest, placed, scheduledBackups } from "../../../service/status/last-backup";
 import { StateMachine } from "../../../state/state-machine";
 import { systemDisk } from "../../../storage/disk";
 import { isLocked } from "../../../storage/lock";
@@ -20,10 +20,24 @@ import { BadUsage } from "../../bad-usage";
 import { parseCommandLine } from "../../parse";
 import { counted, span } from "../screen";
 import { copyDatabase, databasesIn, openTemporary, walHeaderOf } from "../stored-state";
-import { clockFix, fail, type Finding, judgeAlarm, judgeBackup, judgeHistory, judgeSpace, judgeVoters, ok, problemsOr, unknown, warn } from "./findings";
+import {
+  clockFix,
+  fail,
+  type Finding,
+  judgeAlarm,
+  judgeBackup,
+  judgeHistory,
+  judgeSpace,
+  judgeVoters,
+  ok,
+  problemsOr,
+  unknown,
+  warn,
+} from "./findings";
 import { examineCertificates, examineDisk, examineOpenFiles, examinePorts } from "./machine";
 
-const replaceFix = "If the other members work, remove this one and join it again with an empty directory. Otherwise: keelson snapshot restore.";
+const replaceFix =
+  "If the other members work, remove this one and join it again with an empty directory. Otherwise: keelson snapshot restore.";
 const newerFix = "Run the newer Keelson that wrote this directory.";
 
 /** An error that is not about the data, such as a full TMPDIR, must not make anybody throw the data away. */
@@ -31,14 +45,18 @@ function damage(check: string, error: unknown): Finding {
   const { name, code, cause } = error as Error & { code?: string; cause?: { code?: string } };
   const text = `${messageOf(error).split(/\. |; /, 1)[0]}.`;
   if (name === "LogVersionError" || text.includes("newer Keelson")) return fail("versions", text, newerFix);
-  if (name.includes("Damaged") || /^SQLITE_(?:CORRUPT|NOTADB)/.test(code ?? cause?.code ?? "")) return fail(check, text, replaceFix);
+  if (name.includes("Damaged") || /^SQLITE_(?:CORRUPT|NOTADB)/.test(code ?? cause?.code ?? ""))
+    return fail(check, text, replaceFix);
   throw error;
 }
 
 async function openDatabase(path: string): Promise<Database> {
   if (walHeaderOf(path) === undefined) {
     // Without "immutable", even a reader makes files beside the database.
-    const database = new Database(`${pathToFileURL(path).href}?immutable=1`, constants.SQLITE_OPEN_READONLY | constants.SQLITE_OPEN_URI);
+    const database = new Database(
+      `${pathToFileURL(path).href}?immutable=1`,
+      constants.SQLITE_OPEN_READONLY | constants.SQLITE_OPEN_URI,
+    );
     if (database.query("PRAGMA user_version").values()[0]?.[0] === stateFormat) return database;
     database.close();
   }
@@ -49,7 +67,8 @@ async function openDatabase(path: string): Promise<Database> {
 async function openState(paths: readonly string[], scan: Scan | undefined): Promise<StateMachine> {
   const needed = Math.max(scan?.index.start.index ?? 0, scan?.snapshot?.index ?? 0);
   const database = await openDatabase(paths[0]!);
-  if (paths.length === 1 || StateMachine.appliedIndexOf(database) >= needed) return StateMachine.open(database);
+  if (paths.length === 1 || StateMachine.appliedIndexOf(database) >= needed)
+    return StateMachine.open(database);
   database.close();
   return openState(paths.slice(1), scan);
 }
@@ -61,18 +80,35 @@ async function readData(directory: string, logDirectory: string) {
   let state: StateMachine | undefined;
   try {
     if (logExists(logDirectory, systemDisk())) scan = scanLog(logDirectory, systemDisk());
-    else findings.push(fail("log", `There is no log in ${logDirectory}.`, `If it is elsewhere, give --wal-dir. ${replaceFix}`));
+    else
+      findings.push(
+        fail(
+          "log",
+          `There is no log in ${logDirectory}.`,
+          `If it is elsewhere, give --wal-dir. ${replaceFix}`,
+        ),
+      );
     for (const { file } of scan?.index.segments ?? []) file.close();
   } catch (error) {
     findings.push(damage("log", error));
   }
   try {
     state = await openState(paths, scan);
-    findings.push(ok("database", `${counted(state.sizes().keys, "key")} at revision ${state.revision}; all checksums match.`));
+    findings.push(
+      ok(
+        "database",
+        `${counted(state.sizes().keys, "key")} at revision ${state.revision}; all checksums match.`,
+      ),
+    );
     if (scan !== undefined) {
       checkReach(scan, state.appliedIndex);
       const { lastIndex } = scan.index;
-      findings.push(ok("log", `Intact up to entry ${lastIndex}, ${lastIndex - state.appliedIndex} ahead of the database.`));
+      findings.push(
+        ok(
+          "log",
+          `Intact up to entry ${lastIndex}, ${lastIndex - state.appliedIndex} ahead of the database.`,
+        ),
+      );
     }
   } catch (error) {
     findings.push(damage(state === undefined ? "database" : "log", error));
@@ -80,7 +116,12 @@ async function readData(directory: string, logDirectory: string) {
   return { findings, state, self: scan?.identity.memberId };
 }
 
-async function examineState(state: StateMachine, self: bigint | undefined, options: ServerOptions, hasSettings: boolean): Promise<Finding[]> {
+async function examineState(
+  state: StateMachine,
+  self: bigint | undefined,
+  options: ServerOptions,
+  hasSettings: boolean,
+): Promise<Finding[]> {
   const { dataDirectory, autoCompaction, quotaBytes, settingOrigins } = options;
   const { revision, compactedRevision, featureLevel, timeMs } = state;
   const nowMs = Date.now();
@@ -88,25 +129,53 @@ async function examineState(state: StateMachine, self: bigint | undefined, optio
   const knowsQuota = quotaBytes > 0 && (hasSettings || settingOrigins["quota-backend-bytes"] !== undefined);
   const compactedAtMs = compactedRevision < 0 ? undefined : state.timeOf(compactedRevision);
   const schedule = scheduledBackups(state.records, nowMs);
-  const own = await lastSnapshotIn(dataDirectory);
-  const [last] = [...(schedule?.newest ?? []), ...(own === undefined ? [] : [{ ...own, place: own.name === "" ? "saved by a client" : "in this directory" }])].sort((a, b) => b.takenAtMs - a.takenAtMs);
+  const last = newest([schedule?.newest, placed(await lastSnapshotIn(dataDirectory), "this member")]);
   const voters = state.configuration().voters.length;
   return [
     self !== undefined && state.isRemovedMember(self)
-      ? fail("quorum", "This member was removed from its cluster.", "Join again with an empty directory and --join.")
+      ? fail(
+          "quorum",
+          "This member was removed from its cluster.",
+          "Join again with an empty directory and --join.",
+        )
       : voters === 0
         ? unknown("quorum", "The database lists no members yet.")
         : judgeVoters(voters),
-    ...problemsOr(state.alarms().map(({ alarm, memberID }) => judgeAlarm(alarm === AlarmType.NOSPACE ? "nospace" : "corrupt", nameOf(memberID))), ok("alarms", "None is raised.")),
-    judgeSpace("here", state.sizes().totalBytes, knowsQuota ? quotaBytes : null, systemDisk().freeBytes(dataDirectory)),
+    ...problemsOr(
+      state
+        .alarms()
+        .map(({ alarm, memberID }) =>
+          judgeAlarm(alarm === AlarmType.NOSPACE ? "nospace" : "corrupt", nameOf(memberID)),
+        ),
+      ok("alarms", "None is raised."),
+    ),
+    judgeSpace(
+      "here",
+      state.sizes().totalBytes,
+      knowsQuota ? quotaBytes : null,
+      systemDisk().freeBytes(dataDirectory),
+    ),
     timeMs > nowMs + 1_000
-      ? warn("clock", `The last write is dated ${span(timeMs - nowMs)} ahead of this machine's clock.`, clockFix)
+      ? warn(
+          "clock",
+          `The last write is dated ${span(timeMs - nowMs)} ahead of this machine's clock.`,
+          clockFix,
+        )
       : ok("clock", "No write is dated ahead of this machine's clock."),
     featureLevel > newestLevel
-      ? fail("versions", `The cluster has feature level ${featureLevel}; this build knows ${newestLevel}.`, newerFix)
+      ? fail(
+          "versions",
+          `The cluster has feature level ${featureLevel}; this build knows ${newestLevel}.`,
+          newerFix,
+        )
       : ok("versions", `Keelson ${keelsonVersion} can open it (feature level ${featureLevel}).`),
     autoCompaction === undefined
-      ? judgeHistory(hasSettings ? "Automatic compaction is off. " : "", revision, compactedRevision < 0 ? undefined : compactedRevision, compactedAtMs && nowMs - compactedAtMs)
+      ? judgeHistory(
+          hasSettings ? "Automatic compaction is off. " : "",
+          revision,
+          compactedRevision < 0 ? undefined : compactedRevision,
+          compactedAtMs && nowMs - compactedAtMs,
+        )
       : ok("compaction", "Automatic compaction is on."),
     // Whether a schedule is kept now cannot be read from the data of a member that has stopped.
     judgeBackup(last && { ageMs: nowMs - last.takenAtMs, place: last.place }, undefined),
@@ -114,28 +183,44 @@ async function examineState(state: StateMachine, self: bigint | undefined, optio
 }
 
 function checkStopped(directory: string): void {
-  if (statSync(directory, { throwIfNoEntry: false })?.isDirectory() !== true) throw new Error(`there is no folder ${directory}`);
+  if (statSync(directory, { throwIfNoEntry: false })?.isDirectory() !== true)
+    throw new Error(`there is no folder ${directory}`);
   try {
     accessSync(directory, modes.R_OK | modes.X_OK);
   } catch {
     throw new Error(`you may not read ${directory}; run this as the member's user`);
   }
-  if (isLocked(directory)) throw new BadUsage(`a member runs on ${directory}; examine it with keelson doctor --endpoints`);
+  if (isLocked(directory))
+    throw new BadUsage(`a member runs on ${directory}; examine it with keelson doctor --endpoints`);
 }
 
 /** `serverFlags` name the directories, as they would for the server. Its variables count too. */
-export async function examineDirectory(serverFlags: readonly string[], hasSettings: boolean): Promise<Finding[]> {
+export async function examineDirectory(
+  serverFlags: readonly string[],
+  hasSettings: boolean,
+): Promise<Finding[]> {
   // The server refuses a setting that is made twice, and a file would win over the folder that was named.
-  const replaced = new RegExp(`^(?:ETCD|KEELSON)_(?:CONFIG_FILE|${serverFlags.map((flag) => flag.slice(2, flag.indexOf("=")).replace("-", "_")).join("|")})$`, "i");
-  const parsed = parseCommandLine(serverFlags, Object.fromEntries(Object.entries(process.env).filter(([name]) => !replaced.test(name))));
-  if (parsed.kind !== "server") throw new BadUsage("line" in parsed ? parsed.line.replace(/^keelson: /, "") : "these settings start no member");
+  const replaced = new RegExp(
+    `^(?:ETCD|KEELSON)_(?:CONFIG_FILE|${serverFlags.map((flag) => flag.slice(2, flag.indexOf("=")).replace("-", "_")).join("|")})$`,
+    "i",
+  );
+  const parsed = parseCommandLine(
+    serverFlags,
+    Object.fromEntries(Object.entries(process.env).filter(([name]) => !replaced.test(name))),
+  );
+  if (parsed.kind !== "server")
+    throw new BadUsage(
+      "line" in parsed ? parsed.line.replace(/^keelson: /, "") : "these settings start no member",
+    );
   const { options } = parsed;
   const { dataDirectory, walDirectory, listenClientEndpoints, listenPeerEndpoints } = options;
   checkStopped(dataDirectory);
   if (process.stderr.isTTY) process.stderr.write(`Reading ${dataDirectory} …\n`);
   const { findings, state, self } = await readData(dataDirectory, walDirectory ?? join(dataDirectory, "log"));
   const own = state?.members().find(({ ID }) => ID === self);
-  const urls = hasSettings ? [...listenClientEndpoints, ...listenPeerEndpoints].map(({ url }) => url) : [...(own?.clientURLs ?? []), ...(own?.peerURLs ?? [])];
+  const urls = hasSettings
+    ? [...listenClientEndpoints, ...listenPeerEndpoints].map(({ url }) => url)
+    : [...(own?.clientURLs ?? []), ...(own?.peerURLs ?? [])];
   return [
     ...findings,
     examineDisk(walDirectory ?? dataDirectory),

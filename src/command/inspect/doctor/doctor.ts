@@ -29,23 +29,39 @@ function reportLines(findings: readonly Finding[], screen: Screen): string[] {
     const head = `${screen.paint(styles[state], (state === "unknown" ? "?" : state).padEnd(4))}  ${check.padEnd(12)}  `;
     if (fix === undefined) return hanging(head, safe(text), screen);
     if (screen.columns === Infinity) return [`${head}${safe(text)} Fix: ${safe(fix)}`];
-    return [...hanging(head, safe(text), screen), ...hanging(screen.paint("accent", "Fix: ".padStart(25)), safe(fix), screen)];
+    return [
+      ...hanging(head, safe(text), screen),
+      ...hanging(screen.paint("accent", "Fix: ".padStart(25)), safe(fix), screen),
+    ];
   });
-  const countOf = (wanted: Finding["state"]): number => findings.filter(({ state }) => state === wanted).length;
-  return [...lines, screen.paint("bold", `${counted(countOf("fail"), "failure")}, ${counted(countOf("warn"), "warning")}.`)];
+  const countOf = (wanted: Finding["state"]): number =>
+    findings.filter(({ state }) => state === wanted).length;
+  return [
+    ...lines,
+    screen.paint("bold", `${counted(countOf("fail"), "failure")}, ${counted(countOf("warn"), "warning")}.`),
+  ];
 }
 
 async function examine(flags: Flags, directory = flags.dataDir): Promise<Finding[]> {
-  const given = Object.entries({ "data-dir": directory, "wal-dir": flags.walDir, "config-file": flags.configFile });
+  const given = Object.entries({
+    "data-dir": directory,
+    "wal-dir": flags.walDir,
+    "config-file": flags.configFile,
+  });
   const serverFlags = given.flatMap(([name, value]) => (value === undefined ? [] : [`--${name}=${value}`]));
   if (serverFlags.length > 0) {
-    if (flags.endpoints !== undefined) throw new BadUsage("give --endpoints for a running cluster or a data directory, not both");
-    if (flags.configFile !== undefined && serverFlags.length > 1) throw new BadUsage("--config-file names the directories itself; give it alone");
+    if (flags.endpoints !== undefined)
+      throw new BadUsage("give --endpoints for a running cluster or a data directory, not both");
+    if (flags.configFile !== undefined && serverFlags.length > 1)
+      throw new BadUsage("--config-file names the directories itself; give it alone");
     return (await import("./directory")).examineDirectory(serverFlags, flags.configFile !== undefined);
   }
   const remote = await Remote.of(flags);
   const survey = await remote.survey("?machines=true").catch(({ message, exitCode }: Failure) => {
-    throw new Failure(exitCode === exitCodes.down ? `${message}; for a stopped member, name its data directory` : message, exitCodes.down);
+    throw new Failure(
+      exitCode === exitCodes.down ? `${message}; for a stopped member, name its data directory` : message,
+      exitCodes.down,
+    );
   });
   return examineCluster(survey);
 }
@@ -60,7 +76,9 @@ export function runDoctor(words: readonly string[]): Promise<number> {
   );
   return runProgram(command, words, exitCodes.down, async (form) => {
     const findings = await examine(command.opts<Flags>(), command.args[0]);
-    await print(`${form === "json" ? jsonText({ findings }) : reportLines(findings, screenFor(form)).join("\n")}\n`);
+    await print(
+      `${form === "json" ? jsonText({ findings }) : reportLines(findings, screenFor(form)).join("\n")}\n`,
+    );
     const has = (wanted: Finding["state"]): boolean => findings.some(({ state }) => state === wanted);
     return has("fail") ? exitCodes.down : has("warn") ? exitCodes.attention : exitCodes.ok;
   });

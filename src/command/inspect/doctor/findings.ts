@@ -11,8 +11,18 @@ export interface Finding {
 
 export const ok = (check: string, text: string): Finding => ({ check, state: "ok", text });
 export const unknown = (check: string, text: string): Finding => ({ check, state: "unknown", text });
-export const warn = (check: string, text: string, fix: string): Finding => ({ check, state: "warn", text, fix });
-export const fail = (check: string, text: string, fix: string): Finding => ({ check, state: "fail", text, fix });
+export const warn = (check: string, text: string, fix: string): Finding => ({
+  check,
+  state: "warn",
+  text,
+  fix,
+});
+export const fail = (check: string, text: string, fix: string): Finding => ({
+  check,
+  state: "fail",
+  text,
+  fix,
+});
 
 /** The problems among the findings of one check. If there are none, the first finding stands for all. */
 export function problemsOr(findings: readonly Finding[], otherwise: Finding): Finding[] {
@@ -33,30 +43,53 @@ export const clockFix = "Run chrony or systemd-timesyncd on every machine.";
 
 export function judgeFsync(where: string, p99Ms: number): Finding {
   const text = `An fsync takes ${milliseconds(p99Ms)} ${where} (p99).`;
-  return p99Ms < fsyncWarningMs ? ok("disk", text) : warn("disk", text, "Every write waits for one. Use a local SSD, and keep other work off it.");
+  return p99Ms < fsyncWarningMs
+    ? ok("disk", text)
+    : warn("disk", text, "Every write waits for one. Use a local SSD, and keep other work off it.");
 }
 
-export function judgeSpace(where: string, databaseBytes: number, quotaBytes: number | null, freeBytes: number | null): Finding {
+export function judgeSpace(
+  where: string,
+  databaseBytes: number,
+  quotaBytes: number | null,
+  freeBytes: number | null,
+): Finding {
   const quota = quotaBytes ? `, ${percent(databaseBytes / quotaBytes)} of its quota` : "";
   const text = `The database ${where} has ${bytes(databaseBytes)}${quota}${freeBytes === null ? "" : `; the disk has ${bytes(freeBytes)} free`}.`;
-  if (freeBytes !== null && freeBytes < diskFreeBytesMin) return warn("space", text, "Free space on that disk, or enlarge it.");
+  if (freeBytes !== null && freeBytes < diskFreeBytesMin)
+    return warn("space", text, "Free space on that disk, or enlarge it.");
   if (!quotaBytes || databaseBytes < fullShare * quotaBytes) return ok("space", text);
-  return warn("space", text, "Compact and defragment on the console's page Space, or raise --quota-backend-bytes.");
+  return warn(
+    "space",
+    text,
+    "Compact and defragment on the console's page Space, or raise --quota-backend-bytes.",
+  );
 }
 
 export function judgeOpenFiles(who: string, open: number | undefined, limit: number): Finding {
-  const text = open === undefined ? `${who} may open ${count(limit)} files.` : `${who} uses ${count(open)} of ${count(limit)} file descriptors.`;
+  const text =
+    open === undefined
+      ? `${who} may open ${count(limit)} files.`
+      : `${who} uses ${count(open)} of ${count(limit)} file descriptors.`;
   if (limit >= openFilesMin && (open ?? 0) < fullShare * limit) return ok("descriptors", text);
-  return warn("descriptors", text, `Each connection needs one. Set LimitNOFILE=${Math.max(65_536, 2 * limit)} in the unit, or ulimit -n.`);
+  return warn(
+    "descriptors",
+    text,
+    `Each connection needs one. Set LimitNOFILE=${Math.max(65_536, 2 * limit)} in the unit, or ulimit -n.`,
+  );
 }
 
-export function judgeCertificates(all: readonly { readonly name: string; readonly atMs: number }[], nowMs: number): Finding[] {
+export function judgeCertificates(
+  all: readonly { readonly name: string; readonly atMs: number }[],
+  nowMs: number,
+): Finding[] {
   const fix = "Replace the file, for example with keelson certs --renew. No restart is needed.";
   return [...new Map(all.map(({ name, atMs }) => [`${name} ${atMs}`, { name, atMs }])).values()]
     .sort((a, b) => a.atMs - b.atMs)
     .map(({ name, atMs }) => {
       if (atMs <= nowMs) return fail("certificates", `${name} expired ${span(nowMs - atMs)} ago.`, fix);
-      if (atMs - nowMs < certificateWarningDays * dayMs) return warn("certificates", `${name} expires in ${span(atMs - nowMs)}.`, fix);
+      if (atMs - nowMs < certificateWarningDays * dayMs)
+        return warn("certificates", `${name} expires in ${span(atMs - nowMs)}.`, fix);
       return ok("certificates", `All are valid for ${span(atMs - nowMs)} or more.`);
     });
 }
@@ -64,26 +97,61 @@ export function judgeCertificates(all: readonly { readonly name: string; readonl
 /** The margin of a cluster in which all voters run. */
 export function judgeVoters(voters: number): Finding {
   const text = `Can lose ${Math.floor((voters - 1) / 2)} of ${counted(voters, "voter")}.`;
-  if (voters < 3) return warn("quorum", text, `Start ${voters === 2 ? "a third member" : "two more members"} with keelson --join.`);
-  return voters % 2 === 0 ? warn("quorum", text, `${voters} voters survive no more failures than ${voters - 1}. Add or remove one.`) : ok("quorum", text);
+  if (voters < 3)
+    return warn(
+      "quorum",
+      text,
+      `Start ${voters === 2 ? "a third member" : "two more members"} with keelson --join.`,
+    );
+  return voters % 2 === 0
+    ? warn("quorum", text, `${voters} voters survive no more failures than ${voters - 1}. Add or remove one.`)
+    : ok("quorum", text);
 }
 
 export function judgeAlarm(type: string, who: string): Finding {
-  const cure = type === "nospace" ? "Delete keys or compact, run keelson ctl defrag --cluster" : `Remove ${who} and join it again with an empty data directory`;
-  return fail("alarms", `${type.toUpperCase()} is raised for ${who}.`, `${cure}, then keelson ctl alarm disarm.`);
+  const cure =
+    type === "nospace"
+      ? "Delete keys or compact, run keelson ctl defrag --cluster"
+      : `Remove ${who} and join it again with an empty data directory`;
+  return fail(
+    "alarms",
+    `${type.toUpperCase()} is raised for ${who}.`,
+    `${cure}, then keelson ctl alarm disarm.`,
+  );
 }
 
 /** Where compaction is not known to be automatic. A client may do it, as Kubernetes does. */
-export function judgeHistory(lead: string, revision: number, compacted: number | undefined, oldestAgeMs: number | undefined): Finding {
+export function judgeHistory(
+  lead: string,
+  revision: number,
+  compacted: number | undefined,
+  oldestAgeMs: number | undefined,
+): Finding {
   const fix = "History grows until the quota is full. Start all members with --auto-compaction-retention=1h.";
   if (compacted === undefined) return warn("compaction", `${lead}Nothing was ever compacted.`, fix);
   const text = `${lead}Compacted to revision ${compacted} of ${revision}${oldestAgeMs === undefined ? "" : `, which is ${span(oldestAgeMs)} old`}.`;
-  return revision > compacted && (oldestAgeMs ?? 0) > 7 * dayMs ? warn("compaction", text, fix) : ok("compaction", text);
+  return revision > compacted && (oldestAgeMs ?? 0) > 7 * dayMs
+    ? warn("compaction", text, fix)
+    : ok("compaction", text);
 }
 
-export function judgeBackup(last: { readonly ageMs: number; readonly place: string } | undefined, schedule: { readonly overdue: boolean } | undefined): Finding {
-  const text = last === undefined ? "No backup is known." : `The newest is ${span(last.ageMs)} old, ${last.place}.`;
-  if (schedule?.overdue === true) return warn("backup", `${text} The schedule is overdue.`, "The console's page Backups and the leader's log say what fails.");
-  if (last !== undefined && (schedule !== undefined || last.ageMs <= backupAgeMsMax)) return ok("backup", text);
-  return warn("backup", text, "Run keelson snapshot save backup.db, and set a schedule on the console's page Backups.");
+export function judgeBackup(
+  last: { readonly ageMs: number; readonly place: string } | undefined,
+  schedule: { readonly overdue: boolean } | undefined,
+): Finding {
+  const text =
+    last === undefined ? "No backup is known." : `The newest is ${span(last.ageMs)} old, ${last.place}.`;
+  if (schedule?.overdue === true)
+    return warn(
+      "backup",
+      `${text} The schedule is overdue.`,
+      "The console's page Backups and the leader's log say what fails.",
+    );
+  if (last !== undefined && (schedule !== undefined || last.ageMs <= backupAgeMsMax))
+    return ok("backup", text);
+  return warn(
+    "backup",
+    text,
+    "Run keelson snapshot save backup.db, and start the members with --backup-schedule 1h --backup-to DIR.",
+  );
 }

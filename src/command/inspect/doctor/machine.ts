@@ -1,13 +1,32 @@
 /** Examines the machine on which a stopped member is to run. */
 import { randomUUID } from "node:crypto";
-import { closeSync, existsSync, fdatasyncSync, openSync, readFileSync, statfsSync, unlinkSync, writeSync } from "node:fs";
+import {
+  closeSync,
+  existsSync,
+  fdatasyncSync,
+  openSync,
+  readFileSync,
+  statfsSync,
+  unlinkSync,
+  writeSync,
+} from "node:fs";
 import { createServer, isIP } from "node:net";
 import { join } from "node:path";
 import { messageOf } from "../../../errors";
 import { silentLogger } from "../../../log";
 import type { ServerOptions } from "../../../server-options";
 import { TlsFiles } from "../../../transport/tls/tls-files";
-import { fail, type Finding, judgeCertificates, judgeFsync, judgeOpenFiles, ok, problemsOr, unknown, warn } from "./findings";
+import {
+  fail,
+  type Finding,
+  judgeCertificates,
+  judgeFsync,
+  judgeOpenFiles,
+  ok,
+  problemsOr,
+  unknown,
+  warn,
+} from "./findings";
 
 const syncsMax = 200;
 const syncsMsMax = 2_000;
@@ -18,7 +37,8 @@ const inMemory: ReadonlySet<number> = new Set([0x01021994, 0x858458f6]);
 export function examineDisk(directory: string): Finding {
   let file: number | undefined;
   try {
-    if (inMemory.has(statfsSync(directory).type)) return warn("disk", `${directory} is in memory, so a reboot loses it.`, "Move it to a disk.");
+    if (inMemory.has(statfsSync(directory).type))
+      return warn("disk", `${directory} is in memory, so a reboot loses it.`, "Move it to a disk.");
     const path = join(directory, `doctor-${randomUUID()}.tmp`);
     file = openSync(path, "wx", 0o600);
     unlinkSync(path);
@@ -26,7 +46,10 @@ export function examineDisk(directory: string): Finding {
     writeSync(file, Buffer.alloc(syncsMax * block.length));
     fdatasyncSync(file);
     const timesMs: number[] = [];
-    for (const endMs = performance.now() + syncsMsMax; timesMs.length < syncsMax && performance.now() < endMs; ) {
+    for (
+      const endMs = performance.now() + syncsMsMax;
+      timesMs.length < syncsMax && performance.now() < endMs;
+    ) {
       const beganAtMs = performance.now();
       writeSync(file, block, 0, block.length, timesMs.length * block.length);
       fdatasyncSync(file);
@@ -34,7 +57,11 @@ export function examineDisk(directory: string): Finding {
     }
     return judgeFsync("here", timesMs.sort((a, b) => a - b)[Math.ceil(0.99 * timesMs.length) - 1]!);
   } catch (error) {
-    return fail("disk", `Cannot write in ${directory}: ${messageOf(error)}.`, "Run this as the member's user. Check the mount and its free space.");
+    return fail(
+      "disk",
+      `Cannot write in ${directory}: ${messageOf(error)}.`,
+      "Run this as the member's user. Check the mount and its free space.",
+    );
   } finally {
     if (file !== undefined) closeSync(file);
   }
@@ -47,7 +74,11 @@ function bindProblem(url: string): Promise<string | undefined> {
   return new Promise((resolve) => {
     const server = createServer((socket) => socket.destroy());
     server.on("error", (error: NodeJS.ErrnoException) => resolve(error.code ?? error.message));
-    server.listen(Number(port || (protocol === "https:" ? 443 : 80)), isIP(address) ? address : "0.0.0.0", () => server.close(() => resolve(undefined)));
+    server.listen(
+      Number(port || (protocol === "https:" ? 443 : 80)),
+      isIP(address) ? address : "0.0.0.0",
+      () => server.close(() => resolve(undefined)),
+    );
   });
 }
 
@@ -58,33 +89,61 @@ export async function examinePorts(all: readonly string[]): Promise<Finding[]> {
   for (const url of urls) {
     const code = await bindProblem(url);
     if (code === "EADDRINUSE") {
-      findings.push(fail("ports", `Another program listens on ${url}.`, "Find it with ss -ltnp and stop it, or give the member another port."));
+      findings.push(
+        fail(
+          "ports",
+          `Another program listens on ${url}.`,
+          "Find it with ss -ltnp and stop it, or give the member another port.",
+        ),
+      );
     } else if (code !== undefined) {
       const why = code === "EADDRNOTAVAIL" ? "this machine does not have that address" : code;
-      findings.push(warn("ports", `Cannot listen on ${url}: ${why}.`, "Unless that address is forwarded to here, change the member's URLs."));
+      findings.push(
+        warn(
+          "ports",
+          `Cannot listen on ${url}: ${why}.`,
+          "Unless that address is forwarded to here, change the member's URLs.",
+        ),
+      );
     }
   }
   return problemsOr(findings, ok("ports", `Free: ${urls.join(", ")}.`));
 }
 
 /** A data directory does not say where certificates are; only the settings do. */
-export function examineCertificates({ clientTls, peerTls }: ServerOptions, urls: readonly string[]): Finding[] {
+export function examineCertificates(
+  { clientTls, peerTls }: ServerOptions,
+  urls: readonly string[],
+): Finding[] {
   try {
     const ends = [clientTls, peerTls]
       // The member renews those that it makes itself.
-      .flatMap((tls) => (tls === undefined || tls.selfSigned !== undefined ? [] : new TlsFiles(tls, silentLogger).current().expiries))
+      .flatMap((tls) =>
+        tls === undefined || tls.selfSigned !== undefined
+          ? []
+          : new TlsFiles(tls, silentLogger).current().expiries,
+      )
       .map(({ file, atMs }) => ({ name: file, atMs }));
     const none = urls.some((url) => /^\w+s:/.test(url))
-      ? unknown("certificates", "No certificate file is named. Give --config-file, or the member's ETCD_ variables.")
+      ? unknown(
+          "certificates",
+          "No certificate file is named. Give --config-file, or the member's ETCD_ variables.",
+        )
       : ok("certificates", "None is in use.");
     return problemsOr(judgeCertificates(ends, Date.now()), none);
   } catch (error) {
-    return [fail("certificates", messageOf(error), "Correct the setting, or make new files with keelson certs.")];
+    return [
+      fail("certificates", messageOf(error), "Correct the setting, or make new files with keelson certs."),
+    ];
   }
 }
 
 export function examineOpenFiles(): Finding {
   const limits = "/proc/self/limits";
-  const limit = existsSync(limits) ? /^Max open files\s+(\d+)/m.exec(readFileSync(limits, "utf8"))?.[1] : undefined;
-  return limit === undefined ? unknown("descriptors", "The limit cannot be read.") : judgeOpenFiles("A member started from this shell", undefined, Number(limit));
+  const limit = existsSync(limits)
+    ? /^Max open files\s+(\d+)/m.exec(readFileSync(limits, "utf8"))?.[1]
+    : undefined;
+  return limit === undefined
+    ? unknown("descriptors", "The limit cannot be read.")
+    : judgeOpenFiles("A member started from this shell", undefined, Number(limit));
 }

@@ -19,13 +19,18 @@ function csv(value: Value): string {
 }
 
 function json(value: Value): string {
-  return typeof value === "bigint" ? String(value) : jsonText(value instanceof Uint8Array ? { base64: value.toBase64() } : value);
+  return typeof value === "bigint"
+    ? String(value)
+    : jsonText(value instanceof Uint8Array ? { base64: value.toBase64() } : value);
 }
 
 /** Keeps both ends of a long value, which is all that a cell can show. */
 function cell(value: Value): string {
-  const isLong = (typeof value === "string" || value instanceof Uint8Array) && value.length > cellCharactersMax;
-  return isLong ? `${safe(value.slice(0, cellCharactersMax / 2))}…${safe(value.slice(-cellCharactersMax / 2))}` : plain(value);
+  const isLong =
+    (typeof value === "string" || value instanceof Uint8Array) && value.length > cellCharactersMax;
+  return isLong
+    ? `${safe(value.slice(0, cellCharactersMax / 2))}…${safe(value.slice(-cellCharactersMax / 2))}`
+    : plain(value);
 }
 
 function* tableText(names: readonly string[], rows: Rows): Generator<string> {
@@ -34,7 +39,11 @@ function* tableText(names: readonly string[], rows: Rows): Generator<string> {
   let page: string[][] = [];
   let total = 0;
   const aligned = (): string => {
-    const columns = names.map((name, at) => ({ head: safe(name), right: numeric[at]!, cell: (row: string[]) => row[at]! }));
+    const columns = names.map((name, at) => ({
+      head: safe(name),
+      right: numeric[at]!,
+      cell: (row: string[]) => row[at]!,
+    }));
     return `${table(columns, page, screen).join("\n")}\n`;
   };
   for (const row of rows) {

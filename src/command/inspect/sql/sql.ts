@@ -48,16 +48,22 @@ async function openSource(path: string, skipHashCheck: boolean, progress: Progre
 /** Runs one statement. False when the reader of the output has gone. */
 async function answer(database: Database, sql: string, form: string): Promise<boolean> {
   if (!/^(?:select|with|values|explain(?:\s+query\s+plan)?\s+(?:select|with))\b/i.test(sql)) {
-    throw new Error(`"${sql.split(/\s/, 1)[0]}" begins no query; this command only reads, with SELECT or WITH`);
+    throw new Error(
+      `"${sql.split(/\s/, 1)[0]}" begins no query; this command only reads, with SELECT or WITH`,
+    );
   }
   try {
     database.prepare(sql).finalize();
   } catch (error) {
-    const hint = /^no such (?:table|column)/.test(messageOf(error)) ? "; keelson sql --help lists views and columns" : "";
+    const hint = /^no such (?:table|column)/.test(messageOf(error))
+      ? "; keelson sql --help lists views and columns"
+      : "";
     throw new Error(messageOf(error) + hint, { cause: error });
   }
   // As a subquery, columns of the same name get different ones, so that none is lost in a row's object.
-  using statement = database.prepare<Record<string, Value>, []>(/^explain/i.test(sql) ? sql : `SELECT * FROM (${sql})`);
+  using statement = database.prepare<Record<string, Value>, []>(
+    /^explain/i.test(sql) ? sql : `SELECT * FROM (${sql})`,
+  );
   const names = statement.safeIntegers(true).columnNames;
   const rows = Iterator.from(statement.iterate()).map((row) => names.map((name) => row[name]!));
   let text = "";
@@ -83,7 +89,10 @@ async function converse(database: Database, form: string): Promise<void> {
       typed = "";
       // Lets Ctrl+C end a query that takes too long.
       process.stdin.setRawMode(false);
-      for (const sql of complete) await answer(database, sql, form).catch((error) => process.stderr.write(`${safe(messageOf(error))}\n`));
+      for (const sql of complete)
+        await answer(database, sql, form).catch((error) =>
+          process.stderr.write(`${safe(messageOf(error))}\n`),
+        );
       process.stdin.setRawMode(lines.terminal);
     }
     lines.setPrompt(typed === "" ? "sql> " : "...> ");
@@ -93,7 +102,12 @@ async function converse(database: Database, form: string): Promise<void> {
 }
 
 export function runSql(words: readonly string[]): Promise<number> {
-  const command = program("sql", "Runs read-only SQL over a snapshot of Keelson or etcd, or a data directory.", details, ["table", "simple", "csv", "json"])
+  const command = program(
+    "sql",
+    "Runs read-only SQL over a snapshot of Keelson or etcd, or a data directory.",
+    details,
+    ["table", "simple", "csv", "json"],
+  )
     .argument("<file-or-folder>", "it is copied to TMPDIR, and never changed")
     .argument("[query]", "default: standard input, with a prompt on a terminal")
     .option("--skip-hash-check", "accept a file without a SHA-256, such as etcd's member/snap/db");
@@ -102,10 +116,16 @@ export function runSql(words: readonly string[]): Promise<number> {
     const text = given ?? (process.stdin.isTTY ? undefined : readSavedText(await Bun.stdin.bytes()));
     const { complete, rest } = statementsOf(text ?? "");
     const statements = rest === "" ? complete : [...complete, rest];
-    if (text !== undefined && statements.length === 0) throw new BadUsage('the query is empty; try "SELECT key FROM keys"');
+    if (text !== undefined && statements.length === 0)
+      throw new BadUsage('the query is empty; try "SELECT key FROM keys"');
     const { skipHashCheck = false } = command.opts<{ skipHashCheck?: boolean }>();
-    const { database, revision, mayLag } = await withProgress((progress) => openSource(path, skipHashCheck, progress));
-    if (mayLag) process.stderr.write(`As of revision ${revision}. The member runs or has crashed, so its log may have later writes.\n`);
+    const { database, revision, mayLag } = await withProgress((progress) =>
+      openSource(path, skipHashCheck, progress),
+    );
+    if (mayLag)
+      process.stderr.write(
+        `As of revision ${revision}. The member runs or has crashed, so its log may have later writes.\n`,
+      );
     if (text === undefined) {
       process.stderr.write(`${viewHelp}End a query with ";". Ctrl+D quits.\n`);
       await converse(database, form);

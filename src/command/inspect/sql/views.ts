@@ -11,7 +11,8 @@ import { Journal } from "../../../state/position";
 import type { Progress } from "../../../storage/snapshot-file";
 
 /** SQLite's text functions stop at a NUL, so bytes with one stay a blob too. */
-const readable = (bytes: Uint8Array): string | Uint8Array => (bytes.includes(0) ? undefined : utf8Text(bytes)) ?? bytes;
+const readable = (bytes: Uint8Array): string | Uint8Array =>
+  (bytes.includes(0) ? undefined : utf8Text(bytes)) ?? bytes;
 
 const versionColumns = `key,
   CASE WHEN version > 0 THEN (SELECT value_of(record) FROM revisions r WHERE r.sequence = v.sequence) END AS value,
@@ -35,7 +36,8 @@ const views = {
 function prefixOf(key: unknown, levels: unknown): string | null {
   if (typeof key !== "string") return null;
   let end = key.startsWith("/") ? 1 : 0;
-  for (let level = 0; level < Math.min(Number(levels), key.length); level++) end = key.indexOf("/", end) + 1 || end;
+  for (let level = 0; level < Math.min(Number(levels), key.length); level++)
+    end = key.indexOf("/", end) + 1 || end;
   return key.slice(0, end);
 }
 
@@ -51,12 +53,28 @@ export function addViews(database: Database, progress: Progress): number {
   for (const row of new RevisionRows(journal).all()) {
     const record = row.record.subarray(row.start);
     const { keyStart, keyEnd, valueStart, valueEnd, create, version, lease } = parseRecord(record);
-    insert.run(row.sequence, readable(record.subarray(keyStart, keyEnd)), valueEnd - valueStart, create || null, row.main, version, lease === 0n ? null : hex16(lease));
+    insert.run(
+      row.sequence,
+      readable(record.subarray(keyStart, keyEnd)),
+      valueEnd - valueStart,
+      create || null,
+      row.main,
+      version,
+      lease === 0n ? null : hex16(lease),
+    );
     if (++done % 10_000 === 0) progress(done, journal.position.rows.count);
   }
-  for (const { member } of database.query<{ member: Uint8Array }, []>("SELECT member FROM members WHERE removed = 0").all()) {
+  for (const { member } of database
+    .query<{ member: Uint8Array }, []>("SELECT member FROM members WHERE removed = 0")
+    .all()) {
     const { ID, name, isLearner, peerURLs, clientURLs } = fromBinary(MemberSchema, member);
-    database.run("INSERT INTO member_rows VALUES (?, ?, ?, ?, ?)", [hex16(ID), name, isLearner, peerURLs.join(), clientURLs.join()]);
+    database.run("INSERT INTO member_rows VALUES (?, ?, ?, ?, ?)", [
+      hex16(ID),
+      name,
+      isLearner,
+      peerURLs.join(),
+      clientURLs.join(),
+    ]);
   }
   database.run(`CREATE INDEX versions_by_key ON versions (key);
     CREATE INDEX versions_by_lease ON versions (lease) WHERE lease IS NOT NULL; COMMIT`);

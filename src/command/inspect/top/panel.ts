@@ -23,7 +23,17 @@ export const keyHelp = [
   ["q, :q, Ctrl+C", "quit"],
 ] as const;
 
-const aliases: Readonly<Record<string, string>> = { down: "j", up: "k", home: "g", end: "G", "ctrl+f": "pagedown", "ctrl+b": "pageup", d: "return", right: "tab", left: "shift+tab" };
+const aliases: Readonly<Record<string, string>> = {
+  down: "j",
+  up: "k",
+  home: "g",
+  end: "G",
+  "ctrl+f": "pagedown",
+  "ctrl+b": "pageup",
+  d: "return",
+  right: "tab",
+  left: "shift+tab",
+};
 
 /** The lines above the lists. */
 export function summaryLines({ overview, activity }: Reading, screen: Screen): string[] {
@@ -75,7 +85,14 @@ export class Panel {
     const hadSheet = this.#sheet !== undefined;
     this.#sheet = undefined;
     if (hadSheet && ["escape", "return", "?"].includes(name)) return undefined;
-    const step = { j: 1, k: -1, g: -Infinity, G: Infinity, pagedown: this.#pageRows, pageup: -this.#pageRows }[name];
+    const step = {
+      j: 1,
+      k: -1,
+      g: -Infinity,
+      G: Infinity,
+      pagedown: this.#pageRows,
+      pageup: -this.#pageRows,
+    }[name];
     const rows = this.#rows();
     this.#selected = Math.max(0, Math.min(rows.length - 1, this.#selected + (step ?? 0)));
     switch (name) {
@@ -147,23 +164,33 @@ export class Panel {
     const hides = this.#filter.startsWith("!");
     const wanted = this.#filter.slice(hides ? 1 : 0).toLowerCase();
     const rows = views[this.view]!.rows(this.reading.activity).filter(
-      (row) => wanted === "" || hides !== row.some(({ text, value }) => value === undefined && text.toLowerCase().includes(wanted)),
+      (row) =>
+        wanted === "" ||
+        hides !== row.some(({ text, value }) => value === undefined && text.toLowerCase().includes(wanted)),
     );
     if (this.#sort === undefined) return rows;
     const { at, reversed } = this.#sort;
     rows.sort((a, b) => (b[at]!.value ?? 0) - (a[at]!.value ?? 0) || a[at]!.text.localeCompare(b[at]!.text));
-    return reversed ? rows.reverse() : rows;
+    return reversed ? rows.toReversed() : rows;
   }
 
   /** Exactly `height` lines, none wider than the screen. */
   lines(screen: Screen, height: number): string[] {
     // An old verdict is not shown: it would say "Healthy" of a cluster that is gone.
     const stale = `${safe(this.problem ?? "")}. The figures are from ${safe(this.reading.overview.time.slice(11, 19))} UTC.`;
-    const summary = this.problem === undefined ? summaryLines(this.reading, screen) : hanging(screen.paint("bad", "Not connected: "), stale, screen);
+    const summary =
+      this.problem === undefined
+        ? summaryLines(this.reading, screen)
+        : hanging(screen.paint("bad", "Not connected: "), stale, screen);
     const head = [...summary.slice(0, Math.max(1, height - 8)), "", this.#tabs(screen), ""];
     const room = Math.max(2, height - head.length - 1);
-    const lines = [...head, ...(this.#sheet === undefined ? this.#list(screen, room) : sheetLines(this.#sheet, screen))];
-    return Array.from({ length: height }, (_, at) => clipped(at === height - 1 ? this.#foot(screen) : (lines[at] ?? ""), screen.columns));
+    const lines = [
+      ...head,
+      ...(this.#sheet === undefined ? this.#list(screen, room) : sheetLines(this.#sheet, screen)),
+    ];
+    return Array.from({ length: height }, (_, at) =>
+      clipped(at === height - 1 ? this.#foot(screen) : (lines[at] ?? ""), screen.columns),
+    );
   }
 
   #tabs({ columns, paint }: Screen): string {
@@ -182,10 +209,17 @@ export class Panel {
     const selected = Math.min(this.#selected, rows.length - 1);
     const first = Math.max(0, selected - this.#pageRows + 1);
     const columns = columnsOf(view).map((column, at) =>
-      at === this.#sort?.at ? { ...column, optional: false, head: column.head + (this.#sort.reversed ? "↑" : "↓") } : column,
+      at === this.#sort?.at
+        ? { ...column, optional: false, head: column.head + (this.#sort.reversed ? "↑" : "↓") }
+        : column,
     );
     const [head, ...body] = table(columns, rows, { ...screen, columns: screen.columns - 2 });
-    return [`  ${head}`, ...body.map((line, at) => (at === selected ? screen.paint("inverse", `> ${line}`) : `  ${line}`)).slice(first)];
+    return [
+      `  ${head}`,
+      ...body
+        .map((line, at) => (at === selected ? screen.paint("inverse", `> ${line}`) : `  ${line}`))
+        .slice(first),
+    ];
   }
 
   #foot({ paint }: Screen): string {
@@ -199,11 +233,16 @@ export class Panel {
       ["/", safe(this.#filter) || "filter"],
       this.#sheet === undefined ? ["Enter", "details"] : ["Esc", "back"],
     ] as const;
-    return (this.paused ? paint("warn", "Paused  ") : "") + hints.map(([key, text]) => `${paint("accent", key)} ${text}`).join("   ");
+    return (
+      (this.paused ? paint("warn", "Paused  ") : "") +
+      hints.map(([key, text]) => `${paint("accent", key)} ${text}`).join("   ")
+    );
   }
 }
 
 function sheetLines(sheet: readonly (readonly [string, string])[], screen: Screen): string[] {
   const width = Math.max(...sheet.map(([label]) => label.length));
-  return sheet.flatMap(([label, text]) => hanging(`  ${screen.paint("dim", label.padEnd(width))}  `, text, screen, true));
+  return sheet.flatMap(([label, text]) =>
+    hanging(`  ${screen.paint("dim", label.padEnd(width))}  `, text, screen, true),
+  );
 }

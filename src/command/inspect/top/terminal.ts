@@ -18,7 +18,11 @@ function keysOf(text: string | undefined, { name = "", ctrl, shift, meta, sequen
 }
 
 /** Resolves with the exit code. */
-export async function runPanel(panel: Panel, read: () => Promise<Reading>, intervalMs: number): Promise<number> {
+export async function runPanel(
+  panel: Panel,
+  read: () => Promise<Reading>,
+  intervalMs: number,
+): Promise<number> {
   const { stdin, stdout } = process;
   const { promise: ended, resolve: end } = Promise.withResolvers<number>();
   let shown = false;
@@ -59,7 +63,8 @@ export async function runPanel(panel: Panel, read: () => Promise<Reading>, inter
     else if (wish === "reload") void reload();
     draw();
   };
-  for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) process.once(signal, () => end(128 + constants.signals[signal]));
+  for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const)
+    process.once(signal, () => end(128 + constants.signals[signal]));
   process.once("exit", () => show(false));
   stdout.on("resize", draw);
   emitKeypressEvents(stdin);

@@ -35,7 +35,9 @@ Examples:
 function memberId({ members }: OverviewJson, given: string): string {
   const found = members.find(({ name, id }) => name === given || id === given.padStart(16, "0"));
   if (found !== undefined) return found.id;
-  throw new BadUsage(`--member: there is no member "${given}"; the members are ${members.map(nameOf).join(", ")}`);
+  throw new BadUsage(
+    `--member: there is no member "${given}"; the members are ${members.map(nameOf).join(", ")}`,
+  );
 }
 
 function printed(reading: Reading, list: string | undefined, form: string): string[] {
@@ -45,7 +47,9 @@ function printed(reading: Reading, list: string | undefined, form: string): stri
   if (chosen !== undefined) return table(columnsOf(chosen), chosen.rows(reading.activity), screen);
   const lists = views.flatMap((view) => {
     const rows = view.rows(reading.activity).slice(0, 10);
-    return rows.length === 0 ? [] : ["", screen.paint("bold", view.name), ...table(columnsOf(view), rows, screen)];
+    return rows.length === 0
+      ? []
+      : ["", screen.paint("bold", view.name), ...table(columnsOf(view), rows, screen)];
   });
   return [...summaryLines(reading, screen), ...lists];
 }
@@ -64,7 +68,9 @@ export function runTop(words: readonly string[]): Promise<number> {
     const intervalMs = Math.max(100, durationMs("--interval", flags.interval));
     const remote = await Remote.of(flags);
     const activityOf = (window: WindowName, member: string | undefined) =>
-      remote.get<ActivityJson>(`/activity?window=${window}${member === undefined ? "" : `&member=${member}`}`);
+      remote.get<ActivityJson>(
+        `/activity?window=${window}${member === undefined ? "" : `&member=${member}`}`,
+      );
     const { overview, problems } = await remote.survey();
     for (const problem of problems) process.stderr.write(`keelson top: ${safe(problem)}\n`);
     const member = flags.member === undefined ? undefined : memberId(overview, flags.member);
@@ -74,9 +80,20 @@ export function runTop(words: readonly string[]): Promise<number> {
       await print(`${printed(reading, flags.list, form).join("\n")}\n`);
       return exitCodes.ok;
     }
-    const panel = new Panel(reading, Math.max(0, views.findIndex(({ name }) => name === flags.list)), flags.window, member);
+    const panel = new Panel(
+      reading,
+      Math.max(
+        0,
+        views.findIndex(({ name }) => name === flags.list),
+      ),
+      flags.window,
+      member,
+    );
     const read = async (): Promise<Reading> => {
-      const [latest, activity] = await Promise.all([remote.get<OverviewJson>("/overview"), activityOf(panel.window, panel.member)]);
+      const [latest, activity] = await Promise.all([
+        remote.get<OverviewJson>("/overview"),
+        activityOf(panel.window, panel.member),
+      ]);
       return { overview: latest, activity };
     };
     const { runPanel } = await import("./terminal");

@@ -5,7 +5,10 @@ import { bytes, type Column, count, milliseconds, percent, rate, safe, span } fr
 import { nameOfId } from "../status";
 
 type Row = ActivityJson["total"];
-type Subject = Pick<Row, "method" | "client" | "user" | "agent" | "key" | "key64" | "prefix" | "prefix64" | "oneByOne">;
+type Subject = Pick<
+  Row,
+  "method" | "client" | "user" | "agent" | "key" | "key64" | "prefix" | "prefix64" | "oneByOne"
+>;
 
 export interface Cell {
   readonly text: string;
@@ -28,16 +31,45 @@ interface Source<Item> extends Field {
   readonly of: (item: Item, activity: ActivityJson) => Cell;
 }
 
-function view<Item>(name: string, empty: string, items: (activity: ActivityJson) => readonly Item[], fields: readonly Source<Item>[]): View {
-  return { name, empty, fields, rows: (activity) => items(activity).map((item) => fields.map(({ of }) => of(item, activity))) };
+function view<Item>(
+  name: string,
+  empty: string,
+  items: (activity: ActivityJson) => readonly Item[],
+  fields: readonly Source<Item>[],
+): View {
+  return {
+    name,
+    empty,
+    fields,
+    rows: (activity) => items(activity).map((item) => fields.map(({ of }) => of(item, activity))),
+  };
 }
 
-function figure<Item>(head: string, format: typeof count, read: (item: Item) => number | undefined, more: Partial<Field> = {}): Source<Item> {
-  return { head, right: true, ...more, of: (item) => ({ text: format(read(item)), value: read(item) ?? -1 }) };
+function figure<Item>(
+  head: string,
+  format: typeof count,
+  read: (item: Item) => number | undefined,
+  more: Partial<Field> = {},
+): Source<Item> {
+  return {
+    head,
+    right: true,
+    ...more,
+    of: (item) => ({ text: format(read(item)), value: read(item) ?? -1 }),
+  };
 }
 
-function text<Item>(head: string, read: (item: Item, activity: ActivityJson) => string | undefined, more: Partial<Field> = {}): Source<Item> {
-  return { head, sortKey: "N", ...more, of: (item, activity) => ({ text: safe(read(item, activity) ?? "-") }) };
+function text<Item>(
+  head: string,
+  read: (item: Item, activity: ActivityJson) => string | undefined,
+  more: Partial<Field> = {},
+): Source<Item> {
+  return {
+    head,
+    sortKey: "N",
+    ...more,
+    of: (item, activity) => ({ text: safe(read(item, activity) ?? "-") }),
+  };
 }
 
 const decoded = (plain: string | undefined, coded: string | undefined): string | undefined =>
@@ -50,10 +82,18 @@ function keysOf({ key, key64, prefix, prefix64 }: Subject): string | undefined {
 
 const optional = { optional: true };
 const method = text<Subject>("METHOD", (row) => row.method);
-const client = text<Subject>("CLIENT", ({ client: address, user }) => `${user === undefined ? "" : `${user}@`}${address === "@" ? "unix" : address}`);
+const client = text<Subject>(
+  "CLIENT",
+  ({ client: address, user }) =>
+    `${user === undefined ? "" : `${user}@`}${address === "@" ? "unix" : address}`,
+);
 const agent = text<Subject>("PROGRAM", (row) => row.agent, optional);
 const keys = text<Subject>("KEYS", keysOf);
-const member = text<{ member: string }>("MEMBER", (row, activity) => nameOfId(activity, row.member), optional);
+const member = text<{ member: string }>(
+  "MEMBER",
+  (row, activity) => nameOfId(activity, row.member),
+  optional,
+);
 
 const figures: readonly Source<Row>[] = [
   figure("REQ/S", rate, (row) => row.perSecond, { sortKey: "R" }),
@@ -73,7 +113,10 @@ export const views: readonly View[] = [
   view("methods", quiet, ({ methods }) => methods, [method, ...figures]),
   view("clients", quiet, ({ clients }) => clients, [client, agent, ...figures]),
   view("prefixes", quiet, ({ prefixes }) => prefixes, [{ ...keys, head: "PREFIX" }, ...figures]),
-  view("keys", "No key stands out in this window.", (activity) => activity.keys, [{ ...keys, head: "KEY" }, ...figures]),
+  view("keys", "No key stands out in this window.", (activity) => activity.keys, [
+    { ...keys, head: "KEY" },
+    ...figures,
+  ]),
   view<Slow>("slow", "No slow requests in this window.", ({ slowRequests }) => slowRequests, [
     figure("TOOK", milliseconds, (row) => row.durationMs, { sortKey: "T" }),
     method,
@@ -82,29 +125,41 @@ export const views: readonly View[] = [
     text("MOSTLY", ({ stagesMs }) => stageNames.toSorted((a, b) => stagesMs[b] - stagesMs[a])[0], optional),
     figure("FOUND", count, (row) => row.keysFound, { ...optional, sortKey: "K" }),
     figure("SIZE", bytes, (row) => row.requestBytes + row.responseBytes, { ...optional, sortKey: "B" }),
-    ...stageNames.map((stage) => figure<Slow>(stage.toUpperCase(), milliseconds, (row) => row.stagesMs[stage], optional)),
+    ...stageNames.map((stage) =>
+      figure<Slow>(stage.toUpperCase(), milliseconds, (row) => row.stagesMs[stage], optional),
+    ),
     text("UTC", (row) => row.startedAt.slice(11, 19), optional),
     member,
     text("ERROR", (row) => row.error, optional),
   ]),
-  view<ActivityJson["slowWatchers"][number]>("watchers", "No watcher is behind.", ({ slowWatchers }) => slowWatchers, [
-    client,
-    keys,
-    figure("BEHIND", count, (row) => row.revisionsBehind, { sortKey: "R" }),
-    text("WHY", (row) => (row.blocked ? "does not read" : "catches up"), optional),
-    figure("WATCHERS", count, (row) => row.watchers, optional),
-    member,
-    agent,
-  ]),
-  view<ActivityJson["connections"][number]>("conns", "No gRPC connections.", ({ connections }) => connections, [
-    client,
-    agent,
-    member,
-    figure("CALLS", count, (row) => row.calls, { sortKey: "R" }),
-    figure("OPEN", count, (row) => row.openCalls),
-    figure("UNREAD", bytes, (row) => row.unreadBytes, { ...optional, sortKey: "B" }),
-    figure("AGE", span, (row) => 1_000 * row.ageSeconds, { ...optional, sortKey: "T" }),
-  ]),
+  view<ActivityJson["slowWatchers"][number]>(
+    "watchers",
+    "No watcher is behind.",
+    ({ slowWatchers }) => slowWatchers,
+    [
+      client,
+      keys,
+      figure("BEHIND", count, (row) => row.revisionsBehind, { sortKey: "R" }),
+      text("WHY", (row) => (row.blocked ? "does not read" : "catches up"), optional),
+      figure("WATCHERS", count, (row) => row.watchers, optional),
+      member,
+      agent,
+    ],
+  ),
+  view<ActivityJson["connections"][number]>(
+    "conns",
+    "No gRPC connections.",
+    ({ connections }) => connections,
+    [
+      client,
+      agent,
+      member,
+      figure("CALLS", count, (row) => row.calls, { sortKey: "R" }),
+      figure("OPEN", count, (row) => row.openCalls),
+      figure("UNREAD", bytes, (row) => row.unreadBytes, { ...optional, sortKey: "B" }),
+      figure("AGE", span, (row) => 1_000 * row.ageSeconds, { ...optional, sortKey: "T" }),
+    ],
+  ),
 ];
 
 export function columnsOf({ fields }: View): Column<readonly Cell[]>[] {

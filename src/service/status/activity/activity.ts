@@ -6,14 +6,7 @@ import { hex16, type MemberId } from "../../../ids";
 import type { Member } from "../../../member/member";
 import { decodeJson, encodeJson } from "../../../member/requests/peer-json";
 import { type ActivitySources, ownReport } from "./own-report";
-import {
-  type Report,
-  reportRowsMax,
-  ReportShape,
-  type Row,
-  type Subject,
-  type TableName,
-} from "./report";
+import { type Report, reportRowsMax, ReportShape, type Row, type Subject, type TableName } from "./report";
 import { type Sight, sightOf } from "./sight";
 import { addRow, byBusyTime, emptyRow, leading, slowest } from "./tally";
 import { type WindowName, windowsMs } from "./windows";

@@ -107,4 +107,3 @@ export type Report = Readonly<Static<typeof ReportShape>>;
 
 /** The most rows of one list in a report. */
 export const reportRowsMax = 30;
-
