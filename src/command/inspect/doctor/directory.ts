@@ -122,7 +122,7 @@ async function examineState(
   options: ServerOptions,
   hasSettings: boolean,
 ): Promise<Finding[]> {
-  const { dataDirectory, autoCompaction, quotaBytes, settingOrigins } = options;
+  const { dataDirectory, autoCompaction, quotaBytes = 0, settingOrigins } = options;
   const { revision, compactedRevision, featureLevel, timeMs } = state;
   const nowMs = Date.now();
   const nameOf = (id: bigint): string => state.members().find(({ ID }) => ID === id)?.name || hex16(id);
