@@ -16,7 +16,7 @@ export const leaseTtlSecondsMax = 9_000_000_000;
 /** The quota when --quota-backend-bytes is 0. */
 export const quotaBytesDefault = 2 * 1024 ** 3;
 /** An open SQLite transaction with this many bytes of rows is committed before its interval has passed. */
-export const applyCommitBytes = 4 * 1024 ** 2;
+export const applyCommitBytes = 1024 ** 2;
 /**
  * Bytes reserved for the next start on the disk of the data and on that of the
  * log, which may be full by then.

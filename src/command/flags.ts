@@ -338,7 +338,7 @@ const flags = {
   ),
   "backend-batch-interval": member(
     durationFromZero,
-    "20ms",
+    "100ms",
     "longest time before applied rows are committed",
   ),
   "max-txn-ops": member(

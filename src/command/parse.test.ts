@@ -80,7 +80,7 @@ test("without anything said, a member serves etcd's ports with etcd's defaults f
     s3: { endpoint: undefined, region: undefined, credentialsFile: undefined },
     txnOpsMax: 128,
     requestBytesMax: 1_572_864,
-    backendBatchIntervalMs: 20,
+    backendBatchIntervalMs: 100,
     unsafeNoFsync: false,
     autoCompaction: undefined,
     compactionBatchRevisions: 1000,
