@@ -6,7 +6,7 @@ import type { Gauge, Histogram } from "./instruments";
 /** Waking a sleeping process costs processor time, so the timer is fast only for a while after a stall. */
 const calmPaceMs = 100;
 const alertPaceMs = 5;
-const alertingStallMs = 10;
+const alertingStallMs = 25;
 const alertForMs = 1_000;
 /** Timers are up to this late on an idle machine, so shorter delays are ignored. */
 const noiseMs = 2;
