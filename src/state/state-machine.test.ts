@@ -413,7 +413,7 @@ describe("commits", () => {
     state.range(create(RangeRequestSchema, { key: bytes("a") }));
     state.flush();
     expect(commits).toBe(1);
-    for (let i = 0; i < 5; i++) put(state, `large${i}`, "x".repeat(1_000_000));
+    for (let i = 0; i < 5; i++) put(state, `large${i}`, "x".repeat(250_000));
     expect(commits).toBe(2);
     crash();
     expect(state.range(create(RangeRequestSchema, { key: bytes("a") })).count).toBe(1);
