@@ -59,6 +59,11 @@ export class SpaceService {
     return this.#member.options.autoCompaction;
   }
 
+  /** True while this member removes compacted versions. */
+  get isCompacting(): boolean {
+    return this.#member.state.compactionPending;
+  }
+
   /** The exact usage of a prefix, which is a binary string. Takes microseconds. */
   usage(prefix: string, call: Call): Usage {
     checkReadPrefix(this.#member, call, prefix);

@@ -1,9 +1,11 @@
 /** Help for tests of the state: short ways to make requests and apply them. */
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { type RangeRequest, RangeRequestSchema, type TxnRequestSchema } from "../proto/gen/etcd/rpc_pb";
-import { CommandSchema } from "../proto/gen/keelson/command_pb";
+import { type Command, CommandSchema } from "../proto/gen/keelson/command_pb";
 import type { Applied, ApplyResult } from "./results";
-import type { StateMachine } from "./state-machine";
+import type { Moment } from "./moments";
+import { prefixEndOf } from "./mvcc/listing";
+import { StateMachine } from "./state-machine";
 import type { HashAnswer } from "./mvcc/hash-kv";
 
 type Finished = Exclude<Applied, { pending: true }>;
@@ -12,8 +14,13 @@ export type Operation = NonNullable<MessageInitShape<typeof CommandSchema>["oper
 export const bytes = (text: string): Uint8Array => Buffer.from(text, "latin1");
 
 /** Applies the next entry to its end. */
-export function apply(state: StateMachine, operation: Operation, term = 1): Finished {
-  const command = create(CommandSchema, { version: 1, operation });
+export function apply(
+  state: StateMachine,
+  operation: Operation,
+  term = 1,
+  envelope: Partial<Omit<Command, "$typeName" | "$unknown" | "operation">> = {},
+): Finished {
+  const command = create(CommandSchema, { version: 1, ...envelope, operation });
   let applied = state.apply(state.appliedIndex + 1, term, command);
   while (applied.pending) applied = state.resume();
   return applied;
@@ -50,4 +57,35 @@ export function hashOf(state: StateMachine, revision = 0): HashAnswer {
     const answer = run.next(100);
     if (answer !== undefined) return answer;
   }
+}
+
+/** Compacts, and removes all the rows. */
+export function compactFully(state: StateMachine, revision = state.revision): void {
+  compact(state, revision);
+  while (!state.compactionStep(64).done);
+}
+
+/** The state as the next start finds it. */
+export function reopened(state: StateMachine): StateMachine {
+  state.flush();
+  return StateMachine.open(state.database);
+}
+
+/** The bytes of the bulk settings with a prefix. */
+export function bulkBytes(state: StateMachine, prefix = "~"): number {
+  state.flush();
+  const sum = state.database.query(
+    "SELECT total(length(name) + length(value)) FROM settings WHERE name GLOB ?",
+  );
+  return Number(sum.values(`${prefix}*`)[0]![0]);
+}
+
+export function recordsOfMoment(state: StateMachine, moment: Moment): Uint8Array[] {
+  const records: Uint8Array[] = [];
+  for (let from: string | undefined = moment.prefix; from !== undefined;) {
+    const slice = state.moments.read(moment, from, prefixEndOf(moment.prefix));
+    records.push(...slice.records);
+    from = slice.next;
+  }
+  return records;
 }

@@ -104,6 +104,8 @@ export interface SimulationOptions {
   readonly faults: Partial<Readonly<Record<FaultFamily, number>>>;
   /** Whether there are users, and authentication is turned on and off. */
   readonly users: boolean;
+  /** Whether there are protected prefixes, moments and rollbacks. Only counts in runs without users. */
+  readonly safeguards: boolean;
   readonly workload: WorkloadOptions;
 }
 
@@ -191,6 +193,7 @@ export function drawOptions(seed: number, seconds: number, overrides: Overrides 
     faults,
     // This option was added later too.
     users: new SeededRng(seed).fork(81).below(3) === 0,
+    safeguards: new SeededRng(seed).fork(93).below(3) === 0,
     workload: {
       operationsPerSecond: 320 + rng.below(60),
       clients: pick([16, 32, 64, 128]),

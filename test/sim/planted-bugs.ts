@@ -229,7 +229,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     patches: [
       {
         file: "src/state/mvcc/sweep.ts",
-        find: "if (version === 0 && main < target) {",
+        find: "if (version === 0 && main < target)",
         replace: "if (version === 0) {",
       },
     ],
@@ -296,6 +296,39 @@ export const plantedBugs: readonly PlantedBug[] = [
         file: "src/member/leases/lease-renewals.ts",
         find: "    if (now === undefined) return 0n;\n    return now === ttlSeconds ? BigInt(ttlSeconds) : undefined;",
         replace: "    return now === undefined || now === ttlSeconds ? BigInt(ttlSeconds) : undefined;",
+      },
+    ],
+  },
+  {
+    name: "rollback-over-later-write",
+    what: "a rollback replaces what somebody else has written since",
+    patches: [
+      {
+        file: "src/state/rollbacks.ts",
+        find: "if (applies && !keep)",
+        replace: "if (!keep)",
+      },
+    ],
+  },
+  {
+    name: "moment-misses-own-revision",
+    what: "the version that was written at the revision of a moment is not kept for it",
+    patches: [
+      {
+        file: "src/state/moments.ts",
+        find: "revision < from ||",
+        replace: "revision <= from ||",
+      },
+    ],
+  },
+  {
+    name: "writers-apart-from-rows",
+    what: "writers are not committed together with their revisions",
+    patches: [
+      {
+        file: "src/state/state-machine.ts",
+        find: "this.#now.writers.save();",
+        replace: "",
       },
     ],
   },

@@ -31,6 +31,7 @@ import {
 import { Recorder } from "./recorder";
 import { Referee } from "./referee";
 import { listen } from "./taps";
+import { Safeguards } from "./safeguards";
 import { setTraps } from "./traps";
 import { type Step, Truth } from "./truth";
 import { claim, Violation } from "./violation";
@@ -94,6 +95,7 @@ export class Simulation {
   readonly watchers: Watchers;
   readonly faults: Faults;
   readonly users: Users;
+  readonly safeguards: Safeguards;
   readonly hosts: SimulatedHost[] = [];
   readonly options: SimulationOptions;
   readonly #rng: SeededRng;
@@ -173,6 +175,13 @@ export class Simulation {
       clock,
       rng: this.#rng.fork(7),
       recorder: this.#recorder,
+      serving: () => this.#serving(),
+      fail: (error) => this.fail(error),
+    });
+    this.safeguards = new Safeguards({
+      truth,
+      clock,
+      rng: new SeededRng(options.seed).fork(94),
       serving: () => this.#serving(),
       fail: (error) => this.fail(error),
     });
@@ -659,6 +668,7 @@ export class Simulation {
       this.#warmUp();
       this.faults.start();
       if (this.#hasUsers) this.users.start();
+      else if (this.options.safeguards && this.#recorder === undefined) this.safeguards.start();
       this.watchers.start();
       this.#compareHashes();
       this.#pass(this.options.seconds * 1_000 - this.clock.monotonicMs());
@@ -793,6 +803,7 @@ export class Simulation {
     for (const host of this.#belonging()) this.#mustWrite(host);
     this.#loaded = false;
     this.users.stop();
+    this.safeguards.stop();
     this.watchers.stop();
     this.trace(
       undefined,
@@ -892,6 +903,7 @@ export class Simulation {
     add("fault", this.faults.counts);
     add("consensus", { ...this.referee.counts });
     add("users", this.users.counts);
+    add("safeguards", this.safeguards.counts);
     add("watch", this.watchers.counts);
     add("lease", this.leases.counts);
     add("history", this.#judged);

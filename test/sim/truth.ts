@@ -11,6 +11,7 @@ import type { ApplyResult } from "../../src/state/results";
 import type { RevisionChanges } from "../../src/state/mvcc/changes";
 import type { Truth as CheckerTruth } from "../../src/watch/checker";
 import { KvModel, type ModelResult, type ModelVersion, modelRecord } from "../model/kv-model";
+import { SafeguardsModel } from "../model/safeguards-model";
 import { UsersModel } from "../model/users-model";
 import { differenceOf } from "./compare";
 import { claim } from "./violation";
@@ -40,6 +41,7 @@ export interface Step {
 
 export class Truth implements CheckerTruth {
   readonly model = new KvModel();
+  readonly safeguards = new SafeguardsModel(this.model);
   readonly users = new UsersModel();
   /** The changes of all revisions from 2 on, for the watch checker. */
   readonly log: RevisionChanges[] = [];
@@ -171,6 +173,7 @@ export class Truth implements CheckerTruth {
     if (this.#raised.has(AlarmType.NOSPACE)) {
       const grows =
         operation.case === "put" ||
+        operation.case === "putWithRollback" ||
         operation.case === "leaseGrant" ||
         (operation.case === "txn" && puts(operation.value));
       if (grows) return { kind: "refused", name: "noSpace", revision: model.revision };
@@ -183,7 +186,7 @@ export class Truth implements CheckerTruth {
       if (expiredInTerm !== 0n && expiredInTerm !== BigInt(term))
         return { kind: "ignored", revision: model.revision };
     }
-    return model.apply(command);
+    return this.safeguards.apply(command);
   }
 
   /** P13: the changes for watchers must be the same as in the model. */

@@ -1,0 +1,45 @@
+import { expect, test } from "bun:test";
+import { create } from "@bufbuild/protobuf";
+import { Cluster } from "../../test/sim/cluster";
+import { recordsLevel } from "../feature-level";
+import { CommandSchema } from "../proto/gen/keelson/command_pb";
+import { recordValue } from "../state/mvcc/record";
+import { bulkBytes, bytes, type Operation, rangeOf } from "../state/testing";
+
+test("a new leader rolls back and ends moments on time, and not before", () => {
+  const cluster = new Cluster(3).start();
+  const { clock } = cluster;
+  const leader = cluster.leader();
+  cluster.until(() => leader.state.featureLevel >= recordsLevel);
+  const write = (operation: Operation) =>
+    clock.settle(leader.write(create(CommandSchema, { operation }).operation));
+  const key = bytes("k");
+  write({ case: "put", value: { key, value: bytes("good") } });
+  write({ case: "nameMoment", value: { name: "m", untilMs: BigInt(leader.state.timeMs + 20_000) } });
+  write({ case: "putWithRollback", value: { put: { key, value: bytes("bad") }, seconds: 20 } });
+  write({ case: "compaction", value: { revision: 3n } });
+  cluster.crash(cluster.node(leader.id));
+  const seen = () =>
+    cluster
+      .running()
+      .map(({ state }) => [
+        Buffer.from(recordValue(state.range(rangeOf("k")).records[0]!)).toString(),
+        state.moments.list().length,
+        bulkBytes(state, "~moment") > 0,
+      ]);
+  clock.run(19_000);
+  expect(seen()).toEqual([
+    ["bad", 1, true],
+    ["bad", 1, true],
+  ]);
+  clock.run(3_000);
+  expect(seen()).toEqual([
+    ["good", 0, false],
+    ["good", 0, false],
+  ]);
+  expect([cluster.leader().revision, cluster.leader().state.writerOf(4)?.by, cluster.fatal()]).toEqual([
+    4,
+    "rollback",
+    [],
+  ]);
+});

@@ -1,0 +1,49 @@
+import { expect, test } from "bun:test";
+import { fullIn, growthOf } from "./growth";
+
+const mib = 1024 ** 2;
+
+/** The growth in MiB a minute, and its span in minutes, after `minutes` with these sizes in MiB. */
+function growth(minutes: number, sizeAt: (minute: number) => number): [number, number] | undefined {
+  const sizes = Array.from({ length: minutes * 12 + 1 }, (_, step) => sizeAt(step / 12) * mib);
+  const found = growthOf([null, null, ...sizes], 5_000);
+  return found && [Math.round((10 * found.bytesPerDay) / mib / 1_440) / 10, found.spanMs / 60_000];
+}
+
+test("nothing is said before a minute is known, and then growth shows at once", () => {
+  expect([growthOf([null], 5_000), growth(0.5, (minute) => 20 * minute)]).toEqual([undefined, undefined]);
+  expect(growth(1, (minute) => 20 * minute)).toEqual([20, 1]);
+  expect(growth(59, () => 5)).toEqual([0, 55]);
+});
+
+test("an import that has ended does not count", () => {
+  const sizeAt = (minute: number) => (minute < 2 ? 47.5 * minute : 95 + 3.1 * (minute - 2));
+  expect([growth(5, sizeAt), growth(20, sizeAt)]).toEqual([
+    [3.1, 2],
+    [3.1, 10],
+  ]);
+  const full = fullIn({
+    databaseBytes: 151 * mib,
+    quotaBytes: 2_048 * mib,
+    growthBytesPerDay: 3.1 * mib * 1_440,
+  });
+  expect(Math.round(full!.ms / 3_600_000)).toBe(10);
+});
+
+test("regular compaction counts, a single one does not, nor one that has stopped", () => {
+  const saw = (minute: number) => 100 + 10 * (minute % 5) + minute / 2;
+  expect(growth(18, saw)).toEqual([0.5, 5]);
+  expect(growth(8, saw)).toEqual([10.5, 2]);
+  expect(growth(30, (minute) => (minute < 15 ? saw(minute) : saw(15) + 10 * (minute - 15)))).toEqual([
+    10, 10,
+  ]);
+});
+
+test("the disk may be full before the quota", () => {
+  expect(fullIn({ databaseBytes: 1, quotaBytes: 100, diskFreeBytes: 10, growthBytesPerDay: 10 })).toEqual({
+    ms: 86_400_000,
+    limit: "disk",
+  });
+  expect(fullIn({ databaseBytes: 1, quotaBytes: 100 })).toBeUndefined();
+  expect(fullIn({ databaseBytes: 101, quotaBytes: 100 })).toEqual({ ms: 0, limit: "quota" });
+});

@@ -1,0 +1,104 @@
+/** An obvious model of protected prefixes, named moments and rollbacks, in front of the model of the keys. */
+import { create, type MessageInitShape } from "@bufbuild/protobuf";
+import { fromBinaryString, toBinaryString } from "../../src/bytes";
+import type { RefusalName } from "../../src/errors";
+import type { RequestOp } from "../../src/proto/gen/etcd/rpc_pb";
+import { type Command, CommandSchema } from "../../src/proto/gen/keelson/command_pb";
+import type { KvModel, ModelResult, ModelVersion } from "./kv-model";
+import { within } from "./rules";
+
+interface Pending {
+  readonly key: string;
+  readonly previous: ModelVersion | undefined;
+}
+
+export class SafeguardsModel {
+  readonly prefixes = new Set<string>();
+  /** The revision of each moment. Names are not used twice. */
+  readonly moments = new Map<string, number>();
+  readonly pending = new Map<number, Pending>();
+  rolledBack = 0;
+
+  constructor(readonly keys: KvModel) {}
+
+  apply(command: Command): ModelResult {
+    const outcome = this.#apply(command);
+    const { revision } = this.keys;
+    return typeof outcome === "string"
+      ? { kind: "refused", name: outcome, revision }
+      : (outcome ?? { kind: "other", revision });
+  }
+
+  #apply(command: Command): ModelResult | RefusalName | undefined {
+    const { keys } = this;
+    const { case: kind, value } = command.operation;
+    switch (kind) {
+      case "record":
+        if (value.kind === "moment") return this.moments.delete(value.name) ? undefined : "recordChanged";
+        if (value.value === undefined) this.prefixes.delete(value.name);
+        else this.prefixes.add(value.name);
+        return undefined;
+      case "nameMoment": {
+        const revision = Number(value.revision) || keys.revision;
+        if (revision < keys.compacted) return "compacted";
+        if (this.moments.size === 32) return "tooManyRecords";
+        return void this.moments.set(value.name, revision);
+      }
+      case "putWithRollback": {
+        const key = toBinaryString(value.put!.key);
+        const current = this.#current(key);
+        const pending = this.pending.get(current?.main ?? 0) ?? { key, previous: current };
+        this.pending.delete(current?.main ?? 0);
+        this.pending.set(keys.revision + 1, pending);
+        return this.#write({ case: "put", value: value.put! });
+      }
+      case "endRollback": {
+        const revision = Number(value.revision);
+        const pending = this.pending.get(revision);
+        const stands = pending !== undefined && this.#current(pending.key)?.main === revision;
+        if (pending === undefined || !(stands || value.byMember)) return "rollbackNotFound";
+        this.pending.delete(revision);
+        if (stands && !value.keep) this.#rollBack(pending);
+        return undefined;
+      }
+      case "deleteRange":
+        return this.#isProtected({ case: "requestDeleteRange", value })
+          ? "protectedPrefix"
+          : keys.apply(command);
+      case "txn":
+        return this.#isProtected({ case: "requestTxn", value }) ? "protectedPrefix" : keys.apply(command);
+      default:
+        return keys.apply(command);
+    }
+  }
+
+  #isProtected({ case: kind, value }: RequestOp["request"]): boolean {
+    if (kind === "requestTxn")
+      return [...value.success, ...value.failure].some(({ request }) => this.#isProtected(request));
+    if (kind !== "requestDeleteRange" || value.rangeEnd.length === 0) return false;
+    const [key, end] = [toBinaryString(value.key), toBinaryString(value.rangeEnd)];
+    // The first key that both have is the first one of either.
+    return this.prefixes
+      .values()
+      .some((prefix) => [prefix, key].some((first) => first.startsWith(prefix) && within(first, key, end)));
+  }
+
+  #rollBack({ key: name, previous }: Pending): void {
+    this.rolledBack++;
+    const key = fromBinaryString(name);
+    const returns = previous !== undefined && (previous.lease === 0n || this.keys.leases.has(previous.lease));
+    this.#write(
+      returns
+        ? { case: "put", value: { key, value: fromBinaryString(previous.value), lease: previous.lease } }
+        : { case: "deleteRange", value: { key } },
+    );
+  }
+
+  #current(key: string): ModelVersion | undefined {
+    return this.keys.live(key, "", this.keys.revision)[0];
+  }
+
+  #write(operation: NonNullable<MessageInitShape<typeof CommandSchema>["operation"]>): ModelResult {
+    return this.keys.apply(create(CommandSchema, { operation }));
+  }
+}
