@@ -230,7 +230,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       {
         file: "src/state/mvcc/sweep.ts",
         find: "if (version === 0 && main < target)",
-        replace: "if (version === 0) {",
+        replace: "if (version === 0)",
       },
     ],
   },
