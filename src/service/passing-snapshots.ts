@@ -37,6 +37,7 @@ export class PassingSnapshots {
    * Takes a snapshot. `describe` returns the name and the other properties of a snapshot with this digest.
    */
   async take(
+ pin: () => Promise<PinnedSnapshot>,
     describe: (snapshot: PinnedSnapshot, digest: Uint8Array) => SnapshotInfo,
     context: JobContext,
   ): Promise<SnapshotInfo> {
@@ -48,7 +49,7 @@ export class PassingSnapshots {
     }
     this.#taking++;
     try {
-      const snapshot = await this.#member.snapshots.pin((listener) => context.onCancel(listener));
+      const snapshot = await pin();
       try {
         const digest = await snapshot.digest((done, total) => context.progress(done, total));
         const info = describe(snapshot, digest);

@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { GrpcCode, messageOf, refuse, StoreError } from "../errors";
 import { hex16, type MemberId } from "../ids";
 import type { Member } from "../member/member";
-import { decodeJson, encodeJson, oneOf } from "../member/requests/peer-json";
+import { decodeJson, encodeJson, HexId, oneOf } from "../member/requests/peer-json";
 import { DatabaseFullError } from "../storage/jobs/job-thread";
 import type { PinnedSnapshot } from "../storage/jobs/pinned-snapshot";
 import { refuseWithoutRoom } from "../storage/jobs/room";
@@ -68,8 +68,8 @@ const named = { name: Type.String() };
 const work = Type.Optional(Type.String());
 const QuestionShape = Type.Union([
   Type.Object({ ask: Type.Literal("list") }),
-  /** For `keep` see {@link Snapshots.take}. */
-  Type.Object({ ask: Type.Literal("take"), work, keep: Type.Optional(Type.Boolean()) }),
+  /** For `keep` and `before` see {@link Snapshots.take}. */
+  Type.Object({ ask: Type.Literal("take"), work, keep: Type.Optional(Type.Boolean()), before: Type.Optional(HexId) }),
   Type.Object({ ask: Type.Literal("verify"), ...named, work }),
   Type.Object({ ask: oneOf("progress", "give-up"), work: Type.String() }),
   Type.Object({ ask: oneOf("info", "remove"), ...named }),
@@ -166,15 +166,15 @@ export class Snapshots {
   /**
    * Takes a snapshot on the given member. If the job is canceled, this throws and removes the snapshot. With
    * `keep` false the snapshot needs no space on that member's disk and is not listed. It is removed when
-   * nobody has read it for a while.
+   * nobody has read it for a while. With the id of a restore as `before`, it has the state that this replaced.
    */
-  async take(member: MemberId, job: JobContext, keep = true): Promise<SnapshotInfo> {
+  async take(member: MemberId, job: JobContext, keep = true, before?: string): Promise<SnapshotInfo> {
     let taken: SnapshotInfo | undefined;
     try {
       taken =
         member === this.#member.id
-          ? await this.#take(keep, job)
-          : await this.#followed(member, InfoShape, (work) => ({ ask: "take", work, keep }), job);
+          ? await this.#take(keep, before, job)
+          : await this.#followed(member, InfoShape, (work) => ({ ask: "take", work, keep, ...(before === undefined ? {} : { before }) }), job);
     } catch (error) {
       if (!job.canceled) throw error;
     }
@@ -307,7 +307,7 @@ export class Snapshots {
   #handle(question: Exclude<Question, { ask: "read" }>): Promise<unknown> {
     switch (question.ask) {
       case "take":
-        return this.#named(question.work, (context) => this.#take(question.keep ?? true, context));
+        return this.#named(question.work, (context) => this.#take(question.keep ?? true, question.before, context));
       case "progress":
         return Promise.resolve(this.#asked.get(question.work)?.at);
       case "give-up":
@@ -330,7 +330,7 @@ export class Snapshots {
     return join(this.#directory, `${name}.${ending}`);
   }
 
-  async #take(keep: boolean, context: JobContext): Promise<SnapshotInfo> {
+  async #take(keep: boolean, before: string | undefined, context: JobContext): Promise<SnapshotInfo> {
     const takenAtMs = this.#wallMs();
     const describe = (
       { revision, appliedIndex, bytes }: Pick<SnapshotInfo, "revision" | "appliedIndex" | "bytes">,
@@ -348,12 +348,16 @@ export class Snapshots {
         takenAtMs,
       };
     };
-    if (!keep) return this.#passing.take(describe, context);
+    const { snapshots } = this.#member;
+    const onCancel = (listener: () => void) => context.onCancel(listener);
+    const pin = () => (before === undefined ? snapshots.pin(onCancel) : snapshots.pinBefore(before, onCancel));
+    if (!keep) return this.#passing.take(pin, describe, context);
     await mkdir(this.#directory, { recursive: true, mode: 0o700 });
     const scratch = join(this.#directory, `taking-${takenAtMs}-${this.#member.randomId()}.tmp`);
     const written = [scratch];
     try {
-      const { snapshot, digest } = await this.#write(scratch, context);
+      const snapshot = await pin();
+ const digest = await this.#write(snapshot, scratch, context);
       const info = describe(snapshot, digest);
       // Synchronous, so that no other snapshot can take the same name meanwhile. The snapshot is complete
       // when its JSON file exists too.
@@ -372,15 +376,11 @@ export class Snapshots {
     }
   }
 
-  async #write(path: string, context: JobContext): Promise<{ snapshot: PinnedSnapshot; digest: Uint8Array }> {
-    const snapshot = await this.#member.snapshots.pin((listener) => context.onCancel(listener));
+  async #write(snapshot: PinnedSnapshot, path: string, context: JobContext): Promise<Uint8Array> {
     this.#writingBytes += snapshot.bytes;
     try {
       refuseWithoutRoom(this.#directory, this.#writingBytes);
-      return {
-        snapshot,
-        digest: await snapshot.writeFile(path, (done, total) => context.progress(done, total)),
-      };
+return await snapshot.writeFile(path, (done, total) => context.progress(done, total));
     } finally {
       this.#writingBytes -= snapshot.bytes;
       snapshot.close();

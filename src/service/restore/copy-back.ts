@@ -1,0 +1,96 @@
+/** Writes keys of a snapshot into the running store, as ordinary transactions of the caller. */
+import { create, fromBinary, type MessageInitShape } from "@bufbuild/protobuf";
+import { decodeAnswer } from "../../api/call";
+import { fromBinaryString } from "../../bytes";
+import { refuse } from "../../errors";
+import type { LeaseId, Revision } from "../../ids";
+import { KeyValueSchema } from "../../proto/gen/etcd/kv_pb";
+import { Compare_CompareTarget as Target, type RequestOpSchema, TxnRequestSchema, TxnResponseSchema } from "../../proto/gen/etcd/rpc_pb";
+import { prefixEndOf } from "../../state/mvcc/listing";
+import type { Bounds } from "../../storage/jobs/comparison";
+import type { OpenedSnapshot } from "../../storage/jobs/opened-snapshot";
+import type { JobContext } from "../jobs";
+import type { KvService } from "../kv";
+
+export interface CopyOrder {
+  readonly kind: "key" | "prefix";
+  /** A binary string. */
+  readonly name: string;
+  /** Whether keys that the snapshot does not have are deleted. */
+  readonly deleteAdded: boolean;
+  /** The revision of the comparison that the caller has seen. Keys that were written later are left alone. */
+  readonly seenRevision: Revision;
+}
+
+export interface Copied {
+  written: number;
+  deleted: number;
+  /** Keys of a prefix whose lease has ended. Without it they would stay for ever, as locks that nobody holds. */
+  expired: number;
+  conflicts: number;
+  readonly firstConflicts: string[];
+}
+
+interface CopyParts {
+  readonly snapshot: OpenedSnapshot;
+  readonly kv: Pick<KvService, "txn">;
+  readonly hasLease: (id: LeaseId) => boolean;
+}
+
+interface Write {
+  readonly key: Uint8Array;
+  /** The mod revision that the key must still have. */
+  readonly base: Revision;
+  readonly request: NonNullable<MessageInitShape<typeof RequestOpSchema>["request"]>;
+}
+
+/** Well below the default limits of a request. */
+const batchKeysMax = 64;
+const batchBytesMax = 512 * 1024;
+const namedConflictsMax = 10;
+
+export function boundsOf({ kind, name }: CopyOrder): Bounds {
+  return { low: name, high: kind === "key" ? `${name}\0` : prefixEndOf(name) };
+}
+
+/** The snapshot must have followed the store up to `seenRevision`. `total` is the number of keys that differ. */
+export async function copyBack({ snapshot, kv, hasLease }: CopyParts, order: CopyOrder, total: number, job: JobContext): Promise<Copied> {
+  const copied: Copied = { written: 0, deleted: 0, expired: 0, conflicts: 0, firstConflicts: [] };
+  const conflict = (key: Uint8Array): void => {
+    if (copied.conflicts++ < namedConflictsMax) copied.firstConflicts.push(Buffer.from(key).toString());
+  };
+  const commit = async (writes: readonly Write[]): Promise<boolean> => {
+    const txn = create(TxnRequestSchema, {
+      compare: writes.map(({ key, base }) => ({ key, target: Target.MOD, targetUnion: { case: "modRevision" as const, value: BigInt(base) } })),
+      success: writes.map(({ request }) => ({ request })),
+    });
+    const { succeeded } = decodeAnswer(TxnResponseSchema, await kv.txn(txn, job));
+    if (succeeded) for (const { request } of writes) copied[request.case === "requestPut" ? "written" : "deleted"]++;
+    return succeeded;
+  };
+  for (let bounds = boundsOf(order), done = 0; ;) {
+    if (job.canceled) throw refuse("canceled");
+    const differences = await snapshot.differences(bounds, batchKeysMax, batchBytesMax);
+    if (differences.length === 0) return copied;
+    const writes: Write[] = [];
+    for (const { key: name, record, existsNow, writtenAt } of differences) {
+      if (record === undefined && !order.deleteAdded) continue;
+      const key = fromBinaryString(name);
+      const base = existsNow ? writtenAt : 0;
+      if (writtenAt > order.seenRevision) conflict(key);
+      else if (record === undefined) writes.push({ key, base, request: { case: "requestDeleteRange", value: { key } } });
+      else {
+        const { value, lease } = fromBinary(KeyValueSchema, record);
+        const hasExpired = lease !== 0n && !hasLease(lease);
+        if (hasExpired && order.kind === "prefix") copied.expired++;
+        else writes.push({ key, base, request: { case: "requestPut", value: { key, value, lease: hasExpired ? 0n : lease } } });
+      }
+    }
+    if (writes.length > 0 && !(await commit(writes))) {
+      for (const write of writes) if (!(await commit([write]))) conflict(write.key);
+    }
+    done += differences.length;
+    job.progress(Math.min(done, total), total);
+    bounds = { ...bounds, low: `${differences.at(-1)!.key}\0` };
+  }
+}

@@ -1,0 +1,330 @@
+/**
+ * Previews: snapshots that this member has opened, to look into them and to restore from them. Like jobs, they
+ * are known to one member and end with its process.
+ */
+import { readdirSync } from "node:fs";
+import { mkdir, open, rename, rm } from "node:fs/promises";
+import { dirname, join } from "node:path";
+import { fromBinary } from "@bufbuild/protobuf";
+import type { Call } from "../../api/call";
+import { GrpcCode, messageOf, refuse, StoreError } from "../../errors";
+import { hex16 } from "../../ids";
+import type { Member } from "../../member/member";
+import type { ReportProgress } from "../../ports";
+import { type KeyValue, KeyValueSchema } from "../../proto/gen/etcd/kv_pb";
+import { protectedIn } from "../../state/protected-prefixes";
+import type { Counts, Level, LevelQuery, LevelRow } from "../../storage/jobs/comparison";
+import { DatabaseFullError, DatabaseJobError } from "../../storage/jobs/job-thread";
+import { OpenedSnapshot } from "../../storage/jobs/opened-snapshot";
+import { refuseWithoutRoom } from "../../storage/jobs/room";
+import type { SnapshotFacts } from "../../storage/snapshot-file";
+import type { JobContext, Jobs, JobView } from "../jobs";
+import type { KvService } from "../kv";
+import type { SnapshotInfo, Snapshots } from "../snapshots";
+import { boundsOf, copyBack, type CopyOrder } from "./copy-back";
+import type { Restores } from "./restores";
+
+export type { Counts, Level, LevelRow, SnapshotFacts };
+
+export interface Preview {
+  readonly id: string;
+  /** Where the snapshot came from, for people. */
+  readonly source: string;
+  /** The job that opens it. */
+  readonly job: string;
+  /** Set when it is open. */
+  readonly facts?: SnapshotFacts;
+  /** Set when it could not be opened. */
+  readonly error?: string;
+}
+
+/** Leaves a snapshot file at `path`. */
+type Fetch = (path: string, job: JobContext) => Promise<unknown>;
+
+interface PreviewsParts {
+  readonly member: Member;
+  readonly kv: KvService;
+  readonly jobs: Jobs;
+  readonly snapshots: Snapshots;
+  readonly restores: Restores;
+}
+
+interface Held {
+  preview: Preview;
+  readonly snapshot: OpenedSnapshot;
+  usedAtMs: number;
+  /** The number of jobs and requests that use it now. */
+  users: number;
+}
+
+/** Each has a Worker, and a copy of its snapshot on disk. A further one closes the one that was unused longest. */
+const previewsMax = 3;
+const unusedMsMax = 30 * 60_000;
+const lookMs = 60_000;
+/** While a file is received, the free space is checked and the file is synced after this many bytes. */
+const receivedStepBytes = 4 * 1024 ** 2;
+const sourceLengthMax = 200;
+
+/** The query that only counts the keys of a prefix. */
+export function countsQuery(prefix: string): LevelQuery {
+  return { prefix, delimiter: "", from: "", onlyDiffering: false, rowsMax: 0 };
+}
+
+export class Previews {
+  readonly #parts: PreviewsParts;
+  readonly #folder: string;
+  readonly #held = new Map<string, Held>();
+
+  constructor(parts: PreviewsParts) {
+    this.#parts = parts;
+    this.#folder = join(parts.member.options.dataDirectory, "previews");
+    try {
+      for (const name of readdirSync(this.#folder)) void this.#removeFiles(name);
+    } catch {
+      // No earlier process has left anything.
+    }
+    parts.member.onStop(() => this.#held.forEach((held) => this.#close(held)));
+  }
+
+  /** Newest first. */
+  list(_call: Call): Preview[] {
+    return Array.from(this.#held.values(), ({ preview }) => preview).toReversed();
+  }
+
+  get(id: string, _call: Call): Preview {
+    return this.#find(id).preview;
+  }
+
+  /** Starts a job that fetches a snapshot, checks all of it and compares it with the store. */
+  open(label: string, fetch: Fetch, call: Call): Preview {
+    const { member, jobs } = this.#parts;
+    this.#makeRoom();
+    const id = hex16(member.randomId());
+    const source = label.slice(0, sourceLengthMax).toWellFormed().replaceAll(/\p{C}/gu, "?");
+    const begun = Promise.withResolvers<Held>();
+    const job = jobs.start("open snapshot", call, async (context) => this.#open(await begun.promise, fetch, context));
+    const snapshot = new OpenedSnapshot(join(this.#folder, id, "state.db"));
+    const held = { preview: { id, source, job: job.id }, snapshot, usedAtMs: 0, users: 1 };
+    this.#held.set(id, held);
+    begun.resolve(held);
+    void this.#closeWhenUnused(held);
+    return held.preview;
+  }
+
+  /** Opens a snapshot that any member keeps. */
+  openKept(info: SnapshotInfo, call: Call): Preview {
+    return this.open(info.name, (path, job) => receive(this.#piecesOf(info, job), path), call);
+  }
+
+  /** Opens the state that a restore has replaced. */
+  async openBefore(id: string, call: Call): Promise<Preview> {
+    const { restores, snapshots } = this.#parts;
+    const { holder, revision } = await restores.keptAside(id, call);
+    const fetch: Fetch = async (path, job) => {
+      const info = await snapshots.take(holder, partOf(job, 0, 2), false, id);
+      try {
+        await receive(this.#piecesOf(info, partOf(job, 1, 2)), path);
+      } finally {
+        await snapshots.remove(info.name, job).catch(() => {});
+      }
+    };
+    return this.open(`the store at revision ${revision}, before a restore`, fetch, call);
+  }
+
+  /** Resolves when the whole file is here, and has begun to be opened. */
+  async upload(name: string, pieces: AsyncIterable<Uint8Array> | Iterable<Uint8Array>, call: Call): Promise<Preview> {
+    const received = `${hex16(this.#parts.member.randomId())}.upload`;
+    try {
+      await mkdir(this.#folder, { recursive: true, mode: 0o700 });
+      await receive(pieces, join(this.#folder, received));
+      return this.open(name, (path) => rename(join(this.#folder, received), path), call);
+    } catch (error) {
+      await this.#removeFiles(received);
+      if (!(error instanceof DatabaseFullError) && (error as { code?: unknown }).code !== "ENOSPC") throw error;
+      throw new StoreError(GrpcCode.failedPrecondition, `no room for the snapshot: ${messageOf(error)}`);
+    }
+  }
+
+  async *#piecesOf({ name, bytes }: SnapshotInfo, job: JobContext): AsyncGenerator<Uint8Array> {
+    for (let offset = 0; offset < bytes;) {
+      if (job.canceled) throw refuse("canceled");
+      const piece = await this.#parts.snapshots.read(name, offset, bytes - offset, job);
+      if (piece.length === 0) throw new Error(`the snapshot ${name} is shorter than it was`);
+      offset += piece.length;
+      job.progress(offset, bytes);
+      yield piece;
+    }
+  }
+
+  async #open(held: Held, fetch: Fetch, job: JobContext): Promise<{ readonly preview: string }> {
+    const { snapshot, preview } = held;
+    const file = join(this.#folder, preview.id, "snapshot");
+    job.onCancel(() => snapshot.close());
+    try {
+      await mkdir(dirname(file), { recursive: true, mode: 0o700 });
+      await fetch(file, partOf(job, 0, 3));
+      const facts = await snapshot.open(file, partOf(job, 1, 3).progress);
+      await this.#follow(snapshot, partOf(job, 2, 3).progress);
+      const { same, changed, deleted } = (await snapshot.level(countsQuery(""))).counts;
+      held.preview = { ...preview, facts: { ...facts, keys: same + changed + deleted } };
+      return { preview: preview.id };
+    } catch (cause) {
+      const error = messageOf(cause).replaceAll(file, () => preview.source);
+      snapshot.close();
+      await this.#removeFiles(preview.id);
+      held.preview = { ...preview, error };
+      throw new Error(error, { cause });
+    } finally {
+      this.#release(held);
+    }
+  }
+
+  #follow(snapshot: OpenedSnapshot, progress?: ReportProgress): Promise<void> {
+    return this.#parts.member.snapshots.whilePinned((path) => snapshot.follow(path, progress));
+  }
+
+  /** Lists keys of the snapshot, compared with what this member has applied. Needs no leader. */
+  level(id: string, query: LevelQuery, _call: Call): Promise<Level> {
+    return this.#use(this.#ready(id), async (snapshot) => {
+      await this.#follow(snapshot);
+      return snapshot.level(query);
+    });
+  }
+
+  /** Reads a key of the snapshot. `key` is a binary string. */
+  async key(id: string, key: string, _call: Call): Promise<KeyValue | undefined> {
+    const record = await this.#use(this.#ready(id), (snapshot) => snapshot.record(key));
+    return record && fromBinary(KeyValueSchema, record);
+  }
+
+  /** Starts a job that copies a key or a prefix back. Without `seenRevision` it compares with the newest. */
+  async copy(id: string, wish: Omit<CopyOrder, "seenRevision">, seenRevision: number | undefined, call: Call): Promise<JobView> {
+    const { member, jobs, kv, restores } = this.#parts;
+    if (wish.kind === "key" && !wish.deleteAdded && (await this.key(id, wish.name, call)) === undefined) {
+      throw new StoreError(GrpcCode.notFound, "the snapshot does not have this key");
+    }
+    await member.linearizable();
+    const held = this.#ready(id);
+    const order = { ...wish, seenRevision: seenRevision ?? member.revision };
+    if (order.deleteAdded && protectedIn(member.state.records, { ...boundsOf(order), single: false }).length > 0) {
+      throw new StoreError(GrpcCode.failedPrecondition, "this would delete in a protected prefix: copy without deleting, or lift the protection");
+    }
+    // Restored keys have old revisions, so they would not look as if they were written later.
+    if (restores.list(call).some(({ done }) => done.revision > order.seenRevision)) {
+      throw new StoreError(GrpcCode.failedPrecondition, "the store was replaced after that comparison: compare again");
+    }
+    return jobs.start("copy back", call, (job) =>
+      this.#use(held, async (snapshot) => {
+        const { changed, deleted, added } = (await this.level(id, countsQuery(order.name), job)).counts;
+        const hasLease = (lease: bigint) => member.state.lease(lease) !== undefined;
+        return copyBack({ snapshot, kv, hasLease }, order, order.kind === "key" ? 1 : changed + deleted + added, job);
+      }),
+    );
+  }
+
+  /** Starts a job that replaces the whole store, on all members. */
+  restore(id: string, withUsers: boolean, call: Call): JobView {
+    const held = this.#ready(id);
+    const { source, facts } = held.preview;
+    return this.#parts.restores.start(call, (replace) =>
+      this.#use(held, async (snapshot) => {
+        const { bytes, digest } = await snapshot.prove();
+        const staged = { source, snapshotRevision: facts!.revision, bytes, sha256: digest.toHex(), withUsers };
+        return replace(snapshot.databasePath, staged);
+      }),
+    );
+  }
+
+  /** Gives up the opening, if that is under way. */
+  close(id: string, call: Call): void {
+    const held = this.#find(id);
+    if (held.users > 0 && held.preview.facts !== undefined) {
+      throw new StoreError(GrpcCode.failedPrecondition, "the snapshot is being read: wait for the job, or give it up");
+    }
+    this.#parts.jobs.cancel(held.preview.job, call);
+    this.#close(held);
+  }
+
+  #find(id: string): Held {
+    const held = this.#held.get(id);
+    if (held !== undefined) return held;
+    throw new StoreError(GrpcCode.notFound, "this snapshot is not open on this member, or not any more: open it again");
+  }
+
+  #ready(id: string): Held {
+    const held = this.#find(id);
+    if (held.preview.facts !== undefined) return held;
+    throw new StoreError(GrpcCode.failedPrecondition, held.preview.error ?? "the snapshot is still being opened");
+  }
+
+  async #use<Outcome>(held: Held, work: (snapshot: OpenedSnapshot) => Promise<Outcome>): Promise<Outcome> {
+    held.users++;
+    try {
+      return await work(held.snapshot);
+    } catch (error) {
+      throw error instanceof DatabaseJobError ? new StoreError(GrpcCode.unavailable, error.message) : error;
+    } finally {
+      this.#release(held);
+    }
+  }
+
+  #release(held: Held): void {
+    held.users--;
+    held.usedAtMs = this.#parts.member.monotonicMs();
+  }
+
+  #makeRoom(): void {
+    if (this.#held.size < previewsMax) return;
+    const unused = [...this.#held.values()].filter(({ users }) => users === 0).sort((a, b) => a.usedAtMs - b.usedAtMs);
+    const spare = unused.find(({ preview }) => preview.error !== undefined) ?? unused[0];
+    if (spare === undefined) throw new StoreError(GrpcCode.resourceExhausted, `${previewsMax} snapshots are being read already`);
+    this.#close(spare);
+  }
+
+  async #closeWhenUnused(held: Held): Promise<void> {
+    const { member } = this.#parts;
+    while (this.#held.has(held.preview.id)) {
+      if (held.users === 0 && member.monotonicMs() - held.usedAtMs >= unusedMsMax) return this.#close(held);
+      await member.pause(lookMs);
+    }
+  }
+
+  #close({ preview, snapshot }: Held): void {
+    this.#held.delete(preview.id);
+    snapshot.close();
+    void this.#removeFiles(preview.id);
+  }
+
+  /** What cannot be removed now is removed at the next start. */
+  #removeFiles(name: string): Promise<void> {
+    return rm(join(this.#folder, name), { recursive: true, force: true }).catch(() => {});
+  }
+}
+
+/** The same job, for one of several equal parts of its work. */
+function partOf(job: JobContext, part: number, parts: number): JobContext {
+  const scale = 1_000;
+  return {
+    caller: job.caller,
+    get canceled() {
+      return job.canceled;
+    },
+    onCancel: (listener) => job.onCancel(listener),
+    progress: (done, total) => job.progress(Math.round(scale * (part + Math.min(1, done / Math.max(1, total)))), scale * parts),
+  };
+}
+
+/** Writes a new file, and leaves the disk's reserve free. */
+async function receive(pieces: AsyncIterable<Uint8Array> | Iterable<Uint8Array>, path: string): Promise<void> {
+  await using file = await open(path, "wx", 0o600);
+  let roomBytes = 0;
+  for await (const piece of pieces) {
+    if (roomBytes < piece.length) {
+      await file.datasync();
+      roomBytes = Math.max(receivedStepBytes, piece.length);
+      refuseWithoutRoom(dirname(path), roomBytes);
+    }
+    roomBytes -= piece.length;
+    await file.appendFile(piece);
+  }
+}

@@ -1,0 +1,67 @@
+/** The one call between members about restores: how does a member stand with one? */
+import { type Static, Type } from "@sinclair/typebox";
+import { messageOf } from "../../errors";
+import type { MemberId } from "../../ids";
+import type { Member } from "../../member/member";
+import { decodeJson, encodeJson } from "../../member/requests/peer-json";
+import { storedRestore } from "../../state/restores";
+
+const method = "restore";
+const timeoutMs = 3_000;
+/** A member that is asked to stage answers when it has the file, or after this time. */
+const stageWaitMs = 250;
+
+const QuestionShape = Type.Object({ id: Type.String({ pattern: "^[0-9a-f]{16}$" }), stage: Type.Boolean() });
+const StandingShape = Type.Object({
+  stagedBytes: Type.Number(),
+  isStaged: Type.Boolean(),
+  /** Why it could not stage the file. */
+  problem: Type.Optional(Type.String()),
+  coordinates: Type.Boolean(),
+  keepsAside: Type.Boolean(),
+  firstLoggedIndex: Type.Number(),
+});
+export type Standing = Static<typeof StandingShape>;
+
+export class Standings {
+  /** The restore that this member is carrying out. */
+  coordinated: string | undefined;
+  readonly #member: Member;
+  #failed: { readonly id: string; readonly problem: string } | undefined;
+
+  constructor(member: Member) {
+    this.#member = member;
+    member.calls.answer(method, async (_from, body) => encodeJson(await this.#own(decodeJson(QuestionShape, body))));
+  }
+
+  /** Undefined if the member does not answer. With `stage` it begins to fetch the file. */
+  ask(to: MemberId, id: string, stage = false): Promise<Standing | undefined> {
+    return this.#member
+      .call(to, method, encodeJson({ id, stage }), timeoutMs)
+      .then((answer) => decodeJson(StandingShape, answer))
+      .catch(() => undefined);
+  }
+
+  async #own({ id, stage }: Static<typeof QuestionShape>): Promise<Standing> {
+    const member = this.#member;
+    const { staged } = member.snapshots;
+    const find = () => storedRestore(member.state.records, id)?.restore;
+    if (stage && find() === undefined) await member.linearizable();
+    const restore = find();
+    if (stage && restore !== undefined && this.#failed?.id !== id) {
+      const fetched = staged
+        .fetch(restore)
+        .then(() => staged.checkRoom(restore))
+        .catch((error: unknown) => (this.#failed = { id, problem: messageOf(error) }));
+      await Promise.race([fetched, member.pause(stageWaitMs)]);
+    }
+    return {
+      stagedBytes: restore === undefined ? 0 : staged.fetchedBytes(restore),
+      isStaged: staged.isDurable(id),
+      ...(this.#failed?.id === id ? { problem: this.#failed.problem } : {}),
+      coordinates: this.coordinated === id,
+      keepsAside: staged.has(id, "before"),
+      firstLoggedIndex: member.snapshots.firstLoggedIndex,
+    };
+  }
+}

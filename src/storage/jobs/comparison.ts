@@ -1,0 +1,185 @@
+/**
+ * The keys of a snapshot beside those of the running store, in a scratch database that is sorted by key. Both
+ * sides are read in the order of their rows, and of the running store later only the new ones. Values are
+ * compared by a hash of 64 bits. Keys are binary strings.
+ */
+import { Database } from "bun:sqlite";
+import { fromBinaryString, toBinaryString } from "../../bytes";
+import type { Revision } from "../../ids";
+import type { ReportProgress } from "../../ports";
+import type { KeyRange } from "../../state/mvcc/key-range";
+import { prefixEndOf } from "../../state/mvcc/listing";
+import { parseRecord, RecordFields } from "../../state/mvcc/record";
+import { RevisionRows } from "../../state/mvcc/revision-rows";
+import { Journal } from "../../state/position";
+
+/** What has become of keys since the snapshot. */
+export interface Counts {
+  readonly same: number;
+  readonly changed: number;
+  /** Only in the snapshot. */
+  readonly deleted: number;
+  /** Only in the running store. */
+  readonly added: number;
+}
+
+export interface LevelQuery {
+  readonly prefix: string;
+  /** Keys with this text after the prefix form one row for each group. Empty lists all keys. */
+  readonly delimiter: string;
+  readonly from: string;
+  readonly onlyDiffering: boolean;
+  readonly rowsMax: number;
+}
+
+export interface LevelRow {
+  readonly kind: "key" | "prefix";
+  readonly name: string;
+  readonly counts: Counts;
+}
+
+export interface Level {
+  /** The revision of the running store that was compared. */
+  readonly revision: Revision;
+  /** Of the whole prefix. */
+  readonly counts: Counts;
+  readonly rows: readonly LevelRow[];
+  readonly next: string | undefined;
+}
+
+export interface Difference {
+  readonly key: string;
+  /** The key's record in the snapshot, if it is there. */
+  readonly record: Uint8Array | undefined;
+  readonly existsNow: boolean;
+  /** When the running store last wrote or deleted it; 0 if that is not known. */
+  readonly writtenAt: Revision;
+}
+
+export type Bounds = Pick<KeyRange, "low" | "high">;
+
+const pageRows = 512;
+const differs = "old_hash IS NOT new_hash";
+
+export class Comparison {
+  readonly #keys: Database;
+  readonly #snapshot: Journal;
+  readonly #rows: RevisionRows;
+  readonly #step: () => void;
+  /** How far the running store has been read. */
+  #seen = { path: "", revision: 0, sequence: 0 };
+
+  constructor(scratchPath: string, snapshot: Database, step: () => void) {
+    this.#snapshot = new Journal(snapshot);
+    this.#rows = new RevisionRows(this.#snapshot);
+    this.#step = step;
+    this.#keys = new Database(scratchPath);
+    // A hash is null where the key does not exist. `old_at` is the number of a row, `new_at` a revision.
+    this.#keys.run(`PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; PRAGMA cache_size = -32768;
+      CREATE TABLE keys (key BLOB PRIMARY KEY, old_hash, old_at, new_hash, new_at) WITHOUT ROWID`);
+  }
+
+  readSnapshot(progress: ReportProgress): void {
+    this.#read("old", this.#snapshot, 0, progress);
+  }
+
+  /** Catches up with what is committed to the database at `path`. No row may be removed meanwhile. */
+  follow(path: string, progress: ReportProgress): void {
+    using database = new Database(path, { create: false, readwrite: true });
+    database.run("PRAGMA busy_timeout = 5000; PRAGMA query_only = ON");
+    const journal = new Journal(database);
+    journal.readsAlone = true;
+    const { revision, compactedRevision, nextSequence } = journal.position;
+    // A compaction may have removed deletions that were not read yet.
+    const goesOn = path === this.#seen.path && compactedRevision <= this.#seen.revision;
+    if (!goesOn) this.#keys.run("UPDATE keys SET new_hash = NULL, new_at = NULL WHERE new_at IS NOT NULL");
+    this.#read("new", journal, goesOn ? this.#seen.sequence : 0, progress);
+    this.#seen = { path, revision, sequence: nextSequence - 1 };
+  }
+
+  #read(side: "old" | "new", journal: Journal, after: number, progress: ReportProgress): void {
+    const rows = new RevisionRows(journal);
+    const { nextSequence, rows: all } = journal.position;
+    const fields = new RecordFields();
+    const save = this.#keys.query(
+      `INSERT INTO keys (key, ${side}_hash, ${side}_at) VALUES (?1, ?2, ?3)
+        ON CONFLICT DO UPDATE SET ${side}_hash = ?2, ${side}_at = ?3`,
+    );
+    this.#keys.run("BEGIN");
+    try {
+      for (let last = after, done = 0; ; this.#step()) {
+        const page = rows.page(last, pageRows).filter(({ sequence }) => sequence < nextSequence);
+        if (page.length === 0) return;
+        for (const { sequence, main, record } of page) {
+          const { keyStart, keyEnd, valueStart, valueEnd, version } = parseRecord(record, fields);
+          const hash = version === 0 ? null : BigInt.asIntN(64, Bun.hash.xxHash3(record.slice(valueStart, valueEnd)));
+          save.run(record.slice(keyStart, keyEnd), hash, side === "old" ? sequence : main);
+          last = sequence;
+        }
+        progress((done += page.length), all.count);
+      }
+    } finally {
+      // Without a journal there is no rollback. The same rows may be read again.
+      if (this.#keys.inTransaction) this.#keys.run("COMMIT");
+    }
+  }
+
+  #select<Row>(columns: string, { low, high }: Bounds, rest = ""): Row[] {
+    const bounds = (high === undefined ? [low] : [low, high]).map(fromBinaryString);
+    const sql = `SELECT ${columns} FROM keys WHERE key >= ? ${high === undefined ? "" : "AND key < ?"} ${rest}`;
+    return this.#keys.query(sql).values(...bounds) as Row[];
+  }
+
+  #count(bounds: Bounds): Counts {
+    const columns = "count(old_hash), count(new_hash), total(old_hash = new_hash), total(old_hash <> new_hash)";
+    const [then, now, same, changed] = this.#select<[number, number, number, number]>(columns, bounds)[0]!;
+    return { same, changed, deleted: then - same - changed, added: now - same - changed };
+  }
+
+  level({ prefix, delimiter, from, onlyDiffering, rowsMax }: LevelQuery): Level {
+    const high = prefixEndOf(prefix);
+    const wanted = onlyDiffering ? differs : "coalesce(old_hash, new_hash) IS NOT NULL";
+    const firstFrom = (low: string | undefined): string | undefined => {
+      const [row] = low === undefined ? [] : this.#select<[Uint8Array]>("key", { low, high }, `AND ${wanted} ORDER BY key LIMIT 1`);
+      return row && toBinaryString(row[0]);
+    };
+    const rows: LevelRow[] = [];
+    let next = firstFrom(from > prefix ? from : prefix);
+    while (next !== undefined && rows.length < rowsMax) {
+      const cut = delimiter === "" ? -1 : next.indexOf(delimiter, prefix.length);
+      const name = cut < 0 ? next : next.slice(0, cut + delimiter.length);
+      const end = cut < 0 ? `${name}\0` : prefixEndOf(name);
+      rows.push({ kind: cut < 0 ? "key" : "prefix", name, counts: this.#count({ low: name, high: end }) });
+      next = firstFrom(end);
+    }
+    return { revision: this.#seen.revision, counts: this.#count({ low: prefix, high }), rows, next };
+  }
+
+  /** The record of a key in the snapshot. */
+  record(key: string): Uint8Array | undefined {
+    const [row] = this.#select<[number]>("old_at", { low: key, high: `${key}\0` }, "AND old_hash IS NOT NULL");
+    return row && this.#rows.read(row[0]);
+  }
+
+  /** The first keys that differ: as many as fit into the limits, but at least one. */
+  differences(bounds: Bounds, keysMax: number, bytesMax: number): Difference[] {
+    const rows = this.#select<[Uint8Array, number | null, number, number]>(
+      "key, iif(old_hash IS NULL, NULL, old_at), new_hash IS NOT NULL, coalesce(new_at, 0)",
+      bounds,
+      `AND ${differs} ORDER BY key LIMIT ${keysMax}`,
+    );
+    const found: Difference[] = [];
+    let bytes = 0;
+    for (const [key, sequence, exists, writtenAt] of rows) {
+      const record = sequence === null ? undefined : this.#rows.read(sequence);
+      bytes += key.length + (record ?? key).length;
+      if (bytes > bytesMax && found.length > 0) break;
+      found.push({ key: toBinaryString(key), record, existsNow: exists === 1, writtenAt });
+    }
+    return found;
+  }
+
+  close(): void {
+    this.#keys.close(true);
+  }
+}

@@ -1,0 +1,41 @@
+/** The caller's side of `preview-worker.ts`. `comparison.ts` describes the questions. */
+import type { ReportProgress } from "../../ports";
+import type { SnapshotFacts } from "../snapshot-file";
+import type { Bounds, Difference, Level, LevelQuery } from "./comparison";
+import { JobThread } from "./job-thread";
+import type { PreviewJob } from "./preview-worker";
+
+export class OpenedSnapshot {
+  readonly #worker = new JobThread<PreviewJob>(new Worker(new URL("./preview-worker.ts", import.meta.url)));
+
+  constructor(readonly databasePath: string) {}
+
+  open(file: string, progress: ReportProgress): Promise<SnapshotFacts> {
+    return this.#worker.run({ kind: "open", file, to: this.databasePath }, progress);
+  }
+
+  follow(path: string, progress?: ReportProgress): Promise<void> {
+    return this.#worker.run({ kind: "follow", path }, progress);
+  }
+
+  level(query: LevelQuery): Promise<Level> {
+    return this.#worker.run({ kind: "level", query });
+  }
+
+  record(key: string): Promise<Uint8Array | undefined> {
+    return this.#worker.run({ kind: "record", key });
+  }
+
+  differences(bounds: Bounds, keysMax: number, bytesMax: number): Promise<Difference[]> {
+    return this.#worker.run({ kind: "differences", bounds, keysMax, bytesMax });
+  }
+
+  prove(): Promise<{ readonly bytes: number; readonly digest: Uint8Array }> {
+    return this.#worker.run({ kind: "prove" });
+  }
+
+  close(): void {
+    this.#worker.run({ kind: "close" }).catch(() => {});
+    this.#worker.close("the snapshot was closed");
+  }
+}

@@ -1,0 +1,94 @@
+/** The Worker that has one snapshot open, so that it can be read, compared and restored. */
+import { Database } from "bun:sqlite";
+import { rmSync, statSync } from "node:fs";
+import { dirname } from "node:path";
+import type { ReportProgress } from "../../ports";
+import { StateMachine } from "../../state/state-machine";
+import { half, type SnapshotFacts, snapshotToDatabase } from "../snapshot-file";
+import { openStateDatabase } from "../sqlite";
+import { type Bounds, Comparison, type LevelQuery } from "./comparison";
+import { hashFile } from "./hash-file";
+import { answerJobs } from "./job-thread";
+import { endIfUnwanted, lowerPriority } from "./pace";
+import { refuseWithoutRoom } from "./room";
+
+/** The jobs of this Worker. The first is "open", the last "close". */
+export type PreviewJob =
+  /** Turns the snapshot `file` into a state database at `to`, and removes it. */
+  | { readonly kind: "open"; readonly file: string; readonly to: string }
+  | { readonly kind: "follow"; readonly path: string }
+  | { readonly kind: "level"; readonly query: LevelQuery }
+  | { readonly kind: "record"; readonly key: string }
+  | { readonly kind: "differences"; readonly bounds: Bounds; readonly keysMax: number; readonly bytesMax: number }
+  /** Makes sure that members can run on the database. Returns its size and SHA-256. */
+  | { readonly kind: "prove" }
+  | { readonly kind: "close" };
+
+/** Numbers are exact up to twice this value, so enough revisions are left. */
+const revisionMax = 2 ** 52;
+
+let unwanted: Int32Array;
+let snapshot: Database | undefined;
+let comparison: Comparison | undefined;
+const step = () => endIfUnwanted(unwanted);
+
+function open(file: string, to: string, tell: ReportProgress): SnapshotFacts {
+  refuseWithoutRoom(dirname(to), statSync(file).size);
+  const facts = snapshotToDatabase(file, to, (done, total) => {
+    step();
+    half(tell, 0)(done, total);
+  });
+  rmSync(file);
+  snapshot = new Database(to, { create: false, readwrite: true });
+  // Members copy the file alone, so nothing may be in a WAL.
+  snapshot.run("PRAGMA trusted_schema = OFF; PRAGMA journal_mode = DELETE; PRAGMA query_only = ON");
+  using expected = openStateDatabase(":memory:");
+  if (schemaOf(snapshot) !== schemaOf(expected)) throw new Error(`${file} was altered: its tables are not Keelson's`);
+  comparison = new Comparison(`${to}.keys`, snapshot, step);
+  comparison.readSnapshot(half(tell, 1));
+  return facts;
+}
+
+function schemaOf(database: Database): string {
+  return JSON.stringify(database.query("SELECT sql FROM sqlite_master ORDER BY name").values());
+}
+
+/** A committed entry cannot be refused any more. So whatever a member would fail on has to show here. */
+function prove(path: string): ReturnType<typeof hashFile> {
+  using database = new Database(path, { readonly: true });
+  const [[verdict]] = database.query("PRAGMA integrity_check(1)").values() as [[string]];
+  if (verdict !== "ok") throw new Error(`the snapshot is damaged: ${verdict}`);
+  const { revision } = StateMachine.open(database);
+  if (revision > revisionMax) throw new Error(`the revision of the snapshot is above ${revisionMax}`);
+  return hashFile(path, step);
+}
+
+function perform(job: PreviewJob, tell: ReportProgress): unknown {
+  switch (job.kind) {
+    case "open":
+      return open(job.file, job.to, tell);
+    case "follow":
+      return comparison!.follow(job.path, tell);
+    case "level":
+      return comparison!.level(job.query);
+    case "record":
+      return comparison!.record(job.key);
+    case "differences":
+      return comparison!.differences(job.bounds, job.keysMax, job.bytesMax);
+    case "prove": {
+      const file = prove(snapshot!.filename);
+      // The member is about to build the same key index.
+      Bun.gc(true);
+      return file;
+    }
+    case "close":
+      comparison?.close();
+      return snapshot?.close(true);
+  }
+}
+
+lowerPriority();
+answerJobs((job: PreviewJob, tell, until) => {
+  unwanted = until;
+  return perform(job, tell);
+});
