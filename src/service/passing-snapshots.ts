@@ -37,7 +37,7 @@ export class PassingSnapshots {
    * Takes a snapshot. `describe` returns the name and the other properties of a snapshot with this digest.
    */
   async take(
- pin: () => Promise<PinnedSnapshot>,
+    pin: () => Promise<PinnedSnapshot>,
     describe: (snapshot: PinnedSnapshot, digest: Uint8Array) => SnapshotInfo,
     context: JobContext,
   ): Promise<SnapshotInfo> {

@@ -34,6 +34,7 @@ function members(takeSnapshotFile: TakeSnapshotFile, ids: readonly bigint[]): Sn
           revision: 7,
           appliedIndex: 5,
           close() {},
+          fileSha256: async () => "",
           async writeFile(path: string) {
             const { bytes, digest } = await takeSnapshotFile(path, onCancel);
             this.bytes = bytes;

@@ -43,6 +43,8 @@ const InfoShape = Type.Object({
   bytes: Type.Number(),
   /** The hash of the database in the file, in hexadecimal. */
   sha256: Type.String(),
+  /** That of the whole file, which `sha256sum` prints. Earlier releases did not note it. */
+  fileSha256: Type.Optional(Type.String()),
   takenAtMs: Type.Number(),
 });
 export type SnapshotInfo = Readonly<Static<typeof InfoShape>>;
@@ -69,7 +71,12 @@ const work = Type.Optional(Type.String());
 const QuestionShape = Type.Union([
   Type.Object({ ask: Type.Literal("list") }),
   /** For `keep` and `before` see {@link Snapshots.take}. */
-  Type.Object({ ask: Type.Literal("take"), work, keep: Type.Optional(Type.Boolean()), before: Type.Optional(HexId) }),
+  Type.Object({
+    ask: Type.Literal("take"),
+    work,
+    keep: Type.Optional(Type.Boolean()),
+    before: Type.Optional(HexId),
+  }),
   Type.Object({ ask: Type.Literal("verify"), ...named, work }),
   Type.Object({ ask: oneOf("progress", "give-up"), work: Type.String() }),
   Type.Object({ ask: oneOf("info", "remove"), ...named }),
@@ -174,7 +181,12 @@ export class Snapshots {
       taken =
         member === this.#member.id
           ? await this.#take(keep, before, job)
-          : await this.#followed(member, InfoShape, (work) => ({ ask: "take", work, keep, ...(before === undefined ? {} : { before }) }), job);
+          : await this.#followed(
+              member,
+              InfoShape,
+              (work) => ({ ask: "take", work, keep, ...(before === undefined ? {} : { before }) }),
+              job,
+            );
     } catch (error) {
       if (!job.canceled) throw error;
     }
@@ -307,7 +319,9 @@ export class Snapshots {
   #handle(question: Exclude<Question, { ask: "read" }>): Promise<unknown> {
     switch (question.ask) {
       case "take":
-        return this.#named(question.work, (context) => this.#take(question.keep ?? true, question.before, context));
+        return this.#named(question.work, (context) =>
+          this.#take(question.keep ?? true, question.before, context),
+        );
       case "progress":
         return Promise.resolve(this.#asked.get(question.work)?.at);
       case "give-up":
@@ -350,15 +364,16 @@ export class Snapshots {
     };
     const { snapshots } = this.#member;
     const onCancel = (listener: () => void) => context.onCancel(listener);
-    const pin = () => (before === undefined ? snapshots.pin(onCancel) : snapshots.pinBefore(before, onCancel));
+    const pin = () =>
+      before === undefined ? snapshots.pin(onCancel) : snapshots.pinBefore(before, onCancel);
     if (!keep) return this.#passing.take(pin, describe, context);
     await mkdir(this.#directory, { recursive: true, mode: 0o700 });
     const scratch = join(this.#directory, `taking-${takenAtMs}-${this.#member.randomId()}.tmp`);
     const written = [scratch];
     try {
       const snapshot = await pin();
- const digest = await this.#write(snapshot, scratch, context);
-      const info = describe(snapshot, digest);
+      const { digest, fileSha256 } = await this.#write(snapshot, scratch, context);
+      const info = { ...describe(snapshot, digest), fileSha256 };
       // Synchronous, so that no other snapshot can take the same name meanwhile. The snapshot is complete
       // when its JSON file exists too.
       renameSync(scratch, this.#path(info.name, "snapshot"));
@@ -376,11 +391,16 @@ export class Snapshots {
     }
   }
 
-  async #write(snapshot: PinnedSnapshot, path: string, context: JobContext): Promise<Uint8Array> {
+  async #write(
+    snapshot: PinnedSnapshot,
+    path: string,
+    context: JobContext,
+  ): Promise<{ digest: Uint8Array; fileSha256: string }> {
     this.#writingBytes += snapshot.bytes;
     try {
       refuseWithoutRoom(this.#directory, this.#writingBytes);
-return await snapshot.writeFile(path, (done, total) => context.progress(done, total));
+      const digest = await snapshot.writeFile(path, (done, total) => context.progress(done, total));
+      return { digest, fileSha256: await snapshot.fileSha256() };
     } finally {
       this.#writingBytes -= snapshot.bytes;
       snapshot.close();

@@ -3,7 +3,6 @@
  * Pages about the snapshots of all members: take, download, check and delete them, and the command to restore
  * one.
  */
-import type { KeyPage, ListedRow } from "../../service/key-browser";
 import type { SnapshotInfo } from "../../service/snapshots";
 import type { Answer } from "../../transport/http/answer";
 import { Problem } from "../../transport/http/problem";
@@ -13,7 +12,7 @@ import { Button, LinkButton } from "../components/button";
 import { Field, Form, Select } from "../components/form";
 import { Live } from "../components/live";
 import { Table } from "../components/table";
-import { Amount, Bytes, Commands, Fact, Facts, Mono, Time } from "../components/values";
+import { Amount, Commands, Fact, Facts, Mono, Time } from "../components/values";
 import type { Html } from "../html";
 import type { Action, Outcome, Page, PageContent, PageRequest } from "../page";
 import { address } from "../query";
@@ -21,11 +20,8 @@ import { bytesOf, countOf, plural } from "../text";
 import { plainText } from "../words";
 import { JobFacts, titleOfJob } from "./job";
 import { curl } from "./keys/commands";
-import { countKeys, prefixRange } from "./keys/store";
 
 const trail = [{ text: "Snapshots", href: "/ui/snapshots" }] as const;
-/** At most this many first-level prefixes are compared. */
-const levelsMax = 30;
 
 /** How long a page waits for the answer of a member. */
 const answerTimeoutMs = 1_500;
@@ -33,7 +29,7 @@ const answerTimeoutMs = 1_500;
 const freshMs = 3_000;
 
 /** The snapshots of all members that answer. */
-function listOf({ services, call }: PageRequest): ReturnType<typeof services.snapshots.list> {
+export function listOf({ services, call }: PageRequest): ReturnType<typeof services.snapshots.list> {
   const { members, self } = services.status.view(call);
   const silent = new Set(
     members.filter(({ id, ageMs }) => id !== self && (ageMs ?? Infinity) > freshMs).map(({ id }) => id),
@@ -42,7 +38,7 @@ function listOf({ services, call }: PageRequest): ReturnType<typeof services.sna
 }
 
 /** The name of each member by id. */
-function namesOf({ services, call }: PageRequest): ReadonlyMap<string, string> {
+export function namesOf({ services, call }: PageRequest): ReadonlyMap<string, string> {
   return new Map(services.status.view(call).members.map(({ id, name }) => [id, plainText(name) || id]));
 }
 
@@ -97,7 +93,7 @@ const snapshots: Page = {
           </Form>
           <p class="muted note">
             It lies in that member's data directory until it is deleted. Copy it elsewhere: a disk that dies
-            takes both with it.
+            takes both with it. A <a href="/ui/backups">schedule</a> does so by itself.
           </p>
           <Live id="snapshots" as="div" class="section">
             <Table
@@ -114,7 +110,7 @@ const snapshots: Page = {
                 },
                 { head: "Age", priority: 1, cell: (one) => <Age atMs={one.takenAtMs} nowMs={nowMs} /> },
                 { head: "On", cell: (one) => names.get(one.member) ?? <code>{one.member}</code> },
-                { head: "Revision", numeric: true, cell: (one) => countOf(one.revision) },
+                { head: "Revision", numeric: true, cell: (one) => one.revision },
                 { head: "Size", numeric: true, cell: (one) => <Amount of={bytesOf(one.bytes)} /> },
                 {
                   head: "Actions",
@@ -151,7 +147,6 @@ const snapshots: Page = {
                   tool: "etcdctl",
                   text: `etcdctl --endpoints ${request.origin} snapshot save backup.snapshot`,
                 },
-                curl(request.origin, "/snapshots", "-X POST"),
               ]}
             />
           </div>
@@ -165,18 +160,21 @@ function hrefOf({ name }: SnapshotInfo): string {
   return `/ui/snapshots/${name}`;
 }
 
-/** Without minutes and seconds, so that the list is not sent again just because time has passed. */
+/** Without seconds, so that the list is not sent again all the time. */
 function Age({ atMs, nowMs }: { readonly atMs: number; readonly nowMs: number }): Html {
-  return nowMs - atMs < 3_600_000 ? (
-    <span class="muted">within the hour</span>
+  return nowMs - atMs < 60_000 ? (
+    <span class="muted">just now</span>
   ) : (
-    <Time atMs={atMs} nowMs={nowMs} />
+    <Time atMs={atMs} nowMs={nowMs} coarse />
   );
 }
 
+export function momentOf(atMs: number): string {
+  return `${new Date(atMs).toISOString().slice(0, 19).replace("T", " ")} UTC`;
+}
+
 function Moment({ atMs }: { readonly atMs: number }): Html {
-  const iso = new Date(atMs).toISOString();
-  return <time datetime={iso}>{`${iso.slice(0, 10)} ${iso.slice(11, 19)} UTC`}</time>;
+  return <time datetime={new Date(atMs).toISOString()}>{momentOf(atMs)}</time>;
 }
 
 async function infoOf({ path, services, call }: PageRequest): Promise<SnapshotInfo> {
@@ -199,7 +197,7 @@ const snapshot: Page = {
     const job = services.jobs.get(query.text("job") ?? "", request.call);
     const names = namesOf(request);
     return {
-      title: `Snapshot of revision ${countOf(info.revision)}`,
+      title: `Snapshot of revision ${info.revision}`,
       trail,
       actions: (
         <>
@@ -222,8 +220,12 @@ const snapshot: Page = {
               <Amount of={bytesOf(info.bytes)} />
             </Fact>
             <Fact label="Log entry">{countOf(info.appliedIndex)}</Fact>
-            <Fact label="SHA-256 of its database">
-              <Mono text={info.sha256} charactersMax={20} copy />
+            <Fact
+              label={
+                info.fileSha256 === undefined ? "SHA-256 without its last 32 bytes" : "SHA-256 of the file"
+              }
+            >
+              <Mono text={info.fileSha256 ?? info.sha256} charactersMax={20} copy />
             </Fact>
           </Facts>
           <Section
@@ -240,10 +242,19 @@ const snapshot: Page = {
             </Form>
             <Commands of={[curl(request.origin, `/snapshots/${info.name}/verify`, "-X POST")]} />
           </Section>
-          <Section title="What is in it, compared with now">{await comparison(request, info)}</Section>
           <Section
-            title="Restore it"
-            lead="Restoring makes a new cluster with the keys of the snapshot. Stop the old members first, and give clients no chance to write to both."
+            title="What is in it, compared with now"
+            lead="Opening it changes nothing. You can then browse it, copy keys back, or replace the whole store."
+          >
+            <Form request={request} action="/restore/open" class="bare">
+              <Button name="snapshot" value={info.name} icon="git-compare">
+                Open and compare
+              </Button>
+            </Form>
+          </Section>
+          <Section
+            title="Restore it as a new cluster"
+            lead="The file has etcd's format, unless an earlier release took it. Stop the old members first, and give clients no chance to write to both."
           >
             <Commands
               title="Download, check, make a data directory, start"
@@ -274,94 +285,11 @@ function restoreCommands({ origin }: PageRequest, { name }: SnapshotInfo): { too
   ];
 }
 
-/**
- * Compares the number of keys below each first-level prefix with the time of the snapshot. Only possible if
- * that revision is not compacted.
- */
-async function comparison(request: PageRequest, info: SnapshotInfo): Promise<Html> {
-  const { services } = request;
-  const now = services.store.revision;
-  const behind = now - info.revision;
-  if (behind === 0) return <p>The same: nothing was written since.</p>;
-  if (behind < 0) {
-    return <p>This member has not come as far as the snapshot, so it cannot compare.</p>;
-  }
-  if (info.revision < services.store.compactedRevision) {
-    return (
-      <>
-        <p>{`${plural(behind, "revision")} were written since.`}</p>
-        <p class="muted">
-          {`History was compacted at revision ${countOf(services.store.compactedRevision)}, so keys of then cannot be listed here any more. The snapshot itself has them.`}
-        </p>
-      </>
-    );
-  }
-  const query = { prefix: "", delimiter: "/", rowsMax: levelsMax };
-  const [then, today] = await Promise.all([
-    services.browser.page(query, info.revision, request.call),
-    services.browser.page(query, now, request.call),
-  ]);
-  const rows = levels(then, today);
-  const total = await countKeys(request, prefixRange(new Uint8Array(0)));
-  return (
-    <>
-      <p>
-        {`${plural(behind, "revision")} ${behind === 1 ? "was" : "were"} written since; now there ${total === 1 ? "is" : "are"} ${plural(total, "key")}. `}
-        <a href={address("/ui/keys", { rev: info.revision })}>Browse the keys of then</a>
-      </p>
-      <Table
-        caption="Keys by first level, in the snapshot and now"
-        columns={[
-          { head: "Level", names: true, cell: ({ name }) => <Bytes of={Buffer.from(name, "latin1")} /> },
-          { head: "In the snapshot", numeric: true, cell: ({ before }) => before },
-          { head: "Now", numeric: true, cell: ({ after }) => after },
-          { head: "", headContent: <span class="unseen">Difference</span>, cell: ({ word }) => word },
-        ]}
-        rows={rows}
-      />
-      {(then.next !== undefined || today.next !== undefined) && (
-        <p class="muted note">{`The first ${levelsMax} levels of each side.`}</p>
-      )}
-    </>
-  );
-}
-
-interface Level {
-  readonly name: string;
-  readonly before: string;
-  readonly after: string;
-  readonly word: string;
-}
-
-const nameOf = (row: ListedRow): string => (row.kind === "key" ? row.key : row.prefix);
-
-function amountOf(row: ListedRow | undefined): string {
-  if (row === undefined) return "none";
-  return row.kind === "key" ? "1" : `${countOf(row.keys)}${row.more ? "+" : ""}`;
-}
-
-function levels(then: KeyPage, today: KeyPage): Level[] {
-  const before = new Map(then.rows.map((row) => [nameOf(row), row]));
-  const after = new Map(today.rows.map((row) => [nameOf(row), row]));
-  const names = [...new Set([...before.keys(), ...after.keys()])].sort();
-  return names.map((name) => {
-    const [old, new_] = [before.get(name), after.get(name)];
-    const word = old === undefined ? "only now" : new_ === undefined ? "only then" : "";
-    const changed =
-      old?.kind === "key" && new_?.kind === "key" && old.mod !== new_.mod
-        ? "changed"
-        : old !== undefined && new_ !== undefined && amountOf(old) !== amountOf(new_)
-          ? "another number"
-          : "";
-    return { name, before: amountOf(old), after: amountOf(new_), word: word === "" ? changed : word };
-  });
-}
-
 const takeSnapshot: Action = {
   path: "/snapshots/take",
   section: "snapshots",
   permission: "root",
-  run({ form, services, call }): Outcome {
+  run({ form, services, call, origin }): Outcome {
     const id = form.text("member") ?? "";
     if (!services.status.view(call).members.some((member) => member.id === id)) {
       throw new Problem("member-not-found", "There is no member with this id.");
@@ -370,7 +298,11 @@ const takeSnapshot: Action = {
       const taken = await services.snapshots.take(BigInt(`0x${id}`), context);
       return { name: taken.name, revision: String(taken.revision) };
     });
-    return { kind: "done", to: address("/ui/snapshots", { job: job.id }) };
+    return {
+      kind: "done",
+      to: address("/ui/snapshots", { job: job.id }),
+      command: curl(origin, "/snapshots", `-H 'Content-Type: application/json' -d '{"member":"${id}"}'`).text,
+    };
   },
 };
 
@@ -415,7 +347,7 @@ const deleteSnapshotPage: Page = {
             <Fact label="Taken">
               <Time atMs={info.takenAtMs} nowMs={request.nowMs} />
             </Fact>
-            <Fact label="Revision">{countOf(info.revision)}</Fact>
+            <Fact label="Revision">{info.revision}</Fact>
             <Fact label="Size">
               <Amount of={bytesOf(info.bytes)} />
             </Fact>
@@ -449,11 +381,10 @@ const deleteSnapshot: Action = {
     return {
       kind: "done",
       to: "/ui/snapshots",
+      command: curl(request.origin, `/snapshots/${info.name}`, "-X DELETE").text,
       notice: {
         tone: "ok",
-        text: deleted
-          ? `The snapshot of revision ${countOf(info.revision)} is deleted`
-          : "It had been deleted before",
+        text: deleted ? `The snapshot of revision ${info.revision} is deleted` : "It had been deleted before",
       },
     };
   },
@@ -462,6 +393,7 @@ const deleteSnapshot: Action = {
 /** Downloads the snapshot from the member that has it. */
 const snapshotContent: Page = {
   path: "/snapshots/:name/content",
+  audited: true,
   section: "snapshots",
   permission: "root",
   async render(request): Promise<Answer> {

@@ -51,8 +51,8 @@ export class StagedFiles {
   }
 
   isDurable(id: string): boolean {
- return this.has(id, "db") && !this.#downloads.has(id);
-}
+    return this.has(id, "db") && !this.#downloads.has(id);
+  }
 
   fetchedBytes({ id, bytes }: Restore): number {
     return this.#downloads.get(id)?.doneBytes ?? (this.has(id, "db") ? bytes : 0);

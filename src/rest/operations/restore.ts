@@ -43,7 +43,11 @@ const LevelShape = named("PreviewKeys", {
   revision: Decimal,
   counts: CountsShape,
   rows: Type.Array(
-    named("PreviewRow", { ...bytesProperties("key", "A key"), ...bytesProperties("prefix", "Or a group of keys"), counts: CountsShape }),
+    named("PreviewRow", {
+      ...bytesProperties("key", "A key"),
+      ...bytesProperties("prefix", "Or a group of keys"),
+      counts: CountsShape,
+    }),
   ),
   ...bytesProperties("next", "`from` for the next page, if there is one"),
 });
@@ -61,10 +65,21 @@ const RestoreShape = named("Restore", {
 export function previewJson({ facts, ...preview }: Preview): Record<string, unknown> {
   if (facts === undefined) return { ...preview, state: preview.error === undefined ? "opening" : "failed" };
   const { revision, keys, leases, users, roles, authEnabled, sha256 } = facts;
-  return { ...preview, state: "open", holds: { revision: String(revision), keys, leases, users, roles, authEnabled, sha256 } };
+  return {
+    ...preview,
+    state: "open",
+    holds: { revision: String(revision), keys, leases, users, roles, authEnabled, sha256 },
+  };
 }
 
-function restoreJson({ id, source, snapshotRevision, withUsers, confirmed, done }: DoneRestore): Record<string, unknown> {
+function restoreJson({
+  id,
+  source,
+  snapshotRevision,
+  withUsers,
+  confirmed,
+  done,
+}: DoneRestore): Record<string, unknown> {
   return {
     id,
     source,
@@ -83,10 +98,18 @@ export function opening(preview: Preview): Answer {
 }
 
 const previewContent = [{ kind: "json", schema: PreviewShape }] as const;
-export const openingAnswer = { ...acceptedAnswer, description: "It is being opened.", content: previewContent };
+export const openingAnswer = {
+  ...acceptedAnswer,
+  description: "It is being opened.",
+  content: previewContent,
+};
 const common = { tag: "maintenance", rules: rulesOf(Maintenance.method.snapshot) };
 const idOf = (description: string) => ({ id: word(description, "^[0-9a-f]{16}$", "3f2a9c0d1b7e4a56") });
-const ofPreview = { ...common, pathParameters: idOf("The preview."), problems: ["bad-parameter", "not-found", "conflict"] } as const;
+const ofPreview = {
+  ...common,
+  pathParameters: idOf("The preview."),
+  problems: ["bad-parameter", "not-found", "conflict"],
+} as const;
 const newestPreview = {
   after: ["putKey", "takeSnapshot", "openPreview"],
   given: { id: { operation: "listPreviews", at: ["previews", 0, "id"] } },
@@ -110,7 +133,12 @@ export const restoreOperations: readonly Operation[] = [
       optional: true,
       schema: named("PreviewRequest", {
         snapshot: Type.Optional(Type.String({ description: "The name of a kept snapshot." })),
-        before: Type.Optional(Type.String({ pattern: "^[0-9a-f]{16}$", description: "Or the id of a restore, for the state that it replaced." })),
+        before: Type.Optional(
+          Type.String({
+            pattern: "^[0-9a-f]{16}$",
+            description: "Or the id of a restore, for the state that it replaced.",
+          }),
+        ),
       }),
     },
     answers: { 202: openingAnswer },
@@ -119,10 +147,17 @@ export const restoreOperations: readonly Operation[] = [
     async handle(request, { previews, snapshots }) {
       const { snapshot, before } = request.body;
       const call = request.call();
-      if (snapshot !== undefined && before !== undefined) throw new Problem("bad-body", 'Give "snapshot" or "before", not both.');
+      if (snapshot !== undefined && before !== undefined)
+        throw new Problem("bad-body", 'Give "snapshot" or "before", not both.');
       if (before !== undefined) return opening(await previews.openBefore(before, call));
-      const info = snapshot === undefined ? (await snapshots.list(call)).snapshots[0] : await snapshots.info(snapshot, call);
-      if (info === undefined) throw new Problem("not-found", "There is no such snapshot.", { fix: "List them with GET /snapshots." });
+      const info =
+        snapshot === undefined
+          ? (await snapshots.list(call)).snapshots[0]
+          : await snapshots.info(snapshot, call);
+      if (info === undefined)
+        throw new Problem("not-found", "There is no such snapshot.", {
+          fix: "List them with GET /snapshots.",
+        });
       return opening(previews.openKept(info, call));
     },
   }),
@@ -132,13 +167,21 @@ export const restoreOperations: readonly Operation[] = [
     method: "POST",
     path: "/preview-uploads",
     summary: "Upload a snapshot and open it",
-    description: "A file of Keelson or etcd, as large as the member's disk allows. If it is no sound snapshot, the preview fails and says why.",
+    description:
+      "A file of Keelson or etcd, as large as the member's disk allows. If it is no sound snapshot, the preview fails and says why.",
     write: "local",
     query: { name: textParameter("What to call the file.", { example: "backup.db" }) },
     body: { kind: "raw", description: "The file.", mayBeEmpty: false, streamed: true },
     answers: { 202: openingAnswer },
     problems: ["bad-parameter", "conflict"],
-    examples: [{ summary: "Upload a file", target: "/preview-uploads?name=backup.db", body: "the bytes of the file", status: 202 }],
+    examples: [
+      {
+        summary: "Upload a file",
+        target: "/preview-uploads?name=backup.db",
+        body: "the bytes of the file",
+        status: 202,
+      },
+    ],
     async handle(request, { previews }) {
       const name = Buffer.from(request.query.name ?? emptyBytes).toString() || "the uploaded file";
       return opening(await previews.upload(name, request.pieces(), request.call()));
@@ -151,10 +194,16 @@ export const restoreOperations: readonly Operation[] = [
     path: "/previews",
     summary: "List the snapshots that this member has open",
     write: "no",
-    answers: { 200: { description: "Newest first.", content: [{ kind: "json", schema: named("PreviewList", { previews: Type.Array(PreviewShape) }) }] } },
+    answers: {
+      200: {
+        description: "Newest first.",
+        content: [{ kind: "json", schema: named("PreviewList", { previews: Type.Array(PreviewShape) }) }],
+      },
+    },
     problems: [],
     examples: [{ summary: "Previews", target: "/previews", status: 200 }],
-    handle: (request, { previews }) => json(200, { previews: previews.list(request.call()).map(previewJson) }),
+    handle: (request, { previews }) =>
+      json(200, { previews: previews.list(request.call()).map(previewJson) }),
   }),
   operation({
     ...ofPreview,
@@ -173,16 +222,29 @@ export const restoreOperations: readonly Operation[] = [
     method: "GET",
     path: "/previews/{id}/keys",
     summary: "Compare the keys of a snapshot with the store",
-    description: "By their values, at the newest revision of this member. The first `counts` are those of the whole prefix.",
+    description:
+      "By their values, at the newest revision of this member. The first `counts` are those of the whole prefix.",
     write: "no",
     query: {
-      prefix, prefix64, from, from64,
-      delimiter: textParameter("Keys with this text after the prefix form one row for each group.", { example: "/" }),
+      prefix,
+      prefix64,
+      from,
+      from64,
+      delimiter: textParameter("Keys with this text after the prefix form one row for each group.", {
+        example: "/",
+      }),
       differing: flag("Only rows with keys that differ."),
       limit: integer("The most rows; 100 unless given.", 0, 1_000),
     },
     answers: { 200: { description: "In key order.", content: [{ kind: "json", schema: LevelShape }] } },
-    examples: [{ summary: "The first level", target: "/previews/{id}/keys?delimiter=/", status: 200, ...newestPreview }],
+    examples: [
+      {
+        summary: "The first level",
+        target: "/previews/{id}/keys?delimiter=/",
+        status: 200,
+        ...newestPreview,
+      },
+    ],
     async handle(request, { previews }) {
       const { query } = request;
       const wanted = {
@@ -209,14 +271,28 @@ export const restoreOperations: readonly Operation[] = [
     summary: "Read a value in a snapshot",
     write: "no",
     query: { key: textParameter("The key."), key64: base64Parameter("The same in base64url.") },
-    answers: { 200: { description: "The value.", content: [{ kind: "raw", mediaType: "application/octet-stream", description: "The value." }] } },
-    examples: [{ summary: "As it was", target: "/previews/{id}/value?key=greeting", status: 200, ...newestPreview }],
+    answers: {
+      200: {
+        description: "The value.",
+        content: [{ kind: "raw", mediaType: "application/octet-stream", description: "The value." }],
+      },
+    },
+    examples: [
+      { summary: "As it was", target: "/previews/{id}/value?key=greeting", status: 200, ...newestPreview },
+    ],
     async handle(request, { previews }) {
       const key = either(request.query, "key");
       if (key === undefined) throw new Problem("bad-parameter", "`key` or `key64` is missing.");
       const found = await previews.key(request.path.id, binary(key), request.call());
-      if (found === undefined) throw new Problem("not-found", "The snapshot does not have this key.", { fix: "List its keys with GET /previews/{id}/keys." });
-      const headers = { "content-type": "application/octet-stream", "x-content-type-options": "nosniff", "cache-control": "no-store" };
+      if (found === undefined)
+        throw new Problem("not-found", "The snapshot does not have this key.", {
+          fix: "List its keys with GET /previews/{id}/keys.",
+        });
+      const headers = {
+        "content-type": "application/octet-stream",
+        "x-content-type-options": "nosniff",
+        "cache-control": "no-store",
+      };
       return { status: 200, headers, body: found.value };
     },
   }),
@@ -235,17 +311,37 @@ export const restoreOperations: readonly Operation[] = [
       schema: named("PreviewCopyRequest", {
         ...bytesProperties("key", "One key"),
         ...bytesProperties("prefix", "Or all keys that begin so"),
-        deleteAdded: Type.Optional(Type.Boolean({ description: "Also deletes keys that the snapshot does not have." })),
-        revision: Type.Optional(Type.String({ pattern: "^[0-9]{1,16}$", description: "That of your comparison. Keys that were written later are left alone." })),
+        deleteAdded: Type.Optional(
+          Type.Boolean({ description: "Also deletes keys that the snapshot does not have." }),
+        ),
+        revision: Type.Optional(
+          Type.String({
+            pattern: "^[0-9]{1,16}$",
+            description: "That of your comparison. Keys that were written later are left alone.",
+          }),
+        ),
       }),
     },
     answers: { 202: acceptedAnswer },
-    examples: [{ summary: "One key", target: "/previews/{id}/copy", body: { key: "greeting" }, status: 202, ...newestPreview }],
+    examples: [
+      {
+        summary: "One key",
+        target: "/previews/{id}/copy",
+        body: { key: "greeting" },
+        status: 202,
+        ...newestPreview,
+      },
+    ],
     async handle(request, { previews }) {
       const { body } = request;
       const [key, begin] = [optionalBytes(body, "key"), optionalBytes(body, "prefix")];
-      if ((key === undefined) === (begin === undefined)) throw new Problem("bad-body", 'Give either "key" or "prefix".');
-      const wish = { kind: key === undefined ? "prefix" : "key", name: binary(key ?? begin), deleteAdded: body.deleteAdded === true } as const;
+      if ((key === undefined) === (begin === undefined))
+        throw new Problem("bad-body", 'Give either "key" or "prefix".');
+      const wish = {
+        kind: key === undefined ? "prefix" : "key",
+        name: binary(key ?? begin),
+        deleteAdded: body.deleteAdded === true,
+      } as const;
       const seen = body.revision === undefined ? undefined : Number(body.revision);
       return accepted(await previews.copy(request.path.id, wish, seen, request.call()));
     },
@@ -263,12 +359,23 @@ export const restoreOperations: readonly Operation[] = [
     body: {
       kind: "json",
       schema: named("RestoreRequest", {
-        withUsers: Type.Boolean({ description: "Whether users, roles and the switch of authentication come from the snapshot too." }),
+        withUsers: Type.Boolean({
+          description: "Whether users, roles and the switch of authentication come from the snapshot too.",
+        }),
       }),
     },
     answers: { 202: acceptedAnswer },
-    examples: [{ summary: "Keys and leases", target: "/previews/{id}/restore", body: { withUsers: false }, status: 202, ...newestPreview }],
-    handle: (request, { previews }) => accepted(previews.restore(request.path.id, request.body.withUsers, request.call())),
+    examples: [
+      {
+        summary: "Keys and leases",
+        target: "/previews/{id}/restore",
+        body: { withUsers: false },
+        status: 202,
+        ...newestPreview,
+      },
+    ],
+    handle: (request, { previews }) =>
+      accepted(previews.restore(request.path.id, request.body.withUsers, request.call())),
   }),
   operation({
     ...ofPreview,
@@ -277,7 +384,12 @@ export const restoreOperations: readonly Operation[] = [
     path: "/previews/{id}",
     summary: "Close an opened snapshot",
     write: "local",
-    answers: { 200: { description: "It is closed.", content: [{ kind: "json", schema: named("DeletedPreview", { deleted: Type.Boolean() }) }] } },
+    answers: {
+      200: {
+        description: "It is closed.",
+        content: [{ kind: "json", schema: named("DeletedPreview", { deleted: Type.Boolean() }) }],
+      },
+    },
     examples: [{ summary: "Close the newest", target: "/previews/{id}", status: 200, ...newestPreview }],
     handle(request, { previews }) {
       previews.close(request.path.id, request.call());
@@ -292,10 +404,16 @@ export const restoreOperations: readonly Operation[] = [
     summary: "List restores of the whole store",
     description: "Those that this member has applied. Confirmed ones are forgotten after a while.",
     write: "no",
-    answers: { 200: { description: "Newest first.", content: [{ kind: "json", schema: named("RestoreList", { restores: Type.Array(RestoreShape) }) }] } },
+    answers: {
+      200: {
+        description: "Newest first.",
+        content: [{ kind: "json", schema: named("RestoreList", { restores: Type.Array(RestoreShape) }) }],
+      },
+    },
     problems: [],
     examples: [{ summary: "Restores", target: "/restores", status: 200 }],
-    handle: (request, { restores }) => json(200, { restores: restores.list(request.call()).map(restoreJson) }),
+    handle: (request, { restores }) =>
+      json(200, { restores: restores.list(request.call()).map(restoreJson) }),
   }),
   operation({
     ...ofPreview,
@@ -303,11 +421,20 @@ export const restoreOperations: readonly Operation[] = [
     method: "POST",
     path: "/restores/{id}/confirm",
     summary: "Confirm a restore",
-    description: "All members delete the state from before it. To go back instead, open that state as a preview and restore it.",
+    description:
+      "All members delete the state from before it. To go back instead, open that state as a preview and restore it.",
     write: "local",
     pathParameters: idOf("The restore."),
     answers: { 200: { description: "It is confirmed.", content: [{ kind: "json", schema: RestoreShape }] } },
-    examples: [{ summary: "The newest", target: "/restores/{id}/confirm", status: 200, given: { id: { operation: "listRestores", at: ["restores", 0, "id"] } } }],
-    handle: async (request, { restores }) => json(200, restoreJson(await restores.confirm(request.path.id, request.call()))),
+    examples: [
+      {
+        summary: "The newest",
+        target: "/restores/{id}/confirm",
+        status: 200,
+        given: { id: { operation: "listRestores", at: ["restores", 0, "id"] } },
+      },
+    ],
+    handle: async (request, { restores }) =>
+      json(200, restoreJson(await restores.confirm(request.path.id, request.call()))),
   }),
 ];

@@ -5,7 +5,12 @@ import { fromBinaryString } from "../../bytes";
 import { refuse } from "../../errors";
 import type { LeaseId, Revision } from "../../ids";
 import { KeyValueSchema } from "../../proto/gen/etcd/kv_pb";
-import { Compare_CompareTarget as Target, type RequestOpSchema, TxnRequestSchema, TxnResponseSchema } from "../../proto/gen/etcd/rpc_pb";
+import {
+  Compare_CompareTarget as Target,
+  type RequestOpSchema,
+  TxnRequestSchema,
+  TxnResponseSchema,
+} from "../../proto/gen/etcd/rpc_pb";
 import { prefixEndOf } from "../../state/mvcc/listing";
 import type { Bounds } from "../../storage/jobs/comparison";
 import type { OpenedSnapshot } from "../../storage/jobs/opened-snapshot";
@@ -54,18 +59,28 @@ export function boundsOf({ kind, name }: CopyOrder): Bounds {
 }
 
 /** The snapshot must have followed the store up to `seenRevision`. `total` is the number of keys that differ. */
-export async function copyBack({ snapshot, kv, hasLease }: CopyParts, order: CopyOrder, total: number, job: JobContext): Promise<Copied> {
+export async function copyBack(
+  { snapshot, kv, hasLease }: CopyParts,
+  order: CopyOrder,
+  total: number,
+  job: JobContext,
+): Promise<Copied> {
   const copied: Copied = { written: 0, deleted: 0, expired: 0, conflicts: 0, firstConflicts: [] };
   const conflict = (key: Uint8Array): void => {
     if (copied.conflicts++ < namedConflictsMax) copied.firstConflicts.push(Buffer.from(key).toString());
   };
   const commit = async (writes: readonly Write[]): Promise<boolean> => {
     const txn = create(TxnRequestSchema, {
-      compare: writes.map(({ key, base }) => ({ key, target: Target.MOD, targetUnion: { case: "modRevision" as const, value: BigInt(base) } })),
+      compare: writes.map(({ key, base }) => ({
+        key,
+        target: Target.MOD,
+        targetUnion: { case: "modRevision" as const, value: BigInt(base) },
+      })),
       success: writes.map(({ request }) => ({ request })),
     });
     const { succeeded } = decodeAnswer(TxnResponseSchema, await kv.txn(txn, job));
-    if (succeeded) for (const { request } of writes) copied[request.case === "requestPut" ? "written" : "deleted"]++;
+    if (succeeded)
+      for (const { request } of writes) copied[request.case === "requestPut" ? "written" : "deleted"]++;
     return succeeded;
   };
   for (let bounds = boundsOf(order), done = 0; ;) {
@@ -78,12 +93,18 @@ export async function copyBack({ snapshot, kv, hasLease }: CopyParts, order: Cop
       const key = fromBinaryString(name);
       const base = existsNow ? writtenAt : 0;
       if (writtenAt > order.seenRevision) conflict(key);
-      else if (record === undefined) writes.push({ key, base, request: { case: "requestDeleteRange", value: { key } } });
+      else if (record === undefined)
+        writes.push({ key, base, request: { case: "requestDeleteRange", value: { key } } });
       else {
         const { value, lease } = fromBinary(KeyValueSchema, record);
         const hasExpired = lease !== 0n && !hasLease(lease);
         if (hasExpired && order.kind === "prefix") copied.expired++;
-        else writes.push({ key, base, request: { case: "requestPut", value: { key, value, lease: hasExpired ? 0n : lease } } });
+        else
+          writes.push({
+            key,
+            base,
+            request: { case: "requestPut", value: { key, value, lease: hasExpired ? 0n : lease } },
+          });
       }
     }
     if (writes.length > 0 && !(await commit(writes))) {

@@ -102,7 +102,9 @@ export class Previews {
     const id = hex16(member.randomId());
     const source = label.slice(0, sourceLengthMax).toWellFormed().replaceAll(/\p{C}/gu, "?");
     const begun = Promise.withResolvers<Held>();
-    const job = jobs.start("open snapshot", call, async (context) => this.#open(await begun.promise, fetch, context));
+    const job = jobs.start("open snapshot", call, async (context) =>
+      this.#open(await begun.promise, fetch, context),
+    );
     const snapshot = new OpenedSnapshot(join(this.#folder, id, "state.db"));
     const held = { preview: { id, source, job: job.id }, snapshot, usedAtMs: 0, users: 1 };
     this.#held.set(id, held);
@@ -132,7 +134,11 @@ export class Previews {
   }
 
   /** Resolves when the whole file is here, and has begun to be opened. */
-  async upload(name: string, pieces: AsyncIterable<Uint8Array> | Iterable<Uint8Array>, call: Call): Promise<Preview> {
+  async upload(
+    name: string,
+    pieces: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+    call: Call,
+  ): Promise<Preview> {
     const received = `${hex16(this.#parts.member.randomId())}.upload`;
     try {
       await mkdir(this.#folder, { recursive: true, mode: 0o700 });
@@ -140,7 +146,8 @@ export class Previews {
       return this.open(name, (path) => rename(join(this.#folder, received), path), call);
     } catch (error) {
       await this.#removeFiles(received);
-      if (!(error instanceof DatabaseFullError) && (error as { code?: unknown }).code !== "ENOSPC") throw error;
+      if (!(error instanceof DatabaseFullError) && (error as { code?: unknown }).code !== "ENOSPC")
+        throw error;
       throw new StoreError(GrpcCode.failedPrecondition, `no room for the snapshot: ${messageOf(error)}`);
     }
   }
@@ -198,7 +205,12 @@ export class Previews {
   }
 
   /** Starts a job that copies a key or a prefix back. Without `seenRevision` it compares with the newest. */
-  async copy(id: string, wish: Omit<CopyOrder, "seenRevision">, seenRevision: number | undefined, call: Call): Promise<JobView> {
+  async copy(
+    id: string,
+    wish: Omit<CopyOrder, "seenRevision">,
+    seenRevision: number | undefined,
+    call: Call,
+  ): Promise<JobView> {
     const { member, jobs, kv, restores } = this.#parts;
     if (wish.kind === "key" && !wish.deleteAdded && (await this.key(id, wish.name, call)) === undefined) {
       throw new StoreError(GrpcCode.notFound, "the snapshot does not have this key");
@@ -206,18 +218,32 @@ export class Previews {
     await member.linearizable();
     const held = this.#ready(id);
     const order = { ...wish, seenRevision: seenRevision ?? member.revision };
-    if (order.deleteAdded && protectedIn(member.state.records, { ...boundsOf(order), single: false }).length > 0) {
-      throw new StoreError(GrpcCode.failedPrecondition, "this would delete in a protected prefix: copy without deleting, or lift the protection");
+    if (
+      order.deleteAdded &&
+      protectedIn(member.state.records, { ...boundsOf(order), single: false }).length > 0
+    ) {
+      throw new StoreError(
+        GrpcCode.failedPrecondition,
+        "this would delete in a protected prefix: copy without deleting, or lift the protection",
+      );
     }
     // Restored keys have old revisions, so they would not look as if they were written later.
     if (restores.list(call).some(({ done }) => done.revision > order.seenRevision)) {
-      throw new StoreError(GrpcCode.failedPrecondition, "the store was replaced after that comparison: compare again");
+      throw new StoreError(
+        GrpcCode.failedPrecondition,
+        "the store was replaced after that comparison: compare again",
+      );
     }
     return jobs.start("copy back", call, (job) =>
       this.#use(held, async (snapshot) => {
         const { changed, deleted, added } = (await this.level(id, countsQuery(order.name), job)).counts;
         const hasLease = (lease: bigint) => member.state.lease(lease) !== undefined;
-        return copyBack({ snapshot, kv, hasLease }, order, order.kind === "key" ? 1 : changed + deleted + added, job);
+        return copyBack(
+          { snapshot, kv, hasLease },
+          order,
+          order.kind === "key" ? 1 : changed + deleted + added,
+          job,
+        );
       }),
     );
   }
@@ -229,7 +255,13 @@ export class Previews {
     return this.#parts.restores.start(call, (replace) =>
       this.#use(held, async (snapshot) => {
         const { bytes, digest } = await snapshot.prove();
-        const staged = { source, snapshotRevision: facts!.revision, bytes, sha256: digest.toHex(), withUsers };
+        const staged = {
+          source,
+          snapshotRevision: facts!.revision,
+          bytes,
+          sha256: digest.toHex(),
+          withUsers,
+        };
         return replace(snapshot.databasePath, staged);
       }),
     );
@@ -239,7 +271,10 @@ export class Previews {
   close(id: string, call: Call): void {
     const held = this.#find(id);
     if (held.users > 0 && held.preview.facts !== undefined) {
-      throw new StoreError(GrpcCode.failedPrecondition, "the snapshot is being read: wait for the job, or give it up");
+      throw new StoreError(
+        GrpcCode.failedPrecondition,
+        "the snapshot is being read: wait for the job, or give it up",
+      );
     }
     this.#parts.jobs.cancel(held.preview.job, call);
     this.#close(held);
@@ -248,13 +283,19 @@ export class Previews {
   #find(id: string): Held {
     const held = this.#held.get(id);
     if (held !== undefined) return held;
-    throw new StoreError(GrpcCode.notFound, "this snapshot is not open on this member, or not any more: open it again");
+    throw new StoreError(
+      GrpcCode.notFound,
+      "this snapshot is not open on this member, or not any more: open it again",
+    );
   }
 
   #ready(id: string): Held {
     const held = this.#find(id);
     if (held.preview.facts !== undefined) return held;
-    throw new StoreError(GrpcCode.failedPrecondition, held.preview.error ?? "the snapshot is still being opened");
+    throw new StoreError(
+      GrpcCode.failedPrecondition,
+      held.preview.error ?? "the snapshot is still being opened",
+    );
   }
 
   async #use<Outcome>(held: Held, work: (snapshot: OpenedSnapshot) => Promise<Outcome>): Promise<Outcome> {
@@ -275,9 +316,12 @@ export class Previews {
 
   #makeRoom(): void {
     if (this.#held.size < previewsMax) return;
-    const unused = [...this.#held.values()].filter(({ users }) => users === 0).sort((a, b) => a.usedAtMs - b.usedAtMs);
+    const unused = [...this.#held.values()]
+      .filter(({ users }) => users === 0)
+      .sort((a, b) => a.usedAtMs - b.usedAtMs);
     const spare = unused.find(({ preview }) => preview.error !== undefined) ?? unused[0];
-    if (spare === undefined) throw new StoreError(GrpcCode.resourceExhausted, `${previewsMax} snapshots are being read already`);
+    if (spare === undefined)
+      throw new StoreError(GrpcCode.resourceExhausted, `${previewsMax} snapshots are being read already`);
     this.#close(spare);
   }
 
@@ -310,12 +354,16 @@ function partOf(job: JobContext, part: number, parts: number): JobContext {
       return job.canceled;
     },
     onCancel: (listener) => job.onCancel(listener),
-    progress: (done, total) => job.progress(Math.round(scale * (part + Math.min(1, done / Math.max(1, total)))), scale * parts),
+    progress: (done, total) =>
+      job.progress(Math.round(scale * (part + Math.min(1, done / Math.max(1, total)))), scale * parts),
   };
 }
 
 /** Writes a new file, and leaves the disk's reserve free. */
-async function receive(pieces: AsyncIterable<Uint8Array> | Iterable<Uint8Array>, path: string): Promise<void> {
+async function receive(
+  pieces: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+  path: string,
+): Promise<void> {
   await using file = await open(path, "wx", 0o600);
   let roomBytes = 0;
   for await (const piece of pieces) {

@@ -52,22 +52,34 @@ export class Restores {
   present(_call: Call): { leases: number; users: number; roles: number; authEnabled: boolean } {
     const { state } = this.#member;
     const leases = state.eachLease().reduce((count) => count + 1, 0);
-    return { leases, users: state.auth.userNames().length, roles: state.auth.roleNames().length, authEnabled: state.auth.enabled };
+    return {
+      leases,
+      users: state.auth.userNames().length,
+      roles: state.auth.roleNames().length,
+      authEnabled: state.auth.enabled,
+    };
   }
 
   /** Starts the job. `prepare` calls `replace` with a state database that members can run on. */
-  start(call: Call, prepare: (replace: (path: string, staged: Staged) => Promise<Restored>) => Promise<Restored>): JobView {
+  start(
+    call: Call,
+    prepare: (replace: (path: string, staged: Staged) => Promise<Restored>) => Promise<Restored>,
+  ): JobView {
     if (this.#jobs.list(call).some(({ kind, state }) => kind === jobKind && state === "running")) {
       throw new StoreError(GrpcCode.failedPrecondition, "another restore is under way");
     }
-    return this.#jobs.start(jobKind, call, (job) => prepare((path, staged) => this.#replace(path, staged, job)));
+    return this.#jobs.start(jobKind, call, (job) =>
+      prepare((path, staged) => this.#replace(path, staged, job)),
+    );
   }
 
   async #replace(path: string, staged: Staged, job: JobContext): Promise<Restored> {
     const member = this.#member;
     const { quotaBytes } = member.options;
     if (quotaBytes > 0 && staged.bytes > quotaBytes) {
-      throw unchanged(`the snapshot needs ${staged.bytes} bytes, and --quota-backend-bytes allows ${quotaBytes}`);
+      throw unchanged(
+        `the snapshot needs ${staged.bytes} bytes, and --quota-backend-bytes allows ${quotaBytes}`,
+      );
     }
     const id = hex16(member.randomId());
     const restore: Restore = { id, coordinator: hex16(member.id), ...staged };
@@ -97,7 +109,8 @@ export class Restores {
     await using file = await open(part, "r");
     await file.sync();
     await rename(part, staged.pathOf(id, "db"));
-    for (const folder of [staged.folder, this.#member.options.dataDirectory]) await systemDisk().syncDirectoryLater(folder);
+    for (const folder of [staged.folder, this.#member.options.dataDirectory])
+      await systemDisk().syncDirectoryLater(folder);
   }
 
   /** Resolves when all members that answer have the file. One that cannot take it ends the restore. */
@@ -105,12 +118,16 @@ export class Restores {
     const member = this.#member;
     for (; ; await member.pause(retryMs)) {
       const members = await Promise.all(
-        member.state.members().map(async (one) => ({ ...one, standing: await this.#standings.ask(one.ID, id, true) })),
+        member.state
+          .members()
+          .map(async (one) => ({ ...one, standing: await this.#standings.ask(one.ID, id, true) })),
       );
       if (job.canceled) throw refuse("canceled");
-      if (storedRestore(member.state.records, id) === undefined) throw new Error("the leader lost sight of this member");
+      if (storedRestore(member.state.records, id) === undefined)
+        throw new Error("the leader lost sight of this member");
       for (const { name, standing } of members) {
-        if (standing?.problem !== undefined) throw new Error(`${name} cannot take the snapshot: ${standing.problem}`);
+        if (standing?.problem !== undefined)
+          throw new Error(`${name} cannot take the snapshot: ${standing.problem}`);
       }
       const voters = members.filter(({ isLearner }) => !isLearner);
       const silent = voters.filter(({ standing }) => standing === undefined).map(({ name }) => name);
@@ -148,17 +165,26 @@ export class Restores {
   async confirm(id: string, call: Call): Promise<DoneRestore> {
     const { restore, version } = await this.#find(id);
     const confirmed: DoneRestore = { ...restore, confirmed: true };
-    if (!restore.confirmed) await this.#records.put(restoreKind, id, JSON.stringify(confirmed), call, version);
+    if (!restore.confirmed)
+      await this.#records.put(restoreKind, id, JSON.stringify(confirmed), call, version);
     return confirmed;
   }
 
   /** Finds a member that has the state from before a restore. One that got the leader's database has not. */
-  async keptAside(id: string, _call: Call): Promise<{ readonly holder: MemberId; readonly revision: Revision }> {
+  async keptAside(
+    id: string,
+    _call: Call,
+  ): Promise<{ readonly holder: MemberId; readonly revision: Revision }> {
     const member = this.#member;
     const { confirmed, done } = (await this.#find(id)).restore;
-    if (confirmed) throw new StoreError(GrpcCode.failedPrecondition, "the restore was confirmed, so the state from before is gone");
+    if (confirmed)
+      throw new StoreError(
+        GrpcCode.failedPrecondition,
+        "the restore was confirmed, so the state from before is gone",
+      );
     for (const holder of new Set([member.id, ...member.state.members().map(({ ID }) => ID)])) {
-      if ((await this.#standings.ask(holder, id))?.keepsAside) return { holder, revision: done.revisionBefore };
+      if ((await this.#standings.ask(holder, id))?.keepsAside)
+        return { holder, revision: done.revisionBefore };
     }
     throw new StoreError(GrpcCode.unavailable, "no member that has the state from before answers");
   }

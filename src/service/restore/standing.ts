@@ -31,7 +31,9 @@ export class Standings {
 
   constructor(member: Member) {
     this.#member = member;
-    member.calls.answer(method, async (_from, body) => encodeJson(await this.#own(decodeJson(QuestionShape, body))));
+    member.calls.answer(method, async (_from, body) =>
+      encodeJson(await this.#own(decodeJson(QuestionShape, body))),
+    );
   }
 
   /** Undefined if the member does not answer. With `stage` it begins to fetch the file. */

@@ -51,9 +51,11 @@ export class Tidy {
     if (files.some(isSpare)) {
       // After a start, this member may not have come to the record yet.
       await member.linearizable();
-      for (const file of files.filter(isSpare)) await rm(join(member.snapshots.staged.folder, file), { recursive: true, force: true });
+      for (const file of files.filter(isSpare))
+        await rm(join(member.snapshots.staged.folder, file), { recursive: true, force: true });
     }
-    if (member.isLeader) for (const stored of storedRestores(member.state.records)) await this.#advance(stored);
+    if (member.isLeader)
+      for (const stored of storedRestores(member.state.records)) await this.#advance(stored);
   }
 
   async #advance({ restore, version }: StoredRestore): Promise<void> {
@@ -62,7 +64,13 @@ export class Tidy {
       const standing = await this.#standings.ask(BigInt(`0x${coordinator}`), id);
       if (standing?.coordinates !== true) await this.#records.delete(restoreKind, id, ownCall, version);
     } else if (!released && (await this.#isOutOfAllLogs(id, done.index))) {
-      await this.#records.put(restoreKind, id, JSON.stringify({ ...restore, released: true }), ownCall, version);
+      await this.#records.put(
+        restoreKind,
+        id,
+        JSON.stringify({ ...restore, released: true }),
+        ownCall,
+        version,
+      );
     }
   }
 
@@ -72,7 +80,8 @@ export class Tidy {
     const asked = member.state.members().map(({ ID }) => ID);
     const standings = await Promise.all(asked.map((to) => this.#standings.ask(to, id)));
     // The coordinator reads the outcome from the record, which must therefore outlive its work.
-    if (!standings.every((standing) => standing?.coordinates === false && standing.firstLoggedIndex > index)) return false;
+    if (!standings.every((standing) => standing?.coordinates === false && standing.firstLoggedIndex > index))
+      return false;
     // A member that has just joined may have been sent the entry.
     await member.linearizable();
     return member.state.members().every(({ ID }) => asked.includes(ID));

@@ -76,7 +76,13 @@ export class SnapshotWriter {
       const { length } = this.#make(at);
       progress?.(this.#parts[at]!.offset + length, this.facts.bytes - digestBytes);
     }
-    return (this.#digest ??= new Uint8Array(this.#hasher.digest()));
+    return (this.#digest ??= new Uint8Array(this.#hasher.copy().digest()));
+  }
+
+  /** What `sha256sum` says of the file, which includes its last 32 bytes. */
+  fileSha256(): string {
+    const digest = this.digest();
+    return this.#hasher.copy().update(digest).digest("hex");
   }
 
   /** Writes and syncs a new file that only its owner can read. Leaves none after a failure. */

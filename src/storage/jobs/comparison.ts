@@ -112,7 +112,8 @@ export class Comparison {
         if (page.length === 0) return;
         for (const { sequence, main, record } of page) {
           const { keyStart, keyEnd, valueStart, valueEnd, version } = parseRecord(record, fields);
-          const hash = version === 0 ? null : BigInt.asIntN(64, Bun.hash.xxHash3(record.slice(valueStart, valueEnd)));
+          const hash =
+            version === 0 ? null : BigInt.asIntN(64, Bun.hash.xxHash3(record.slice(valueStart, valueEnd)));
           save.run(record.slice(keyStart, keyEnd), hash, side === "old" ? sequence : main);
           last = sequence;
         }
@@ -131,7 +132,8 @@ export class Comparison {
   }
 
   #count(bounds: Bounds): Counts {
-    const columns = "count(old_hash), count(new_hash), total(old_hash = new_hash), total(old_hash <> new_hash)";
+    const columns =
+      "count(old_hash), count(new_hash), total(old_hash = new_hash), total(old_hash <> new_hash)";
     const [then, now, same, changed] = this.#select<[number, number, number, number]>(columns, bounds)[0]!;
     return { same, changed, deleted: then - same - changed, added: now - same - changed };
   }
@@ -140,7 +142,10 @@ export class Comparison {
     const high = prefixEndOf(prefix);
     const wanted = onlyDiffering ? differs : "coalesce(old_hash, new_hash) IS NOT NULL";
     const firstFrom = (low: string | undefined): string | undefined => {
-      const [row] = low === undefined ? [] : this.#select<[Uint8Array]>("key", { low, high }, `AND ${wanted} ORDER BY key LIMIT 1`);
+      const [row] =
+        low === undefined
+          ? []
+          : this.#select<[Uint8Array]>("key", { low, high }, `AND ${wanted} ORDER BY key LIMIT 1`);
       return row && toBinaryString(row[0]);
     };
     const rows: LevelRow[] = [];
@@ -157,7 +162,11 @@ export class Comparison {
 
   /** The record of a key in the snapshot. */
   record(key: string): Uint8Array | undefined {
-    const [row] = this.#select<[number]>("old_at", { low: key, high: `${key}\0` }, "AND old_hash IS NOT NULL");
+    const [row] = this.#select<[number]>(
+      "old_at",
+      { low: key, high: `${key}\0` },
+      "AND old_hash IS NOT NULL",
+    );
     return row && this.#rows.read(row[0]);
   }
 

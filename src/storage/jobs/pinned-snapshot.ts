@@ -9,6 +9,8 @@ export interface PinnedSnapshot extends WrittenFacts {
   read(offset: number, length: number): Promise<Uint8Array>;
   /** The SHA-256 with which the file ends. */
   digest(progress?: ReportProgress): Promise<Uint8Array>;
+  /** The SHA-256 of the whole file, in hexadecimal. */
+  fileSha256(): Promise<string>;
   /** Writes and syncs a new file, and returns its {@link digest}. Leaves no file after a failure. */
   writeFile(path: string, progress?: ReportProgress): Promise<Uint8Array>;
   /** Work that is still running rejects. */

@@ -19,7 +19,12 @@ export type PreviewJob =
   | { readonly kind: "follow"; readonly path: string }
   | { readonly kind: "level"; readonly query: LevelQuery }
   | { readonly kind: "record"; readonly key: string }
-  | { readonly kind: "differences"; readonly bounds: Bounds; readonly keysMax: number; readonly bytesMax: number }
+  | {
+      readonly kind: "differences";
+      readonly bounds: Bounds;
+      readonly keysMax: number;
+      readonly bytesMax: number;
+    }
   /** Makes sure that members can run on the database. Returns its size and SHA-256. */
   | { readonly kind: "prove" }
   | { readonly kind: "close" };
@@ -43,7 +48,8 @@ function open(file: string, to: string, tell: ReportProgress): SnapshotFacts {
   // Members copy the file alone, so nothing may be in a WAL.
   snapshot.run("PRAGMA trusted_schema = OFF; PRAGMA journal_mode = DELETE; PRAGMA query_only = ON");
   using expected = openStateDatabase(":memory:");
-  if (schemaOf(snapshot) !== schemaOf(expected)) throw new Error(`${file} was altered: its tables are not Keelson's`);
+  if (schemaOf(snapshot) !== schemaOf(expected))
+    throw new Error(`${file} was altered: its tables are not Keelson's`);
   comparison = new Comparison(`${to}.keys`, snapshot, step);
   comparison.readSnapshot(half(tell, 1));
   return facts;

@@ -9,7 +9,7 @@ import { lowerPriority, Pace } from "./pace";
 export type SnapshotJob =
   | { readonly kind: "open"; readonly path: string }
   | { readonly kind: "read"; readonly offset: number; readonly length: number }
-  | { readonly kind: "digest" }
+  | { readonly kind: "digest" | "file-sha256" }
   | { readonly kind: "write"; readonly to: string }
   | { readonly kind: "close" };
 
@@ -40,6 +40,8 @@ function perform(job: SnapshotJob, tell: ReportProgress): unknown {
       return writer!.read(job.offset, job.length);
     case "digest":
       return writer!.digest(tell);
+    case "file-sha256":
+      return writer!.fileSha256();
     case "write":
       return writer!.writeFile(job.to, tell);
     case "close":

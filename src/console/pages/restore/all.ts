@@ -1,0 +1,27 @@
+/** The pages and actions of restores. */
+import type { Action, Page } from "../../page";
+import { browsePage } from "./browse";
+import { choosePage, closeSnapshot, openSnapshot, uploadSnapshot } from "./choose";
+import { copyKeys, copyPage, snapshotKeyPage, snapshotValue } from "./copy";
+import { cancelWork, progressPage } from "./progress";
+import { confirmPage, confirmRestore, replacePage, replaceStore } from "./replace";
+
+export const restorePages: readonly Page[] = [
+  choosePage,
+  progressPage,
+  browsePage,
+  snapshotKeyPage,
+  snapshotValue,
+  copyPage,
+  replacePage,
+  confirmPage,
+];
+export const restoreActions: readonly Action[] = [
+  openSnapshot,
+  uploadSnapshot,
+  closeSnapshot,
+  cancelWork,
+  copyKeys,
+  replaceStore,
+  confirmRestore,
+];

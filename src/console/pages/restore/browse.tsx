@@ -1,0 +1,222 @@
+/** @jsxImportSource #console */
+/** The keys of an opened snapshot, level by level, compared with now. */
+import { emptyBytes, fromBinaryString, toBinaryString } from "../../../bytes";
+import type { Counts, LevelRow, Preview, SnapshotFacts } from "../../../service/restore/previews";
+import type { Answer } from "../../../transport/http/answer";
+import { Empty, Section } from "../../components/boxes";
+import { Button, LinkButton } from "../../components/button";
+import { Checkbox, Field, QueryForm, TextInput } from "../../components/form";
+import { type Column, Table } from "../../components/table";
+import { Bytes, Commands, Mono } from "../../components/values";
+import { pageHeaders } from "../../headers";
+import type { Html } from "../../html";
+import type { Page, PageContent, PageRequest } from "../../page";
+import { countOf } from "../../text";
+import { plainLine } from "../../values/visible";
+import { bytesParameter, curl } from "../keys/commands";
+import { base64Url, parameter, queryBytes } from "../keys/place";
+import {
+  CountFacts,
+  forRoot,
+  home,
+  parentOf,
+  prefixOf,
+  previewHref,
+  previewOf,
+  titleOf,
+  trailOf,
+} from "./common";
+
+const rowsMax = 100;
+
+export const browsePage: Page = {
+  ...forRoot,
+  path: "/restore/:id",
+  async render(request): Promise<PageContent | Answer> {
+    const { services, query, call } = request;
+    const preview = previewOf(request);
+    const prefix = prefixOf(request);
+    const here = parameter("prefix", prefix);
+    if (preview.facts === undefined)
+      return { status: 303, headers: { ...pageHeaders, location: previewHref(preview, "/progress", here) } };
+    const view = { differing: query.has("differing"), flat: query.has("flat") };
+    const wanted = {
+      prefix: toBinaryString(prefix),
+      delimiter: view.flat ? "" : "/",
+      from: toBinaryString(queryBytes(query, "from") ?? emptyBytes),
+      onlyDiffering: view.differing,
+      rowsMax,
+    };
+    const { revision, counts, rows, next } = await services.previews.level(preview.id, wanted, call);
+    const isTop = prefix.length === 0;
+    const reason = counts.changed + counts.deleted + counts.added === 0 ? "No key differs" : undefined;
+    return {
+      title: isTop ? titleOf(preview) : plainLine(prefix, 120),
+      trail: isTop ? [home] : trailOf(preview, parentOf(prefix)),
+      actions: (
+        <>
+          <LinkButton
+            href={previewHref(preview, "/copy", here)}
+            icon="copy"
+            kind={isTop ? "secondary" : "primary"}
+            reason={reason}
+          >
+            {isTop ? "Copy all keys back" : "Copy this prefix back"}
+          </LinkButton>
+          {isTop && (
+            <LinkButton href={previewHref(preview, "/replace")} icon="archive-restore" kind="primary">
+              Replace the whole store
+            </LinkButton>
+          )}
+        </>
+      ),
+      body: (
+        <div class="restore">
+          <p class="lead">
+            From <Mono text={preview.source} charactersMax={60} />
+            {`. Its keys, compared with revision ${revision} of the store:`}
+          </p>
+          <CountFacts of={counts} />
+          <Section title="Keys">
+            <QueryForm action={`/restore/${preview.id}`} class="inline filters" role="search">
+              {"prefix64" in here ? (
+                <input type="hidden" name="prefix64" value={base64Url(prefix)} />
+              ) : (
+                <Field label="Prefix" for="prefix">
+                  <TextInput
+                    id="prefix"
+                    name="prefix"
+                    value={Buffer.from(prefix).toString()}
+                    mono
+                    width={32}
+                  />
+                </Field>
+              )}
+              <Checkbox name="differing" checked={view.differing}>
+                Only what differs
+              </Checkbox>
+              <Checkbox name="flat" checked={view.flat}>
+                All levels
+              </Checkbox>
+              <Button icon="git-compare">Compare</Button>
+            </QueryForm>
+            <LevelTable preview={preview} rows={rows} view={view} />
+            {next !== undefined && (
+              <p class="note">
+                <LinkButton
+                  href={previewHref(preview, "", {
+                    ...here,
+                    ...view,
+                    ...parameter("from", fromBinaryString(next)),
+                  })}
+                  icon="arrow-right"
+                >
+                  Next page
+                </LinkButton>
+              </p>
+            )}
+          </Section>
+          {isTop && (
+            <Section title="What it holds">
+              <Holdings request={request} facts={preview.facts} counts={counts} />
+            </Section>
+          )}
+          <div class="section">
+            <Commands
+              of={[
+                curl(
+                  request.origin,
+                  `/previews/${preview.id}/keys?${bytesParameter("prefix", prefix)}&delimiter=${wanted.delimiter}&differing=${view.differing}`,
+                ),
+              ]}
+            />
+          </div>
+        </div>
+      ),
+    };
+  },
+};
+
+export function LevelTable({
+  preview,
+  rows,
+  view,
+}: {
+  readonly preview: Preview;
+  readonly rows: readonly LevelRow[];
+  readonly view: { readonly differing: boolean };
+}): Html {
+  const hrefOf = ({ kind, name }: LevelRow): string =>
+    kind === "key"
+      ? previewHref(preview, "/key", parameter("k", fromBinaryString(name)))
+      : previewHref(preview, "", { ...parameter("prefix", fromBinaryString(name)), ...view });
+  const column = (head: string, name: keyof Counts): Column<LevelRow> => ({
+    head,
+    numeric: true,
+    cell: ({ counts }) => (counts[name] === 0 ? <span class="muted">–</span> : countOf(counts[name])),
+  });
+  return (
+    <Table
+      caption="Keys, and what has become of them since the snapshot"
+      rows={rows}
+      rowHref={hrefOf}
+      columns={[
+        {
+          head: "Name",
+          names: true,
+          cell: (row) => (
+            <a href={hrefOf(row)}>
+              <Bytes of={fromBinaryString(row.name)} />
+            </a>
+          ),
+        },
+        column("Changed", "changed"),
+        column("Deleted", "deleted"),
+        column("Added", "added"),
+        column("Unchanged", "same"),
+      ]}
+      empty={
+        <Empty
+          title={view.differing ? "No key differs here" : "Neither the snapshot nor the store has keys here"}
+        />
+      }
+    />
+  );
+}
+
+/** `counts` are those of all keys. */
+export function Holdings({
+  request,
+  facts,
+  counts,
+}: {
+  readonly request: PageRequest;
+  readonly facts: SnapshotFacts;
+  readonly counts: Counts;
+}): Html {
+  const now = {
+    ...request.services.restores.present(request.call),
+    keys: counts.same + counts.changed + counts.added,
+  };
+  const shown = (value: number | boolean) =>
+    typeof value === "number" ? countOf(value) : value ? "on" : "off";
+  const rows = [
+    ["Keys", "keys"],
+    ["Leases", "leases"],
+    ["Users", "users"],
+    ["Roles", "roles"],
+    ["Authentication", "authEnabled"],
+  ] as const;
+  return (
+    <Table
+      caption="The snapshot beside the store"
+      class="holdings"
+      rows={rows}
+      columns={[
+        { head: "What", names: true, cell: ([text]) => text },
+        { head: "In the snapshot", numeric: true, cell: ([, name]) => shown(facts[name]) },
+        { head: "Now", numeric: true, cell: ([, name]) => shown(now[name]) },
+      ]}
+    />
+  );
+}

@@ -1,0 +1,45 @@
+// Restores: uploads of any size with their progress, and going on when a job is done.
+
+const upload = find("#snapshot-upload");
+upload?.addEventListener("submit", (event) => {
+  event.preventDefault();
+  const fields = new FormData(upload);
+  const file = fields.get("file");
+  fields.set("file", file.name);
+  const state = find("#upload-state");
+  const button = find("button", upload);
+  const startedAt = performance.now();
+  // Unlike fetch, this tells how much is sent.
+  const request = new XMLHttpRequest();
+  request.upload.addEventListener("progress", ({ loaded, total }) => {
+    if (loaded === 0) return;
+    const bytesPerSecond = (1_000 * loaded) / (performance.now() - startedAt);
+    const rate = (bytesPerSecond / 1024 ** 2).toFixed(1);
+    state.textContent = `${Math.floor((100 * loaded) / total)} % sent at ${rate} MiB/s, ${Math.ceil((total - loaded) / bytesPerSecond)} s left`;
+  });
+  request.addEventListener("loadend", () => {
+    button.disabled = false;
+    if (request.status === 200) return location.assign(request.responseURL);
+    const lines = request.response ? all("main p", request.response).map((line) => line.textContent) : [];
+    state.textContent = `The upload has failed. ${lines.join(" ") || "The connection broke."}`;
+  });
+  request.open("POST", upload.action);
+  request.responseType = "document";
+  request.setRequestHeader("content-type", "application/octet-stream");
+  request.setRequestHeader("keelson-form", new URLSearchParams(fields).toString());
+  request.send(file);
+  button.disabled = true;
+});
+
+const job = find("#live-job");
+if (job) {
+  const goOn = () => {
+    const link = find("[data-go-on] a");
+    if (!link) return;
+    observer.disconnect();
+    location.replace(link.href);
+  };
+  const observer = new MutationObserver(goOn);
+  observer.observe(job, { childList: true, subtree: true });
+  goOn();
+}
