@@ -331,14 +331,23 @@ export class Console implements RestHandler {
     const found = find(this.#actions, path);
     if (found === undefined) throw new Problem("not-found", "There is no such action.");
     this.#checkPermission(visit.call, found.row);
-    const bytes = await node.readBody(found.row.bodyBytesMax ?? bodyBytesMaxDefault);
-    const form = await Form.read(node.header("content-type"), bytes);
+    const fields = found.row.streamed === true ? node.header("keelson-form") : undefined;
+    const form = await (fields === undefined
+      ? Form.read(
+          node.header("content-type"),
+          await node.readBody(found.row.bodyBytesMax ?? bodyBytesMaxDefault),
+        )
+      : Form.read("application/x-www-form-urlencoded", Buffer.from(fields, "latin1")));
     if (!isFormOf(session, form.text("form-token"))) {
       throw new Problem("forbidden", "This form was not made for this browser's session.", {
         fix: "Reload the page and send the form again. Cookies have to be on.",
       });
     }
-    const request = { ...this.#request(visit, found.parameters), form };
+    const request = {
+      ...this.#request(visit, found.parameters),
+      form,
+      ...(fields === undefined ? {} : { pieces: node.pieces() }),
+    };
     if (path === loginPath) return await this.#logIn(visit, request);
     if (path === "/logout") {
       this.#clicks.forget(session.id);

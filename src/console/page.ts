@@ -65,6 +65,8 @@ export interface PageRequest extends StoreAccess {
 
 export interface PostRequest extends PageRequest {
   readonly form: Form;
+  /** The file of a streamed action, if a script has sent it. */
+  readonly pieces?: AsyncIterable<Uint8Array>;
 }
 
 export interface PageContent {
@@ -124,6 +126,8 @@ export interface Action {
   readonly personal?: boolean;
   /** The largest size of the form in bytes. Default 2 MiB. */
   readonly bodyBytesMax?: number;
+  /** Whether a script may send a file of any size as the body, and the fields in the header Keelson-Form. */
+  readonly streamed?: boolean;
   /** May throw Problems and StoreErrors, which are shown on an error page. */
   run(request: PostRequest): Outcome | Promise<Outcome>;
 }

@@ -10,6 +10,7 @@ import { membershipActions, membershipPages } from "./pages/membership";
 import { metrics } from "./pages/metrics";
 import { overview } from "./pages/overview";
 import { endRollback, rollbacksPage } from "./pages/rollbacks";
+import { restoreActions, restorePages } from "./pages/restore/all";
 import { snapshotActions, snapshotPages } from "./pages/snapshots";
 import { chooseTheme } from "./theme";
 import { accessActions, accessPages } from "./pages/access/all";
@@ -23,6 +24,7 @@ export const pages: readonly Page[] = [
   ...keyPages,
   rollbacksPage,
   ...snapshotPages,
+  ...restorePages,
   metrics,
   ...accessPages,
   script,
@@ -48,4 +50,5 @@ export const actions: readonly Action[] = [
   ...keyActions,
   endRollback,
   ...snapshotActions,
+  ...restoreActions,
 ];

@@ -102,9 +102,13 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
     if (body !== undefined) {
       if (body.kind === "json") this.#checkMediaType(body.optional === true);
       if (this.header("content-range") !== undefined) throw partialBody();
-      bytes = await this.plain.readBody(bytesMax);
       this.requestBytes = bytes.length;
       const coding = this.header("content-encoding");
+      if (body.kind !== "raw" || !body.streamed) bytes = await this.plain.readBody(bytesMax);
+      else if (coding !== undefined)
+        throw new Problem("unsupported-encoding", "This body may not be packed.", {
+          fix: "Send it as it is.",
+        });
       if (coding !== undefined) bytes = await decompressed(bytes, coding, bytesMax);
       if (body.kind === "raw") this.body = bytes;
       else if (bytes.length === 0 && body.optional === true) this.body = {};
@@ -177,6 +181,10 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
     for (const part of [operation.id, path, rawTail, this.#rawQuery]) hash.update(`${part}\n`);
     for (const name of meaningfulHeaders) hash.update(`${name}:${this.header(name) ?? ""}\n`);
     this.#idempotency = { key: Buffer.from(given, "latin1"), requestHash: hash.update(body).digest() };
+  }
+
+  async *pieces(): AsyncIterable<Uint8Array> {
+    yield* this.plain.pieces?.() ?? [await this.plain.readBody(Infinity)];
   }
 
   call(rpc?: DescMethod): PlainCall {

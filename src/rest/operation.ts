@@ -80,7 +80,13 @@ interface Example {
 
 type BodyDescription<Schema extends TSchema> =
   | { readonly kind: "json"; readonly schema: Schema; readonly optional?: boolean }
-  | { readonly kind: "raw"; readonly description: string; readonly mayBeEmpty: boolean };
+  | {
+      readonly kind: "raw";
+      readonly description: string;
+      readonly mayBeEmpty: boolean;
+      /** The body has no size limit. The handler reads it from `pieces`, and `body` is empty. */
+      readonly streamed?: true;
+    };
 
 /** The request as a handler gets it. */
 export interface RestRequest<Path, Query, Body> {
@@ -92,6 +98,8 @@ export interface RestRequest<Path, Query, Body> {
   readonly requestId: string;
   /** Returns a request header. The name must be in lower case. */
   header(name: string): string | undefined;
+  /** A streamed body, as it arrives. */
+  pieces(): AsyncIterable<Uint8Array>;
   /** Creates the call for a service method. For a write pass its RPC, so that `Idempotency-Key` works. */
   call(rpc?: DescMethod): PlainCall;
   /** Returns a hash of the query without these parameters. A cursor contains it. */

@@ -20,6 +20,8 @@ import { ProtectionService } from "../service/protection";
 import { RollbackService } from "../service/rollbacks";
 import { SpaceService } from "../service/space";
 import { WatcherService } from "../service/watchers";
+import { Previews } from "../service/restore/previews";
+import { Restores } from "../service/restore/restores";
 import { Snapshots } from "../service/snapshots";
 import { Console } from "../console/console";
 import { explorerPage } from "../console/explorer/explorer";
@@ -85,6 +87,8 @@ export function createHttpApis(parts: HttpApiParts) {
   const bootId = `${hexId(member.id)}-${Date.now().toString(36)}`;
   const wallMs = () => systemClock.wallMs();
   const status = new ClusterStatus(member, systemClock, measures, activity);
+  const jobs = new Jobs(`${hex16(member.id)}-${Date.now().toString(36)}`, wallMs);
+  const restores = new Restores(member, jobs);
   const restServices = {
     ...services,
     store: member.state,
@@ -100,7 +104,9 @@ export function createHttpApis(parts: HttpApiParts) {
     overview: new Overview(member),
     snapshots,
     backups: startBackups(member, options, log, parts.metrics),
-    jobs: new Jobs(`${hex16(member.id)}-${Date.now().toString(36)}`, wallMs),
+    jobs,
+    restores,
+    previews: new Previews({ member, kv: services.kv, jobs, snapshots, restores }),
   };
   const access = new AdminAccess(adminToken, logins);
   const rate = new RateLimit({ requestsPerSecond: options.restRequestsPerSecond });

@@ -56,6 +56,8 @@ test("every public method of every service is told who calls", () => {
     overview: "all",
     snapshots: "all",
     jobs: "all",
+    previews: "all",
+    restores: "all",
     backups: "all",
     status: "all",
     activity: "all",

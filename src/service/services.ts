@@ -12,6 +12,8 @@ import type { MaintenanceService } from "./maintenance";
 import type { Activity } from "./status/activity/activity";
 import type { ClusterStatus } from "./status/cluster-status";
 import type { Overview } from "./status/overview";
+import type { Previews } from "./restore/previews";
+import type { Restores } from "./restore/restores";
 import type { Snapshots } from "./snapshots";
 import type { MomentService } from "./moments";
 import type { ProtectionService } from "./protection";
@@ -48,5 +50,7 @@ export interface ApiServices {
   readonly overview: Overview;
   readonly snapshots: Snapshots;
   readonly backups: Omit<Backups, "local" | "applyFlags" | "stop">;
+  readonly previews: Previews;
+  readonly restores: Restores;
   readonly jobs: Jobs;
 }

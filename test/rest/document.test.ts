@@ -425,6 +425,8 @@ test("a seeded walk sees no 5xx, no undeclared status and no undeclared shape", 
     // Jobs and copies take their time; they are walked over less often.
     const slow = [
       "takeSnapshot",
+      "openPreview",
+      "uploadPreview",
       "compact",
       "giveSpaceBack",
       "compareHashes",

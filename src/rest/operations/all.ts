@@ -14,6 +14,7 @@ import { protectionOperations } from "./protection";
 import { rollbackOperations } from "./rollbacks";
 import { spaceOperations } from "./space";
 import { watcherOperations } from "./watchers";
+import { restoreOperations } from "./restore";
 import { txnOperations } from "./txn";
 import { watchOperations } from "./watch";
 
@@ -35,4 +36,5 @@ export const operations: readonly Operation[] = [
   ...spaceOperations,
   ...watcherOperations,
   ...backupOperations,
+  ...restoreOperations,
 ];

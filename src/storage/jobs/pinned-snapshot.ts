@@ -38,6 +38,7 @@ export function beginSnapshot(
     ...facts,
     read: (offset, length) => worker.run({ kind: "read", offset, length }),
     digest: (progress) => worker.run({ kind: "digest" }, progress),
+    fileSha256: () => worker.run({ kind: "file-sha256" }),
     writeFile: (to, progress) => worker.run({ kind: "write", to }, progress),
     close,
   }));

@@ -17,6 +17,9 @@ export interface ConnectionTimeouts {
 /** The default timeouts of HTTP/1.1 connections. */
 export const timeoutsDefault: ConnectionTimeouts = { headersMs: 10_000, idleMs: 300_000, bodyMs: 120_000 };
 
+/** An event of a socket that starts `bodyMs` anew. An upload may take any time, as long as it moves. */
+export const bodyGoesOn = "body-goes-on";
+
 /** The state of one connection. Times are those of `performance.now()`. */
 interface Watched {
   endAtMs: number;
@@ -120,6 +123,7 @@ export function watchConnections(
   const { timeouts } = deadlines;
   server.on("connection", (socket: Duplex) => {
     deadlines.set(socket, timeouts.headersMs);
+    socket.on(bodyGoesOn, () => deadlines.has(socket) && deadlines.set(socket, timeouts.bodyMs));
     socket.on("close", () => deadlines.forget(socket));
   });
   return (request, response) => {

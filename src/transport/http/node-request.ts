@@ -4,6 +4,7 @@
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Answer, BodyWriter } from "./answer";
+import { bodyGoesOn } from "./connection-deadlines";
 import type { PlainRequest } from "./plain-request";
 import { Problem } from "./problem";
 import { whenWritable } from "./write";
@@ -87,6 +88,19 @@ export class NodeRequest implements PlainRequest {
         if (!message.complete) reject(new Problem("bad-request", "The body broke off."));
       });
     });
+  }
+
+  async *pieces(): AsyncIterable<Uint8Array> {
+    const { message } = this;
+    try {
+      // A reader that stops early still wants to answer on this connection.
+      for await (const piece of message.iterator({ destroyOnReturn: false })) {
+        if (!message.complete) message.socket.emit(bodyGoesOn);
+        yield piece as Buffer;
+      }
+    } catch {
+      throw new Problem("bad-request", "The body broke off.");
+    }
   }
 
   onClose(listener: () => void): void {

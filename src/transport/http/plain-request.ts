@@ -9,6 +9,8 @@ export interface PlainRequest {
   header(name: string): string | undefined;
   /** Reads the whole body. Throws a Problem when it is larger than the limit or the client disconnects. */
   readBody(bytesMax: number): Promise<Uint8Array> | Uint8Array;
+  /** Reads the body piece by piece, without a limit. Absent when all of it is in memory already. */
+  pieces?(): AsyncIterable<Uint8Array>;
   /** Calls `listener` when the client disconnects. */
   onClose(listener: () => void): void;
 }

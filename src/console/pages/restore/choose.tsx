@@ -63,7 +63,8 @@ export const choosePage: Page = {
           </Section>
           <Section title="A backup, or a point in time">
             <p>
-              Choose it under <a href="/ui/backups">Backups</a>, from the folder or bucket of the schedule.
+              Choose it under <a href="/ui/backups/list">Backups</a>, from the folder or bucket of the
+              schedule.
             </p>
           </Section>
           <Section title="A file">
