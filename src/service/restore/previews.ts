@@ -163,13 +163,13 @@ export class Previews {
     }
   }
 
-  async #open(held: Held, fetch: Fetch, job: JobContext): Promise<{ readonly preview: string }> {
+  async #open(held: Held, obtain: Fetch, job: JobContext): Promise<{ readonly preview: string }> {
     const { snapshot, preview } = held;
     const file = join(this.#folder, preview.id, "snapshot");
     job.onCancel(() => snapshot.close());
     try {
       await mkdir(dirname(file), { recursive: true, mode: 0o700 });
-      await fetch(file, partOf(job, 0, 3));
+      await obtain(file, partOf(job, 0, 3));
       const facts = await snapshot.open(file, partOf(job, 1, 3).progress);
       await this.#follow(snapshot, partOf(job, 2, 3).progress);
       const { same, changed, deleted } = (await snapshot.level(countsQuery(""))).counts;
