@@ -30,3 +30,7 @@ declare module "*.woff2" {
   const path: string;
   export default path;
 }
+declare module "*.gz" {
+  const path: string;
+  export default path;
+}

@@ -5,6 +5,9 @@ const palette = {
   input: find("#palette-input"),
   list: find("#palette-list"),
   at: 0,
+  /** What the server has found for the text in the field. */
+  found: [],
+  asking: undefined,
 };
 
 function places(text) {
@@ -15,13 +18,41 @@ function places(text) {
     href: link.getAttribute("href"),
   }));
   const found = known.filter((place) => wanted === "" || place.text.toLowerCase().includes(wanted));
-  if (text === "") return found;
-  const key = encodeURIComponent(text);
+  const more = palette.found.filter(({ href }) => !found.some((place) => place.href === href));
+  if (wanted === "") return [...found, ...more];
+  const search = `/ui/keys?find=${encodeURIComponent(text)}`;
   return [
     ...found,
-    { text: `Keys under ${text}`, note: "Keys", href: `/ui/keys?prefix=${key}` },
-    { text: `Key ${text}`, note: "Key", href: `/ui/key?k=${key}` },
+    ...more,
+    { text: `Keys with “${text}”`, note: "Search", href: search },
+    { text: `Keys and values with “${text}”`, note: "Search", href: `${search}&values` },
   ];
+}
+
+/** Asks until the whole store is searched, or the text has changed. */
+async function ask() {
+  palette.asking?.abort();
+  const { signal } = (palette.asking = new AbortController());
+  await new Promise((resolve) => setTimeout(resolve, 100));
+  try {
+    for (let url = `/ui/palette?find=${encodeURIComponent(palette.input.value)}`; url;) {
+      const answer = await (await fetch(url, { signal })).json();
+      const chosen = places(palette.input.value)[palette.at]?.href;
+      palette.found = answer.places;
+      if (palette.at > 0) palette.at = places(palette.input.value).findIndex(({ href }) => href === chosen);
+      drawPalette();
+      url = answer.next;
+    }
+  } catch {
+    // The pages and the ways to the search are offered all the same.
+  }
+}
+
+function textChanged() {
+  palette.at = 0;
+  palette.found = [];
+  drawPalette();
+  ask();
 }
 
 function drawPalette() {
@@ -48,9 +79,8 @@ function drawPalette() {
 function openPalette() {
   if (!palette.dialog || palette.dialog.open) return;
   palette.input.value = "";
-  palette.at = 0;
   palette.dialog.showModal();
-  drawPalette();
+  textChanged();
 }
 
 const opener = find("#open-palette");
@@ -58,10 +88,8 @@ if (opener) {
   opener.hidden = false;
   opener.addEventListener("click", openPalette);
 }
-palette.input?.addEventListener("input", () => {
-  palette.at = 0;
-  drawPalette();
-});
+palette.input?.addEventListener("input", textChanged);
+palette.dialog?.addEventListener("close", () => palette.asking?.abort());
 palette.input?.addEventListener("keydown", (event) => {
   const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
   if (step) {

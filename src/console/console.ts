@@ -379,7 +379,7 @@ export class Console implements RestHandler {
       this.#clicks.keep(session.id, request.clicks);
     }
     if (notice === undefined) return redirect(to, cookies);
-    const id = this.#notices.keep(notice, this.#options.wallMs());
+    const id = this.#notices.keep(notice, outcome.signIn ?? request.call.caller.user, this.#options.wallMs());
     const [path, query = ""] = to.split("?");
     return redirect(`${path}?${query === "" ? "" : `${query}&`}done=${id}`, cookies);
   }
@@ -441,7 +441,9 @@ export class Console implements RestHandler {
           content,
           section,
           live,
-          notice: known ? this.#notices.find(request.query.text("done"), request.nowMs) : undefined,
+          notice: known
+            ? this.#notices.find(request.query.text("done"), request.call.caller.user, request.nowMs)
+            : undefined,
           mayLogOut: this.#sessions.callerOf(visit.session) !== undefined,
           exposure:
             known && request.may.root && warningPaths.has(visit.path) ? this.#options.exposure() : undefined,

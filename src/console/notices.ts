@@ -17,12 +17,15 @@ const noticesMax = 512;
 const keptMs = 10 * 60_000;
 
 export class Notices {
-  readonly #kept = new Map<string, { readonly notice: Notice; readonly untilMs: number }>();
+  readonly #kept = new Map<
+    string,
+    { readonly notice: Notice; readonly user: string; readonly untilMs: number }
+  >();
 
-  /** Stores a notice and returns its id. */
-  keep(notice: Notice, nowMs: number): string {
+  /** Stores a notice and returns its id. Only this user gets its details. */
+  keep(notice: Notice, user: string, nowMs: number): string {
     const id = randomBytes(12).toString("base64url");
-    this.#kept.set(id, { notice, untilMs: nowMs + keptMs });
+    this.#kept.set(id, { notice, user, untilMs: nowMs + keptMs });
     for (const [other, { untilMs }] of this.#kept) {
       if (untilMs >= nowMs && this.#kept.size <= noticesMax) break;
       this.#kept.delete(other);
@@ -30,8 +33,10 @@ export class Notices {
     return id;
   }
 
-  find(id: string | undefined, nowMs: number): Notice | undefined {
+  find(id: string | undefined, user: string, nowMs: number): Notice | undefined {
     const kept = id === undefined ? undefined : this.#kept.get(id);
-    return kept === undefined || kept.untilMs < nowMs ? undefined : kept.notice;
+    if (kept === undefined || kept.untilMs < nowMs) return undefined;
+    // The details may show values, and links get passed on.
+    return kept.user === user ? kept.notice : { tone: kept.notice.tone, text: kept.notice.text };
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Lists keys page by page for the console and REST. One request has a limited cost,
+ * Lists keys page by page for the console. One request has a limited cost,
  * and works without a leader too.
  */
 import type { Call } from "../api/call";
@@ -9,7 +9,11 @@ import type { Revision } from "../ids";
 import type { Member } from "../member/member";
 import type { ListedRow, ListingQuery } from "../state/mvcc/listing";
 import { Gate } from "../api/gate";
-import { checkRead } from "./permissions";
+import { checkRead, checkReadTxn } from "./permissions";
+import type { TxnRequest, TxnResponse } from "../proto/gen/etcd/rpc_pb";
+import { checkTxn } from "../state/validate";
+import { KeyScanner } from "./key-scanner";
+import { LeaseBrowser } from "./lease-browser";
 
 export type { ListedKey, ListedPrefix, ListedRow } from "../state/mvcc/listing";
 
@@ -28,6 +32,8 @@ const waitingPagesMax = 100;
  * member's data, which may be old.
  */
 const confirmMs = 1_500;
+/** The most operations of a rename or an undo in one transaction. */
+const stepOperationsMax = 2_000;
 
 export interface KeyPage {
   /** The store's newest revision when the page was read. */
@@ -44,11 +50,35 @@ export interface KeyPage {
 }
 
 export class KeyBrowser {
+  readonly scans: KeyScanner;
+  readonly leases: LeaseBrowser;
   readonly #member: Member;
   readonly #gate = new Gate(pagesMax, waitingPagesMax);
 
   constructor(member: Member) {
     this.#member = member;
+    this.scans = new KeyScanner(member);
+    this.leases = new LeaseBrowser(member);
+  }
+
+  /** Whether {@link writeInOneStep} takes this much. */
+  fitsOneStep(operations: number, bytes: number, _call: Call): boolean {
+    return operations <= stepOperationsMax && bytes <= this.#member.options.requestBytesMax;
+  }
+
+  /** Runs a transaction that the console has built. It may have more operations than one of a client. */
+  async writeInOneStep(
+    request: TxnRequest,
+    call: Call,
+  ): Promise<{ readonly response: TxnResponse; readonly revision: Revision }> {
+    checkTxn(request, stepOperationsMax);
+    return this.#member.write({ case: "txn", value: request }, "txn", call);
+  }
+
+  /** Throws if a transaction is malformed, or the caller may not run it. */
+  judgeTxn(request: TxnRequest, operationsMax: number, call: Call): void {
+    checkTxn(request, operationsMax);
+    checkReadTxn(this.#member, call, request);
   }
 
   /**

@@ -150,6 +150,10 @@ export class StateMachine {
   get history(): History {
     return this.#now.history;
   }
+  /** For reading only, and within one turn: a received snapshot brings another store. */
+  get store(): Generation["store"] {
+    return this.#now.store;
+  }
 
   /** Index of the last applied entry, whether committed to the database or not. */
   get appliedIndex(): LogIndex {

@@ -41,14 +41,14 @@ test("the tree shows levels with their counts, opens them in place, and pages th
   await put("deep/a/d", "2");
   const root = await visitor.get("/ui/keys?prefix=&delimiter=%2F");
   expect(root.status).toBe(200);
-  expect(root.text).toMatch(/wide\/ 1 000\+/);
+  expect(root.text).toMatch(/wide\/ 10 000/);
   const opened = await visitor.get(`/ui/keys?prefix=deep/&open=${coded("deep/a/")}`);
   expect(opened.text).toMatch(/a\/ 2 .*b\/ 1 .*d/);
   let page = await visitor.get("/ui/keys?prefix=wide/");
   const seen = new Set<string>();
   for (let pages = 0; ; pages++) {
     expect(pages).toBeLessThan(101);
-    for (const [, name] of page.html.matchAll(/aria-label="Choose (wide\/\d+\/)"/g)) seen.add(name!);
+    for (const [, name] of page.html.matchAll(/aria-label="Select (wide\/\d+\/)"/g)) seen.add(name!);
     const next = /href="([^"]*)"><svg[^>]*><use[^>]*><\/use><\/svg>Next page</.exec(page.html)?.[1];
     if (next === undefined) break;
     page = await visitor.get(unescaped(next));
@@ -64,11 +64,11 @@ const emptyPut = {
   ignoreLease: false,
 };
 
-test("a search finds keys by a part of them and says how far it looked", async () => {
-  const found = await visitor.get("/ui/keys?find=0123");
-  expect(found.text).toContain("wide/00123/x");
-  expect(found.text).toContain("the search is at its end");
-  expect((await visitor.get("/ui/keys?find=nowhere")).text).toContain("No key has “nowhere” in it");
+test("a search finds keys by a part of them and counts them", async () => {
+  const found = await visitor.finished("/ui/keys?find=0123");
+  expect(found.links).toContain("/ui/key?k=wide/00123/x");
+  expect(found.text).toContain("11 hits At revision");
+  expect((await visitor.finished("/ui/keys?find=nowhere")).text).toContain("No key has “nowhere” in it");
 });
 
 const kept = [
@@ -242,7 +242,7 @@ test("history compares any two revisions and restores one as a new revision", as
   expect(await get("hist/key")).toBe("one\n");
   await server.ask("POST", "/maintenance/compact", { body: { revision: String(first + 1) } });
   const cut = await visitor.get("/ui/key/history?k=hist/key");
-  expect(cut.text).toContain(`Compacted at revision ${String(first + 1).replace(/\B(?=(\d{3})+$)/g, " ")}`);
+  expect(cut.text).toContain(`Compacted at revision ${first + 1}`);
   expect((await visitor.get(`/ui/keys?rev=${first}`)).status).toBe(410);
 });
 
@@ -321,7 +321,7 @@ test("export and import are each other's inverse, and a dry run writes nothing",
   await put("io/a", "1");
   await put("io/b", "two\n");
   await put(bytes, Buffer.from([0, 255]));
-  for (const format of ["ndjson", "json"]) {
+  for (const format of ["ndjson", "json", "yaml"]) {
     const file = await visitor.get(`/ui/keys/export?prefix=io/&format=${format}`);
     expect(file.headers.get("content-disposition")).toContain(`.${format}"`);
     await put("io/b", "other");

@@ -101,6 +101,13 @@ export class Visitor {
     return this.#send(path, { method: "GET" });
   }
 
+  /** Follows a page that goes on by itself to its end. */
+  async finished(path: string): Promise<Visited> {
+    const page = await this.get(path);
+    const next = /<meta http-equiv="refresh" content="0; url=([^"]*)"/.exec(page.html)?.[1];
+    return next === undefined ? page : this.finished(unescaped(next));
+  }
+
   /** Sends a form as it is, with some fields changed, removed (undefined) or added. */
   submit(
     form: FoundForm,

@@ -1,9 +1,10 @@
 /** @jsxImportSource #console */
 /** Shows values and differences between them, with all invisible characters made visible. */
-import type { Html } from "../html";
+import type { Child, Html } from "../html";
 import { countOf, plural } from "../text";
 import type { Diff, DiffLine } from "../values/line-diff";
 import { visible } from "../values/visible";
+import { tokensOf } from "../values/syntax";
 
 /** A page shows at most this many bytes of a value. The whole value can be downloaded. */
 const shownBytesMax = 64 * 1024;
@@ -13,10 +14,13 @@ export function Content({
   of,
   label,
   wrap = true,
+  coloured = false,
 }: {
   readonly of: Uint8Array;
   readonly label: string;
   readonly wrap?: boolean;
+  /** For JSON and YAML. */
+  readonly coloured?: boolean;
 }): Html {
   if (of.length === 0) return <p class="content-empty">The value is empty: 0 bytes.</p>;
   const { pieces, bytes } = visible(of, shownBytesMax);
@@ -24,7 +28,9 @@ export function Content({
     <>
       <pre class={wrap ? "content wrap" : "content"} tabindex="0" role="region" aria-label={label}>
         <code class="bytes">
-          {pieces.map(({ text, named }) => (named ? <span class="named">{text}</span> : text))}
+          {pieces.map(({ text, named }) =>
+            named ? <span class="named">{text}</span> : coloured ? colouredText(text) : text,
+          )}
         </code>
       </pre>
       {bytes < of.length && (
@@ -33,6 +39,12 @@ export function Content({
         </p>
       )}
     </>
+  );
+}
+
+function colouredText(text: string): Child {
+  return tokensOf(text).map((token) =>
+    token.kind === undefined ? token.text : <span class={`syntax-${token.kind}`}>{token.text}</span>,
   );
 }
 
@@ -99,22 +111,41 @@ function Line({ of }: { readonly of: DiffLine }): Html {
         {words[kind] !== "" && <span class="unseen">{words[kind]}</span>}
       </td>
       <td class="text">
-        <LineText of={bytes} changed={kind !== "same"} />
+        <LineText of={bytes} marked={of.marked} changed={kind !== "same"} />
       </td>
     </tr>
   );
 }
 
 /** One line. Its line end is shown if that may be what changed. */
-function LineText({ of, changed }: { readonly of: Uint8Array; readonly changed: boolean }): Html {
+function LineText({
+  of,
+  marked,
+  changed,
+}: {
+  readonly marked: DiffLine["marked"];
+  readonly of: Uint8Array;
+  readonly changed: boolean;
+}): Html {
   const ended = of.at(-1) === 0x0a;
   const crlf = ended && of.at(-2) === 0x0d;
   const body = of.subarray(0, of.length - (crlf ? 2 : ended ? 1 : 0));
-  const { pieces, bytes } = visible(body, lineBytesMax);
+  const shown = (part: Uint8Array): Child => {
+    const { pieces, bytes } = visible(part, lineBytesMax);
+    return [
+      pieces.map(({ text, named }) => (named ? <span class="named">{text}</span> : text)),
+      bytes < part.length && <span class="cut">…</span>,
+    ];
+  };
   return (
     <code class="bytes">
-      {pieces.map(({ text, named }) => (named ? <span class="named">{text}</span> : text))}
-      {bytes < body.length && <span class="cut">…</span>}
+      {marked === undefined
+        ? shown(body)
+        : [
+            shown(body.subarray(0, marked[0])),
+            <mark>{shown(body.subarray(...marked))}</mark>,
+            shown(body.subarray(marked[1])),
+          ]}
       {changed && crlf && <span class="named">CR LF</span>}
       {changed && !ended && <span class="named">no line end</span>}
     </code>

@@ -140,6 +140,7 @@ export function TextArea({
   rows = 6,
   invalid,
   readonly,
+  autofocus,
 }: {
   readonly id: string;
   readonly name: string;
@@ -147,6 +148,7 @@ export function TextArea({
   readonly rows?: number;
   readonly invalid?: boolean;
   readonly readonly?: boolean;
+  readonly autofocus?: boolean;
 }): Html {
   return (
     <textarea
@@ -157,6 +159,7 @@ export function TextArea({
       spellcheck="false"
       wrap="off"
       readonly={readonly}
+      autofocus={autofocus}
       aria-invalid={invalid === true ? "true" : undefined}
       aria-describedby={invalid === true ? `${id}-problem` : `${id}-help`}
     >

@@ -80,6 +80,25 @@ export function Time({
   );
 }
 
+/** A time to the second, in UTC. The day is left out when it is today. */
+export function ExactTime({
+  atMs,
+  nowMs,
+}: {
+  readonly atMs: number | undefined;
+  readonly nowMs: number;
+}): Html {
+  if (atMs === undefined) return <span class="unknown">not known</span>;
+  const iso = new Date(atMs).toISOString();
+  const day = iso.slice(0, 10);
+  return (
+    <time class="nowrap" datetime={iso}>
+      {`${new Date(nowMs).toISOString().startsWith(day) ? "" : `${day} `}${iso.slice(11, 19)}`}
+      <span class="unit"> UTC</span>
+    </time>
+  );
+}
+
 /**
  * An id, key or URL in a monospaced font. It may be shortened in the middle, but is copied as a whole.
  */
@@ -150,6 +169,7 @@ export function Commands({
   readonly title?: string;
   readonly of: readonly Command[];
 }): Html {
+  if (of.length === 0) return <></>;
   return (
     <div class="commands">
       {title !== "" && <p class="label">{title}</p>}

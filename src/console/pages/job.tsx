@@ -12,13 +12,15 @@ import type { Html } from "../html";
 import type { Action, Outcome, Page, PageContent, PageRequest } from "../page";
 import { countOf } from "../text";
 import { curl } from "./keys/commands";
+import { plansOf } from "./keys/plan";
+import { refuse } from "../../errors";
 
 const titles: Readonly<Record<string, string>> = {
   "write keys": "Writing keys",
   snapshot: "Taking a snapshot",
   verify: "Checking a snapshot",
-  compact: "Forgetting history",
-  defragment: "Giving space back",
+  compact: "Compacting",
+  defragment: "Defragmenting",
   hashes: "Comparing members",
 };
 
@@ -32,7 +34,7 @@ const words: Readonly<Record<JobView["state"], string>> = {
   running: "Under way",
   done: "Done",
   failed: "Failed",
-  canceled: "Given up",
+  canceled: "Canceled",
 };
 
 /** The title for a job of this kind. */
@@ -40,7 +42,9 @@ export function titleOfJob({ kind }: JobView): string {
   return titles[kind] ?? kind;
 }
 
-function jobOf({ path, services, call }: PageRequest): JobView {
+function jobOf({ path, services, call, may }: PageRequest): JobView {
+  if (!may.root && plansOf(services).starterOf(path["id"] ?? "") !== call.caller.user)
+    throw refuse("permissionDenied");
   const job = services.jobs.get(path["id"] ?? "", call);
   if (job === undefined) {
     throw new Problem("not-found", "There is no such job on this member.", {
@@ -60,7 +64,7 @@ function homeOf({ kind }: JobView): { readonly text: string; readonly href: stri
 export const jobPage: Page = {
   path: "/jobs/:id",
   section: "keys",
-  permission: "root",
+  permission: "user",
   live: true,
   render(request): PageContent {
     const job = jobOf(request);
@@ -82,10 +86,10 @@ export const jobPage: Page = {
           {job.state === "running" && (
             <div class="actions while-running">
               <LinkButton href={`/ui/jobs/${job.id}`} icon="refresh-cw">
-                Look again
+                Reload
               </LinkButton>
               <Form request={request} action={`/jobs/${job.id}/cancel`} class="bare">
-                <Button>Give it up</Button>
+                <Button>Cancel the job</Button>
               </Form>
             </div>
           )}
@@ -161,7 +165,7 @@ function resultFacts(result: unknown): Html {
   return (
     <>
       {typeof written === "number" && <Fact label="Keys written">{countOf(written)}</Fact>}
-      {typeof revision === "string" && <Fact label="At revision">{countOf(Number(revision))}</Fact>}
+      {typeof revision === "string" && <Fact label="At revision">{revision}</Fact>}
       {typeof sound === "boolean" && (
         <Fact label="Verdict">
           <State tone={sound ? "ok" : "bad"}>{sound ? "Sound" : "Damaged"}</State>
@@ -193,7 +197,7 @@ function conflictsOf(result: unknown): Html {
 export const cancelJob: Action = {
   path: "/jobs/:id/cancel",
   section: "keys",
-  permission: "root",
+  permission: "user",
   run(request): Outcome {
     const { id } = jobOf(request);
     request.services.jobs.cancel(id, request.call);

@@ -1,17 +1,19 @@
 /** The views in which a value can be shown. They are read-only: the output of a decoder is never saved. */
 import { promisify } from "node:util";
 import { gunzip } from "node:zlib";
-import { parseAllDocuments } from "yaml";
+
 import { utf8Text } from "../../bytes";
 import { countOf } from "../text";
 import { jsonLayout } from "./json-layout";
 import { messageOf } from "../../errors";
+import { isKubernetes, type Manager, readObject } from "./kubernetes/object";
 
 /** The names of the views. */
-export const viewNames = ["text", "json", "yaml", "hex", "base64", "gzip"] as const;
+export const viewNames = ["kubernetes", "text", "json", "yaml", "hex", "base64", "gzip"] as const;
 export type ViewName = (typeof viewNames)[number];
 
 export const viewTitles: Readonly<Record<ViewName, string>> = {
+  kubernetes: "Kubernetes",
   text: "Text",
   json: "JSON",
   yaml: "YAML",
@@ -27,6 +29,7 @@ type Decoded =
       readonly bytes: Uint8Array;
       /** A note that says how the output differs from the value. */
       readonly note?: string;
+      readonly managers?: readonly Manager[];
     }
   | { readonly ok: false; readonly reason: string };
 
@@ -47,6 +50,7 @@ function shown(text: string, note?: string): Decoded {
 
 /** The default view of a value. */
 export function naturalView(value: Uint8Array): ViewName {
+  if (isKubernetes(value)) return "kubernetes";
   if (isGzip(value)) return "gzip";
   const text = utf8Text(value);
   if (text === undefined || value.includes(0)) return "hex";
@@ -58,6 +62,8 @@ export function naturalView(value: Uint8Array): ViewName {
 /** Decodes a value for a view. */
 export async function decode(value: Uint8Array, view: ViewName): Promise<Decoded> {
   switch (view) {
+    case "kubernetes":
+      return kubernetes(value);
     case "text":
       return utf8Text(value) === undefined
         ? { ok: true, bytes: value, note: "Not UTF-8: bytes that are no text are shown in hexadecimal." }
@@ -75,6 +81,30 @@ export async function decode(value: Uint8Array, view: ViewName): Promise<Decoded
   }
 }
 
+/** The library lays YAML out as kubectl does. Above this size it would block too long, and the runtime does it. */
+const laidOutBytesMax = 16 * 1024;
+
+async function kubernetes(value: Uint8Array): Promise<Decoded> {
+  const read = await readObject(value);
+  if (typeof read === "string") return { ok: false, reason: read };
+  const { stringify } = await import("yaml");
+  const quoted = (_name: string, one: unknown): unknown => (typeof one === "bigint" ? String(one) : one);
+  try {
+    const text =
+      value.length <= laidOutBytesMax
+        ? stringify(read.object, { version: "1.1", lineWidth: 0, indentSeq: false })
+        : Bun.YAML.stringify(JSON.parse(JSON.stringify(read.object, quoted)), null, 2);
+    return {
+      ok: true,
+      bytes: Buffer.from(text),
+      note: "The stored object as YAML.",
+      managers: read.managers,
+    };
+  } catch (error) {
+    return noYaml(error);
+  }
+}
+
 function json(value: Uint8Array): Decoded {
   if (value.length > parsedBytesMax) return { ok: false, reason: "It is larger than 256 KiB." };
   const laidOut = jsonLayout(utf8Text(value) ?? "");
@@ -83,7 +113,8 @@ function json(value: Uint8Array): Decoded {
     : shown(laidOut, "Laid out for reading; the stored value has its own white space.");
 }
 
-function yaml(value: Uint8Array): Decoded {
+async function yaml(value: Uint8Array): Promise<Decoded> {
+  const { parseAllDocuments } = await import("yaml");
   if (value.length > parsedBytesMax) return { ok: false, reason: "It is larger than 256 KiB." };
   const text = utf8Text(value);
   if (text === undefined) return { ok: false, reason: "It is no YAML: it is not UTF-8 text." };

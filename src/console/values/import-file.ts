@@ -8,6 +8,7 @@ import { Problem } from "../../transport/http/problem";
 import { BadJson, readJson } from "../../transport/http/strict-json";
 import { base64UrlDecode } from "../../transport/http/raw-target";
 import { jsonPieces } from "./json-pieces";
+import { pacer } from "../pacer";
 
 export interface ImportedKey {
   readonly key: Uint8Array;
@@ -24,8 +25,8 @@ interface ImportFile {
 export const importKeysMax = 200_000;
 /** Files that are not UTF-8 are converted as a whole, so their size is limited. */
 const otherEncodingBytesMax = 4 * 1024 * 1024;
-/** After this time, other work gets a turn. */
-const sliceMs = 4;
+
+const cutText = "The file lacks the line that ends an export, so it may have been cut off.";
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -36,12 +37,9 @@ function isObject(value: unknown): value is Fields {
 /** Reads a file. Throws a Problem with the line of the error. */
 export async function readImport(file: Uint8Array): Promise<ImportFile> {
   const found = new Found();
-  let sinceMs = performance.now();
+  const pace = pacer();
   for (const { kind, bytes, line } of jsonPieces(plainText(file), ["keys", "kvs"])) {
-    if (performance.now() - sinceMs > sliceMs) {
-      await new Promise((resolve) => setImmediate(resolve));
-      sinceMs = performance.now();
-    }
+    await pace();
     const value = within(line, () => readJson(bytes));
     // The last line of an export, or the object around a list. When etcdctl finds no keys, its output is an
     // object without a list.
@@ -50,6 +48,24 @@ export async function readImport(file: Uint8Array): Promise<ImportFile> {
     within(line, () => (isEnd ? found.end(value) : found.add(value, kind === "item")));
   }
   return found.file();
+}
+
+/** The first line of an export in YAML, which promises the last one. */
+export const yamlStart = "# Keelson keys at revision";
+export const yamlEnd = "# End of the export:";
+
+/** Reads a YAML file. Throws a Problem with the line of the error. */
+export async function readYamlImport(file: Uint8Array): Promise<ImportFile> {
+  const { yamlEntries } = await import("./yaml-file");
+  const found = new Found();
+  const pace = pacer();
+  const text = Buffer.from(plainText(file));
+  for (const { key, value, line } of yamlEntries(text)) {
+    within(line, () => found.keep({ key, value }));
+    await pace();
+  }
+  const isCut = text.subarray(0, yamlStart.length).includes(yamlStart) && !text.includes(`\n${yamlEnd}`);
+  return { ...found.file(), doubt: isCut ? cutText : undefined };
 }
 
 class Found {
@@ -69,7 +85,11 @@ class Found {
     if (!isItem) this.#lines = true;
     if (!isObject(value))
       throw refused(`It is ${kindOf(value)}, and has to be an object with a key and a value`);
-    const entry = this.#entry(value);
+    this.keep(this.#entry(value));
+  }
+
+  keep(entry: ImportedKey): void {
+    if (entry.key.length === 0) throw refused("Its key is empty");
     const name = Buffer.from(entry.key).toString("latin1");
     if (this.#keys.has(name)) throw refused("Its key came before");
     if (this.#keys.size >= importKeysMax) throw refused(`A file has at most ${importKeysMax} keys`);
@@ -90,7 +110,7 @@ class Found {
   }
 
   file(): ImportFile {
-    if (this.#keys.size > 0 && !this.#anyValue) {
+    if (this.#ofEtcd && !this.#anyValue) {
       throw new Problem("bad-body", "No key in the file has a value, as after etcdctl get --keys-only.", {
         fix: 'Export the values as well. Where they are meant to be empty, write "value":"".',
       });
@@ -104,7 +124,7 @@ class Found {
       if (!this.#lines) return undefined;
       return this.#ofEtcd
         ? "Lines from etcdctl do not say how many there have to be. Compare the number of keys."
-        : "The file lacks the line that ends an export, so it may have been cut off.";
+        : cutText;
     }
     const { count, more } = this.#ended;
     if (count !== undefined && Number(count) !== there)

@@ -14,6 +14,8 @@ export interface DiffLine {
   readonly bytes: Uint8Array;
   /** For "skipped": how many equal lines are left out. */
   readonly count?: number;
+  /** The words that differ from the line that replaces or precedes this one, as a range of `bytes`. */
+  readonly marked?: readonly [start: number, end: number];
 }
 
 export interface Diff {
@@ -95,7 +97,7 @@ export function diffOf(before: Uint8Array, after: Uint8Array): Diff {
   for (const line of a.slice(a.length - end)) push("same", line);
   const folded = fold(all);
   return {
-    lines: folded.slice(0, shownLinesMax),
+    lines: withMarks(folded.slice(0, shownLinesMax)),
     removed,
     added,
     hex,
@@ -129,4 +131,27 @@ function fold(lines: readonly DiffLine[]): DiffLine[] {
   });
   flush();
   return folded;
+}
+
+/** Pairs each removed line with the added one in its place, and marks the words between their equal ends. */
+function withMarks(lines: DiffLine[]): DiffLine[] {
+  const inWord = (byte = 0): boolean => byte >= 0x80 || /\w/.test(String.fromCharCode(byte));
+  let removed: number[] = [];
+  for (const [at, line] of lines.entries()) {
+    if (line.kind === "removed") removed.push(at);
+    else if (line.kind !== "added") removed = [];
+    const other = line.kind === "added" ? removed.shift() : undefined;
+    if (other === undefined) continue;
+    const [a, b] = [lines[other]!.bytes, line.bytes];
+    const shorter = Math.min(a.length, b.length);
+    let [start, end] = [0, 0];
+    while (start < shorter && a[start] === b[start]) start++;
+    while (start + end < shorter && a.at(-1 - end) === b.at(-1 - end)) end++;
+    while (start > 0 && inWord(a[start - 1])) start--;
+    while (end > 0 && inWord(a.at(-end))) end--;
+    if (start === 0 && end <= 2) continue;
+    lines[other] = { ...lines[other]!, marked: [start, a.length - end] };
+    lines[at] = { ...line, marked: [start, b.length - end] };
+  }
+  return lines;
 }

@@ -12,10 +12,12 @@ interface Leaf {
   readonly keys: string[];
   readonly entries: KeyEntry[];
   readonly usage: Usage;
+  /** The highest revision at which a key of this leaf was written or deleted. */
+  newest: number;
 }
 
 export class KeyIndex {
-  readonly #leaves: Leaf[] = [{ keys: [], entries: [], usage: new Usage() }];
+  readonly #leaves: Leaf[] = [{ keys: [], entries: [], usage: new Usage(), newest: 0 }];
   /**
    * For each leaf a string that is above all keys of the leaf before and not above its own. The first one is
    * not used.
@@ -62,6 +64,7 @@ export class KeyIndex {
     }
     this.#size++;
     leaf.usage.count(entry, 1);
+    if (entry.main > leaf.newest) leaf.newest = entry.main;
     if (entry.live) this.adjustLive(1);
     if (leaf.keys.length > leafKeysMax) this.#split(leaf);
   }
@@ -88,7 +91,26 @@ export class KeyIndex {
 
   /** Call this with -1 before the entry that `find` has just found is changed, and with 1 afterwards. */
   account(entry: KeyEntry, sign: 1 | -1): void {
-    this.#leaves[this.#leafAt]!.usage.count(entry, sign);
+    const leaf = this.#leaves[this.#leafAt]!;
+    leaf.usage.count(entry, sign);
+    if (entry.main > leaf.newest) leaf.newest = entry.main;
+  }
+
+  /** The last revision at which a key in [low, high) was written or deleted; 0 if none is known. */
+  newestIn(low: string, high: string | undefined): number {
+    const first = this.#leafOf(low);
+    const last = this.#lastLeafOf(low, high);
+    let newest = 0;
+    for (let at = first; at <= last; at++) {
+      const leaf = this.#leaves[at]!;
+      if (at > first && at < last) newest = Math.max(newest, leaf.newest);
+      else {
+        const end = high === undefined ? leaf.keys.length : lowerBound(leaf.keys, high);
+        for (let slot = lowerBound(leaf.keys, low); slot < end; slot++)
+          newest = Math.max(newest, leaf.entries[slot]!.main);
+      }
+    }
+    return newest;
   }
 
   /** The space that the keys in [low, high) take. Visits only the keys of the first and the last leaf. */
@@ -120,10 +142,21 @@ export class KeyIndex {
    * Visits the keys in [low, high) in order until `visit` returns false. `visit` must not change the index.
    */
   walk(low: string, high: string | undefined, visit: (key: string, entry: KeyEntry) => boolean): void {
+    this.walkChanged(low, high, -1, visit);
+  }
+
+  /** Like {@link walk}, but skips leaves in which nothing was written after the revision `since`. */
+  walkChanged(
+    low: string,
+    high: string | undefined,
+    since: number,
+    visit: (key: string, entry: KeyEntry) => boolean,
+  ): void {
     const last = this.#lastLeafOf(low, high);
     let at = this.#leafOf(low);
     for (let slot = lowerBound(this.#leaves[at]!.keys, low); at <= last; at++, slot = 0) {
-      const { keys, entries } = this.#leaves[at]!;
+      const { keys, entries, newest } = this.#leaves[at]!;
+      if (newest <= since) continue;
       const end = at === last && high !== undefined ? lowerBound(keys, high) : keys.length;
       for (; slot < end; slot++) if (!visit(keys[slot]!, entries[slot]!)) return;
     }
@@ -192,7 +225,10 @@ export class KeyIndex {
       keys: leaf.keys.splice(cut),
       entries: leaf.entries.splice(cut),
       usage: new Usage(),
+      newest: 0,
     };
+    for (const half of [leaf, right])
+      half.newest = half.entries.reduce((newest, { main }) => Math.max(newest, main), 0);
     for (const entry of right.entries) {
       leaf.usage.count(entry, -1);
       right.usage.count(entry, 1);

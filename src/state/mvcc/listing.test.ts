@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { openStateDatabase } from "../../storage/sqlite";
 import { StateMachine } from "../state-machine";
 import { compact, put, remove } from "../testing";
-import { type ListedRow, type ListingQuery, listedCountMax, prefixEndOf } from "./listing";
+import { type ListedRow, type ListingQuery, prefixEndOf } from "./listing";
 
 function opened(): StateMachine {
   return StateMachine.open(openStateDatabase(":memory:"));
@@ -52,14 +52,10 @@ interface Known {
 }
 
 /** The expected rows, found by checking every key. */
-function expected(
-  keys: ReadonlyMap<string, Known>,
-  { prefix, delimiter, contains }: ListingQuery,
-): ListedRow[] {
+function expected(keys: ReadonlyMap<string, Known>, { prefix, delimiter }: ListingQuery): ListedRow[] {
   const rows: ListedRow[] = [];
   for (const key of [...keys.keys()].sort()) {
     if (!key.startsWith(prefix)) continue;
-    if (contains !== undefined && !key.slice(prefix.length).includes(contains)) continue;
     const end = delimiter === undefined ? -1 : key.indexOf(delimiter, prefix.length);
     if (end === -1) {
       const { create, mod, version, value } = keys.get(key)!;
@@ -96,12 +92,11 @@ test("pages of lists hold what looking at every key finds, at every revision", (
       fc.record({
         prefix: fc.oneof(fc.constant(""), key),
         delimiter: fc.constantFrom(undefined, "/", "b", "//", "\xff"),
-        contains: fc.constantFrom(undefined, undefined, "a", "/a"),
         rowsMax: fc.integer({ min: 1, max: 5 }),
       }),
       fc.integer({ min: 1, max: 6 }),
       fc.nat(),
-      (steps, asked, visits, pick) => {
+      (steps, query, visits, pick) => {
         const state = opened();
         const pasts = new Map<number, ReadonlyMap<string, Known>>([[state.revision, new Map()]]);
         let keys = new Map<string, Known>();
@@ -124,7 +119,6 @@ test("pages of lists hold what looking at every key finds, at every revision", (
           }
           pasts.set(state.revision, keys);
         }
-        const query = asked.delimiter === undefined ? asked : { ...asked, contains: undefined };
         const revisions = [...pasts.keys()];
         const revision = revisions[pick % revisions.length]!;
         expect(pages(state, query, revision, visits)).toEqual(expected(pasts.get(revision)!, query));
@@ -148,7 +142,7 @@ test("a level of the tree costs its children, not the keys below them", () => {
   expect(done).toBe(true);
   expect(rows.length).toBe(20);
   expect(rows[0]).toEqual({ kind: "prefix", prefix: "f00/", keys: 300, more: false });
-  expect(rows[3]).toEqual({ kind: "prefix", prefix: "f03/", keys: listedCountMax, more: true });
+  expect(rows[3]).toEqual({ kind: "prefix", prefix: "f03/", keys: 1_400, more: false });
   expect(visited).toBeLessThan(100);
 });
 

@@ -1,6 +1,6 @@
 /**
- * Lists keys without their values: one level of the tree that a delimiter defines, all keys in order, or the
- * keys that contain some text. Works in slices at a pinned revision. Keys below a listed prefix are skipped.
+ * Lists keys without their values: one level of the tree that a delimiter defines, or all keys in order.
+ * Works in slices at a pinned revision. Keys below a listed prefix are skipped.
  */
 import { fromBinaryString } from "../../bytes";
 import type { Revision } from "../../ids";
@@ -8,13 +8,12 @@ import type { KeyEntry } from "./key-entry";
 import { encodeRecord, parseRecord } from "./record";
 import type { MvccStore } from "./store";
 
-/** Keys below a prefix are counted up to this number. */
-export const listedCountMax = 1_000;
 /**
  * How many keys may be visited to count those below one prefix at an old revision. For the newest revision
  * the index knows the count.
  */
-const countVisitsMax = 2_000;
+const countVisitsMax = 4_000;
+const joinedLevelsMax = 8;
 /**
  * Bytes of old records after which a slice ends. They must be read, because only they have the size of an old
  * value.
@@ -29,8 +28,8 @@ export interface ListingQuery {
    * all keys.
    */
   readonly delimiter?: string | undefined;
-  /** Lists only keys with this text after the prefix. Cannot be used with a delimiter. */
-  readonly contains?: string | undefined;
+  /** Whether a group that has nothing but one other group is listed as that one. */
+  readonly joins?: boolean;
   /** Starts with the first row that is not before this key. */
   readonly from?: string | undefined;
   readonly rowsMax: number;
@@ -118,12 +117,12 @@ export class ListingRun {
       if (found.key === undefined) continue;
       const child = this.#childOf(found.key);
       if (child === undefined) {
-        const row = this.#row(found.key, found.entry!);
+        const row = listedKey(this.store, found.key, found.entry!, this.at);
         if (found.entry!.main > this.at) bytes += row.valueBytes;
         rows.push(row);
         this.#from = `${found.key}\0`;
       } else {
-        const counted = this.#count(child);
+        const counted = this.#group(child, found.key);
         visited += counted.visited;
         rows.push(counted.row);
         const end = prefixEndOf(child);
@@ -145,17 +144,14 @@ export class ListingRun {
   /** Finds the next key that belongs in the list. The next search continues after the keys that do not. */
   #seek(visitsMax: number): { key?: string; entry?: KeyEntry; visited: number } {
     const { index, writingRevision } = this.store;
-    const { prefix, contains } = this.query;
+
     let visited = 0;
     let found: { key: string; entry: KeyEntry } | undefined;
     let last = "";
     let cut = false;
     const visit = (key: string, entry: KeyEntry): boolean => {
       visited++;
-      if (
-        entry.sequenceAt(this.at) > 0 &&
-        (contains === undefined || key.includes(contains, prefix.length))
-      ) {
+      if (entry.sequenceAt(this.at) > 0) {
         found = { key, entry };
         return false;
       }
@@ -172,56 +168,66 @@ export class ListingRun {
   }
 
   /** The longer prefix under which a key is grouped. Undefined when the key is listed itself. */
-  #childOf(key: string): string | undefined {
-    const { prefix, delimiter } = this.query;
+  #childOf(key: string, prefix = this.query.prefix): string | undefined {
+    const { delimiter } = this.query;
     if (delimiter === undefined) return undefined;
     const at = key.indexOf(delimiter, prefix.length);
     return at === -1 ? undefined : key.slice(0, at + delimiter.length);
   }
 
-  #count(prefix: string): { readonly row: ListedPrefix; readonly visited: number } {
-    const { index, writingRevision } = this.store;
-    const high = prefixEndOf(prefix);
-    if (this.at >= writingRevision) {
-      const keys = index.countLive(prefix, high);
-      const row: ListedPrefix = {
-        kind: "prefix",
-        prefix,
-        keys: Math.min(keys, listedCountMax),
-        more: keys > listedCountMax,
-      };
-      return { row, visited: 1 };
+  #group(prefix: string, firstKey: string): Counted {
+    let { row, visited } = this.#count(prefix);
+    for (let joined = 0; this.query.joins === true && !row.more && joined < joinedLevelsMax; joined++) {
+      const longer = this.#childOf(firstKey, row.prefix);
+      if (longer === undefined) break;
+      const inner = this.#count(longer);
+      visited += inner.visited;
+      if (inner.row.more || inner.row.keys < row.keys) break;
+      row = inner.row;
     }
-    let keys = 0;
-    let visited = 0;
-    let more = false;
-    index.walk(prefix, high, (_key, entry) => {
-      if (entry.sequenceAt(this.at) > 0) keys++;
-      more = keys > listedCountMax || ++visited >= countVisitsMax;
-      return !more;
-    });
-    return { row: { kind: "prefix", prefix, keys: Math.min(keys, listedCountMax), more }, visited };
+    return { row, visited };
   }
 
-  #row(key: string, entry: KeyEntry): ListedKey {
-    const { rows } = this.store;
-    const sequence = entry.sequenceAt(this.at);
-    if (entry.main > this.at) {
-      const { create, mod, version, lease, valueStart, valueEnd } = parseRecord(rows.read(sequence));
-      return { kind: "key", key, create, mod, version, lease, valueBytes: valueEnd - valueStart };
-    }
-    const { main, create, version, lease } = entry;
-    const bare = encodeRecord(fromBinaryString(key), create, main, version, noBytes, lease?.encodedId);
-    return {
-      kind: "key",
-      key,
-      create,
-      mod: main,
-      version,
-      lease: lease?.id ?? 0n,
-      valueBytes: valueLength(rows.recordBytes(sequence) - bare.length),
-    };
+  /** Takes the count of now, and corrects it by the keys that were written since the listed revision. */
+  #count(prefix: string): Counted {
+    const { index } = this.store;
+    const high = prefixEndOf(prefix);
+    let correction = 0;
+    let visited = 1;
+    let cut: string | undefined;
+    index.walkChanged(prefix, high, this.at, (key, entry) => {
+      if (++visited > countVisitsMax) cut = key;
+      else correction += Number(entry.sequenceAt(this.at) > 0) - Number(entry.live);
+      return cut === undefined;
+    });
+    const keys = index.countLive(prefix, cut ?? high) + correction;
+    return { row: { kind: "prefix", prefix, keys, more: cut !== undefined }, visited };
   }
+}
+
+interface Counted {
+  readonly row: ListedPrefix;
+  readonly visited: number;
+}
+
+/** A key as it was at a revision at which it existed. */
+export function listedKey({ rows }: MvccStore, key: string, entry: KeyEntry, at: Revision): ListedKey {
+  const sequence = entry.sequenceAt(at);
+  if (entry.main > at) {
+    const { create, mod, version, lease, valueStart, valueEnd } = parseRecord(rows.read(sequence));
+    return { kind: "key", key, create, mod, version, lease, valueBytes: valueEnd - valueStart };
+  }
+  const { main, create, version, lease } = entry;
+  const bare = encodeRecord(fromBinaryString(key), create, main, version, noBytes, lease?.encodedId);
+  return {
+    kind: "key",
+    key,
+    create,
+    mod: main,
+    version,
+    lease: lease?.id ?? 0n,
+    valueBytes: valueLength(entry.bytes - bare.length),
+  };
 }
 
 const noBytes = new Uint8Array(0);

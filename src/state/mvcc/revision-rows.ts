@@ -36,7 +36,6 @@ export class RevisionRows {
   readonly #pageBytes: Statement;
   readonly #next: Statement;
   readonly #mains: Statement;
-  readonly #length: Statement;
   readonly #remove: Statement;
 
   constructor(journal: Journal) {
@@ -58,7 +57,6 @@ export class RevisionRows {
     this.#mains = database.prepare(
       "SELECT main FROM revisions WHERE sequence >= ?1 ORDER BY sequence LIMIT ?2",
     );
-    this.#length = database.prepare("SELECT length(record) FROM revisions WHERE sequence = ?1");
     this.#remove = database.prepare(
       "DELETE FROM revisions WHERE sequence = ?1 RETURNING checksum, length(record)",
     );
@@ -149,17 +147,6 @@ export class RevisionRows {
     }
     for (; at < missing.length; at++) records[missing[at]!] = this.read(sequences[missing[at]!]!);
     return records;
-  }
-
-  /** Size in bytes of the record of an indexed row, found without reading a large record. */
-  recordBytes(sequence: number): number {
-    const cached = this.#cache.get(sequence);
-    if (cached !== undefined) return cached.length;
-    this.#journal.read();
-    const row = this.#length.values(sequence)[0] as [number] | undefined;
-    const bytes = row?.[0] ?? this.#journal.lost?.row(sequence)?.[4].length;
-    if (bytes === undefined) throw new DamagedStateError(`row ${sequence} is missing`);
-    return bytes - sealOverheadBytes;
   }
 
   /**

@@ -3,11 +3,20 @@ import type { Action, Page } from "../../page";
 import { deleteKeyPage, deleteKeys, deleteKeysPage } from "./delete";
 import { editKey, newKey, previewValue, reviseValue, saveValue } from "./edit";
 import { exportKeys } from "./export";
-import { copyKeysPage, importKeysPage, previewCopy, previewImport, writeKeys } from "./import";
+import { importKeysPage, previewImport } from "./import";
 import { cancelJob, jobPage } from "../job";
 import { keyHistory, restoreKey } from "./history";
 import { keyPage, keyValue } from "./key";
-import { keys } from "./keys";
+import { keys, selectedKeysPage } from "./keys";
+import { comparePage, previewUndo } from "./compare";
+import { copyActions, copyPages } from "./copy";
+import { stampPage } from "./following";
+import { leaseActions, leasePages } from "./leases";
+import { locksPage } from "./locks";
+import { palettePlaces } from "./palette";
+import { txnActions, txnPage } from "./txn";
+import { watchPage } from "./watch";
+import { writeKeys } from "./write";
 
 export const keyPages: readonly Page[] = [
   keys,
@@ -21,7 +30,15 @@ export const keyPages: readonly Page[] = [
   deleteKeyPage,
   exportKeys,
   importKeysPage,
-  copyKeysPage,
+  ...copyPages,
+  selectedKeysPage,
+  stampPage,
+  comparePage,
+  watchPage,
+  ...leasePages,
+  locksPage,
+  txnPage,
+  palettePlaces,
   jobPage,
 ];
 
@@ -31,7 +48,10 @@ export const keyActions: readonly Action[] = [
   saveValue,
   deleteKeys,
   previewImport,
-  previewCopy,
+  ...copyActions,
+  previewUndo,
+  ...leaseActions,
+  ...txnActions,
   writeKeys,
   cancelJob,
 ];

@@ -9,7 +9,6 @@ import { Time } from "../../components/values";
 import type { Html } from "../../html";
 import type { PageRequest } from "../../page";
 import { address } from "../../query";
-import { countOf } from "../../text";
 
 const writesOff = "This shows the past. Return to now to write.";
 
@@ -40,7 +39,11 @@ export function PastBanner({
   readonly revision: number;
   /** The newest revision of the store. */
   readonly now: number;
-  readonly href: (at: { readonly rev?: number; readonly time?: string }) => string;
+  readonly href: (at: {
+    readonly rev?: number;
+    readonly time?: string;
+    readonly step?: "before" | "after";
+  }) => string;
 }): Html {
   const { services, nowMs } = request;
   const timeMs = services.history.timeOf(BigInt(revision), request.call);
@@ -52,21 +55,23 @@ export function PastBanner({
     <div class="past" role="status">
       <Icon name="history" />
       <p>
-        <strong>Revision {countOf(revision)}</strong>
+        <strong>Revision {revision}</strong>
         {timeMs !== undefined && (
           <>
             {", "}
             <Time atMs={timeMs} nowMs={nowMs} />
           </>
         )}
-        . Now it is {countOf(now)}. Writes are off.
+        . Now it is {now}. Writes are off.
       </p>
       <nav aria-label="Other moments">
         {earlier.map(({ text, ms }) => (
           <a href={href({ time: new Date(timeMs! - ms).toISOString() })}>{`${text} earlier`}</a>
         ))}
-        {revision - 1 >= Math.max(1, compacted) && <a href={href({ rev: revision - 1 })}>Revision before</a>}
-        {revision < now && <a href={href({ rev: revision + 1 })}>Revision after</a>}
+        {revision - 1 >= Math.max(1, compacted) && (
+          <a href={href({ rev: revision, step: "before" })}>Previous change</a>
+        )}
+        {revision < now && <a href={href({ rev: revision, step: "after" })}>Next change</a>}
         <a class="button secondary" href={href({})}>
           Return to now
         </a>
@@ -86,7 +91,7 @@ export function StaleNotice({ request }: { readonly request: PageRequest }): Htm
         Reading goes on, writing waits for a leader.
       </p>
       <p>
-        <a href={request.target}>Load anew</a> · <a href={address("/ui/")}>How the cluster is</a>
+        <a href={request.target}>Reload</a> · <a href={address("/ui/")}>How the cluster is</a>
       </p>
     </NoticeBox>
   );

@@ -2,9 +2,10 @@
  * Writes many keys in transactions of limited size. A key is only written if nobody
  * has changed it in the meantime.
  */
-import type { Compare, RequestOp } from "../../../proto/gen/etcd/rpc_pb";
+import { create } from "@bufbuild/protobuf";
+import { type TxnRequest, TxnRequestSchema } from "../../../proto/gen/etcd/rpc_pb";
 import type { StoreAccess } from "../../page";
-import { guarded, putOp, unchanged } from "./store";
+import { deleteOp, oneKey, putOp, unchanged } from "./store";
 
 /** Well below the smallest request limits that a server may have. */
 const batchKeysMax = 64;
@@ -13,8 +14,35 @@ const batchBytesMax = 512 * 1024;
 /** A key to write. `base` is the mod revision it had when the write was planned, or 0 if it did not exist. */
 export interface Write {
   readonly key: Uint8Array;
-  readonly value: Uint8Array;
+  /** Undefined deletes the key. */
+  readonly value: Uint8Array | undefined;
   readonly base: bigint;
+  readonly lease?: bigint;
+  /** For a rename: the key that is deleted in the same step, and its mod revision. */
+  readonly source?: { readonly key: Uint8Array; readonly base: bigint };
+}
+
+/** The writes with each rename as a put and a deletion. */
+export function singleWrites(writes: readonly Write[]): Write[] {
+  return writes.flatMap((write) =>
+    write.source === undefined ? [write] : [write, { ...write.source, value: undefined }],
+  );
+}
+
+/** A transaction that makes all writes if none of their keys has changed. */
+export function txnOf(writes: readonly Write[]): TxnRequest {
+  const all = singleWrites(writes);
+  return create(TxnRequestSchema, {
+    compare: all.map(({ key, base }) => unchanged(key, base)),
+    success: all.map(({ key, value, lease }) =>
+      value === undefined ? deleteOp(oneKey(key)) : putOp(key, value, false, lease),
+    ),
+  });
+}
+
+/** An upper limit of what a write adds to a transaction. */
+export function sizeOf({ key, value, source }: Write): number {
+  return 2 * (key.length + (source?.key.length ?? 0)) + (value?.length ?? 0) + 128;
 }
 
 interface BatchResult {
@@ -40,7 +68,7 @@ export class BatchWriter {
   }
 
   async add(write: Write): Promise<void> {
-    const bytes = write.key.length + write.value.length;
+    const bytes = sizeOf(write);
     if (this.#waiting.length >= batchKeysMax || this.#bytes + bytes > batchBytesMax) await this.flush();
     this.#waiting.push(write);
     this.#bytes += bytes;
@@ -56,9 +84,8 @@ export class BatchWriter {
   }
 
   async #put(batch: readonly Write[]): Promise<boolean> {
-    const compares: Compare[] = batch.map(({ key, base }) => unchanged(key, base));
-    const puts: RequestOp[] = batch.map(({ key, value }) => putOp(key, value));
-    const { succeeded } = await guarded(this.access, compares, puts);
+    const { services, call } = this.access;
+    const { succeeded } = (await services.browser.writeInOneStep(txnOf(batch), call)).response;
     if (succeeded) this.#written += batch.length;
     return succeeded;
   }

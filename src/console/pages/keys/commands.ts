@@ -1,12 +1,13 @@
 /** curl and etcdctl commands that do the same as a page. */
 import { isUtf8 } from "node:buffer";
-import { byteField } from "../../../transport/http/byte-fields";
+
 import { basePath } from "../../../api/paths";
 import { type Command, shellQuoted } from "../../components/values";
 import { escapeBytes } from "../../query";
+import { confirmationOf } from "../../../service/protection";
 
 /** Quotes bytes as an argument for a shell. Undefined when they contain a NUL, which no argument can. */
-function argumentOf(bytes: Uint8Array): string | undefined {
+export function argumentOf(bytes: Uint8Array): string | undefined {
   if (bytes.includes(0)) return undefined;
   const text = Buffer.from(bytes).toString("utf8");
   // Invisible characters and invalid UTF-8 are written as escapes that bash, zsh and ksh understand.
@@ -46,6 +47,8 @@ export function etcdctl(
   ...bytes: readonly Uint8Array[]
 ): Command | undefined {
   const words = bytes.map(argumentOf);
+  // A key that begins with a dash would be taken for a flag.
+  if (!command.endsWith(" --") && bytes.some((one) => one[0] === 0x2d)) words.unshift("--");
   if (words.includes(undefined)) return undefined;
   const text = [`etcdctl --endpoints=${origin}`, command, ...words].join(" ");
   return { tool: "etcdctl", text };
@@ -63,27 +66,20 @@ export function bytesParameter(name: string, bytes: Uint8Array): string {
     : `${name}64=${Buffer.from(bytes).toString("base64url")}`;
 }
 
-/** Longer values are not written into a command. */
-const writtenBytesMax = 400;
-
-/**
- * A curl command that puts one key in a transaction with a condition. Undefined when the value is too long
- * for a command.
- */
-export function curlTxn(
-  origin: string,
-  { key, value, base }: { readonly key: Uint8Array; readonly value: Uint8Array; readonly base: bigint },
-): Command | undefined {
-  if (value.length > writtenBytesMax) return undefined;
-  const name = byteField("key", key);
-  const compare =
-    base === 0n
-      ? { ...name, target: "exists", exists: false }
-      : { ...name, target: "modRevision", number: String(base) };
-  const body = { compare: [compare], then: [{ put: { ...name, ...byteField("value", value) } }] };
+/** A curl command for a transaction in the JSON of the REST API. */
+export function curlTxn(origin: string, body: object, guards: readonly string[] = []): Command {
   const text = JSON.stringify(body).replace(
     /[\u007f-\uffff]/g,
     (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`,
   );
-  return curl(origin, "/txn", `-H 'Content-Type: application/json' -d ${shellQuoted(text)}`);
+  return curl(
+    origin,
+    "/txn",
+    `-H 'Content-Type: application/json'${confirmOption(guards)} -d ${shellQuoted(text)}`,
+  );
+}
+
+/** The option of curl that confirms protected prefixes, with a space before it. */
+export function confirmOption(guards: readonly string[]): string {
+  return guards.length === 0 ? "" : ` -H ${shellQuoted(`Keelson-Confirm: ${confirmationOf(guards)}`)}`;
 }

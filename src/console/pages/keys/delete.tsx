@@ -1,47 +1,56 @@
 /** @jsxImportSource #console */
 /**
- * Deletes keys, prefixes, or keys selected in a list. First shows what would be deleted. Then everything is
- * deleted in one transaction, or nothing.
+ * Deletes keys, prefixes, or the hits of a search. First shows what would be deleted. Then everything is
+ * deleted in one transaction, or nothing; only many hits go in batches.
  */
 import { fromBinaryString, toBinaryString } from "../../../bytes";
 import { Problem } from "../../../transport/http/problem";
-import { base64UrlDecode } from "../../../transport/http/raw-target";
+
 import { Empty, NoticeBox } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
 import { Field, Form, TextInput } from "../../components/form";
 import { Amount, Bytes, Commands } from "../../components/values";
 import type { Html } from "../../html";
-import type { Action, Outcome, Page, PageContent, PageRequest } from "../../page";
+import type { Action, Outcome, Page, PageContent, PageRequest, PostRequest } from "../../page";
 import { bytesOf, countOf, plural } from "../../text";
 import { plainLine } from "../../values/visible";
 import { StaleNotice } from "./banners";
-import { bytesParameter, commands, curl, curlKey, etcdctl } from "./commands";
-import { base64Url, keyHref, keyOf, queryBytes } from "./place";
+import { bytesParameter, commands, confirmOption, curl, curlKey, etcdctl } from "./commands";
+import { base64Url, keyHref, keyOf, prefixHref } from "./place";
 import {
   countKeys,
   deleteOp,
   getKey,
   guarded,
   kubernetesPart,
-  oneKey,
   prefixRange,
   quietSince,
-  type Range,
   unchanged,
 } from "./store";
+import { confirming } from "../../../service/protection";
+import { pacer } from "../../pacer";
+import { Query } from "../../query";
+import type { Write } from "./batch";
+import { isConfirmed, ProtectedFields, protectedIn } from "./protected-fields";
+import { changesKey, changesSelection } from "./rights";
+import {
+  hitsOf,
+  rangesOf,
+  type Selection,
+  selectionOf,
+  selectionQuery,
+  selectionText,
+  type Targets,
+  targetsOf,
+} from "./selection";
+import { carryOut } from "./write";
 
 /** At most this many keys can be deleted at once, because other requests wait for the deletion. */
 const deletedKeysMax = 100_000;
-const targetsMax = 100;
+
 const shownKeys = 10;
 /** To delete more keys than this, their number must be typed as a confirmation. */
 const typedAbove = 10;
-
-/** What to delete: single keys, and all keys with a prefix. */
-interface Targets {
-  readonly keys: readonly Uint8Array[];
-  readonly prefixes: readonly Uint8Array[];
-}
 
 interface Plan {
   readonly targets: Targets;
@@ -50,21 +59,39 @@ interface Plan {
   readonly count: number;
   readonly first: readonly { readonly key: Uint8Array; readonly valueBytes: number }[];
   readonly fresh: boolean;
+  /** The protected prefixes from which keys would go. */
+  readonly guards: readonly string[];
+  /** Set for the hits of a search. `targets` is then empty. */
+  readonly hits?: Selection;
 }
 
-function rangesOf({ keys, prefixes }: Targets): Range[] {
-  return [...keys.map(oneKey), ...prefixes.map(prefixRange)];
+async function planOfHits(request: PageRequest, hits: Selection, seen?: number): Promise<Plan> {
+  const { services, call } = request;
+  const fresh = await services.browser.confirm(call);
+  const revision = seen ?? services.store.revision;
+  const found = await hitsOf(request, hits, revision);
+  const first = found.items.slice(0, shownKeys).map(({ key }) => ({
+    key: fromBinaryString(key),
+    valueBytes: services.browser.scans.row(key, revision, call).valueBytes,
+  }));
+  const guards: string[] = [];
+  for (const guard of protectedIn(request, [prefixRange(hits.prefix)])) {
+    const prefix = guard.length > hits.prefix.length ? fromBinaryString(guard) : hits.prefix;
+    if ((await hitsOf(request, { ...hits, prefix }, revision)).hits > 0) guards.push(guard);
+  }
+  return { targets: { keys: [], prefixes: [] }, hits, revision, count: found.hits, first, fresh, guards };
 }
 
-/** Removes keys and prefixes that another prefix covers, because a transaction may not delete a key twice. */
-function disjoint({ keys, prefixes }: Targets): Targets {
-  const texts = [...new Set(prefixes.map(toBinaryString))];
-  const kept = texts.filter((one) => !texts.some((other) => other !== one && one.startsWith(other)));
-  const single = [...new Set(keys.map(toBinaryString))];
-  return {
-    keys: single.filter((key) => !kept.some((prefix) => key.startsWith(prefix))).map(fromBinaryString),
-    prefixes: kept.map(fromBinaryString),
-  };
+/** Deletes the hits that the preview has counted, and no key that has become one since. */
+async function deleteHits(request: PageRequest, hits: Selection, revision: number): Promise<Outcome> {
+  const writes: Write[] = [];
+  const pace = pacer();
+  for (const { key } of (await hitsOf(request, hits, revision, deletedKeysMax)).items) {
+    await pace();
+    const { mod } = request.services.browser.scans.row(key, revision, request.call);
+    writes.push({ key: fromBinaryString(key), value: undefined, base: BigInt(mod) });
+  }
+  return carryOut(request, { writes, done: `deleted (${selectionText(hits)})`, to: prefixHref(hits.prefix) });
 }
 
 async function planOf(request: PageRequest, targets: Targets): Promise<Plan> {
@@ -91,7 +118,14 @@ async function planOf(request: PageRequest, targets: Targets): Promise<Plan> {
       if (row.kind === "key") first.push({ key: fromBinaryString(row.key), valueBytes: row.valueBytes });
     }
   }
-  return { targets, revision, count, first: first.slice(0, shownKeys), fresh };
+  return {
+    targets,
+    revision,
+    count,
+    first: first.slice(0, shownKeys),
+    fresh,
+    guards: protectedIn(request, rangesOf(targets)),
+  };
 }
 
 function backHref({ keys, prefixes }: Targets): string {
@@ -102,7 +136,7 @@ function backHref({ keys, prefixes }: Targets): string {
 function planContent(
   request: PageRequest,
   plan: Plan,
-  problem?: { text: string; moved: boolean },
+  problem?: { text: string | undefined; moved: boolean },
 ): PageContent {
   const { targets, count, revision, first, fresh } = plan;
   const all = targets.prefixes.some((prefix) => prefix.length === 0);
@@ -112,7 +146,9 @@ function planContent(
       : all
         ? "all keys"
         : plural(count, "key");
-  const registry = [...targets.keys, ...targets.prefixes].some((one) => kubernetesPart(one) !== undefined);
+  const registry = [...first.map(({ key }) => key), ...targets.prefixes].some(
+    (one) => kubernetesPart(one) !== undefined,
+  );
   const tooMany = count > deletedKeysMax;
   return {
     title: `Delete ${what}?`,
@@ -145,14 +181,13 @@ function planContent(
                 tone="warn"
                 title={`One deletion from here takes at most ${countOf(deletedKeysMax)} keys`}
               >
-                <p>
-                  It happens in one step, and other writes wait for it. Go level by level, or use the command
-                  below.
-                </p>
+                <p>It happens in one step, and other writes wait for it. Go level by level.</p>
               </NoticeBox>
             ) : (
               <p class="lead">
-                {`${plural(count, "key")} ${count === 1 ? "goes" : "go"}, in one step, as of revision ${countOf(revision)}. If any of them is written before that, nothing is deleted. History keeps the values until it is compacted.`}
+                {plan.hits !== undefined
+                  ? `Only the ${selectionText(plan.hits)} go, as of revision ${revision}. None is deleted that is written before you confirm. History keeps the values until it is compacted.`
+                  : `${plural(count, "key")} ${count === 1 ? "goes" : "go"}, in one step, as of revision ${revision}. If any of them is written before that, nothing is deleted. History keeps the values until it is compacted.`}
               </p>
             )}
             {targets.prefixes.length > 0 && !all && (
@@ -186,9 +221,7 @@ function planContent(
                 problem={problem?.moved === false ? problem.text : undefined}
               />
             )}
-            <div class="section">
-              <Commands of={deleteCommands(request, targets)} />
-            </div>
+            <div class="section">{!tooMany && <Commands of={deleteCommands(request, plan)} />}</div>
           </>
         )}
       </>
@@ -216,6 +249,8 @@ function Confirm({
       ))}
       <input type="hidden" name="revision" value={revision} />
       <input type="hidden" name="count" value={count} />
+      {plan.hits !== undefined && <input type="hidden" name="hits" value={selectionQuery(plan.hits)} />}
+      <ProtectedFields request={request} prefixes={plan.guards} />
       {count > typedAbove && (
         <Field
           label="How many keys go?"
@@ -226,6 +261,7 @@ function Confirm({
           <TextInput
             id="typed"
             name="typed"
+            value={(request as Partial<PostRequest>).form?.text("typed")}
             width={12}
             required
             autocomplete="off"
@@ -245,53 +281,52 @@ function Confirm({
   );
 }
 
-function deleteCommands(request: PageRequest, { keys, prefixes }: Targets): ReturnType<typeof commands> {
-  const [key] = keys;
-  const [prefix] = prefixes;
-  if (prefix !== undefined) {
-    const query = prefix.length === 0 ? "all=true" : bytesParameter("prefix", prefix);
-    return commands(
-      curl(request.origin, `/keys?${query}`, "-X DELETE"),
-      etcdctl(request.origin, "del --prefix", prefix),
-    );
-  }
-  return key === undefined
-    ? []
-    : commands(curlKey(request.origin, key, "-X DELETE"), etcdctl(request.origin, "del", key));
-}
-
-function decoded(all: readonly (Uint8Array | string)[]): Uint8Array[] {
-  if (all.length > targetsMax)
-    throw new Problem("unprocessable", `At most ${targetsMax} can be chosen at once.`);
-  return all.map((coded) => {
-    const bytes = base64UrlDecode(typeof coded === "string" ? coded : Buffer.from(coded).toString("latin1"));
-    if (bytes === undefined) throw new Problem("bad-base64", "A key or prefix is not base64url.");
-    return bytes;
-  });
+/** A line for each key and prefix. etcdctl cannot confirm a protected prefix. */
+function deleteCommands(
+  { origin }: PageRequest,
+  { targets: { keys, prefixes }, guards }: Plan,
+): ReturnType<typeof commands> {
+  const method = `-X DELETE${confirmOption(guards)}`;
+  const byCurl = [
+    ...prefixes.map((prefix) =>
+      curl(origin, `/keys?${prefix.length === 0 ? "all=true" : bytesParameter("prefix", prefix)}`, method),
+    ),
+    ...keys.map((key) => curlKey(origin, key, "-X DELETE")),
+  ];
+  const byEtcdctl = commands(
+    ...prefixes.map((prefix) => etcdctl(origin, "del --prefix", prefix)),
+    ...keys.map((key) => etcdctl(origin, "del", key)),
+  );
+  return (guards.length === 0 && byEtcdctl.length === byCurl.length ? [byCurl, byEtcdctl] : [byCurl])
+    .filter(({ length }) => length > 0)
+    .map((lines) => ({ tool: lines[0]!.tool, text: lines.map(({ text }) => text).join("\n") }));
 }
 
 export const deleteKeysPage: Page = {
   path: "/keys/delete",
   section: "keys",
   permission: "read",
+  allows: changesSelection,
   async render(request): Promise<PageContent> {
     const { query } = request;
-    const keys = decoded(query.allBytes("k64"));
-    const plain = query.has("prefix64") ? undefined : queryBytes(query, "prefix");
-    const prefixes = plain === undefined ? decoded(query.allBytes("prefix64")) : [plain];
+    const selection = selectionOf(query);
+    if (selection.search !== undefined) return planContent(request, await planOfHits(request, selection));
+    const { keys, prefixes } = query.has("prefix")
+      ? { keys: [], prefixes: [selection.prefix] }
+      : targetsOf(query);
     if (keys.length + prefixes.length === 0) {
       return {
         title: "Delete keys",
         trail: [{ text: "Keys", href: "/ui/keys" }],
         body: (
-          <Empty title="Nothing was chosen">
+          <Empty title="Nothing is selected">
             <p>Tick keys or prefixes in the list first.</p>
             <LinkButton href="/ui/keys">Back to the keys</LinkButton>
           </Empty>
         ),
       };
     }
-    return planContent(request, await planOf(request, disjoint({ keys, prefixes })));
+    return planContent(request, await planOf(request, { keys, prefixes }));
   },
 };
 
@@ -299,6 +334,7 @@ export const deleteKeyPage: Page = {
   path: "/key/delete",
   section: "keys",
   permission: "read",
+  allows: changesKey,
   async render(request): Promise<PageContent> {
     return planContent(request, await planOf(request, { keys: [keyOf(request.query)], prefixes: [] }));
   },
@@ -310,19 +346,21 @@ export const deleteKeys: Action = {
   permission: "write",
   async run(request): Promise<Outcome> {
     const { form } = request;
-    const targets = disjoint({ keys: decoded(form.all("k64")), prefixes: decoded(form.all("prefix64")) });
+    const targets = targetsOf(form);
+    const hits = form.text("hits") === undefined ? undefined : selectionOf(new Query(form.text("hits")!));
     const revision = form.text("revision") ?? "";
     const count = Number(form.text("count"));
     if (!/^\d{1,15}$/.test(revision) || !Number.isSafeInteger(count)) {
       throw new Problem("bad-body", "The form does not say what was seen.");
     }
     const typed = (form.text("typed") ?? "").replace(/\s/g, "");
-    if (count > typedAbove && typed !== String(count)) {
-      const text = `This is not ${count}: nothing was deleted.`;
-      return {
-        kind: "page",
-        content: planContent(request, await planOf(request, targets), { text, moved: false }),
-      };
+    const plan = await (hits === undefined
+      ? planOf(request, targets)
+      : planOfHits(request, hits, Number(revision)));
+    const isMistyped = count > typedAbove && typed !== String(count);
+    if (isMistyped || !isConfirmed(form, plan.guards)) {
+      const text = isMistyped ? `This is not ${count}: nothing was deleted.` : undefined;
+      return { kind: "page", content: planContent(request, plan, { text, moved: false }) };
     }
     const moved = async (): Promise<Outcome> => {
       const text = "Look again at what would go, and decide anew.";
@@ -331,10 +369,11 @@ export const deleteKeys: Action = {
         content: planContent(request, await planOf(request, targets), { text, moved: true }),
       };
     };
-    const plan = await planOf(request, targets);
+
     if (plan.count > deletedKeysMax)
       throw new Problem("unprocessable", "These are too many keys for one step.");
     if (plan.count > count) return moved();
+    if (hits !== undefined) return deleteHits(request, hits, plan.revision);
     const ranges = rangesOf(targets);
     const compares = [
       ...(await Promise.all(
@@ -349,7 +388,7 @@ export const deleteKeys: Action = {
     ];
     if (compares.includes(undefined)) return moved();
     const answer = await guarded(
-      request,
+      { services: request.services, call: confirming(request.call, plan.guards) },
       compares.filter((compare) => compare !== undefined),
       ranges.map(deleteOp),
     );
@@ -358,14 +397,17 @@ export const deleteKeys: Action = {
     for (const { response } of answer.responses) {
       if (response.case === "responseDeleteRange") deleted += response.value.deleted;
     }
+    const same = deleteCommands(request, plan);
+    const names = [...targets.prefixes, ...targets.keys].map((one) => plainLine(one, 80) || "all keys");
     return {
       kind: "done",
       to: "/ui/keys",
       notice: {
         tone: "ok",
-        text: `${plural(Number(deleted), "key")} deleted at revision ${countOf(answer.header?.revision ?? 0n)}`,
-        body: <Commands of={deleteCommands(request, targets)} />,
+        text: `${plural(Number(deleted), "key")} deleted at revision ${answer.header?.revision ?? 0n}: ${names.slice(0, 3).join(", ")}${names.length > 3 ? ", …" : ""}`,
+        body: <Commands of={same} />,
       },
+      command: same.at(-1)?.text ?? "",
     };
   },
 };

@@ -24,6 +24,12 @@ import { commands, curlKey, etcdctl } from "./commands";
 import { titleOf, trailOf } from "./key";
 import { base64Url, formBytes, keyHref, keyOf, parameter, queryBytes } from "./place";
 import { getKey, guarded, kubernetesPart, putOp, unchanged } from "./store";
+import { create } from "@bufbuild/protobuf";
+import { isRefusal } from "../../../errors";
+import { PutRequestSchema } from "../../../proto/gen/etcd/rpc_pb";
+import { Watchers } from "../../components/watchers";
+import { changesKey, writesSome } from "./rights";
+import { scriptOf } from "./write";
 
 /** Enough for a value of 1 MiB in base64, or as text in which every byte is escaped. */
 const formBytesMax = 8 * 1024 * 1024;
@@ -55,6 +61,7 @@ export const editKey: Page = {
   path: "/key/edit",
   section: "keys",
   permission: "read",
+  allows: changesKey,
   async render(request): Promise<PageContent> {
     const { services, query } = request;
     const key = keyOf(query);
@@ -107,7 +114,7 @@ function editContent(
             <Target keyBytes={key} base={base} />
             <input type="hidden" name="line-ends" value={shown.lineEnds} />
             <Field label="Value" for="value" help={lineEndsHelp(shown.lineEnds)}>
-              <TextArea id="value" name="value" value={shown.text} rows={rowsFor(shown.text)} />
+              <TextArea id="value" name="value" value={shown.text} rows={rowsFor(shown.text)} autofocus />
             </Field>
             <KeepLease kv={kv} />
             <div class="actions">
@@ -115,6 +122,7 @@ function editContent(
               <LinkButton href={keyHref(key)} kind="quiet">
                 Cancel
               </LinkButton>
+              <kbd class="needs-script wide-only">Ctrl Enter</kbd>
             </div>
           </Form>
         ) : (
@@ -195,6 +203,7 @@ export const newKey: Page = {
   path: "/key/new",
   section: "keys",
   permission: "read",
+  allows: writesSome,
   render: (request) => newContent(request, queryBytes(request.query, "prefix") ?? new Uint8Array(0)),
 };
 
@@ -277,9 +286,17 @@ export const previewValue: Action = {
   bodyBytesMax: formBytesMax,
   async run(request): Promise<Outcome> {
     const { form, services } = request;
-    if (form.text("new") !== undefined && (form.bytes("key")?.length ?? 0) === 0) {
+    const typed = form.bytes("key") ?? new Uint8Array(0);
+    if (
+      form.text("new") !== undefined &&
+      !(typed.length > 0 && request.may.read(typed) && request.may.write(typed))
+    ) {
       const value = form.text("value")?.replaceAll("\r\n", "\n") ?? "";
-      const wrong = { problem: "A key has at least one byte.", key: "", value };
+      const wrong = {
+        problem: typed.length === 0 ? "A key has at least one byte." : "Your roles do not permit this key.",
+        key: form.text("key") ?? "",
+        value,
+      };
       return { kind: "page", content: newContent(request, new Uint8Array(0), wrong) };
     }
     const draft = draftOf(request);
@@ -289,7 +306,7 @@ export const previewValue: Action = {
       // Somebody has changed the key while the form was open.
       return { kind: "page", content: await conflictContent(request, draft, kv) };
     }
-    return { kind: "page", content: previewContent(request, draft, kv) };
+    return { kind: "page", content: await previewContent(request, draft, kv) };
   },
 };
 
@@ -315,7 +332,11 @@ function DraftFields({ draft, base }: { readonly draft: Draft; readonly base: bi
   );
 }
 
-function previewContent(request: PageRequest, draft: Draft, kv: KeyValue | undefined): PageContent {
+async function previewContent(
+  request: PageRequest,
+  draft: Draft,
+  kv: KeyValue | undefined,
+): Promise<PageContent> {
   const name = titleOf(draft.key);
   const trail = [...trailOf(draft.key), { text: name, href: keyHref(draft.key) }];
   if (isSame(draft, kv)) {
@@ -324,7 +345,7 @@ function previewContent(request: PageRequest, draft: Draft, kv: KeyValue | undef
       trail,
       body: (
         <NoticeBox tone="ok" title="The value is the same, byte for byte" role="status">
-          <p>Nothing was written; the key stays at revision {countOf(kv!.modRevision)}.</p>
+          <p>Nothing was written; the key stays at revision {kv!.modRevision}.</p>
           <div class="actions">
             <LinkButton href={keyHref(draft.key)}>Back to the key</LinkButton>
           </div>
@@ -345,7 +366,7 @@ function previewContent(request: PageRequest, draft: Draft, kv: KeyValue | undef
         <p class="lead">
           {created
             ? `A new key of ${plural(draft.value.length, "byte")}. It is written only if nobody creates it first.`
-            : `Version ${countOf(kv.version)} becomes version ${countOf(kv.version + 1n)}, ${plural(kv.value.length, "byte")} become ${plural(draft.value.length, "byte")}. It is written only if the key is still at revision ${countOf(kv.modRevision)}.`}
+            : `Version ${countOf(kv.version)} becomes version ${countOf(kv.version + 1n)}, ${plural(kv.value.length, "byte")} become ${plural(draft.value.length, "byte")}. It is written only if the key is still at revision ${kv.modRevision}.`}
           {kv !== undefined &&
             kv.lease !== 0n &&
             (draft.keepLease ? " It stays attached to its lease." : " It is detached from its lease.")}
@@ -354,8 +375,12 @@ function previewContent(request: PageRequest, draft: Draft, kv: KeyValue | undef
           of={diffOf(kv?.value ?? new Uint8Array(0), draft.value)}
           label="What the write would change"
         />
+        <div class="decide">
+          <Watchers found={await request.services.watchers.of(draft.key, request.call)} />
+        </div>
         <Form request={request} action="/key/save" class="decide">
           <DraftFields draft={draft} base={draft.base} />
+          <Checkbox name="way-back">{`With a way back: ${created ? "the key is deleted" : "the old value returns"} in 5 minutes unless I keep the change`}</Checkbox>
           <div class="actions">
             <Button kind="primary">{created ? "Create the key" : "Save the change"}</Button>
             <Button formaction="/ui/key/revise" kind="secondary">
@@ -411,6 +436,28 @@ export const reviseValue: Action = {
   },
 };
 
+/** Writes the draft and returns its revision. Undefined if the key has changed meanwhile. */
+async function save(
+  request: PostRequest,
+  { key, value, base }: Draft,
+  ignoreLease: boolean,
+): Promise<bigint | undefined> {
+  if (request.form.text("way-back") === undefined) {
+    const answer = await guarded(request, [unchanged(key, base)], [putOp(key, value, ignoreLease)]);
+    return answer.succeeded ? answer.header!.revision : undefined;
+  }
+  try {
+    const put = create(PutRequestSchema, { key, value, ignoreLease });
+    return BigInt(
+      (await request.services.rollbacks.put(put, { ifModRevision: base, seconds: 300 }, request.call))
+        .revision,
+    );
+  } catch (error) {
+    if (isRefusal(error, "keyChanged")) return undefined;
+    throw error;
+  }
+}
+
 export const saveValue: Action = {
   path: "/key/save",
   section: "keys",
@@ -422,25 +469,22 @@ export const saveValue: Action = {
     await services.browser.confirm(request.call);
     const before = await getKey(request, draft.key);
     if ((before.kv?.modRevision ?? 0n) === draft.base && isSame(draft, before.kv)) {
-      return { kind: "page", content: previewContent(request, draft, before.kv) };
+      return { kind: "page", content: await previewContent(request, draft, before.kv) };
     }
     const ignoreLease = draft.base !== 0n && keepsLease(draft, before.kv);
-    const answer = await guarded(
-      request,
-      [unchanged(draft.key, draft.base)],
-      [putOp(draft.key, draft.value, ignoreLease)],
-    );
-    if (!answer.succeeded) {
+    const revision = await save(request, draft, ignoreLease);
+    if (revision === undefined) {
       const { kv } = await getKey(request, draft.key);
       return { kind: "page", content: await conflictContent(request, draft, kv) };
     }
-    const revision = answer.header?.revision ?? 0n;
+
     return {
       kind: "done",
       to: keyHref(draft.key),
+      command: scriptOf(request.origin, [{ ...draft, lease: ignoreLease ? before.kv!.lease : 0n }]),
       notice: {
         tone: "ok",
-        text: `${draft.base === 0n ? "Created" : "Saved"} at revision ${countOf(revision)}`,
+        text: `${draft.base === 0n ? "Created" : "Saved"} at revision ${revision}: ${plainLine(draft.key, 120)}`,
         body: <Commands title={valueInFile} of={putCommands(request, draft, before.kv)} />,
       },
     };
@@ -465,8 +509,8 @@ async function conflictContent(
     kv === undefined
       ? "It does not exist any more."
       : draft.base === 0n
-        ? `It was created at revision ${countOf(kv.modRevision)}.`
-        : `It was at revision ${countOf(draft.base)} when you began, and is at ${countOf(kv.modRevision)} now.`;
+        ? `It was created at revision ${kv.modRevision}.`
+        : `It was at revision ${draft.base} when you began, and is at ${kv.modRevision} now.`;
   return {
     title: "Somebody else was faster",
     status: 409,

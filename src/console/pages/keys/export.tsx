@@ -6,15 +6,26 @@ import { Problem } from "../../../transport/http/problem";
 import type { Answer } from "../../../transport/http/answer";
 import { NoticeBox } from "../../components/boxes";
 import { LinkButton } from "../../components/button";
-import { Bytes, Commands, Fact, Facts } from "../../components/values";
+import { Commands, Fact, Facts } from "../../components/values";
 import type { Page, PageContent, PageRequest } from "../../page";
-import { address } from "../../query";
-import { countOf, plural } from "../../text";
+
+import { plural } from "../../text";
 import { StaleNotice } from "./banners";
 import { bytesParameter, commands, curl, etcdctl } from "./commands";
-import { keysHref, parameter, placeOf, queryBytes } from "./place";
-import { countKeys, kubernetesPart, prefixRange } from "./store";
-import { keysOf } from "./stream";
+import { prefixHref } from "./place";
+import { kubernetesPart } from "./store";
+import { yamlEnd, yamlStart } from "../../values/import-file";
+import { pacer } from "../../pacer";
+import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
+import { readsSelection } from "./rights";
+import {
+  countSelected,
+  selectedKeys,
+  type Selection,
+  selectionOf,
+  selectionQuery,
+  selectionText,
+} from "./selection";
 
 const pieceCharacters = 64 * 1024;
 
@@ -22,23 +33,31 @@ export const exportKeys: Page = {
   path: "/keys/export",
   section: "keys",
   permission: "read",
+  allows: readsSelection,
+  audited: true,
   async render(request): Promise<PageContent | Answer> {
     const { query, services } = request;
-    const prefix = queryBytes(query, "prefix") ?? new Uint8Array(0);
+    const selection = selectionOf(query);
+    const { prefix, search, ticked } = selection;
+    const fresh = await services.browser.confirm(request.call);
     const asked = query.number("rev");
     const revision = asked ?? services.store.revision;
     const format = query.text("format");
-    if (format === "json" || format === "ndjson") return download(request, prefix, revision, format);
-    if (format !== undefined) throw new Problem("bad-parameter", "The format is json or ndjson.");
-    const fresh = await services.browser.confirm(request.call);
-    // Keys of an old revision are not counted, because that would mean reading all of them.
-    const count = asked === undefined ? await countKeys(request, prefixRange(prefix)) : undefined;
+    if (format === "json" || format === "ndjson" || format === "yaml")
+      return download(request, selection, revision, format);
+    if (format !== undefined) throw new Problem("bad-parameter", "The format is json, ndjson or yaml.");
+
+    // Hits and keys of an old revision are not counted, because that would mean reading all of them.
+    const count =
+      asked === undefined && search === undefined
+        ? await countSelected(request, selection, revision)
+        : undefined;
     const href = (name: string): string =>
-      address("/ui/keys/export", { ...parameter("prefix", prefix), rev: revision, format: name });
+      `/ui/keys/export?${selectionQuery(selection)}&rev=${revision}&format=${name}`;
     const secrets = kubernetesPart(prefix) === "secret" || coversSecrets(prefix);
     return {
       title: count === undefined ? "Export keys" : `Export ${plural(count, "key")}`,
-      trail: [{ text: "Keys", href: keysHref(placeOf(query, undefined)) }],
+      trail: [{ text: "Keys", href: prefixHref(prefix) }],
       body: (
         <>
           {!fresh && <StaleNotice request={request} />}
@@ -48,9 +67,9 @@ export const exportKeys: Page = {
             </NoticeBox>
           )}
           <Facts>
-            <Fact label="Prefix">{prefix.length === 0 ? "all keys" : <Bytes of={prefix} />}</Fact>
+            <Fact label="What">{selectionText(selection)}</Fact>
             <Fact label="At revision" help="later writes are not in the file">
-              {countOf(revision)}
+              {revision}
             </Fact>
             <Fact label="Left out">leases, which belong to running clients</Fact>
           </Facts>
@@ -61,21 +80,28 @@ export const exportKeys: Page = {
             <LinkButton href={href("json")} icon="download" download>
               Download JSON
             </LinkButton>
+            <LinkButton href={href("yaml")} icon="download" download>
+              Download YAML
+            </LinkButton>
           </div>
           <p class="muted note">
-            A line per key, and a last line that says the file is whole. Import takes both forms, and what
-            etcdctl prints as JSON.
+            A line per key, and a last line that says the file is whole. Import takes all three forms, and
+            what etcdctl prints as JSON.
           </p>
           <div class="section">
             <Commands
-              of={commands(
-                curl(
-                  request.origin,
-                  `/keys?${bytesParameter("prefix", prefix)}&revision=${revision}`,
-                  "-H 'Accept: application/x-ndjson' -o keys.ndjson",
-                ),
-                etcdctl(request.origin, `get --prefix --rev=${revision} -w json`, prefix),
-              )}
+              of={
+                search !== undefined || ticked !== undefined
+                  ? []
+                  : commands(
+                      curl(
+                        request.origin,
+                        `/keys?${bytesParameter("prefix", prefix)}&revision=${revision}`,
+                        "-H 'Accept: application/x-ndjson' -o keys.ndjson",
+                      ),
+                      etcdctl(request.origin, `get --prefix --rev=${revision} -w json`, prefix),
+                    )
+              }
             />
           </div>
         </>
@@ -88,33 +114,71 @@ function coversSecrets(prefix: Uint8Array): boolean {
   return "/registry/secrets/".startsWith(Buffer.from(prefix).toString("latin1"));
 }
 
+type Format = "json" | "ndjson" | "yaml";
+
+interface Layout {
+  readonly type: string;
+  readonly start: string;
+  entry(kv: KeyValue, position: number): string;
+  end(count: number): string;
+}
+
+async function layoutOf(format: Format, revision: number): Promise<Layout> {
+  const json = (kv: KeyValue): string => jsonText(keyValueJson(kv));
+  switch (format) {
+    case "ndjson":
+      return {
+        type: "application/x-ndjson",
+        start: "",
+        entry: (kv) => `${json(kv)}\n`,
+        end: (count) => `{"end":true,"revision":"${revision}","count":"${count}","more":false}\n`,
+      };
+    case "json":
+      return {
+        type: "application/json",
+        start: `{"revision":"${revision}","keys":[`,
+        entry: (kv, position) => `${position === 0 ? "" : ",\n"}${json(kv)}`,
+        end: (count) => `],"count":"${count}","more":false}\n`,
+      };
+    case "yaml": {
+      const { yamlEntry } = await import("../../values/yaml-file");
+      return {
+        type: "application/yaml",
+        start: `${yamlStart} ${revision}\n`,
+        entry: ({ key, value }) => yamlEntry(key, value),
+        end: (count) => `${yamlEnd} ${count} keys\n`,
+      };
+    }
+  }
+}
+
 /** Sends the file. If the connection breaks, its last line is missing, which the import detects. */
 async function download(
   request: PageRequest,
-  prefix: Uint8Array,
+  selection: Selection,
   revision: number,
-  format: "json" | "ndjson",
+  format: Format,
 ): Promise<Answer> {
-  const lines = format === "ndjson";
-  const keys = keysOf(request, prefixRange(prefix), revision);
+  const layout = await layoutOf(format, revision);
+  const keys = selectedKeys(request, selection, revision);
   // The first key is read before the response begins, because an error can only set the status code until
   // then.
   const first = await keys.next();
   return {
     status: 200,
     headers: {
-      "content-type": lines ? "application/x-ndjson" : "application/json",
+      "content-type": layout.type,
       "content-disposition": `attachment; filename="keys-r${revision}.${format}"`,
       "cache-control": "no-store",
     },
     body: async (writer) => {
       let count = 0;
-      let text = lines ? "" : `{"revision":"${revision}","keys":[`;
+      let text = layout.start;
+      const pace = pacer();
       try {
         for (let next = first; !next.done; next = await keys.next()) {
-          const key = jsonText(keyValueJson(next.value));
-          text += lines ? `${key}\n` : `${count === 0 ? "" : ",\n"}${key}`;
-          count++;
+          text += layout.entry(next.value, count++);
+          await pace();
           if (text.length < pieceCharacters) continue;
           const piece = text;
           text = "";
@@ -124,8 +188,7 @@ async function download(
       } finally {
         await keys.return();
       }
-      const end = `"revision":"${revision}","count":"${count}","more":false`;
-      writer.write(`${text}${lines ? `{"end":true,${end}}\n` : `],${end.slice(end.indexOf(",") + 1)}}\n`}`);
+      writer.write(text + layout.end(count));
     },
   };
 }

@@ -4,24 +4,29 @@
  * a way to restore an old value.
  */
 import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
-import { hex16 } from "../../../ids";
+
 import { Problem } from "../../../transport/http/problem";
 import { Empty, NoticeBox } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
-import { DiffView } from "../../components/content";
+
 import { Form, QueryForm } from "../../components/form";
 import { type Column, Table } from "../../components/table";
 import { Tag } from "../../components/state";
-import { Amount, Bytes, Commands, Time } from "../../components/values";
+import { Amount, Bytes, Commands, ExactTime } from "../../components/values";
 import type { Html } from "../../html";
 import type { Page, PageContent, PageRequest } from "../../page";
 import { bytesOf, countOf } from "../../text";
-import { diffOf } from "../../values/line-diff";
+
 import { StaleNotice } from "./banners";
 import { commands, curl, etcdctl } from "./commands";
 import { titleOf, trailOf } from "./key";
 import { base64Url, keyHref, keyOf } from "./place";
 import { getKey, kubernetesPart } from "./store";
+import { WriterName } from "../../components/writer";
+import { difference } from "./difference";
+import { boundsOf, stampHref, Standing } from "./following";
+import { LeaseLink } from "./links";
+import { changesKey, readsKey } from "./rights";
 
 const versionsMax = 50;
 
@@ -29,6 +34,7 @@ export const keyHistory: Page = {
   path: "/key/history",
   section: "keys",
   permission: "read",
+  allows: readsKey,
   async render(request): Promise<PageContent> {
     const { services, query } = request;
     const key = keyOf(query);
@@ -48,11 +54,19 @@ export const keyHistory: Page = {
     return {
       title: `History of ${titleOf(key)}`,
       trail: [...trailOf(key), { text: titleOf(key), href: keyHref(key) }],
+      liveFrom: stampHref(key, true),
       body: (
-        <>
+        <div data-part>
+          {" "}
           {!fresh && <StaleNotice request={request} />}
           <p class="whole-key">
             <Bytes of={key} bytesMax={4_096} />
+            <Standing
+              request={request}
+              bounds={boundsOf(key, true)}
+              revision={revision}
+              href={request.target}
+            />
           </p>
           {versions.length === 0 ? (
             <Nothing keyBytes={key} paged={before !== undefined} />
@@ -65,14 +79,24 @@ export const keyHistory: Page = {
                 <Table
                   caption="Retained revisions, newest first"
                   class="history"
-                  columns={columnsOf(request, key, newest!, fresh, one, other, versions.length === 1)}
+                  columns={columnsOf(
+                    request,
+                    key,
+                    before === undefined ? newest : undefined,
+                    fresh && changesKey(request.may, query),
+                    one,
+                    other,
+                    versions.length === 1,
+                  )}
                   rows={versions}
                   rowHref={(kv) =>
-                    kv.version === 0n ? undefined : keyHref(key, "", { rev: kv.modRevision })
+                    kv.version === 0n
+                      ? undefined
+                      : keyHref(key, "", { rev: readable(request, Number(kv.modRevision)) })
                   }
                 />
                 <div class={versions.length > 1 || more ? "list-foot" : undefined}>
-                  {versions.length > 1 && <Button icon="git-compare">Compare the chosen two</Button>}
+                  {versions.length > 1 && <Button icon="git-compare">Compare selected</Button>}
                   {more && (
                     <LinkButton
                       href={keyHref(key, "/history", { before: versions.at(-1)!.modRevision })}
@@ -97,15 +121,24 @@ export const keyHistory: Page = {
             <Commands
               of={commands(
                 curl(request.origin, `/history64/${base64Url(key)}`),
-                etcdctl(request.origin, `watch --rev=${Math.max(1, revision - 100)}`, key),
+                etcdctl(
+                  request.origin,
+                  `watch --rev=${Math.max(services.store.compactedRevision, Number(versions.at(-1)?.modRevision ?? revision))}`,
+                  key,
+                ),
               )}
             />
           </div>
-        </>
+        </div>
       ),
     };
   },
 };
+
+/** The oldest version of a key may be from before the compaction. It is read at the compacted revision. */
+function readable({ services }: PageRequest, revision: number): number {
+  return Math.max(revision, services.store.compactedRevision);
+}
 
 /** A hidden field with the key, for forms that only open another URL. */
 function KeyField({ keyBytes }: { readonly keyBytes: Uint8Array }): Html {
@@ -115,8 +148,8 @@ function KeyField({ keyBytes }: { readonly keyBytes: Uint8Array }): Html {
 function columnsOf(
   request: PageRequest,
   key: Uint8Array,
-  newest: KeyValue,
-  fresh: boolean,
+  newest: KeyValue | undefined,
+  mayRestore: boolean,
   one: number,
   other: number,
   only: boolean,
@@ -145,22 +178,22 @@ function columnsOf(
       names: true,
       cell: (kv) =>
         kv.version === 0n ? (
-          countOf(kv.modRevision)
+          kv.modRevision
         ) : (
-          <a href={keyHref(key, "", { rev: kv.modRevision })}>{countOf(kv.modRevision)}</a>
+          <a href={keyHref(key, "", { rev: readable(request, Number(kv.modRevision)) })}>{kv.modRevision}</a>
         ),
     },
     {
       head: "When",
       priority: 1,
-      cell: ({ modRevision }) => {
-        const timeMs = history.timeOf(modRevision, request.call);
-        return timeMs === undefined ? (
-          <span class="unknown">not known</span>
-        ) : (
-          <Time atMs={timeMs} nowMs={request.nowMs} />
-        );
-      },
+      cell: ({ modRevision }) => (
+        <ExactTime atMs={history.timeOf(modRevision, request.call)} nowMs={request.nowMs} />
+      ),
+    },
+    {
+      head: "Who",
+      bare: true,
+      cell: ({ modRevision }) => <WriterName writer={history.writerOf(modRevision, request.call)} />,
     },
     {
       head: "What",
@@ -173,7 +206,7 @@ function columnsOf(
     {
       head: "Lease",
       priority: 3,
-      cell: put((kv) => (kv.lease === 0n ? "" : <code class="muted">{hex16(kv.lease)}</code>)),
+      cell: put((kv) => <LeaseLink request={request} id={kv.lease} />),
     },
     ...(only ? [] : [radio("from", one, "From"), radio("to", other, "To")]),
     {
@@ -181,9 +214,9 @@ function columnsOf(
       bare: true,
       headContent: <span class="unseen">Restore</span>,
       cell: (kv) =>
-        kv.version === 0n || !fresh || kv.modRevision === newest.modRevision ? undefined : (
+        kv.version === 0n || !mayRestore || kv.modRevision === newest?.modRevision ? undefined : (
           <span class="row-actions">
-            <a href={keyHref(key, "/restore", { rev: kv.modRevision })}>Restore</a>
+            <a href={keyHref(key, "/restore", { rev: readable(request, Number(kv.modRevision)) })}>Restore</a>
           </span>
         ),
     },
@@ -207,7 +240,7 @@ function Beginning({ request, oldest }: { readonly request: PageRequest; readonl
   return (
     <p class="muted note">
       {cut
-        ? `Compacted at revision ${countOf(compactedRevision)}: what this key was before is forgotten.`
+        ? `Compacted at revision ${compactedRevision}: what this key was before is forgotten.`
         : "This is all: nothing of this key was compacted."}
     </p>
   );
@@ -231,17 +264,16 @@ async function differenceOf(
   one: number,
   other: number,
 ): Promise<Html> {
-  const none = new Uint8Array(0);
-  const [before, after] = await Promise.all([getKey(request, key, one), getKey(request, key, other)]);
+  const [before, after] = await Promise.all([
+    getKey(request, key, readable(request, one)),
+    getKey(request, key, other),
+  ]);
   return (
     <section class="section" id="difference">
       <header>
-        <h2>{`Revision ${countOf(one)} to ${countOf(other)}`}</h2>
+        <h2>{`Revision ${before.kv?.modRevision ?? one} to ${other}`}</h2>
       </header>
-      <DiffView
-        of={diffOf(before.kv?.value ?? none, after.kv?.value ?? none)}
-        label={`Difference of revision ${one} and ${other}`}
-      />
+      {await difference(before.kv?.value, after.kv?.value, `Difference of revision ${one} and ${other}`)}
     </section>
   );
 }
@@ -250,6 +282,7 @@ export const restoreKey: Page = {
   path: "/key/restore",
   section: "keys",
   permission: "read",
+  allows: changesKey,
   async render(request): Promise<PageContent> {
     const { services, query } = request;
     const key = keyOf(query);
@@ -269,7 +302,7 @@ export const restoreKey: Page = {
             <Bytes of={key} bytesMax={4_096} />
           </p>
           <p class="lead">
-            {`The value of revision ${countOf(then.kv.modRevision)} is written again, as a new revision. History keeps what is there now.`}
+            {`The value of revision ${then.kv.modRevision} is written again, as a new revision. History keeps what is there now.`}
           </p>
           {hidden ? (
             <NoticeBox tone="warn" title="This is a Kubernetes secret: what would change in it is hidden">
@@ -278,10 +311,7 @@ export const restoreKey: Page = {
               </div>
             </NoticeBox>
           ) : (
-            <DiffView
-              of={diffOf(now.kv?.value ?? new Uint8Array(0), then.kv.value)}
-              label="What restoring would change"
-            />
+            await difference(now.kv?.value, then.kv.value, "What restoring would change")
           )}
           {same ? (
             <NoticeBox tone="ok" title="The key has this very value now: there is nothing to restore" />

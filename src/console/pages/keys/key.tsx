@@ -2,13 +2,13 @@
 /** The page of one key: its value in a suitable view, its metadata, and actions. */
 import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
 import { isUtf8 } from "node:buffer";
-import { hex16 } from "../../../ids";
+
 import { Problem } from "../../../transport/http/problem";
 import { Empty, NoticeBox } from "../../components/boxes";
 import { LinkButton } from "../../components/button";
 import { Content } from "../../components/content";
 import { Icon } from "../../components/icon";
-import { Amount, Bytes, Commands, CopyButton, Fact, Facts, Time } from "../../components/values";
+import { Amount, Bytes, Commands, CopyButton, Fact, Facts, ExactTime } from "../../components/values";
 import type { Html } from "../../html";
 import type { Page, PageContent, PageRequest } from "../../page";
 import { bytesOf, countOf, spanOf, written } from "../../text";
@@ -16,8 +16,17 @@ import { decode, naturalView, viewNames, viewTitles, type ViewName } from "../..
 import { plainLine } from "../../values/visible";
 import { PastBanner, refusalOf, StaleNotice } from "./banners";
 import { commands, curlKey, etcdctl } from "./commands";
-import { keyHref, keyOf, type KeysPlace, keysHref, revisionOf } from "./place";
+import { keyHref, keyOf, parameter, prefixHref } from "./place";
 import { getKey, kubernetesPart } from "./store";
+import { WriterName } from "../../components/writer";
+import { address } from "../../query";
+import { RollbackBanner } from "../rollbacks";
+import { boundsOf, stampHref, Standing } from "./following";
+import { LeaseLink } from "./links";
+import { Managers } from "./managers";
+import { readsKey } from "./rights";
+import { selectionQuery } from "./selection";
+import { askedRevision, orThrow } from "./when";
 
 /** Links to the levels above a key. */
 export function trailOf(
@@ -26,18 +35,11 @@ export function trailOf(
 ): { readonly text: string; readonly href: string }[] {
   const cut = Buffer.from(key).lastIndexOf("/", -2);
   const parent = key.subarray(0, cut + 1);
-  const place = placeOfParent(revision);
-  return [
-    { text: "Keys", href: keysHref(place) },
-    ...(parent.length === 0
-      ? []
-      : [{ text: plainLine(parent, 80), href: keysHref(place, { prefix: parent }) }]),
-  ];
-}
 
-function placeOfParent(revision: number | undefined): KeysPlace {
-  const none = new Uint8Array(0);
-  return { prefix: none, delimiter: Buffer.from("/"), find: none, from: undefined, open: [], revision };
+  return [
+    { text: "Keys", href: prefixHref(new Uint8Array(0), revision) },
+    ...(parent.length === 0 ? [] : [{ text: plainLine(parent, 80), href: prefixHref(parent, revision) }]),
+  ];
 }
 
 /** The last part of a key, used as the title. */
@@ -50,11 +52,12 @@ export const keyPage: Page = {
   path: "/key",
   section: "keys",
   permission: "read",
+  allows: readsKey,
   async render(request): Promise<PageContent> {
     const { services, query } = request;
     const key = keyOf(query);
     const fresh = await services.browser.confirm(request.call);
-    const revision = await revisionOf(request);
+    const revision = orThrow(await askedRevision(request, boundsOf(key, true)));
     const { revision: now, kv } = await getKey(request, key, revision ?? 0);
     const off = refusalOf(revision, fresh);
     const past = revision === undefined ? {} : { rev: revision };
@@ -63,6 +66,7 @@ export const keyPage: Page = {
       title: titleOf(key),
       trail: trailOf(key, revision),
       actions: <Actions keyBytes={key} kv={kv} past={past} off={off} />,
+      liveFrom: revision === undefined ? stampHref(key, true) : undefined,
       status: kv === undefined ? 404 : 200,
       body: (
         <>
@@ -74,23 +78,35 @@ export const keyPage: Page = {
               href={(at) => keyHref(key, "", { ...at })}
             />
           )}
-          {!fresh && <StaleNotice request={request} />}
-          <p class="whole-key">
-            <Bytes of={key} bytesMax={4_096} />
-            {isUtf8(key) && <CopyButton text={Buffer.from(key).toString()} what="the key" />}
-          </p>
-          {kv === undefined ? (
-            <Missing keyBytes={key} past={revision !== undefined} off={off} />
-          ) : (
-            <>
-              <About
-                request={request}
-                kv={kv}
-                left={revision === undefined && fresh ? await secondsLeft(request, kv) : undefined}
-              />
-              {hidden ? <Hidden keyBytes={key} past={past} /> : await valueOf(request, kv, past)}
-            </>
-          )}
+          {revision === undefined && <RollbackBanner request={request} keyBytes={key} />}
+          <div data-part>
+            {!fresh && <StaleNotice request={request} />}
+
+            <p class="whole-key">
+              <Bytes of={key} bytesMax={4_096} />
+              {isUtf8(key) && <CopyButton text={Buffer.from(key).toString()} what="the key" />}
+              {revision === undefined && (
+                <Standing
+                  request={request}
+                  bounds={boundsOf(key, true)}
+                  revision={now}
+                  href={keyHref(key, "", { view: query.text("view"), show: query.has("show") })}
+                />
+              )}
+            </p>
+            {kv === undefined ? (
+              <Missing keyBytes={key} past={revision !== undefined} off={off} />
+            ) : (
+              <>
+                <About
+                  request={request}
+                  kv={kv}
+                  left={revision === undefined && fresh ? await secondsLeft(request, kv) : undefined}
+                />
+                {hidden ? <Hidden keyBytes={key} past={past} /> : await valueOf(request, kv, past)}
+              </>
+            )}
+          </div>
           <div class="section">
             <Commands of={readCommands(request, key, revision)} />
           </div>
@@ -117,9 +133,20 @@ function Actions({
       <LinkButton href={keyHref(keyBytes, "/history")} icon="history">
         History
       </LinkButton>
+      <LinkButton href={address("/ui/watch", { ...parameter("prefix", keyBytes), exact: true })} icon="eye">
+        Watch
+      </LinkButton>
       {exists && (
         <LinkButton href={keyHref(keyBytes, "/value", past)} icon="download" download>
           Download
+        </LinkButton>
+      )}
+      {exists && (
+        <LinkButton
+          href={`/ui/keys/rename?${selectionQuery({ prefix: keyBytes, ticked: { keys: [keyBytes], prefixes: [] } })}`}
+          reason={off}
+        >
+          Rename
         </LinkButton>
       )}
       {exists && (
@@ -212,10 +239,10 @@ function About({
     const timeMs = history.timeOf(revision, request.call);
     return (
       <>
-        <span class="figure">{countOf(revision)}</span>
+        <span class="figure">{revision}</span>
         {timeMs !== undefined && (
           <span class="fact-help">
-            <Time atMs={timeMs} nowMs={request.nowMs} />
+            <ExactTime atMs={timeMs} nowMs={request.nowMs} />
           </span>
         )}
       </>
@@ -230,9 +257,12 @@ function About({
         {countOf(kv.version)}
       </Fact>
       <Fact label="Changed at revision">{when(kv.modRevision)}</Fact>
+      <Fact label="Changed by">
+        <WriterName writer={history.writerOf(kv.modRevision, request.call)} />
+      </Fact>
       <Fact label="Created at revision">{when(kv.createRevision)}</Fact>
       <Fact label="Lease" help={leaseWords(kv, left)}>
-        {kv.lease === 0n ? "none" : <code>{hex16(kv.lease)}</code>}
+        {kv.lease === 0n ? "none" : <LeaseLink request={request} id={kv.lease} />}
       </Fact>
     </Facts>
   );
@@ -268,20 +298,30 @@ async function valueOf(request: PageRequest, kv: KeyValue, past: { readonly rev?
       <header>
         <h2>Value</h2>
         <nav class="tabs" aria-label="Views of the value">
-          {viewNames.map((name) => (
-            <a
-              href={keyHref(kv.key, "", { ...past, ...shown, ...(name === natural ? {} : { view: name }) })}
-              aria-current={name === view ? "true" : undefined}
-            >
-              {viewTitles[name]}
-            </a>
-          ))}
+          {viewNames
+            .filter(
+              (name) => name !== "kubernetes" || natural === name || kubernetesPart(kv.key) !== undefined,
+            )
+            .map((name) => (
+              <a
+                href={keyHref(kv.key, "", { ...past, ...shown, ...(name === natural ? {} : { view: name }) })}
+                aria-current={name === view ? "true" : undefined}
+              >
+                {viewTitles[name]}
+              </a>
+            ))}
         </nav>
       </header>
       {decoded.ok ? (
         <>
-          <Content of={decoded.bytes} label={`The value as ${viewTitles[view]}`} wrap={view !== "hex"} />
+          <Content
+            of={decoded.bytes}
+            label={`The value as ${viewTitles[view]}`}
+            wrap={view !== "hex"}
+            coloured={["kubernetes", "json", "yaml"].includes(view)}
+          />
           {decoded.note !== undefined && <p class="muted note">{decoded.note} Only shown: never saved.</p>}
+          <Managers of={decoded.managers ?? []} nowMs={request.nowMs} />
         </>
       ) : (
         <p class="content-empty">{`This view does not fit the value. ${decoded.reason}`}</p>
@@ -308,11 +348,12 @@ export const keyValue: Page = {
   path: "/key/value",
   section: "keys",
   permission: "read",
+  allows: readsKey,
   async render(request) {
     const { services, query } = request;
     const key = keyOf(query);
     await services.browser.confirm(request.call);
-    const revision = await revisionOf(request);
+    const revision = orThrow(await askedRevision(request, boundsOf(key, true)));
     const { kv } = await getKey(request, key, revision ?? 0);
     if (kv === undefined) throw new Problem("key-not-found", "The key does not exist at that revision.");
     const name =

@@ -1,143 +1,195 @@
 /** @jsxImportSource #console */
-/**
- * The list of keys: as a tree with a delimiter, as a flat list, or as search results.
- * Works at any retained revision.
- */
-import { fromBinaryString, toBinaryString } from "../../../bytes";
-import type { KeyPage, ListedKey, ListedPrefix } from "../../../service/key-browser";
-import { Empty } from "../../components/boxes";
+/** The list of keys: as a tree, flat, searched or sorted. Works at any retained revision. */
+import { emptyBytes, fromBinaryString, toBinaryString } from "../../../bytes";
+import type { Position, Progress, SortField } from "../../../service/key-scanner";
+import { patternsOf, wordsOf } from "../../../service/key-search";
+import { Problem } from "../../../transport/http/problem";
+import { Disclosure, Empty } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
-import { Field, QueryForm, Select, TextInput } from "../../components/form";
-import { Icon } from "../../components/icon";
-import { type Column, Table } from "../../components/table";
-import { Amount, Bytes, Commands, Time } from "../../components/values";
-import type { Child, Html } from "../../html";
+import { Field, QueryForm, Select } from "../../components/form";
+import { Bytes, type Command, Commands } from "../../components/values";
+import type { Html } from "../../html";
+import { pacer } from "../../pacer";
 import type { Page, PageContent, PageRequest } from "../../page";
 import { address } from "../../query";
-import { bytesOf, countOf, plural } from "../../text";
-import { fieldText, plainLine } from "../../values/visible";
+import { plural } from "../../text";
+import { plainLine } from "../../values/visible";
 import { PastBanner, refusalOf, StaleNotice } from "./banners";
-import { bytesParameter, commands, curl, etcdctl } from "./commands";
+import { argumentOf, bytesParameter, commands, curl, etcdctl } from "./commands";
+import { PrefixField, SearchChoices, SearchField, WhenField } from "./fields";
+import { boundsOf, effortMs, Scanning, scanRevision, stampHref, Standing } from "./following";
+import { excerptOf } from "./hits";
+import { KeyTable, type Line, linesOf } from "./key-table";
 import {
   base64Url,
-  keyHref,
   keysHref,
   type KeysPlace,
   levelsOf,
-  openMax,
   parameter,
   placeOf,
-  revisionOf,
+  prefixHref,
+  prefixOf,
+  searchParameters,
+  withParameters,
 } from "./place";
-import { countKeys, prefixRange } from "./store";
+import { mayAll, maySome, readsSome } from "./rights";
+import { selectionOf, selectionQuery } from "./selection";
+import { getKey, kubernetesPart } from "./store";
+import { askedRevision, whenOf } from "./when";
 
 const rowsMax = 100;
-/** How many entries of an expanded level are shown. The others are on a page of their own. */
-const openRowsMax = 50;
+/** Larger values are not read again for an excerpt. */
+const excerptBytesMax = 64 * 1024;
+const sortFields: Readonly<Record<string, SortField>> = {
+  size: "valueBytes",
+  version: "version",
+  revision: "mod",
+};
 
-/** One row in the tree. */
-type Line =
-  | { readonly kind: "prefix"; readonly depth: number; readonly row: ListedPrefix; readonly open: boolean }
-  | { readonly kind: "key"; readonly depth: number; readonly row: ListedKey; readonly parentBytes: number }
-  /** Stands for the entries of an expanded level that are not shown. */
-  | { readonly kind: "rest"; readonly depth: number; readonly prefix: Uint8Array };
+interface List {
+  readonly at: number;
+  readonly lines: readonly Line[];
+  readonly next: Position | undefined;
+  readonly count: number | undefined;
+  /** Set where all keys below the prefix have to be read. */
+  readonly scan?: Progress;
+}
+
+interface Shown {
+  readonly request: PageRequest;
+  readonly place: KeysPlace;
+  readonly list: List;
+  /** Why nothing can be written. */
+  readonly off: string | undefined;
+}
 
 export const keys: Page = {
   path: "/keys",
   section: "keys",
   permission: "read",
+  allows: readsSome,
   async render(request): Promise<PageContent> {
-    const { services, query } = request;
+    const { services, query, may } = request;
     const fresh = await services.browser.confirm(request.call);
-    const revision = await revisionOf(request);
+    const revision = await askedRevision(request, boundsOf(prefixOf(query)));
+    if (revision instanceof Problem) {
+      return {
+        title: "Keys",
+        wide: true,
+        status: revision.status,
+        body: <Filter request={request} place={placeOf(query, undefined)} problem={revision} />,
+      };
+    }
     const place = placeOf(query, revision);
-    const page = await services.browser.page(
-      {
-        prefix: toBinaryString(place.prefix),
-        rowsMax,
-        delimiter: place.delimiter.length === 0 ? undefined : toBinaryString(place.delimiter),
-        contains: place.find.length === 0 ? undefined : toBinaryString(place.find),
-        from: place.from === undefined ? undefined : toBinaryString(place.from),
-      },
-      revision ?? 0,
-      request.call,
-    );
-    const count = revision === undefined ? await countKeys(request, prefixRange(place.prefix)) : undefined;
-    const passed =
-      place.find.length > 0 && revision === undefined && page.next !== undefined
-        ? await passedKeys(request, place, page.next)
-        : undefined;
-    const lines = await linesOf(request, place, page);
-    const off = refusalOf(revision, fresh);
+    const readsAll = mayAll(may, "read", place.prefix);
+    const scans = place.search !== undefined || sortFields[place.sort ?? ""] !== undefined || !readsAll;
+    const list = await (scans ? scanned : listed)(request, place);
+    const shown = { request, place, list, off: refusalOf(revision, fresh) };
+    const same = listCommands(request, place);
     return {
       title: "Keys",
       wide: true,
-      actions: <Actions place={place} off={off} />,
+      liveFrom: revision === undefined ? stampHref(place.prefix) : undefined,
+      actions: <Actions place={place} off={shown.off} />,
       body: (
         <div>
           {revision !== undefined && (
             <PastBanner
               request={request}
               revision={revision}
-              now={page.revision}
-              href={({ rev, time }) => {
-                const href = keysHref(place, { revision: rev, from: place.from, open: place.open });
-                return time === undefined
-                  ? href
-                  : `${href}${href.includes("?") ? "&" : "?"}time=${encodeURIComponent(time)}`;
-              }}
+              now={services.store.revision}
+              href={(at) => withParameters(keysHref(place, { revision: undefined, from: place.from }), at)}
             />
           )}
-          {!fresh && <StaleNotice request={request} />}
-          <Filter place={place} />
-          <Head place={place} count={count} off={off} />
-          {place.find.length > 0 && lines.length > 0 && (
-            <Progress place={place} page={page} count={count} passed={passed} />
-          )}
-          {lines.length === 0 ? (
-            <Nothing request={request} place={place} page={page} count={count} passed={passed} />
-          ) : (
-            <QueryForm action="/keys/delete" class="bare">
-              <Table
-                caption={place.prefix.length === 0 ? "Keys" : `Keys below ${plainLine(place.prefix, 60)}`}
-                class="keys"
-                columns={columnsOf(request, place, off, lines)}
-                rows={lines}
-                rowId={(line) =>
-                  line.kind === "prefix" ? idOf(fromBinaryString(line.row.prefix)) : undefined
-                }
-                rowHref={(line) => hrefOf(line, place)}
-              />
-              <div class="list-foot">
-                {off === undefined && (
-                  <span class="choose">
-                    <Button kind="secondary" icon="trash-2">
-                      Delete chosen
-                    </Button>
-                  </span>
-                )}
-                <Pages place={place} page={page} />
-              </div>
-            </QueryForm>
-          )}
-          <details class="disclosure same">
-            <summary>
-              <Icon name="chevron-right" />
-              The same by command
-            </summary>
-            <div>
-              <Commands title="These keys" of={listCommands(request, place)} />
+          <div data-part>{!fresh && <StaleNotice request={request} />}</div>
+          <Filter request={request} place={place} />
+          {!readsAll && <Permitted {...shown} />}
+          <Head {...shown} />
+          <div data-part>{list.lines.length === 0 ? <Nothing {...shown} /> : <Rows {...shown} />}</div>
+          {same.length > 0 && (
+            <div class="decide">
+              <Disclosure summary="The same by command">
+                <Commands title="These keys" of={same} />
+              </Disclosure>
             </div>
-          </details>
+          )}
         </div>
       ),
     };
   },
 };
 
+/** Sends the ticked keys on to the action whose button was pressed. */
+export const selectedKeysPage: Page = {
+  path: "/keys/selected",
+  section: "keys",
+  permission: "read",
+  render({ query }) {
+    const action = ["copy", "rename", "delete"].find((name) => name === query.text("do")) ?? "export";
+    return {
+      status: 303,
+      headers: { location: `/ui/keys/${action}?${selectionQuery(selectionOf(query))}` },
+      body: "",
+    };
+  },
+};
+
+async function listed(request: PageRequest, place: KeysPlace): Promise<List> {
+  const {
+    services: { browser },
+    call,
+  } = request;
+  const page = await browser.page(
+    {
+      prefix: toBinaryString(place.prefix),
+      rowsMax,
+      delimiter: toBinaryString(place.delimiter) || undefined,
+      from: place.from?.key,
+      joins: true,
+    },
+    place.revision ?? 0,
+    call,
+  );
+  return {
+    at: page.at,
+    count: place.revision === undefined ? browser.scans.stamp(boundsOf(place.prefix), call).keys : undefined,
+    lines: await linesOf(request, place, page),
+    next: page.next === undefined ? undefined : { rank: 0, key: page.next },
+  };
+}
+
+async function scanned(request: PageRequest, place: KeysPlace): Promise<List> {
+  const { scans } = request.services.browser;
+  const { search, from } = place;
+  const at = place.revision ?? scanRevision(request);
+  const by = sortFields[place.sort ?? ""];
+  const sort = by && { by, descending: !place.ascending };
+  const found = await scans.search(
+    { bounds: boundsOf(place.prefix), search, at, rowsMax, sort, from },
+    effortMs(request),
+    request.call,
+  );
+  const patterns = search?.inValues === true ? patternsOf(search) : undefined;
+  const lines: Line[] = [];
+  const pace = pacer();
+  for (const item of found.items) {
+    await pace();
+    const row = scans.row(item.key, at, request.call);
+    const key = fromBinaryString(item.key);
+    const quotes =
+      patterns !== undefined && row.valueBytes <= excerptBytesMax && kubernetesPart(key) !== "secret";
+    const excerpt = quotes ? excerptOf((await getKey(request, key, at)).kv!.value, patterns) : undefined;
+    lines.push({ kind: "key", depth: 0, row, parentBytes: 0, flat: true, excerpt });
+  }
+  return { at, lines, next: found.next, count: found.hits, scan: found };
+}
+
 function Actions({ place, off }: { readonly place: KeysPlace; readonly off: string | undefined }): Html {
   return (
     <>
+      <LinkButton href="/ui/protected" kind="quiet" icon="shield-check">
+        Protected prefixes
+      </LinkButton>
       <LinkButton href="/ui/keys/import" icon="upload" reason={off}>
         Import
       </LinkButton>
@@ -163,73 +215,78 @@ const levelOptions = [
   { value: "", text: "none: flat list" },
 ] as const;
 
-function Filter({ place }: { readonly place: KeysPlace }): Html {
-  const prefix = fieldText(place.prefix);
-  const find = fieldText(place.find);
+const sortOptions = [
+  { value: "", text: "By key" },
+  { value: "size", text: "Largest" },
+  { value: "version", text: "Most written" },
+  { value: "revision", text: "Last changed" },
+] as const;
+
+function Filter({
+  request,
+  place,
+  problem,
+}: Pick<Shown, "request" | "place"> & { readonly problem?: Problem }): Html {
   const delimiter = Buffer.from(place.delimiter).toString();
   const known = levelOptions.some(({ value }) => value === delimiter);
   return (
-    <QueryForm action="/keys" class="inline filter" role="search">
-      {prefix === undefined ? (
-        <>
-          <input type="hidden" name="prefix64" value={base64Url(place.prefix)} />
-          <div class="field">
-            <span class="label">Prefix</span>
-            <span class="input mono still">
-              <Bytes of={place.prefix} bytesMax={60} />
-            </span>
-          </div>
-        </>
-      ) : (
-        <Field label="Prefix" for="prefix">
-          <TextInput id="prefix" name="prefix" mono value={prefix} width={28} placeholder="all keys" />
-        </Field>
-      )}
-      <Field label="Contains" for="find">
-        <TextInput
-          id="find"
-          name="find"
-          type="search"
-          mono
-          value={find}
-          width={20}
-          placeholder="in the key"
-        />
-      </Field>
-      <Field label="Levels end at" for="delimiter">
+    <QueryForm action="/keys" class="inline filter key-filter" role="search">
+      <PrefixField prefix={place.prefix} />
+      <SearchField search={place.search} />
+      <Field label="Separator" for="delimiter">
         <Select
           id="delimiter"
           name="delimiter"
-          value={place.find.length > 0 ? "/" : delimiter}
+          value={delimiter}
           options={known ? levelOptions : [{ value: delimiter, text: delimiter }, ...levelOptions]}
         />
       </Field>
-      <Field label="As of" for="at">
-        <TextInput
-          id="at"
-          name="at"
-          width={20}
-          value={place.revision ?? ""}
-          placeholder="now, or revision, or time"
-        />
+      <Field label="Order" for="sort">
+        <Select id="sort" name="sort" value={place.sort} options={sortOptions} />
       </Field>
+      <WhenField
+        request={request}
+        name="at"
+        label="As of"
+        value={String(place.revision ?? whenOf(request))}
+        read={problem}
+      />
       <Button icon="search">Show</Button>
+      <div class="filter-choices">
+        <SearchChoices request={request} />
+      </div>
     </QueryForm>
   );
 }
 
-function Head({
-  place,
-  count,
-  off,
-}: {
-  readonly place: KeysPlace;
-  readonly count: number | undefined;
-  readonly off: string | undefined;
-}): Html {
+/** For a user who may read only some of the keys: the prefixes that he can browse by level. */
+function Permitted({ request: { may } }: Shown): Html {
+  const prefixes = new Set(
+    may
+      .ranges("read")
+      .filter(({ key }) => mayAll(may, "read", key))
+      .map(({ key }) => toBinaryString(key)),
+  );
+  return (
+    <p class="row muted permitted">
+      Only keys that you may read are listed.
+      {[...prefixes].map(fromBinaryString).map((prefix) => (
+        <a href={prefixHref(prefix)}>
+          <Bytes of={prefix} />
+        </a>
+      ))}
+    </p>
+  );
+}
+
+function Head({ request, place, list, off }: Shown): Html {
+  const { prefix, search, revision } = place;
+  const { count, scan, at } = list;
   const levels = levelsOf(place);
-  const more = { ...parameter("prefix", place.prefix) };
-  const whole = place.prefix.length === 0;
+  const whole = prefix.length === 0;
+  const self = keysHref(place, { from: place.from });
+  const action = (name: string): string => `/ui/keys/${name}?${selectionQuery({ prefix, search })}`;
+  const what = search === undefined ? "" : " hits";
   let before = 0;
   return (
     <div class="list-head">
@@ -237,307 +294,176 @@ function Head({
         <a href={keysHref(place, { prefix: new Uint8Array(0) })} aria-current={whole ? "page" : undefined}>
           All keys
         </a>
-        {levels.map((level, at) => {
+        {levels.map((level, depth) => {
           const part = level.subarray(before);
           before = level.length;
           return (
             <a
               href={keysHref(place, { prefix: level })}
-              aria-current={at === levels.length - 1 ? "page" : undefined}
+              aria-current={depth === levels.length - 1 ? "page" : undefined}
             >
               <Bytes of={part} bytesMax={48} />
             </a>
           );
         })}
       </nav>
-      <p class="muted">
-        {count === undefined ? "" : `${plural(count, "key")} · `}
-        {place.find.length > 0 ? "search" : place.delimiter.length === 0 ? "flat list" : "by level"}
+
+      <p class="muted list-state" data-part>
+        {count !== undefined && (
+          <span role="status">
+            {plural(count, search === undefined ? "key" : "hit")}
+            {scan?.done === false && " so far"}
+          </span>
+        )}
+        {scan !== undefined && <Scanning progress={scan} href={self} revision={at} />}
+        {revision === undefined && (
+          <Standing
+            request={request}
+            bounds={boundsOf(prefix)}
+            revision={at}
+            href={self}
+            follows={scan === undefined}
+          />
+        )}
       </p>
-      {count !== 0 && (
-        <div class="actions">
+      <div class="actions" data-part>
+        <LinkButton
+          href={address("/ui/watch", { ...parameter("prefix", prefix), ...searchParameters(search) })}
+          kind="quiet"
+          icon="eye"
+        >
+          Watch
+        </LinkButton>
+        {search === undefined && (
           <LinkButton
-            href={address("/ui/keys/export", { ...more, ...at(place) })}
+            href={address("/ui/keys/compare", { ...parameter("prefix", prefix), from: revision })}
             kind="quiet"
-            icon="download"
+            icon="git-compare"
           >
-            Export
+            Compare
           </LinkButton>
-          <LinkButton href={address("/ui/keys/copy", more)} kind="quiet" icon="copy" reason={off}>
-            Copy
-          </LinkButton>
-          <LinkButton
-            href={address("/ui/keys/delete", whole ? { prefix: "" } : more)}
-            kind="quiet"
-            icon="trash-2"
-            reason={off}
-          >
-            {whole ? "Delete all" : "Delete prefix"}
-          </LinkButton>
-        </div>
-      )}
+        )}
+        {count !== 0 && (
+          <>
+            <LinkButton
+              href={withParameters(action("export"), { rev: revision })}
+              kind="quiet"
+              icon="download"
+            >
+              Export{what}
+            </LinkButton>
+            <LinkButton href={action("copy")} kind="quiet" icon="copy" reason={off}>
+              Copy{what}
+            </LinkButton>
+            {!whole && (
+              <LinkButton href={action("rename")} kind="quiet" icon="pencil" reason={off}>
+                Rename{what}
+              </LinkButton>
+            )}
+            <LinkButton href={action("delete")} kind="quiet" icon="trash-2" reason={off}>
+              Delete{what || (whole ? " all" : " prefix")}
+            </LinkButton>
+          </>
+        )}
+      </div>
     </div>
   );
 }
 
-/** The rows of a page, including those of expanded levels. */
-async function linesOf(request: PageRequest, place: KeysPlace, page: KeyPage): Promise<readonly Line[]> {
-  const open = new Set(place.open.map(toBinaryString));
-  const lines: Line[] = [];
-  const add = async ({ rows }: KeyPage, depth: number, parentBytes: number): Promise<void> => {
-    for (const row of rows) {
-      if (row.kind === "key") {
-        lines.push({ kind: "key", depth, row, parentBytes });
-        continue;
-      }
-      const shown = open.has(row.prefix) && depth < openMax;
-      lines.push({ kind: "prefix", depth, row, open: shown });
-      if (!shown) continue;
-      const inner = await request.services.browser.page(
-        { prefix: row.prefix, delimiter: toBinaryString(place.delimiter), rowsMax: openRowsMax },
-        page.at,
-        request.call,
-      );
-      await add(inner, depth + 1, row.prefix.length);
-      if (inner.next !== undefined) {
-        lines.push({ kind: "rest", depth: depth + 1, prefix: fromBinaryString(row.prefix) });
-      }
-    }
-  };
-  await add(page, 0, place.prefix.length);
-  return lines;
-}
-
-function idOf(prefix: Uint8Array): string {
-  return `level-${base64Url(prefix)}`;
-}
-
-function hrefOf(line: Line, place: KeysPlace): string {
-  if (line.kind === "rest") return keysHref(place, { prefix: line.prefix });
-  if (line.kind === "prefix") return keysHref(place, { prefix: fromBinaryString(line.row.prefix) });
-  return keyHref(fromBinaryString(line.row.key), "", at(place));
-}
-
-const at = ({ revision }: KeysPlace): { readonly rev?: number } =>
-  revision === undefined ? {} : { rev: revision };
-
-function columnsOf(
-  request: PageRequest,
-  place: KeysPlace,
-  off: string | undefined,
-  lines: readonly Line[],
-): Column<Line>[] {
-  const { services, nowMs } = request;
-  const choose: Column<Line> = {
-    head: "Choose",
-    headContent: <span class="unseen">Choose</span>,
-    priority: 3,
-    cell: (line) => {
-      if (line.kind === "rest" || line.depth > 0) return undefined;
-      const bytes = fromBinaryString(line.kind === "prefix" ? line.row.prefix : line.row.key);
-      return (
-        <input
-          type="checkbox"
-          name={line.kind === "prefix" ? "prefix64" : "k64"}
-          value={base64Url(bytes)}
-          aria-label={`Choose ${plainLine(bytes, 80)}`}
-        />
-      );
-    },
-  };
-  const keyCell =
-    (cell: (row: ListedKey) => Child) =>
-    (line: Line): Child =>
-      line.kind === "key" ? cell(line.row) : undefined;
-  return [
-    ...(off === undefined ? [choose] : []),
-    { head: "Key", names: true, cell: (line) => nameCell(line, place) },
-    ...(!lines.some(({ kind }) => kind === "prefix")
-      ? []
-      : [
-          {
-            head: "Keys",
-            numeric: true,
-            priority: 2 as const,
-            cell: (line: Line) =>
-              line.kind === "prefix" &&
-              (line.row.more ? `${countOf(line.row.keys)}+` : countOf(line.row.keys)),
-          },
-        ]),
-    { head: "Size", numeric: true, cell: keyCell((row) => <Amount of={bytesOf(row.valueBytes)} />) },
-    { head: "Version", numeric: true, priority: 3, cell: keyCell((row) => countOf(row.version)) },
-    { head: "Revision", numeric: true, cell: keyCell((row) => countOf(row.mod)) },
-    {
-      head: "Changed",
-      cell: keyCell((row) => {
-        const timeMs = services.history.timeOf(BigInt(row.mod), request.call);
-        return timeMs === undefined ? (
-          <span class="unknown">not known</span>
-        ) : (
-          <Time atMs={timeMs} nowMs={nowMs} />
-        );
-      }),
-    },
-    {
-      head: "Lease",
-      priority: 3,
-      cell: keyCell((row) => row.lease !== 0n && <code class="muted">{row.lease.toString(16)}</code>),
-    },
-  ];
-}
-
-function nameCell(line: Line, place: KeysPlace): Html {
-  const depth = `name depth-${line.depth}`;
-  if (line.kind === "rest") {
-    return (
-      <span class={depth}>
-        <span class="twist" />
-        <a href={keysHref(place, { prefix: line.prefix })}>More in this level</a>
-      </span>
-    );
-  }
-  const whole = fromBinaryString(line.kind === "prefix" ? line.row.prefix : line.row.key);
-  if (line.kind === "key") {
-    const flat = place.delimiter.length === 0;
-    const part = flat ? whole : whole.subarray(line.parentBytes);
-    return (
-      <span class={flat ? "name flat" : depth}>
-        {!flat && <span class="twist" />}
-        <Icon name="file" />
-        <a href={keyHref(whole, "", at(place))}>
-          <Bytes of={part.length === 0 ? whole : part} />
-        </a>
-      </span>
-    );
-  }
-  const others = place.open.filter((one) => !Buffer.from(one).equals(whole));
-  const open = line.open ? others : [...others, whole].slice(-openMax);
-  const shown = Buffer.from(whole).subarray(parentBytesOf(line, place));
-  // The link leads back to this row instead of the top of the page.
-  const href = `${keysHref(place, { open, from: place.from })}#${idOf(whole)}`;
+function Rows(shown: Shown): Html {
+  const { request, place, list, off } = shown;
+  const { may } = request;
   return (
-    <span class={depth}>
-      <a
-        class={line.open ? "twist open" : "twist"}
-        href={href}
-        aria-expanded={line.open ? "true" : "false"}
-        aria-label={`${line.open ? "Close" : "Open"} ${plainLine(shown, 60)}`}
-      >
-        <Icon name="chevron-right" />
-      </a>
-      <Icon name={line.open ? "folder-open" : "folder"} />
-      <a href={keysHref(place, { prefix: whole })}>
-        <Bytes of={shown} />
-      </a>
-    </span>
+    <QueryForm action="/keys/selected" class="bare selecting">
+      <input type="hidden" name="below64" value={base64Url(place.prefix)} />
+      <KeyTable
+        request={request}
+        place={place}
+        lines={list.lines}
+        isWhole={list.next === undefined && place.from === undefined}
+      />
+      <div class="list-foot">
+        {place.revision === undefined && (
+          <div class="actions with-selected">
+            <Button name="do" value="export" icon="download">
+              Export selected
+            </Button>
+            {maySome(may, "write", emptyBytes) && (
+              <Button name="do" value="copy" icon="copy" reason={off}>
+                Copy selected
+              </Button>
+            )}
+            {maySome(may, "write", place.prefix) && (
+              <>
+                <Button name="do" value="rename" icon="pencil" reason={off}>
+                  Rename selected
+                </Button>
+                <Button name="do" value="delete" icon="trash-2" reason={off}>
+                  Delete selected
+                </Button>
+              </>
+            )}
+          </div>
+        )}
+        <Pages {...shown} />
+      </div>
+    </QueryForm>
   );
 }
 
-/** The length of the parent's prefix. The name of the entry begins after it. */
-function parentBytesOf(line: Extract<Line, { kind: "prefix" }>, place: KeysPlace): number {
-  const mark = toBinaryString(place.delimiter);
-  const before = line.row.prefix.slice(0, -mark.length).lastIndexOf(mark);
-  return Math.max(place.prefix.length, before === -1 ? 0 : before + mark.length);
-}
-
-function Pages({ place, page }: { readonly place: KeysPlace; readonly page: KeyPage }): Html {
-  const { next } = page;
+function Pages({ place, list: { next } }: Shown): Html {
   return (
     <nav class="pages" aria-label="Pages of this list">
       {place.from !== undefined && (
-        <LinkButton href={keysHref(place, { from: undefined, open: [] })} kind="quiet">
+        <LinkButton href={keysHref(place)} kind="quiet">
           First page
         </LinkButton>
       )}
       {next !== undefined && (
-        <LinkButton href={keysHref(place, { from: fromBinaryString(next), open: [] })} icon="arrow-right">
-          {page.full ? "Next page" : "Continue"}
+        <LinkButton href={keysHref(place, { from: next, open: [] })} icon="arrow-right">
+          Next page
         </LinkButton>
       )}
     </nav>
   );
 }
 
-/** The number of keys that a search has passed, over all its pages. */
-function passedKeys(request: PageRequest, place: KeysPlace, next: string): Promise<number> {
-  const { key } = prefixRange(place.prefix);
-  return countKeys(request, { key, rangeEnd: fromBinaryString(next) });
-}
-
-/** The progress of a search. Each page searches a limited number of keys, and then offers to continue. */
-function Progress({
-  place,
-  page,
-  count,
-  passed,
-}: {
-  readonly place: KeysPlace;
-  readonly page: KeyPage;
-  readonly count: number | undefined;
-  readonly passed: number | undefined;
-}): Html {
-  const found = page.rows.length;
-  const whole =
-    count === undefined || passed === undefined ? "" : `, ${countOf(passed)} of ${countOf(count)} in all`;
-  return (
-    <p class="progress" role="status">
-      {page.next === undefined
-        ? `${plural(found, "key")} on this page; the search is at its end.`
-        : page.full
-          ? `${plural(found, "key")} on this page; there may be more.`
-          : `${plural(found, "key")} in the ${countOf(page.visited)} keys that this page looked at${whole}. `}
-      {page.next !== undefined && !page.full && (
-        <a href={keysHref(place, { from: fromBinaryString(page.next), open: [] })}>Continue the search</a>
-      )}
-    </p>
-  );
-}
-
-function Nothing({
-  request,
-  place,
-  page,
-  count,
-  passed,
-}: {
-  readonly request: PageRequest;
-  readonly place: KeysPlace;
-  readonly page: KeyPage;
-  readonly count: number | undefined;
-  readonly passed: number | undefined;
-}): Html {
-  if (page.next !== undefined) {
+function Nothing(shown: Shown): Html {
+  const { request, place, list } = shown;
+  const { search } = place;
+  const isPast = place.revision !== undefined;
+  if (list.scan?.done === false) return <Empty title="Nothing found yet" />;
+  if (list.next !== undefined || place.from !== undefined)
+    return (
+      <Empty title="No keys on this page">
+        <Pages {...shown} />
+      </Empty>
+    );
+  if (search !== undefined) {
     return (
       <Empty
-        title={
-          passed === undefined || count === undefined
-            ? `Nothing found in the ${countOf(page.visited)} keys that this page looked at`
-            : `Nothing found yet: ${countOf(passed)} of ${countOf(count)} keys looked at`
-        }
+        title={`No key ${search.inValues ? "or value " : ""}${place.prefix.length > 0 ? "below this prefix " : ""}has “${plainLine(fromBinaryString(search.text), 60)}” in it`}
       >
-        <Pages place={place} page={page} />
+        {!search.inValues && (
+          <LinkButton href={keysHref(place, { search: { ...search, inValues: true } })} icon="search">
+            Search the values
+          </LinkButton>
+        )}
       </Empty>
     );
   }
-  if (place.find.length > 0) {
-    return (
-      <Empty
-        title={`No key ${place.prefix.length > 0 ? "below this prefix " : ""}has “${plainLine(place.find, 60)}” in it`}
-      >
-        <p>Searches look for exactly these bytes, upper and lower case told apart.</p>
-      </Empty>
-    );
-  }
+  if (!mayAll(request.may, "read", place.prefix))
+    return <Empty title="There is no key here that you may read" />;
   if (place.prefix.length > 0) {
     return (
-      <Empty title={count === undefined ? "No key had this prefix then" : "No key has this prefix"}>
+      <Empty title={isPast ? "No key had this prefix then" : "No key has this prefix"}>
         <LinkButton href={keysHref(place, { prefix: new Uint8Array(0) })}>Show all keys</LinkButton>
       </Empty>
     );
   }
   return (
-    <Empty title={count === undefined ? "There were no keys then" : "There are no keys yet"}>
-      {count !== undefined && (
+    <Empty title={isPast ? "There were no keys then" : "There are no keys yet"}>
+      {!isPast && (
         <>
           <LinkButton href="/ui/key/new" icon="plus">
             Put the first key
@@ -555,17 +481,29 @@ function Nothing({
   );
 }
 
-function listCommands(request: PageRequest, place: KeysPlace): ReturnType<typeof commands> {
-  const { prefix, find, revision } = place;
-  const query = [
-    bytesParameter("prefix", prefix),
-    ...(find.length > 0 ? [bytesParameter("contains", find)] : []),
-    ...(revision === undefined ? [] : [`revision=${revision}`]),
-    "keysOnly=true",
-  ].join("&");
-  const at = revision === undefined ? "" : ` --rev=${revision}`;
-  return commands(
-    curl(request.origin, `/keys?${query}`),
-    find.length > 0 ? undefined : etcdctl(request.origin, `get --prefix --keys-only${at}`, prefix),
+/** No command searches values or sorts by size, so none is shown for that. */
+function listCommands(
+  { origin }: PageRequest,
+  { prefix, search, sort, ascending, revision }: KeysPlace,
+): Command[] {
+  if (search?.inValues === true || sort === "size") return [];
+  const by = sort === "version" ? "VERSION" : sort === "revision" ? "MODIFY" : undefined;
+  const order = by === undefined ? "" : ` --sort-by=${by} --order=${ascending ? "ASCEND" : "DESCEND"}`;
+  const get = etcdctl(
+    origin,
+    `get --prefix --keys-only${order}${revision === undefined ? "" : ` --rev=${revision}`}`,
+    prefix,
   );
+  if (search === undefined) {
+    const path = withParameters(`/keys?${bytesParameter("prefix", prefix)}`, { revision, keysOnly: "true" });
+    return commands(by === undefined ? curl(origin, path) : undefined, get);
+  }
+  const words = wordsOf(search).map((word) => argumentOf(fromBinaryString(word)));
+  if (get === undefined || words.includes(undefined)) return [];
+  return [
+    {
+      ...get,
+      text: get.text + words.map((word) => ` | grep -a${search.matchCase ? "" : "i"}Fe ${word}`).join(""),
+    },
+  ];
 }

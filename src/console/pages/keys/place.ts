@@ -1,26 +1,32 @@
 /** The parameters in the URL of the key list: which keys it shows, and how. */
 import { isUtf8 } from "node:buffer";
-import { toBinaryString } from "../../../bytes";
+import { fromBinaryString, toBinaryString } from "../../../bytes";
 import { Problem } from "../../../transport/http/problem";
 import { base64UrlDecode } from "../../../transport/http/raw-target";
 import type { Form } from "../../form";
-import type { PageRequest } from "../../page";
+
 import { address, type Query } from "../../query";
-import { countOf } from "../../text";
+import type { Position } from "../../../service/key-scanner";
+import type { SearchText } from "../../../service/key-search";
 
 /** How many levels may be expanded at the same time. */
 export const openMax = 16;
 
 type Parameters = Readonly<Record<string, string | number | bigint | Uint8Array | boolean | undefined>>;
 
+const sorts = ["size", "version", "revision", "keys", "bytes"] as const;
+const searchBytesMax = 256;
+
 export interface KeysPlace {
   readonly prefix: Uint8Array;
   /** Separates the levels of the tree. Empty for a flat list. */
   readonly delimiter: Uint8Array;
-  /** Only keys that contain these bytes are shown, as a flat list. */
-  readonly find: Uint8Array;
-  /** The key at which this page of the list begins. */
-  readonly from: Uint8Array | undefined;
+  readonly search: SearchText | undefined;
+  /** "keys" and "bytes" sort a level. The others sort all keys below the prefix, as a flat list. */
+  readonly sort: (typeof sorts)[number] | undefined;
+  readonly ascending: boolean;
+  /** Where this page of the list begins. */
+  readonly from: Position | undefined;
   /** The expanded levels: their entries are shown below them. */
   readonly open: readonly Uint8Array[];
   /** The revision to show. Undefined for the newest. */
@@ -60,15 +66,52 @@ export function base64Url(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString("base64url");
 }
 
+/** The search in a URL. Undefined when it has no word. Throws a Problem. */
+export function searchOf(query: Query): SearchText | undefined {
+  const text = toBinaryString(queryBytes(query, "find") ?? none);
+  if (text.length > searchBytesMax)
+    throw new Problem("bad-parameter", `A search has at most ${searchBytesMax} bytes.`);
+  return /^ *$/.test(text)
+    ? undefined
+    : { text, inValues: query.has("values"), matchCase: query.has("case") };
+}
+
+export function searchParameters(search: SearchText | undefined): Parameters {
+  return search === undefined
+    ? {}
+    : {
+        ...parameter("find", fromBinaryString(search.text)),
+        values: search.inValues,
+        case: search.matchCase,
+      };
+}
+
+/** The prefix in a URL. Empty for all keys. */
+export function prefixOf(query: Query): Uint8Array {
+  return queryBytes(query, "prefix") ?? none;
+}
+
+/** The URL of the tree of keys below a prefix. */
+export function prefixHref(prefix: Uint8Array, revision?: number): string {
+  return address("/ui/keys", { ...parameter("prefix", prefix), rev: revision });
+}
+
+/** Adds parameters to a URL that may have some. */
+export function withParameters(href: string, more: Parameters): string {
+  return href + address("", more).replace("?", href.includes("?") ? "&" : "?");
+}
+
 /** Reads the parameters of the key list. If the URL has a time, `revision` is the revision at that time. */
 export function placeOf(query: Query, revision: number | undefined): KeysPlace {
-  const find = queryBytes(query, "find") ?? none;
+  const from = queryBytes(query, "from");
   const delimiter = query.has("delimiter") ? query.bytes("delimiter")! : slash;
   return {
-    prefix: queryBytes(query, "prefix") ?? none,
-    delimiter: find.length > 0 || query.text("view") === "flat" ? none : delimiter,
-    find,
-    from: queryBytes(query, "from"),
+    prefix: prefixOf(query),
+    delimiter: query.text("view") === "flat" ? none : delimiter,
+    search: searchOf(query),
+    sort: sorts.find((name) => name === query.text("sort")),
+    ascending: query.has("ascending"),
+    from: from && { key: toBinaryString(from), rank: Number(query.text("rank")) || 0 },
     open: query
       .allBytes("open")
       .map((coded) => base64UrlDecode(Buffer.from(coded).toString("latin1")))
@@ -84,18 +127,19 @@ export function placeOf(query: Query, revision: number | undefined): KeysPlace {
  */
 export function keysHref(place: KeysPlace, change: Partial<KeysPlace> = {}): string {
   const base = "from" in change || "open" in change ? place : { ...place, from: undefined, open: [] };
-  const { prefix, delimiter, find, from, open, revision } = { ...base, ...change };
+  const { prefix, delimiter, search, sort, ascending, from, open, revision } = { ...base, ...change };
   const href = address("/ui/keys", {
     ...parameter("prefix", prefix),
     ...(delimiter.length === 0
-      ? find.length > 0
-        ? {}
-        : { view: "flat" }
+      ? { view: "flat" }
       : Buffer.from(delimiter).equals(slash)
         ? {}
         : { delimiter }),
-    ...parameter("find", find),
-    ...parameter("from", from),
+    ...searchParameters(search),
+    sort,
+    ascending: sort !== undefined && ascending,
+    ...parameter("from", from && fromBinaryString(from.key)),
+    rank: from?.rank || undefined,
     ...(revision === undefined ? {} : { rev: revision }),
   });
   return open.reduce((text, one) => `${text}${text.includes("?") ? "&" : "?"}open=${base64Url(one)}`, href);
@@ -128,52 +172,4 @@ export function levelsOf({ prefix, delimiter }: KeysPlace): Uint8Array[] {
   }
   if ((levels.at(-1)?.length ?? 0) < prefix.length) levels.push(prefix);
   return levels;
-}
-
-/** The revision that the URL names, directly or by a time. Undefined for the newest. Throws a Problem. */
-export async function revisionOf({ query, services, call }: PageRequest): Promise<number | undefined> {
-  const given = query.text("rev") ?? query.text("at")?.trim() ?? "";
-  if (/^\d{1,15}$/.test(given)) return Number(given) === 0 ? undefined : retained(Number(given), services);
-  const time = query.text("time") ?? given;
-  if (time === "") return undefined;
-  const timeMs = momentOf(time);
-  if (timeMs === undefined) {
-    throw new Problem("bad-parameter", "This is neither a revision nor a time.", {
-      fix: "Write a revision such as 812, or a time in UTC such as 2030-01-02 03:04:05.",
-    });
-  }
-  const revision = await services.history.revisionAt(timeMs, true, call);
-  if (revision === undefined) {
-    throw new Problem("compacted", "Nothing is known of that time: it lies before all retained history.", {
-      fix: "Choose a later time, or the oldest revision that is left.",
-    });
-  }
-  return revision;
-}
-
-/** Returns the revision if it can be shown. Throws a Problem that says which revisions can. */
-function retained(revision: number, { store }: PageRequest["services"]): number {
-  if (revision > store.revision) {
-    throw new Problem("bad-parameter", `There is no revision ${countOf(revision)} yet.`, {
-      fix: `The newest is ${countOf(store.revision)}: choose that or an older one.`,
-    });
-  }
-  if (revision < store.compactedRevision) {
-    throw new Problem("compacted", `Revision ${countOf(revision)} was compacted: what it was is forgotten.`, {
-      fix: `The oldest that is left is ${countOf(store.compactedRevision)}.`,
-    });
-  }
-  return revision;
-}
-
-/** Parses a time. It is in UTC unless it has a time zone. Undefined when the text is not a time. */
-function momentOf(text: string): number | undefined {
-  const found =
-    /^(\d{4}-\d{2}-\d{2})(?:[T ](\d{2}:\d{2}(?::\d{2}(?:\.\d{1,9})?)?))?\s*(Z|UTC|[+-]\d{2}:\d{2})?$/i.exec(
-      text.trim(),
-    );
-  if (found === null) return undefined;
-  const [, day, hours = "00:00", zone = "Z"] = found;
-  const timeMs = Date.parse(`${day}T${hours}${zone.toUpperCase() === "UTC" ? "Z" : zone.toUpperCase()}`);
-  return Number.isNaN(timeMs) ? undefined : timeMs;
 }

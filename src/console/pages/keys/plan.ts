@@ -1,19 +1,19 @@
-/** Plans what an import or a copy would write. The plan is kept until it is confirmed or has expired. */
+/** Plans what an import, a copy, a rename or an undo would write. A plan is kept until it is confirmed. */
 import { randomBytes } from "node:crypto";
 import { Problem } from "../../../transport/http/problem";
 import type { ConsoleServices, StoreAccess } from "../../page";
 import type { Write } from "./batch";
 import { getKey } from "./store";
+import { pacer } from "../../pacer";
 
-/** After comparing this many keys, other work gets a turn. */
-const sliceKeys = 200;
+const keptPlansMax = 256;
 const shownMax = 10;
 const keptMs = 15 * 60_000;
 const keptBytesMax = 64 * 1024 * 1024;
 
 interface PlannedKey {
   readonly key: Uint8Array;
-  readonly kind: "new" | "changed" | "same";
+  readonly kind: "new" | "changed" | "deleted";
   readonly bytes: number;
 }
 
@@ -24,6 +24,7 @@ export interface WritePlan {
   readonly created: number;
   readonly changed: number;
   readonly same: number;
+  readonly deleted: number;
   /** Number of keys that differ but are not written, because overwriting was not selected. */
   readonly skipped: number;
   readonly bytes: number;
@@ -32,37 +33,65 @@ export interface WritePlan {
   readonly writes: readonly Write[];
 }
 
+/** Without `base`, the write is guarded by what the comparison finds. */
+type Wanted = Omit<Write, "base"> & { readonly base?: bigint };
+
 /** Compares keys with their newest values. Keys with equal values are not written. */
 export async function planWrites(
   access: StoreAccess,
-  keys: AsyncIterable<{ readonly key: Uint8Array; readonly value: Uint8Array }>,
+  keys: AsyncIterable<Wanted> | Iterable<Wanted>,
   overwrite: boolean,
 ): Promise<WritePlan> {
   const { revision } = access.services.store;
-  let [created, changed, same, skipped, bytes, seen] = [0, 0, 0, 0, 0, 0];
+  let [created, changed, same, skipped, bytes, deleted] = [0, 0, 0, 0, 0, 0];
+  const pace = pacer();
   const first: PlannedKey[] = [];
   const writes: Write[] = [];
-  for await (const { key, value } of keys) {
-    if (++seen % sliceKeys === 0) await new Promise<void>((resolve) => setImmediate(resolve));
+  for await (const wanted of keys) {
+    await pace();
+    const { key, value, lease, source } = wanted;
     const { kv } = await getKey(access, key);
-    const kind = kv === undefined ? "new" : Buffer.from(kv.value).equals(value) ? "same" : "changed";
-    if (first.length < shownMax && kind !== "same") first.push({ key, kind, bytes: value.length });
-    if (kind === "new") created++;
-    else if (kind === "same") same++;
-    else changed++;
-    if (kind === "changed" && !overwrite) skipped++;
-    if (kind === "same" || (kind === "changed" && !overwrite)) continue;
-    bytes += key.length + value.length;
+    const isSame =
+      value === undefined
+        ? kv === undefined
+        : kv !== undefined && Buffer.compare(kv.value, value) === 0 && (lease ?? kv.lease) === kv.lease;
+    if (isSame) {
+      same++;
+      // A rename still has to remove the old name.
+      if (source === undefined) continue;
+    } else {
+      const kind = value === undefined ? "deleted" : kv === undefined ? "new" : "changed";
+      if (first.length < shownMax) first.push({ key, kind, bytes: (value ?? kv!.value).length });
+      if (kind === "new") created++;
+      else if (kind === "deleted") deleted++;
+      else changed++;
+      if (kind === "changed" && !overwrite) {
+        skipped++;
+        continue;
+      }
+    }
+    bytes += key.length + (value?.length ?? 0);
     if (bytes > keptBytesMax) {
       throw new Problem("too-large", "This is more than 64 MiB at once.", { fix: "Take it in parts." });
     }
-    writes.push({ key, value, base: kv?.modRevision ?? 0n });
+    writes.push({ base: kv?.modRevision ?? 0n, ...wanted });
   }
-  return { revision, created, changed, same, skipped, bytes, first, writes };
+  return { revision, created, changed, deleted, same, skipped, bytes, first, writes };
 }
 
+/** What is written, and how the result is told. */
+export interface Work {
+  readonly writes: readonly Write[];
+  /** Such as "renamed from a/ to b/". */
+  readonly done: string;
+  /** The page that shows the result of one transaction. Without it the work is always a job. */
+  readonly to?: string;
+}
+
+type KeptPlan = WritePlan & Work;
+
 interface Kept {
-  readonly plan: WritePlan;
+  readonly plan: KeptPlan;
   readonly untilMs: number;
 }
 
@@ -72,13 +101,24 @@ interface Kept {
  */
 class Plans {
   readonly #kept = new Map<string, Kept>();
+  readonly #starters = new Map<string, string>();
 
-  keep(plan: WritePlan, nowMs: number): string {
+  /** Remembers who started a job, because he may follow it without being root. */
+  started(jobId: string, user: string): void {
+    this.#starters.set(jobId, user);
+    if (this.#starters.size > keptPlansMax) this.#starters.delete(this.#starters.keys().next().value!);
+  }
+
+  starterOf(jobId: string): string | undefined {
+    return this.#starters.get(jobId);
+  }
+
+  keep(plan: KeptPlan, nowMs: number): string {
     const id = randomBytes(18).toString("base64url");
     this.#kept.set(id, { plan, untilMs: nowMs + keptMs });
     let held = [...this.#kept.values()].reduce((sum, kept) => sum + kept.plan.bytes, 0);
     for (const [other, kept] of this.#kept) {
-      if (kept.untilMs >= nowMs && held <= 2 * keptBytesMax) break;
+      if (kept.untilMs >= nowMs && held <= 2 * keptBytesMax && this.#kept.size <= keptPlansMax) break;
       held -= kept.plan.bytes;
       this.#kept.delete(other);
     }
@@ -89,7 +129,7 @@ class Plans {
    * Removes and returns a plan, so that it is only carried out once. Throws a Problem
    * when it does not exist any more.
    */
-  take(id: string | undefined, nowMs: number): WritePlan {
+  take(id: string | undefined, nowMs: number): KeptPlan {
     const kept = id === undefined ? undefined : this.#kept.get(id);
     if (id === undefined || kept === undefined || kept.untilMs < nowMs) {
       throw new Problem("not-found", "What was to be written is not held any more.", {

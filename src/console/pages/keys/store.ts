@@ -85,9 +85,9 @@ export function quietSince({ key, rangeEnd }: Range, revision: bigint): Compare 
   });
 }
 
-export function putOp(key: Uint8Array, value: Uint8Array, ignoreLease = false): RequestOp {
+export function putOp(key: Uint8Array, value: Uint8Array, ignoreLease = false, lease = 0n): RequestOp {
   return create(RequestOpSchema, {
-    request: { case: "requestPut", value: create(PutRequestSchema, { key, value, ignoreLease }) },
+    request: { case: "requestPut", value: create(PutRequestSchema, { key, value, ignoreLease, lease }) },
   });
 }
 

@@ -1,0 +1,11 @@
+const sliceMs = 4;
+
+/** Returns a function to await in a long loop. Every few milliseconds it gives other work a turn. */
+export function pacer(): () => Promise<void> {
+  let sinceMs = performance.now();
+  return async () => {
+    if (performance.now() - sinceMs < sliceMs) return;
+    await new Promise((resolve) => setImmediate(resolve));
+    sinceMs = performance.now();
+  };
+}

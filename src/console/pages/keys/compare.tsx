@@ -1,0 +1,277 @@
+/** @jsxImportSource #console */
+/** Compares a prefix at two points in history, and undoes all of the difference or a part of it. */
+import { emptyBytes, fromBinaryString, toBinaryString } from "../../../bytes";
+import { Problem } from "../../../transport/http/problem";
+import { Empty } from "../../components/boxes";
+import { Button, LinkButton } from "../../components/button";
+import { Form, QueryForm } from "../../components/form";
+import { Tag } from "../../components/state";
+import { type Column, Table } from "../../components/table";
+import { Bytes, Commands, ExactTime, Fact, Facts } from "../../components/values";
+import type { Html } from "../../html";
+import { pacer } from "../../pacer";
+import type { Action, Outcome, Page, PageContent, PageRequest } from "../../page";
+import { address } from "../../query";
+import { countOf, plural } from "../../text";
+import { importKeysMax } from "../../values/import-file";
+import { plainLine } from "../../values/visible";
+import { StaleNotice } from "./banners";
+import type { Write } from "./batch";
+import { commands, etcdctl } from "./commands";
+import { briefDifferences } from "./difference";
+import { PrefixField, WhenField } from "./fields";
+import { effortMs, Scanning } from "./following";
+import {
+  base64Url,
+  formBytes,
+  keyHref,
+  parameter,
+  prefixHref,
+  prefixOf,
+  queryBytes,
+  withParameters,
+} from "./place";
+import { planWrites } from "./plan";
+import { mayAll, maySome } from "./rights";
+import { targetsOf, tooManyKeys } from "./selection";
+import { type Differences, differencesOf, keyAt, type Side, sideOf, type Sides } from "./sides";
+import { getKey } from "./store";
+import { orThrow, revisionOfText } from "./when";
+import { planContent } from "./write";
+
+const rowsMax = 50;
+const usualStart = "15 min ago";
+
+/** What names a side for good, unlike "5 min ago". */
+const fixed = ({ moment, revision }: Side): string => moment ?? String(revision);
+const hrefOf = ({ prefix, before, after }: Sides): string =>
+  address("/ui/keys/compare", { ...parameter("prefix", prefix), from: fixed(before), to: fixed(after) });
+
+export const comparePage: Page = {
+  path: "/keys/compare",
+  section: "keys",
+  permission: "read",
+  allows: (may, query) => mayAll(may, "read", prefixOf(query)),
+  async render(request): Promise<PageContent> {
+    const { query, services } = request;
+    const prefix = prefixOf(query);
+    const fresh = await services.browser.confirm(request.call);
+    const oldest = String(Math.max(1, services.store.compactedRevision));
+    const from =
+      query.text("from") ||
+      ((await revisionOfText(request, usualStart)) instanceof Problem ? oldest : usualStart);
+    const to = query.text("to") || "now";
+    const before = await sideOf(request, prefix, from);
+    let after = await sideOf(request, prefix, to);
+    if (!(before instanceof Problem || after instanceof Problem) && after.revision < before.revision) {
+      after = new Problem("bad-parameter", "This lies before “From”.", { fix: "Swap the two." });
+    }
+    const sides =
+      before instanceof Problem || after instanceof Problem ? undefined : { prefix, before, after };
+    return {
+      title: "Compare",
+      trail: [{ text: "Keys", href: prefixHref(prefix) }],
+      wide: true,
+      status: sides === undefined ? 422 : 200,
+      actions: (
+        <LinkButton href={address("/ui/snapshots", parameter("prefix", prefix))} icon="archive">
+          Compare with a snapshot
+        </LinkButton>
+      ),
+      body: (
+        <>
+          {!fresh && <StaleNotice request={request} />}
+          <QueryForm action="/keys/compare" class="inline filter key-filter">
+            <PrefixField prefix={prefix} />
+            <WhenField request={request} name="from" label="From" value={from} read={before} />
+            <WhenField request={request} name="to" label="To" value={to} read={after} />
+            <Button icon="git-compare">Compare</Button>
+          </QueryForm>
+          {sides !== undefined && (await resultOf(request, sides))}
+        </>
+      ),
+    };
+  },
+};
+
+async function resultOf(request: PageRequest, sides: Sides): Promise<Html> {
+  const { services, call, query } = request;
+  const { prefix, before, after } = sides;
+  const start = queryBytes(query, "start") ?? emptyBytes;
+  const found = await differencesOf(request, sides, toBinaryString(start), rowsMax, effortMs(request));
+  const side = (label: string, { revision, moment }: Side): Html => (
+    <Fact
+      label={label}
+      help={
+        moment ??
+        (revision === 1 ? (
+          "the empty store"
+        ) : (
+          <ExactTime atMs={services.history.timeOf(BigInt(revision), call)} nowMs={request.nowMs} />
+        ))
+      }
+    >
+      {revision}
+    </Fact>
+  );
+  const gets = commands(
+    ...[before, after].map(({ revision }) =>
+      etcdctl(request.origin, `get --prefix --rev=${revision}`, prefix),
+    ),
+  );
+  return (
+    <>
+      <div data-part>
+        <Facts class="key-facts">
+          {side("From revision", before)}
+          {side("To revision", after)}
+          <Fact label="Created">{countOf(found.counts.created)}</Fact>
+          <Fact label="Changed">{countOf(found.counts.changed)}</Fact>
+          <Fact label="Deleted">{countOf(found.counts.deleted)}</Fact>
+        </Facts>
+        <Scanning
+          progress={found}
+          href={withParameters(hrefOf(sides), parameter("start", start))}
+          revision={after.revision}
+        />
+      </div>
+      <div data-part>
+        {found.items.length > 0 ? (
+          await listOf(request, sides, found)
+        ) : (
+          <Empty title={found.done ? "No key differs" : "No difference yet"} />
+        )}
+      </div>
+      {gets.length > 0 && before.moment === undefined && (
+        <div class="section">
+          <Commands
+            of={[{ tool: "bash", text: `diff -a ${gets.map(({ text }) => `<(${text})`).join(" \\\n  ")}` }]}
+          />
+        </div>
+      )}
+    </>
+  );
+}
+
+async function listOf(request: PageRequest, sides: Sides, { items, next }: Differences): Promise<Html> {
+  const { prefix, before, after } = sides;
+  const brief = briefDifferences();
+  const rows = [];
+  for (const item of items) {
+    const key = fromBinaryString(item.key);
+    const [old, now] = [await keyAt(request, before, key), await keyAt(request, after, key)];
+    rows.push({ key, kind: item.kind, difference: await brief(key, old?.value, now?.value) });
+  }
+  const mayUndo = maySome(request.may, "write", prefix);
+  const history = (key: Uint8Array): string =>
+    keyHref(
+      key,
+      "/history",
+      before.moment === undefined ? { from: before.revision, to: after.revision } : {},
+    );
+  const select: Column<{ readonly key: Uint8Array }> = {
+    head: "Select",
+    headContent: <span class="unseen">Select</span>,
+    priority: 3,
+    cell: ({ key }) => (
+      <input type="checkbox" name="k64" value={base64Url(key)} aria-label={`Select ${plainLine(key, 80)}`} />
+    ),
+  };
+  return (
+    <Form request={request} action="/keys/undo" class="bare selecting">
+      <input type="hidden" name="below64" value={base64Url(prefix)} />
+      <input type="hidden" name="from" value={fixed(before)} />
+      <input type="hidden" name="to" value={fixed(after)} />
+      <Table
+        caption="Keys that differ"
+        class="keys stacked compared"
+        rows={rows}
+        columns={[
+          ...(mayUndo ? [select] : []),
+          {
+            head: "Key",
+            names: true,
+            cell: ({ key }) => (
+              <a href={history(key)}>
+                <Bytes of={key} />
+              </a>
+            ),
+          },
+          { head: "What", priority: 1, cell: ({ kind }) => <Tag>{kind}</Tag> },
+          { head: "Difference", bare: true, cell: ({ difference }) => difference },
+        ]}
+      />
+      <div class="list-foot">
+        {mayUndo && (
+          <div class="actions">
+            <Button name="undo" value="selected" icon="rotate-ccw" class="with-selected">
+              Undo selected
+            </Button>
+            <Button name="undo" value="all" icon="rotate-ccw">
+              Undo all
+            </Button>
+          </div>
+        )}
+        {next !== undefined && (
+          <LinkButton
+            href={withParameters(hrefOf(sides), parameter("start", fromBinaryString(next.key)))}
+            icon="arrow-right"
+          >
+            Next page
+          </LinkButton>
+        )}
+      </div>
+    </Form>
+  );
+}
+
+export const previewUndo: Action = {
+  path: "/keys/undo",
+  section: "keys",
+  permission: "read",
+  async run(request): Promise<Outcome> {
+    const { form, services, call } = request;
+    const fresh = await services.browser.confirm(call);
+    const prefix = formBytes(form, "below") ?? emptyBytes;
+    const before = orThrow(await sideOf(request, prefix, form.text("from") ?? ""));
+    const after = orThrow(await sideOf(request, prefix, form.text("to") ?? ""));
+    const all =
+      form.text("undo") === "all"
+        ? await differencesOf(request, { prefix, before, after }, "", importKeysMax, Infinity)
+        : undefined;
+    if (all?.next !== undefined) throw tooManyKeys();
+    let [newer, expired] = [0, 0];
+    async function* wanted(): AsyncGenerator<Write> {
+      const pace = pacer();
+      for (const key of all?.items.values().map((item) => fromBinaryString(item.key)) ??
+        targetsOf(form).keys) {
+        await pace();
+        const old = await keyAt(request, before, key);
+        const base = (await keyAt(request, after, key))?.modRevision ?? 0n;
+        const lease = old?.lease ?? 0n;
+        if (((await getKey(request, key)).kv?.modRevision ?? 0n) !== base) newer++;
+        // Without its lease the key of a lock or of a dead service would stay for ever.
+        else if (lease !== 0n && !services.browser.leases.may(lease, "write", call)) expired++;
+        else yield { key, value: old && new Uint8Array(old.value), lease, base };
+      }
+    }
+    const plan = await planWrites(request, wanted(), true);
+    const left = [
+      newer > 0 && `${plural(newer, "key")} written again after revision ${after.revision}`,
+      expired > 0 && `${plural(expired, "key")} whose lease has ended or is not yours to use`,
+    ].filter(Boolean);
+    const content = planContent(request, plan, {
+      verb: "Undo changes to",
+      done: `${prefix.length === 0 ? "" : `below ${plainLine(prefix, 80)} `}set back to revision ${before.revision},`,
+      to: prefixHref(prefix),
+      fresh,
+      warning: left.length === 0 ? undefined : `Left alone: ${left.join("; ")}`,
+      facts: (
+        <Fact label="Back to revision" help={before.moment}>
+          {before.revision}
+        </Fact>
+      ),
+    });
+    return { kind: "page", content };
+  },
+};

@@ -1,0 +1,171 @@
+/** @jsxImportSource #console */
+/** Copies and renames keys: another beginning takes the place of their prefix. */
+import { emptyBytes, toBinaryString } from "../../../bytes";
+import { isRefusal } from "../../../errors";
+import { Empty } from "../../components/boxes";
+import { Button, LinkButton } from "../../components/button";
+import { Checkbox, Field, Form, TextInput } from "../../components/form";
+import { Bytes, Fact } from "../../components/values";
+import type { Action, Outcome, Page, PageContent, PageRequest, PostRequest } from "../../page";
+import { Query } from "../../query";
+import { plural } from "../../text";
+import { importKeysMax } from "../../values/import-file";
+import { fieldText, plainLine } from "../../values/visible";
+import { StaleNotice } from "./banners";
+import { keyHref, prefixHref } from "./place";
+import { planWrites } from "./plan";
+import { changesSelection, maySome, readsSelection } from "./rights";
+import {
+  countSelected,
+  selectedKeys,
+  type Selection,
+  selectionOf,
+  selectionQuery,
+  selectionText,
+  tooManyKeys,
+} from "./selection";
+import { planContent } from "./write";
+
+const verbs = ["Copy", "Rename"] as const;
+type Verb = (typeof verbs)[number];
+
+const pathOf = (verb: Verb): string => `/keys/${verb.toLowerCase()}`;
+const isOneKey = ({ prefix, ticked }: Selection): boolean =>
+  ticked?.prefixes.length === 0 && ticked.keys.length === 1 && ticked.keys[0]!.length === prefix.length;
+
+export const copyPages = verbs.map((verb): Page => ({
+  path: pathOf(verb),
+  section: "keys",
+  permission: "read",
+  allows:
+    verb === "Rename"
+      ? changesSelection
+      : (may, query) => readsSelection(may, query) && maySome(may, "write", emptyBytes),
+  render: (request) => formContent(request, verb, selectionOf(request.query)),
+}));
+
+export const copyActions = verbs.map((verb): Action => ({
+  path: `${pathOf(verb)}/preview`,
+  section: "keys",
+  permission: "read",
+  run: (request) => preview(request, verb),
+}));
+
+async function formContent(
+  request: PageRequest | PostRequest,
+  verb: Verb,
+  selection: Selection,
+  problem?: string,
+): Promise<PageContent> {
+  const { prefix, search } = selection;
+  const form = "form" in request ? request.form : undefined;
+  const fresh = await request.services.browser.confirm(request.call);
+  const count = search === undefined ? await countSelected(request, selection, 0) : undefined;
+  const label = isOneKey(selection)
+    ? "New key"
+    : prefix.length === 0
+      ? "New prefix"
+      : `New prefix in place of ${plainLine(prefix, 60)}`;
+  return {
+    title: `${verb} ${count === undefined ? "the hits" : plural(count, "key")}`,
+    trail: [{ text: "Keys", href: prefixHref(prefix) }],
+    status: problem === undefined ? 200 : 422,
+    body: (
+      <>
+        {!fresh && <StaleNotice request={request} />}
+        {count === 0 ? (
+          <Empty title={`There is nothing to ${verb.toLowerCase()}`}>
+            <LinkButton href="/ui/keys">Back to the keys</LinkButton>
+          </Empty>
+        ) : (
+          <Form request={request} action={`${pathOf(verb)}/preview`} class="narrow selection">
+            <input type="hidden" name="selection" value={selectionQuery(selection)} />
+            <p>{`This takes ${selectionText(selection)}.`}</p>
+            <Field
+              label={label}
+              for="to"
+              problem={problem}
+              help={
+                verb === "Copy"
+                  ? "Values only: leases and histories stay with the originals."
+                  : "Values and leases move. Histories stay with the old names."
+              }
+            >
+              <TextInput
+                id="to"
+                name="to"
+                mono
+                width={48}
+                value={form?.text("to") ?? `${verb === "Copy" ? "copy-of-" : ""}${fieldText(prefix) ?? ""}`}
+                required
+                autofocus
+                invalid={problem !== undefined}
+              />
+            </Field>
+            <Checkbox name="overwrite" checked={form?.text("overwrite") !== undefined}>
+              Overwrite keys that exist with another value
+            </Checkbox>
+            <Button kind="primary">Compare with what is stored</Button>
+            <p class="muted note">This writes nothing yet.</p>
+          </Form>
+        )}
+      </>
+    ),
+  };
+}
+
+async function preview(request: PostRequest, verb: Verb): Promise<Outcome> {
+  const { form, services } = request;
+  const selection = selectionOf(new Query(form.text("selection") ?? ""));
+  const { prefix } = selection;
+  const to = form.bytes("to") ?? emptyBytes;
+  const refused = async (problem: string): Promise<Outcome> => ({
+    kind: "page",
+    content: await formContent(request, verb, selection, problem),
+  });
+  if (to.length === 0) return refused("Type at least one character.");
+  if (Buffer.compare(to, prefix) === 0) return refused("This is where they are.");
+  const fresh = await services.browser.confirm(request.call);
+  const { revision } = services.store;
+  if ((await countSelected(request, selection, revision)) > importKeysMax) throw tooManyKeys();
+  // Old and new names. With one of them twice, the result of a rename would depend on the order of its writes.
+  const names = new Set<string>();
+  let renamed = 0;
+  async function* wanted() {
+    for await (const { key, value, lease, modRevision } of selectedKeys(request, selection, revision)) {
+      const copy = { key: Buffer.concat([to, key.subarray(prefix.length)]), value: new Uint8Array(value) };
+      if (verb === "Copy") yield copy;
+      else {
+        renamed++;
+        names.add(toBinaryString(key)).add(toBinaryString(copy.key));
+        yield { ...copy, lease, source: { key: new Uint8Array(key), base: modRevision } };
+      }
+    }
+  }
+  let plan;
+  try {
+    plan = await planWrites(request, wanted(), form.text("overwrite") !== undefined);
+  } catch (error) {
+    if (isRefusal(error, "permissionDenied")) return refused("Your roles do not permit these keys.");
+    throw error;
+  }
+  if (names.size < 2 * renamed)
+    return refused("One of the new names is also an old one. Rename to a third prefix first.");
+  const content = planContent(request, plan, {
+    verb,
+    done: `${verb === "Copy" ? "copied" : "renamed"} from ${plainLine(prefix, 80) || "the top"} to ${plainLine(to, 80)}`,
+    ...(verb === "Copy" ? {} : { to: isOneKey(selection) ? keyHref(to) : prefixHref(to) }),
+    fresh,
+    facts: (
+      <>
+        <Fact label="From" help={`as of revision ${revision}`}>
+          {selectionText(selection)}
+        </Fact>
+        <Fact label="To">
+          <Bytes of={to} />
+        </Fact>
+      </>
+    ),
+  });
+  return { kind: "page", content };
+}

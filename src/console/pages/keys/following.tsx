@@ -1,0 +1,128 @@
+/** @jsxImportSource #console */
+/**
+ * How pages about keys stay current. Rendering them each second would cost too much. So only one cell is live,
+ * which tells the last change of their keys, and the script fetches the parts with `data-part` when it moves.
+ */
+import { toBinaryString } from "../../../bytes";
+import { type Bounds, keyBounds, prefixBounds, type Progress } from "../../../service/key-scanner";
+import { Live } from "../../components/live";
+import { Meter } from "../../components/values";
+import type { Html } from "../../html";
+import type { Page, PageRequest } from "../../page";
+import { address } from "../../query";
+import { parameter, prefixOf, withParameters } from "./place";
+import { RollbackBanner } from "../rollbacks";
+
+/** The keys with a prefix, or with `exact` the one key. */
+export function boundsOf(prefix: Uint8Array, exact = false): Bounds {
+  return (exact ? keyBounds : prefixBounds)(toBinaryString(prefix));
+}
+
+/** The `liveFrom` of a page that shows these keys. */
+export function stampHref(prefix: Uint8Array, exact = false): string | undefined {
+  const href = address("/ui/keys/stamp", { ...parameter("prefix", prefix), exact });
+  // Longer URLs get no stream. The page then does not call itself live.
+  return href.length > 2_000 ? undefined : href;
+}
+
+function stampOf({ services, call }: PageRequest, bounds: Bounds): string {
+  const { revision, keys } = services.browser.scans.stamp(bounds, call);
+  return `${revision} ${keys}`;
+}
+
+export function Stamp({ request, bounds }: { readonly request: PageRequest; readonly bounds: Bounds }): Html {
+  return (
+    <span hidden>
+      <Live id="stamp" still>
+        {stampOf(request, bounds)}
+      </Live>
+    </span>
+  );
+}
+
+export const stampPage: Page = {
+  path: "/keys/stamp",
+  section: "keys",
+  permission: "user",
+  live: true,
+  render(request) {
+    const [prefix, exact] = [prefixOf(request.query), request.query.has("exact")];
+    return {
+      title: "Last change",
+      body: (
+        <>
+          <Stamp request={request} bounds={boundsOf(prefix, exact)} />
+          {exact && <RollbackBanner request={request} keyBytes={prefix} />}
+        </>
+      ),
+    };
+  },
+};
+
+/** Says at which revision a page stands, and offers to update it. With `follows` the script does that by itself. */
+export function Standing({
+  request,
+  bounds,
+  revision,
+  href,
+  follows = true,
+}: {
+  readonly request: PageRequest;
+  readonly bounds: Bounds;
+  readonly revision: number;
+  readonly href: string;
+  readonly follows?: boolean;
+}): Html {
+  return (
+    <span
+      id="standing"
+      class="standing"
+      data-revision={revision}
+      data-stamp={stampOf(request, bounds)}
+      data-follows={follows}
+    >
+      {`At revision ${revision}`}
+      <span class="moved">, changed since</span>
+      <a href={href}>Update</a>
+      <Stamp request={request} bounds={bounds} />
+    </span>
+  );
+}
+
+/** How long a request works on a scan. The first one is short, so that the page appears at once. */
+export function effortMs({ query }: PageRequest): number {
+  return query.has("scan") ? 400 : 20;
+}
+
+/** The revision of the scan that the URL continues. If that was compacted meanwhile, it begins anew. */
+export function scanRevision({ query, services: { store } }: PageRequest): number {
+  const revision = query.number("scan") ?? store.revision;
+  return revision < store.compactedRevision || revision > store.revision ? store.revision : revision;
+}
+
+/** The progress of a scan, which goes on by itself, also without scripts. */
+export function Scanning({
+  progress,
+  href,
+  revision,
+}: {
+  readonly progress: Progress;
+  readonly href: string;
+  readonly revision: number;
+}): Html {
+  if (progress.done) return <></>;
+  const next = withParameters(href, { scan: revision });
+  const text = `${Math.floor(progress.share * 100)} % of the keys read`;
+  return (
+    <span class="scanning" data-continue={next}>
+      <Meter share={progress.share} label={text} />
+      {text}
+      <a class="without-script" href={next}>
+        Continue
+      </a>
+      <noscript>
+        <meta http-equiv="refresh" content={`0; url=${next}`} />
+      </noscript>
+    </span>
+  );
+}

@@ -1,0 +1,62 @@
+/** @jsxImportSource #console */
+/** Marks what a search has found in a key or value. */
+import { toBinaryString } from "../../../bytes";
+import { Bytes } from "../../components/values";
+import type { Html } from "../../html";
+
+const contextBytes = 40;
+
+/** The first match of each pattern, from left to right. */
+function matchesOf(bytes: Uint8Array, patterns: readonly RegExp[]): { start: number; end: number }[] {
+  const text = toBinaryString(bytes);
+  return patterns
+    .map((pattern) => pattern.exec(text))
+    .filter((match) => match !== null)
+    .map(({ index, 0: hit }) => ({ start: index, end: index + hit.length }))
+    .sort((a, b) => a.start - b.start);
+}
+
+export function Marked({
+  of,
+  patterns,
+}: {
+  readonly of: Uint8Array;
+  readonly patterns: readonly RegExp[];
+}): Html {
+  const parts: Html[] = [];
+  let at = 0;
+  for (const { start, end } of matchesOf(of, patterns)) {
+    if (start > at) parts.push(<Bytes of={of.subarray(at, start)} />);
+    if (end > at)
+      parts.push(
+        <mark>
+          <Bytes of={of.subarray(Math.max(at, start), end)} />
+        </mark>,
+      );
+    at = Math.max(at, end);
+  }
+  return (
+    <>
+      {parts}
+      {at < of.length && <Bytes of={of.subarray(at)} />}
+    </>
+  );
+}
+
+/** The text around the first match. It ends at control bytes, which in protobuf is about one string. */
+export function excerptOf(value: Uint8Array, patterns: readonly RegExp[]): Html | undefined {
+  const [match] = matchesOf(value, patterns);
+  if (match === undefined) return undefined;
+  let { start, end } = match;
+  while (start > match.start - contextBytes && (value[start - 1] ?? 0) >= 0x20) start--;
+  while (end < match.end + contextBytes && (value[end] ?? 0) >= 0x20) end++;
+  while (start < match.start && (value[start]! & 0xc0) === 0x80) start++;
+  while (end > match.end && ((value[end] ?? 0) & 0xc0) === 0x80) end--;
+  return (
+    <span class="excerpt">
+      {start > 0 && "…"}
+      <Marked of={value.subarray(start, end)} patterns={patterns} />
+      {end < value.length && "…"}
+    </span>
+  );
+}

@@ -1,0 +1,271 @@
+/** @jsxImportSource #console */
+/** The table of the list of keys: levels that open in place, keys, and the hits of a search. */
+import { fromBinaryString, toBinaryString } from "../../../bytes";
+import type { KeyPage, ListedKey, ListedPrefix } from "../../../service/key-browser";
+import { prefixBounds } from "../../../service/key-scanner";
+import { patternsOf } from "../../../service/key-search";
+import { Icon } from "../../components/icon";
+import { type Column, Table } from "../../components/table";
+import { Amount, Bytes, ExactTime } from "../../components/values";
+import type { Child, Html } from "../../html";
+import type { PageRequest } from "../../page";
+import { bytesOf, countOf } from "../../text";
+import { plainLine } from "../../values/visible";
+import { Marked } from "./hits";
+import { LeaseLink } from "./links";
+import { base64Url, keyHref, keysHref, type KeysPlace, openMax } from "./place";
+
+/** How many entries of an expanded level are shown. The others are on a page of their own. */
+const openRowsMax = 50;
+
+/** One row in the tree. */
+export type Line =
+  | {
+      readonly kind: "prefix";
+      readonly depth: number;
+      readonly row: ListedPrefix;
+      readonly open: boolean;
+      readonly parentBytes: number;
+    }
+  | {
+      readonly kind: "key";
+      readonly depth: number;
+      readonly row: ListedKey;
+      readonly parentBytes: number;
+      readonly flat?: true;
+      readonly excerpt?: Html | undefined;
+    }
+  /** Stands for the entries of an expanded level that are not shown. */
+  | { readonly kind: "rest"; readonly depth: number; readonly prefix: Uint8Array };
+
+export function KeyTable({
+  request,
+  place,
+  lines,
+  isWhole,
+}: {
+  readonly request: PageRequest;
+  readonly place: KeysPlace;
+  readonly lines: readonly Line[];
+  /** Whether the level has no other page. Only then can its groups be sorted. */
+  readonly isWhole: boolean;
+}): Html {
+  return (
+    <Table
+      caption={place.prefix.length === 0 ? "Keys" : `Keys below ${plainLine(place.prefix, 60)}`}
+      class="keys"
+      columns={columnsOf(request, place, lines, isWhole)}
+      rows={lines}
+      rowId={(line) => (line.kind === "prefix" ? idOf(fromBinaryString(line.row.prefix)) : undefined)}
+      rowHref={(line) => hrefOf(line, place)}
+      sorting={{
+        by: place.sort ?? "key",
+        descending: place.sort !== undefined && !place.ascending,
+        // The first click on a column of figures shows the largest.
+        href: (by) =>
+          keysHref(place, {
+            sort: by === "key" ? undefined : (by as KeysPlace["sort"]),
+            ascending: by === place.sort && !place.ascending,
+          }),
+      }}
+    />
+  );
+}
+
+/** The rows of a page, including those of expanded levels. */
+export async function linesOf(
+  request: PageRequest,
+  place: KeysPlace,
+  page: KeyPage,
+): Promise<readonly Line[]> {
+  const open = new Set(place.open.map(toBinaryString));
+  const lines: Line[] = [];
+  const add = async ({ rows }: KeyPage, depth: number, parentBytes: number): Promise<void> => {
+    const figure = (row: ListedKey | ListedPrefix): number => {
+      if (place.sort === "keys") return row.kind === "key" ? 1 : row.keys;
+      if (place.sort !== "bytes") return 0;
+      return row.kind === "key"
+        ? row.valueBytes
+        : request.services.space.usage(row.prefix, request.call).bytes;
+    };
+    const ranked = rows.map((row) => ({ row, rank: place.ascending ? figure(row) : -figure(row) }));
+    for (const { row } of ranked.sort((a, b) => a.rank - b.rank)) {
+      if (row.kind === "key") {
+        lines.push({ kind: "key", depth, row, parentBytes });
+        continue;
+      }
+      const shown = open.has(row.prefix) && depth < openMax;
+      lines.push({ kind: "prefix", depth, row, open: shown, parentBytes });
+      if (!shown) continue;
+      const inner = await request.services.browser.page(
+        { prefix: row.prefix, delimiter: toBinaryString(place.delimiter), rowsMax: openRowsMax, joins: true },
+        page.at,
+        request.call,
+      );
+      await add(inner, depth + 1, row.prefix.length);
+      if (inner.next !== undefined) {
+        lines.push({ kind: "rest", depth: depth + 1, prefix: fromBinaryString(row.prefix) });
+      }
+    }
+  };
+  await add(page, 0, place.prefix.length);
+  return lines;
+}
+
+function idOf(prefix: Uint8Array): string {
+  return `level-${base64Url(prefix)}`;
+}
+
+function hrefOf(line: Line, place: KeysPlace): string {
+  if (line.kind === "rest") return keysHref(place, { prefix: line.prefix });
+  if (line.kind === "prefix") return keysHref(place, { prefix: fromBinaryString(line.row.prefix) });
+  return keyHref(fromBinaryString(line.row.key), "", at(place));
+}
+
+const at = ({ revision }: KeysPlace): { readonly rev?: number } =>
+  revision === undefined ? {} : { rev: revision };
+
+function columnsOf(
+  request: PageRequest,
+  place: KeysPlace,
+  lines: readonly Line[],
+  isWhole: boolean,
+): Column<Line>[] {
+  const { services, nowMs, call } = request;
+  const choose: Column<Line> = {
+    head: "Select",
+    headContent: <span class="unseen">Select</span>,
+    priority: 3,
+    cell: (line) => {
+      if (line.kind === "rest" || line.depth > 0) return undefined;
+      const bytes = fromBinaryString(line.kind === "prefix" ? line.row.prefix : line.row.key);
+      return (
+        <input
+          type="checkbox"
+          name={line.kind === "prefix" ? "prefix64" : "k64"}
+          value={base64Url(bytes)}
+          aria-label={`Select ${plainLine(bytes, 80)}`}
+        />
+      );
+    },
+  };
+  const keyCell =
+    (cell: (row: ListedKey) => Child) =>
+    (line: Line): Child =>
+      line.kind === "key" ? cell(line.row) : undefined;
+  const isNow = place.revision === undefined;
+  const hasLevels = lines.some(({ kind }) => kind === "prefix");
+  const hasKeys = lines.some(({ kind }) => kind === "key");
+  const patterns = place.search === undefined ? [] : patternsOf(place.search);
+  const revisions = new Map(
+    lines.map((line) => [
+      line,
+      line.kind === "key"
+        ? line.row.mod
+        : line.kind === "prefix" && isNow
+          ? services.browser.scans.stamp(prefixBounds(line.row.prefix), call).revision
+          : undefined,
+    ]),
+  );
+  const columns: (Column<Line> | false)[] = [
+    isNow && choose,
+    { head: "Key", names: true, sort: "key", cell: (line) => nameCell(line, place, patterns) },
+    hasLevels && {
+      head: "Keys",
+      numeric: true,
+      ...(isWhole ? { sort: "keys" } : {}),
+      cell: (line) => line.kind === "prefix" && `${countOf(line.row.keys)}${line.row.more ? "+" : ""}`,
+    },
+    (hasKeys || isNow) && {
+      head: "Size",
+      numeric: true,
+      sort: hasLevels && isWhole && isNow ? "bytes" : "size",
+      cell: (line) =>
+        line.kind === "key" ? (
+          <Amount of={bytesOf(line.row.valueBytes)} />
+        ) : (
+          line.kind === "prefix" &&
+          isNow && <Amount of={bytesOf(services.space.usage(line.row.prefix, call).bytes)} />
+        ),
+    },
+    hasKeys && {
+      head: "Version",
+      numeric: true,
+      sort: "version",
+      priority: place.sort === "version" ? 2 : 3,
+      cell: keyCell((row) => countOf(row.version)),
+    },
+    (hasKeys || isNow) && {
+      head: "Revision",
+      numeric: true,
+      sort: "revision",
+      priority: 3,
+      cell: (line) => revisions.get(line),
+    },
+    (hasKeys || isNow) && {
+      head: "Changed",
+      numeric: true,
+      bare: true,
+      cell: (line) =>
+        revisions.get(line) !== undefined && (
+          <ExactTime atMs={services.history.timeOf(BigInt(revisions.get(line)!), call)} nowMs={nowMs} />
+        ),
+    },
+    lines.some((line) => line.kind === "key" && line.row.lease !== 0n) && {
+      head: "Lease",
+      priority: 3,
+      cell: keyCell((row) => <LeaseLink request={request} id={row.lease} />),
+    },
+  ];
+  return columns.filter((column) => column !== false);
+}
+
+function nameCell(line: Line, place: KeysPlace, patterns: readonly RegExp[]): Html {
+  const depth = `name depth-${line.depth}`;
+  if (line.kind === "rest") {
+    return (
+      <span class={depth}>
+        <span class="twist" />
+        <a href={keysHref(place, { prefix: line.prefix })}>More in this level</a>
+      </span>
+    );
+  }
+  const whole = fromBinaryString(line.kind === "prefix" ? line.row.prefix : line.row.key);
+  if (line.kind === "key") {
+    const flat = line.flat ?? place.delimiter.length === 0;
+    const part = flat ? whole : whole.subarray(line.parentBytes);
+    return (
+      <span class={flat ? "name flat" : depth}>
+        {!flat && <span class="twist" />}
+        <Icon name="file" />
+        <span>
+          <a href={keyHref(whole, "", at(place))}>
+            <Marked of={part.length === 0 ? whole : part} patterns={patterns} />
+          </a>
+          {line.excerpt}
+        </span>
+      </span>
+    );
+  }
+  const others = place.open.filter((one) => !Buffer.from(one).equals(whole));
+  const open = line.open ? others : [...others, whole].slice(-openMax);
+  const shown = Buffer.from(whole).subarray(line.parentBytes);
+  // The link leads back to this row instead of the top of the page.
+  const href = `${keysHref(place, { open, from: place.from })}#${idOf(whole)}`;
+  return (
+    <span class={depth}>
+      <a
+        class={line.open ? "twist open" : "twist"}
+        href={href}
+        aria-expanded={line.open ? "true" : "false"}
+        aria-label={`${line.open ? "Close" : "Open"} ${plainLine(shown, 60)}`}
+      >
+        <Icon name="chevron-right" />
+      </a>
+      <Icon name={line.open ? "folder-open" : "folder"} />
+      <a href={keysHref(place, { prefix: whole })}>
+        <Bytes of={shown} />
+      </a>
+    </span>
+  );
+}

@@ -1,0 +1,384 @@
+/** @jsxImportSource #console */
+/** Leases with their countdown, keys and holder. They can be granted and revoked. */
+import { create } from "@bufbuild/protobuf";
+import { fromBinaryString } from "../../../bytes";
+import { hex16 } from "../../../ids";
+import { LeaseGrantRequestSchema, LeaseRevokeRequestSchema } from "../../../proto/gen/etcd/rpc_pb";
+import { keyBounds } from "../../../service/key-scanner";
+import type { ListedLease } from "../../../service/lease-browser";
+import { Problem } from "../../../transport/http/problem";
+import { Empty, NoticeBox, Section } from "../../components/boxes";
+import { Button, LinkButton } from "../../components/button";
+import { Field, Form, TextInput } from "../../components/form";
+import { Live } from "../../components/live";
+import { Table } from "../../components/table";
+import { Commands, Fact, Facts, Meter } from "../../components/values";
+import { WriterName } from "../../components/writer";
+import type { Html } from "../../html";
+import type { Action, Outcome, Page, PageContent, PageRequest } from "../../page";
+import { countOf, plural, spanOf, written } from "../../text";
+import { StaleNotice } from "./banners";
+import { commands, curl, etcdctl } from "./commands";
+import { KeyLink, leaseHref, LeaseLink } from "./links";
+import { writesSome } from "./rights";
+
+const rowsMax = 50;
+const trail = [{ text: "Leases", href: "/ui/leases" }];
+
+/** To the second below an hour. */
+function secondsText(seconds: number): string {
+  return seconds < 60 || seconds >= 3_600 || seconds % 60 === 0
+    ? written(spanOf(seconds * 1_000))
+    : `${Math.floor(seconds / 60)} min ${seconds % 60} s`;
+}
+
+export function Countdown({
+  remainingMs,
+  ttlSeconds,
+}: {
+  readonly remainingMs: number | undefined;
+  readonly ttlSeconds?: number;
+}): Html {
+  if (remainingMs === undefined) return <span class="unknown">not known</span>;
+  const text = secondsText(Math.floor(remainingMs / 1_000));
+  return (
+    <span class="countdown">
+      <span>{text}</span>
+      {ttlSeconds !== undefined && (
+        <Meter share={remainingMs / 1_000 / ttlSeconds} label={`of ${secondsText(ttlSeconds)}`} />
+      )}
+    </span>
+  );
+}
+
+/** A lease has no owner. The client that has attached a key to it is taken as its holder. */
+function Holder({
+  request: { services, call },
+  lease: {
+    keys: [key],
+  },
+}: {
+  readonly request: PageRequest;
+  readonly lease: ListedLease;
+}): Html {
+  if (key === undefined) return <span class="unknown">not known</span>;
+  const { revision } = services.browser.scans.stamp(keyBounds(key), call);
+  return <WriterName writer={services.history.writerOf(BigInt(revision), call)} />;
+}
+
+const list: Page = {
+  path: "/leases",
+  section: "leases",
+  permission: "user",
+  live: true,
+  async render(request): Promise<PageContent> {
+    const {
+      services: { browser },
+      call,
+      query,
+      origin,
+    } = request;
+    const fresh = await browser.confirm(call);
+    const { rows, next } = await browser.leases.page(query.number("from") ?? 0, rowsMax, call);
+    const times = await browser.leases.remainingMs(fresh ? rows.map(({ id }) => id) : [], call);
+    return {
+      title: "Leases",
+      actions: (
+        <LinkButton href="/ui/leases/new" kind="primary" icon="plus">
+          Grant a lease
+        </LinkButton>
+      ),
+      body: (
+        <>
+          <Live id="leases" as="div" still>
+            {!fresh && <StaleNotice request={request} />}
+            {rows.length === 0 ? (
+              <Empty title="No leases to show">
+                <p>A lease ends unless a client keeps it alive, and takes its keys with it.</p>
+              </Empty>
+            ) : (
+              <Table
+                caption="Leases, oldest first"
+                class="stacked"
+                rows={rows}
+                rowId={({ id }) => `lease-${hex16(id)}`}
+                columns={[
+                  { head: "Lease", names: true, cell: ({ id }) => <LeaseLink request={request} id={id} /> },
+                  {
+                    head: "Ends in",
+                    priority: 1,
+                    cell: (lease) => (
+                      <Countdown remainingMs={times.get(lease.id)} ttlSeconds={lease.grantedTtlSeconds} />
+                    ),
+                  },
+                  { head: "TTL", numeric: true, cell: (lease) => secondsText(lease.grantedTtlSeconds) },
+                  { head: "Holder", cell: (lease) => <Holder request={request} lease={lease} /> },
+                  {
+                    head: "Keys",
+                    bare: true,
+                    cell: ({ keys: [key], keyCount }) =>
+                      key === undefined ? (
+                        <span class="muted">no keys</span>
+                      ) : (
+                        <>
+                          <KeyLink of={fromBinaryString(key)} />
+                          {keyCount > 1 && <span class="muted">{` and ${countOf(keyCount - 1)} more`}</span>}
+                        </>
+                      ),
+                  },
+                ]}
+              />
+            )}
+            {(next !== undefined || query.has("from")) && (
+              <nav class="list-foot" aria-label="Pages of this list">
+                {query.has("from") && (
+                  <LinkButton href="/ui/leases" kind="quiet">
+                    First page
+                  </LinkButton>
+                )}
+                {next !== undefined && (
+                  <LinkButton href={`/ui/leases?from=${next}`} icon="arrow-right">
+                    Next page
+                  </LinkButton>
+                )}
+              </nav>
+            )}
+          </Live>
+          <div class="section">
+            <Commands of={commands(curl(origin, "/leases"), etcdctl(origin, "lease list"))} />
+          </div>
+        </>
+      ),
+    };
+  },
+};
+
+function idOf({ path: { id = "" } }: PageRequest): bigint {
+  if (!/^[\da-f]{1,16}$/i.test(id))
+    throw new Problem("not-found", "The id of a lease has up to 16 hexadecimal digits.");
+  return BigInt.asIntN(64, BigInt(`0x${id}`));
+}
+
+function Keys({ lease: { keys, keyCount } }: { readonly lease: ListedLease }): Html {
+  return (
+    <ul class="first-keys" aria-label="Keys of the lease">
+      {keys.map((key) => (
+        <li>
+          <KeyLink of={fromBinaryString(key)} />
+        </li>
+      ))}
+      {keyCount > keys.length && <li class="muted">{`and ${plural(keyCount - keys.length, "more key")}`}</li>}
+    </ul>
+  );
+}
+
+const ended = (
+  <Empty title="This lease has ended, or never existed">
+    <LinkButton href="/ui/leases">Show all leases</LinkButton>
+  </Empty>
+);
+
+const one: Page = {
+  path: "/leases/:id",
+  section: "leases",
+  permission: "user",
+  live: true,
+  async render(request): Promise<PageContent> {
+    const {
+      services: { browser },
+      call,
+      origin,
+    } = request;
+    const id = idOf(request);
+    const fresh = await browser.confirm(call);
+    const times = await browser.leases.remainingMs(fresh ? [id] : [], call);
+    const lease = browser.leases.get(id, rowsMax, call);
+    return {
+      title: `Lease ${hex16(id)}`,
+      trail,
+      status: lease === undefined ? 404 : 200,
+      actions: (
+        <Live id="revoke" still>
+          {browser.leases.may(id, "write", call) && (
+            <LinkButton href={`${leaseHref(id)}/revoke`} icon="trash-2">
+              Revoke lease
+            </LinkButton>
+          )}
+        </Live>
+      ),
+      body: (
+        <>
+          <Live id="lease" as="div" still>
+            {!fresh && <StaleNotice request={request} />}
+            {lease === undefined ? (
+              ended
+            ) : (
+              <>
+                <Facts class="key-facts">
+                  <Fact label="Ends in" help="unless it is kept alive">
+                    <Countdown remainingMs={times.get(id)} ttlSeconds={lease.grantedTtlSeconds} />
+                  </Fact>
+                  <Fact label="Granted TTL">{secondsText(lease.grantedTtlSeconds)}</Fact>
+                  <Fact label="Holder" help="who wrote its first key">
+                    <Holder request={request} lease={lease} />
+                  </Fact>
+                </Facts>
+                <Section title={plural(lease.keyCount, "key")}>
+                  <Keys lease={lease} />
+                </Section>
+              </>
+            )}
+          </Live>
+          <div class="section">
+            <Commands
+              of={commands(
+                curl(origin, `/leases/${hex16(id)}`),
+                etcdctl(origin, `lease timetolive --keys ${hex16(id)}`),
+              )}
+            />
+          </div>
+        </>
+      ),
+    };
+  },
+};
+
+const revokeCommand = ({ origin }: PageRequest, id: bigint) => etcdctl(origin, `lease revoke ${hex16(id)}`)!;
+
+async function revokeContent(request: PageRequest, hasGrown = false): Promise<PageContent> {
+  const {
+    services: { browser },
+    call,
+  } = request;
+  const id = idOf(request);
+  const fresh = await browser.confirm(call);
+  const lease = browser.leases.get(id, rowsMax, call);
+  return {
+    title: `Revoke lease ${hex16(id)}?`,
+    trail,
+    status: lease === undefined ? 404 : hasGrown ? 409 : 200,
+    body:
+      lease === undefined ? (
+        ended
+      ) : (
+        <>
+          {!fresh && <StaleNotice request={request} />}
+          {hasGrown && (
+            <NoticeBox
+              tone="warn"
+              role="alert"
+              title="Not revoked: the lease has more keys than the preview showed"
+            />
+          )}
+          <p class="lead">{`This deletes ${plural(lease.keyCount, "key")}. A lock or election that the lease holds passes to the next in its queue, while the old holder may still be at work.`}</p>
+          <Keys lease={lease} />
+          <Form request={request} action={`/leases/${hex16(id)}/revoke`} class="decide">
+            <input type="hidden" name="count" value={lease.keyCount} />
+            <div class="actions">
+              <Button kind="danger" reason={fresh ? undefined : "No leader answers."}>
+                Revoke lease
+              </Button>
+              <LinkButton href={leaseHref(id)} kind="quiet">
+                Keep it
+              </LinkButton>
+            </div>
+          </Form>
+          <div class="section">
+            <Commands
+              of={[curl(request.origin, `/leases/${hex16(id)}`, "-X DELETE"), revokeCommand(request, id)]}
+            />
+          </div>
+        </>
+      ),
+  };
+}
+
+const revoke: Action = {
+  path: "/leases/:id/revoke",
+  section: "leases",
+  permission: "lease-write",
+  async run(request): Promise<Outcome> {
+    const { services, call, form } = request;
+    const ID = idOf(request);
+    await services.browser.confirm(call);
+    const lease = services.browser.leases.get(ID, 0, call);
+    if (lease === undefined || lease.keyCount > Number(form.text("count")))
+      return { kind: "page", content: await revokeContent(request, true) };
+    await services.lease.leaseRevoke(create(LeaseRevokeRequestSchema, { ID }), call);
+    return {
+      kind: "done",
+      to: "/ui/leases",
+      command: revokeCommand(request, ID).text,
+      notice: { tone: "ok", text: `Lease ${hex16(ID)} revoked` },
+    };
+  },
+};
+
+function grantContent(request: PageRequest, ttl = "600", problem?: string): PageContent {
+  return {
+    title: "Grant a lease",
+    trail,
+    status: problem === undefined ? 200 : 422,
+    body: (
+      <>
+        <Form request={request} action="/leases/new" class="narrow">
+          <Field
+            label="TTL in seconds"
+            for="ttl"
+            problem={problem}
+            help="The console does not keep it alive. A put in a transaction attaches a key to it."
+          >
+            <TextInput
+              id="ttl"
+              name="ttl"
+              value={ttl}
+              width={12}
+              required
+              autofocus
+              invalid={problem !== undefined}
+            />
+          </Field>
+          <Button kind="primary">Grant the lease</Button>
+        </Form>
+        <div class="section">
+          <Commands
+            title="By command, for 600 seconds"
+            of={commands(etcdctl(request.origin, "lease grant 600"))}
+          />
+        </div>
+      </>
+    ),
+  };
+}
+
+const grant: Action = {
+  path: "/leases/new",
+  section: "leases",
+  permission: "user",
+  async run(request): Promise<Outcome> {
+    const ttl = request.form.text("ttl")?.trim() ?? "";
+    if (!/^[1-9]\d{0,8}$/.test(ttl))
+      return {
+        kind: "page",
+        content: grantContent(request, ttl, "Write a whole number from 1 to 999999999."),
+      };
+    const { ID, TTL } = await request.services.lease.leaseGrant(
+      create(LeaseGrantRequestSchema, { TTL: BigInt(ttl) }),
+      request.call,
+    );
+    return {
+      kind: "done",
+      to: leaseHref(ID),
+      command: etcdctl(request.origin, `lease grant ${ttl}`)!.text,
+      notice: { tone: "ok", text: `Lease ${hex16(ID)} granted for ${secondsText(Number(TTL))}` },
+    };
+  },
+};
+
+export const leasePages: readonly Page[] = [
+  list,
+  { path: grant.path, section: "leases", permission: "user", allows: writesSome, render: grantContent },
+  one,
+  { path: revoke.path, section: "leases", permission: "user", allows: writesSome, render: revokeContent },
+];
+export const leaseActions: readonly Action[] = [grant, revoke];

@@ -1,0 +1,30 @@
+/** @jsxImportSource #console */
+/** Links to keys and leases. */
+import { hex16 } from "../../../ids";
+import { Bytes } from "../../components/values";
+import type { Html } from "../../html";
+import type { PageRequest } from "../../page";
+import { keyHref } from "./place";
+
+export const leaseHref = (id: bigint): string => `/ui/leases/${hex16(id)}`;
+
+/** The id of a lease. It is a link while the lease exists and the reader may see it. */
+export function LeaseLink({
+  request: { services, call },
+  id,
+}: {
+  readonly request: PageRequest;
+  readonly id: bigint;
+}): Html {
+  if (id === 0n) return <></>;
+  const text = <code class="nowrap">{hex16(id)}</code>;
+  return services.browser.leases.may(id, "read", call) ? <a href={leaseHref(id)}>{text}</a> : text;
+}
+
+export function KeyLink({ of }: { readonly of: Uint8Array }): Html {
+  return (
+    <a href={keyHref(of)}>
+      <Bytes of={of} />
+    </a>
+  );
+}

@@ -1,0 +1,198 @@
+/** @jsxImportSource #console */
+/** Locks and elections: who holds each, who waits in which order, and the revisions that fence them. */
+import { emptyBytes, fromBinaryString, toBinaryString } from "../../../bytes";
+import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
+import { prefixBounds } from "../../../service/key-scanner";
+import { Empty, Section } from "../../components/boxes";
+import { LinkButton } from "../../components/button";
+import { Live } from "../../components/live";
+import { State, Tag } from "../../components/state";
+import { Table } from "../../components/table";
+import { Bytes, Commands, ExactTime } from "../../components/values";
+import { WriterName } from "../../components/writer";
+import type { Html } from "../../html";
+import { pacer } from "../../pacer";
+import type { Page, PageContent, PageRequest } from "../../page";
+import { address } from "../../query";
+import { countOf } from "../../text";
+import { plainLine } from "../../values/visible";
+import { StaleNotice } from "./banners";
+import { commands, etcdctl } from "./commands";
+import { Countdown } from "./leases";
+import { leaseHref, LeaseLink } from "./links";
+import { parameter, prefixHref, queryBytes } from "./place";
+import { getKey } from "./store";
+
+const queuesMax = 20;
+const placesMax = 10;
+
+interface Queue {
+  readonly name: string;
+  readonly length: number;
+  /** The holder is first. */
+  readonly places: readonly KeyValue[];
+}
+
+async function queuesOf(request: PageRequest, names: readonly string[]): Promise<Queue[]> {
+  const {
+    services: { browser, store },
+    call,
+  } = request;
+  const queues: Queue[] = [];
+  const pace = pacer();
+  for (const name of names) {
+    await pace();
+    const bounds = prefixBounds(`${name}/`);
+    // Asked at its last change, a quiet queue is not scanned again each second.
+    const at = Math.min(
+      store.revision,
+      Math.max(store.compactedRevision, browser.scans.stamp(bounds, call).revision),
+    );
+    const { items, hits } = await browser.scans.search(
+      { bounds, at, sort: { by: "create", descending: false }, rowsMax: placesMax },
+      Infinity,
+      call,
+    );
+    const places = await Promise.all(
+      items.map(async ({ key }) => (await getKey(request, fromBinaryString(key), at)).kv!),
+    );
+    if (hits > 0) queues.push({ name, length: hits, places });
+  }
+  return queues;
+}
+
+export const locksPage: Page = {
+  path: "/locks",
+  section: "locks",
+  permission: "user",
+  live: true,
+  async render(request): Promise<PageContent> {
+    const {
+      services: { browser },
+      call,
+      query,
+      origin,
+    } = request;
+    const fresh = await browser.confirm(call);
+    const from = toBinaryString(queryBytes(query, "from") ?? emptyBytes);
+    const names = (await browser.leases.queueNames(call)).filter((name) => name >= from);
+    const queues = await queuesOf(request, names.slice(0, queuesMax));
+    const times = await browser.leases.remainingMs(
+      fresh ? queues.flatMap(({ places }) => places.map(({ lease }) => lease)) : [],
+      call,
+    );
+    const next = names[queuesMax];
+    return {
+      title: "Locks and elections",
+      body: (
+        <>
+          <p class="lead muted">
+            Each later holder has a higher fencing revision. A system that remembers the highest one can
+            refuse a holder who has lost the lock.
+          </p>
+          <Live id="locks" as="div" still>
+            {!fresh && <StaleNotice request={request} />}
+            {queues.length === 0 && <Empty title="No locks or elections to show" />}
+            {queues.map((queue) => (
+              <QueueTable request={request} queue={queue} times={times} />
+            ))}
+            {next !== undefined && (
+              <div class="list-foot">
+                <LinkButton
+                  href={address("/ui/locks", parameter("from", fromBinaryString(next)))}
+                  icon="arrow-right"
+                >
+                  Next page
+                </LinkButton>
+              </div>
+            )}
+          </Live>
+          <div class="section">
+            <Commands
+              title="Take a lock, or run for leader"
+              of={commands(etcdctl(origin, "lock deploy"), etcdctl(origin, "elect scheduler node-1"))}
+            />
+          </div>
+        </>
+      ),
+    };
+  },
+};
+
+function QueueTable({
+  request,
+  queue: { name, length, places },
+  times,
+}: {
+  readonly request: PageRequest;
+  readonly queue: Queue;
+  readonly times: ReadonlyMap<bigint, number | undefined>;
+}): Html {
+  const {
+    services: { history, browser },
+    call,
+    nowMs,
+  } = request;
+  const title = plainLine(fromBinaryString(name), 80) || "Without a name";
+  // Candidates proclaim a value; the keys of a lock have none.
+  const isElection = places.some(({ value }) => value.length > 0);
+  return (
+    <Section
+      title={title}
+      actions={
+        <>
+          <Tag>{isElection ? "election" : "lock"}</Tag>
+          <a href={prefixHref(fromBinaryString(`${name}/`))}>{`${countOf(length - 1)} waiting`}</a>
+        </>
+      }
+    >
+      <Table
+        caption={`Queue of ${title}`}
+        class="queue"
+        rows={places}
+        columns={[
+          {
+            head: "Place",
+            names: true,
+            cell: (kv) => (
+              <span class="row">
+                {kv === places[0] ? (
+                  <State tone="ok" icon={isElection ? "crown" : "lock"}>
+                    {isElection ? "Leader" : "Holder"}
+                  </State>
+                ) : (
+                  <State tone="muted" icon="clock">{`Waiter ${places.indexOf(kv)}`}</State>
+                )}
+                {isElection && <Bytes of={kv.value} bytesMax={40} />}
+              </span>
+            ),
+          },
+          { head: "Client", cell: (kv) => <WriterName writer={history.writerOf(kv.createRevision, call)} /> },
+          { head: "Fencing revision", numeric: true, cell: (kv) => kv.createRevision },
+          {
+            head: "Queued",
+            priority: 3,
+            cell: (kv) => <ExactTime atMs={history.timeOf(kv.createRevision, call)} nowMs={nowMs} />,
+          },
+          { head: "Lease", priority: 3, cell: (kv) => <LeaseLink request={request} id={kv.lease} /> },
+          {
+            head: "Ends in",
+            cell: (kv) => (kv.lease === 0n ? "never" : <Countdown remainingMs={times.get(kv.lease)} />),
+          },
+          {
+            head: "Revoke",
+            priority: 1,
+            headContent: <span class="unseen">Revoke</span>,
+            cell: ({ lease }) =>
+              browser.leases.may(lease, "read", call) &&
+              browser.leases.may(lease, "write", call) && (
+                <span class="row-actions">
+                  <a href={`${leaseHref(lease)}/revoke`}>Revoke</a>
+                </span>
+              ),
+          },
+        ]}
+      />
+    </Section>
+  );
+}

@@ -1,0 +1,57 @@
+/** @jsxImportSource #console */
+/** Who wrote which field of a Kubernetes object, and when. */
+import { Disclosure, Section } from "../../components/boxes";
+import { Table } from "../../components/table";
+import { Bytes, ExactTime } from "../../components/values";
+import type { Html } from "../../html";
+import { plural } from "../../text";
+import type { Manager } from "../../values/kubernetes/object";
+import { plainText } from "../../words";
+
+const openFieldsMax = 6;
+const fieldsMax = 200;
+
+export function Managers({ of, nowMs }: { readonly of: readonly Manager[]; readonly nowMs: number }): Html {
+  if (of.length === 0) return <></>;
+  const list = (paths: readonly string[]): Html => (
+    <ul>
+      {paths.map((path) => (
+        <li>
+          <Bytes of={Buffer.from(path)} />
+        </li>
+      ))}
+    </ul>
+  );
+  return (
+    <Section
+      title="Who wrote which field"
+      lead="From managedFields. The time is that of the manager's last change."
+    >
+      <Table
+        caption="Managers of fields"
+        class="stacked"
+        rows={of}
+        columns={[
+          { head: "Manager", names: true, cell: ({ name }) => plainText(name) },
+          { head: "Operation", bare: true, cell: ({ operation }) => plainText(operation) },
+          { head: "When", bare: true, cell: ({ timeMs }) => <ExactTime atMs={timeMs} nowMs={nowMs} /> },
+          {
+            head: "Fields",
+            bare: true,
+            cell: ({ fields }) => (
+              <>
+                {list(fields.slice(0, openFieldsMax))}
+                {fields.length > openFieldsMax && (
+                  <Disclosure summary={plural(fields.length - openFieldsMax, "more field")}>
+                    {list(fields.slice(openFieldsMax, fieldsMax))}
+                    {fields.length > fieldsMax && "…"}
+                  </Disclosure>
+                )}
+              </>
+            ),
+          },
+        ]}
+      />
+    </Section>
+  );
+}

@@ -1,0 +1,83 @@
+/** What the palette finds beyond the menu: members, actions and keys, as JSON. */
+import { fromBinaryString, toBinaryString } from "../../../bytes";
+import { prefixBounds } from "../../../service/key-scanner";
+import { patternsOf } from "../../../service/key-search";
+import { json } from "../../../transport/http/answer";
+import type { Page, PageRequest } from "../../page";
+import { address } from "../../query";
+import { plainLine } from "../../values/visible";
+import { nameOf } from "../../words";
+import { effortMs, scanRevision } from "./following";
+import { keyHref, prefixHref, searchOf, searchParameters } from "./place";
+
+const keysMax = 7;
+
+const actions = Object.entries({
+  "New key": "/ui/key/new",
+  "Import keys": "/ui/keys/import",
+  "Export keys": "/ui/keys/export",
+  "Compare and undo changes": "/ui/keys/compare",
+  "Largest keys": "/ui/keys?sort=size",
+  "Most written keys": "/ui/keys?sort=version",
+  "Protect a prefix": "/ui/protected",
+  "Changes with a way back": "/ui/rollbacks",
+  "Name a moment": "/ui/moments",
+  "Grant a lease": "/ui/leases/new",
+  "Add a member": "/ui/members/add",
+  "Take a snapshot": "/ui/snapshots",
+  "Compact or defragment": "/ui/space",
+}).map(([text, href]) => ({ text, href, note: "Action" }));
+
+function memberPlaces({ services, call }: PageRequest): typeof actions {
+  const { members, leader } = services.status.view(call);
+  return members.flatMap((member) => {
+    const [name, href] = [nameOf(member), `/ui/members/${member.id}`];
+    const step = member.learner
+      ? { text: `Promote ${name}`, href: `${href}/promote` }
+      : { text: `Make ${name} leader`, href: `${href}/lead` };
+    return [
+      { text: name, href, note: "Member" },
+      ...(member.id === leader ? [] : [{ ...step, note: "Action" }]),
+      { text: `Remove ${name}`, href: `${href}/remove`, note: "Action" },
+    ];
+  });
+}
+
+export const palettePlaces: Page = {
+  path: "/palette",
+  section: "keys",
+  permission: "user",
+  async render(request) {
+    const {
+      services: {
+        browser: { scans },
+      },
+      call,
+    } = request;
+    const search = searchOf(request.query);
+    const patterns = search === undefined ? [] : patternsOf(search);
+    const places = [...memberPlaces(request), ...actions].filter(
+      ({ text, href }) =>
+        patterns.every((pattern) => pattern.test(toBinaryString(Buffer.from(text)))) && request.mayOpen(href),
+    );
+    if (search === undefined) return json(200, { places });
+    const typed = fromBinaryString(search.text);
+    if (scans.stamp(prefixBounds(search.text), call).keys > 1)
+      places.push({ text: `Keys below ${plainLine(typed)}`, href: prefixHref(typed), note: "Prefix" });
+    const at = scanRevision(request);
+    const { items, done } = await scans.search(
+      { bounds: prefixBounds(""), search, at, rowsMax: keysMax },
+      effortMs(request),
+      call,
+    );
+    for (const key of items.map((item) => fromBinaryString(item.key)))
+      places.push({ text: plainLine(key), href: keyHref(key), note: "Key" });
+    return json(200, {
+      places,
+      next:
+        done || items.length === keysMax
+          ? undefined
+          : address("/ui/palette", { ...searchParameters(search), scan: at }),
+    });
+  },
+};

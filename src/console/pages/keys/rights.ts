@@ -1,0 +1,39 @@
+/** What the pages about keys demand of their reader. Links to a page are only shown to those who pass. */
+import { toBinaryString } from "../../../bytes";
+import type { KeyAccess, Rights } from "../../../service/rights";
+import type { Query } from "../../query";
+import { keyOf, prefixOf } from "./place";
+import { selectedRanges, selectionOf } from "./selection";
+import { prefixRange } from "./store";
+
+export function mayAll(may: Rights, access: KeyAccess, prefix: Uint8Array): boolean {
+  const { key, rangeEnd } = prefixRange(prefix);
+  return may[access](key, rangeEnd);
+}
+
+/** Whether any key with this prefix is permitted: the first one, or one at which a permission begins. */
+export function maySome(may: Rights, access: KeyAccess, prefix: Uint8Array): boolean {
+  const start = toBinaryString(prefix);
+  return (
+    may[access](prefixRange(prefix).key) ||
+    may.ranges(access).some(({ key }) => toBinaryString(key).startsWith(start))
+  );
+}
+
+export const readsKey = (may: Rights, query: Query): boolean => may.read(keyOf(query));
+export const changesKey = (may: Rights, query: Query): boolean =>
+  readsKey(may, query) && may.write(keyOf(query));
+export const readsSome = (may: Rights, query: Query): boolean =>
+  prefixOf(query).length === 0 || maySome(may, "read", prefixOf(query));
+export const writesSome = (may: Rights, query: Query): boolean => maySome(may, "write", prefixOf(query));
+
+/** A search finds only what its user may read, so a part of the prefix is enough for it. */
+function maySelection(may: Rights, access: KeyAccess, query: Query): boolean {
+  const selection = selectionOf(query);
+  if (selection.search !== undefined) return maySome(may, access, selection.prefix);
+  return selectedRanges(selection).every(({ key, rangeEnd }) => may[access](key, rangeEnd));
+}
+
+export const readsSelection = (may: Rights, query: Query): boolean => maySelection(may, "read", query);
+export const changesSelection = (may: Rights, query: Query): boolean =>
+  readsSelection(may, query) && maySelection(may, "write", query);

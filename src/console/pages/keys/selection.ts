@@ -1,0 +1,146 @@
+/** The keys on which an action works: a prefix, the hits of a search below it, or what was ticked in its list. */
+import { emptyBytes, fromBinaryString, toBinaryString } from "../../../bytes";
+import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
+import type { Found } from "../../../service/key-scanner";
+import type { SearchText } from "../../../service/key-search";
+import { Problem } from "../../../transport/http/problem";
+import { base64UrlDecode } from "../../../transport/http/raw-target";
+import { pacer } from "../../pacer";
+import type { StoreAccess } from "../../page";
+import { address, type Query } from "../../query";
+import { countOf } from "../../text";
+import { importKeysMax } from "../../values/import-file";
+import { plainLine } from "../../values/visible";
+import { boundsOf } from "./following";
+import { base64Url, parameter, prefixOf, queryBytes, searchOf, searchParameters } from "./place";
+import { countKeys, getKey, oneKey, prefixRange, type Range } from "./store";
+import { keysOf } from "./stream";
+
+const targetsMax = 100;
+
+/** Single keys, and all keys with a prefix. */
+export interface Targets {
+  readonly keys: readonly Uint8Array[];
+  readonly prefixes: readonly Uint8Array[];
+}
+
+export interface Selection {
+  /** All selected keys begin with it. */
+  readonly prefix: Uint8Array;
+  readonly search?: SearchText | undefined;
+  readonly ticked?: Targets;
+}
+
+export function rangesOf({ keys, prefixes }: Targets): Range[] {
+  return [...keys.map(oneKey), ...prefixes.map(prefixRange)];
+}
+
+function decoded(all: readonly Uint8Array[]): string[] {
+  if (all.length > targetsMax)
+    throw new Problem("unprocessable", `At most ${targetsMax} can be selected at once.`);
+  return [
+    ...new Set(
+      all.map((coded) => {
+        const bytes = base64UrlDecode(toBinaryString(coded));
+        if (bytes === undefined) throw new Problem("bad-base64", "A key or prefix is not base64url.");
+        return toBinaryString(bytes);
+      }),
+    ),
+  ];
+}
+
+/** The ticked keys and prefixes of a form or URL, without those that another prefix covers. */
+export function targetsOf(fields: Pick<Query, "allBytes">): Targets {
+  const texts = decoded(fields.allBytes("prefix64"));
+  const kept = texts.filter((one) => !texts.some((other) => other !== one && one.startsWith(other)));
+  return {
+    keys: decoded(fields.allBytes("k64"))
+      .filter((key) => !kept.some((prefix) => key.startsWith(prefix)))
+      .map(fromBinaryString),
+    prefixes: kept.map(fromBinaryString),
+  };
+}
+
+export function selectionOf(query: Query): Selection {
+  if (!query.has("below64")) return { prefix: prefixOf(query), search: searchOf(query) };
+  const prefix = queryBytes(query, "below") ?? emptyBytes;
+  const ticked = targetsOf(query);
+  if (
+    [...ticked.keys, ...ticked.prefixes].some(
+      (one) => !toBinaryString(one).startsWith(toBinaryString(prefix)),
+    )
+  ) {
+    throw new Problem("bad-parameter", "A selected key is not below the prefix of its list.");
+  }
+  return { prefix, ticked };
+}
+
+/** The query of a URL that {@link selectionOf} reads. */
+export function selectionQuery({ prefix, search, ticked }: Selection): string {
+  if (ticked === undefined)
+    return address("", { ...parameter("prefix", prefix), ...searchParameters(search) }).slice(1) || "prefix=";
+  return [
+    `below64=${base64Url(prefix)}`,
+    ...ticked.keys.map((key) => `k64=${base64Url(key)}`),
+    ...ticked.prefixes.map((one) => `prefix64=${base64Url(one)}`),
+  ].join("&");
+}
+
+/** The ranges in which the selected keys lie. */
+export function selectedRanges({ prefix, ticked }: Selection): Range[] {
+  return ticked === undefined ? [prefixRange(prefix)] : rangesOf(ticked);
+}
+
+/** Such as: keys below app/ with “blue” in key or value. */
+export function selectionText({ prefix, search, ticked }: Selection): string {
+  if (ticked?.keys.length === 1 && ticked.prefixes.length === 0) return plainLine(ticked.keys[0]!);
+  const below = prefix.length === 0 ? "" : ` below ${plainLine(prefix)}`;
+  if (search === undefined) return `${ticked === undefined ? "all" : "the selected"} keys${below}`;
+  return `keys${below} with “${plainLine(fromBinaryString(search.text))}” in ${search.inValues ? "key or value" : "the key"}`;
+}
+
+/** Searches to the end. With the default of `rowsMax` this is the scan that the list has made already. */
+export function hitsOf(
+  { services, call }: StoreAccess,
+  { prefix, search }: Selection,
+  at: number,
+  rowsMax = 100,
+): Promise<Found> {
+  return services.browser.scans.search({ bounds: boundsOf(prefix), search, at, rowsMax }, Infinity, call);
+}
+
+/** A search is counted at this revision, anything else as it is now. */
+export async function countSelected(
+  access: StoreAccess,
+  selection: Selection,
+  revision: number,
+): Promise<number> {
+  if (selection.search !== undefined) return (await hitsOf(access, selection, revision)).hits;
+  let count = 0;
+  for (const range of selectedRanges(selection)) count += await countKeys(access, range);
+  return count;
+}
+
+export function tooManyKeys(): Problem {
+  return new Problem("unprocessable", `This takes at most ${countOf(importKeysMax)} keys at once.`, {
+    fix: "Go level by level.",
+  });
+}
+
+export async function* selectedKeys(
+  access: StoreAccess,
+  selection: Selection,
+  revision: number,
+): AsyncGenerator<KeyValue, void> {
+  if (selection.search === undefined) {
+    for (const range of selectedRanges(selection)) yield* keysOf(access, range, revision);
+    return;
+  }
+  const { items, next } = await hitsOf(access, selection, revision, importKeysMax);
+  if (next !== undefined) throw tooManyKeys();
+  const pace = pacer();
+  for (const { key } of items) {
+    await pace();
+    yield (await getKey(access, fromBinaryString(key), revision)).kv!;
+  }
+}

@@ -1,0 +1,128 @@
+/** The two sides of a comparison. A side is a retained revision, or a named moment that has outlived its revision. */
+import { fromBinaryString, toBinaryString } from "../../../bytes";
+import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
+import type { ChangeKind, Progress } from "../../../service/key-scanner";
+import { Problem } from "../../../transport/http/problem";
+import { pacer } from "../../pacer";
+import type { PageRequest } from "../../page";
+import { plainLine } from "../../values/visible";
+import { boundsOf, scanRevision } from "./following";
+import { getKey, oneKey, prefixRange } from "./store";
+import { keysOf } from "./stream";
+import { revisionOfText } from "./when";
+
+const momentPageKeys = 500;
+
+export interface Side {
+  readonly revision: number;
+  /** Set when only this moment has the keys. */
+  readonly moment?: string;
+}
+
+export interface Sides {
+  readonly prefix: Uint8Array;
+  readonly before: Side;
+  readonly after: Side;
+}
+
+export interface Differences extends Progress {
+  readonly counts: Readonly<Record<ChangeKind, number>>;
+  readonly items: readonly { readonly key: string; readonly kind: ChangeKind }[];
+  readonly next: { readonly key: string } | undefined;
+}
+
+export async function sideOf(
+  request: PageRequest,
+  prefix: Uint8Array,
+  text: string,
+): Promise<Side | Problem> {
+  const revision = await revisionOfText(request, text);
+  if (!(revision instanceof Problem)) return { revision: revision ?? scanRevision(request) };
+  const moment = request.services.moments.list(request.call).find(({ name }) => name === text.trim());
+  if (moment === undefined || moment.lost) return revision;
+  if (toBinaryString(prefix).startsWith(moment.prefix))
+    return { revision: moment.revision, moment: moment.name };
+  return new Problem(
+    "compacted",
+    `This moment keeps only the keys below ${plainLine(fromBinaryString(moment.prefix))}.`,
+  );
+}
+
+export async function keyAt(
+  request: PageRequest,
+  { revision, moment }: Side,
+  key: Uint8Array,
+): Promise<KeyValue | undefined> {
+  if (moment === undefined) return (await getKey(request, key, revision)).kv;
+  return (await request.services.moments.range(moment, { ...oneKey(key), limit: 1 }, request.call)).kvs[0];
+}
+
+async function* keysAt(
+  request: PageRequest,
+  { revision, moment }: Side,
+  prefix: Uint8Array,
+): AsyncGenerator<KeyValue, undefined> {
+  const range = prefixRange(prefix);
+  if (moment === undefined) return void (yield* keysOf(request, range, revision));
+  for (let { key } = range; ;) {
+    const { kvs, more } = await request.services.moments.range(
+      moment,
+      { ...range, key, limit: momentPageKeys },
+      request.call,
+    );
+    yield* kvs;
+    if (!more) return;
+    key = fromBinaryString(`${toBinaryString(kvs.at(-1)!.key)}\0`);
+  }
+}
+
+/** Counts the keys that differ, and returns `rowsMax` of them from the key `start` on. */
+export function differencesOf(
+  request: PageRequest,
+  sides: Sides,
+  start: string,
+  rowsMax: number,
+  effortMs: number,
+): Promise<Differences> {
+  const { prefix, before, after } = sides;
+  if (before.moment !== undefined) return merged(request, sides, start, rowsMax);
+  const question = {
+    bounds: boundsOf(prefix),
+    before: before.revision,
+    at: after.revision,
+    from: { rank: 0, key: start },
+    rowsMax,
+  };
+  return request.services.browser.scans.compare(question, effortMs, request.call);
+}
+
+/** The index no longer knows what has changed since a compacted moment, so both sides are read whole. */
+async function merged(
+  request: PageRequest,
+  { prefix, before, after }: Sides,
+  start: string,
+  rowsMax: number,
+): Promise<Differences> {
+  const counts = { created: 0, changed: 0, deleted: 0 };
+  const items: { key: string; kind: ChangeKind }[] = [];
+  const [olds, news] = [keysAt(request, before, prefix), keysAt(request, after, prefix)];
+  const pace = pacer();
+  try {
+    let [old, now] = [(await olds.next()).value, (await news.next()).value];
+    while (old !== undefined || now !== undefined) {
+      const order = old === undefined ? 1 : now === undefined ? -1 : Buffer.compare(old.key, now.key);
+      if (order !== 0 || old!.lease !== now!.lease || Buffer.compare(old!.value, now!.value) !== 0) {
+        const kind = order < 0 ? "deleted" : order > 0 ? "created" : "changed";
+        const key = toBinaryString((order < 0 ? old : now)!.key);
+        counts[kind]++;
+        if (key >= start && items.length <= rowsMax) items.push({ key, kind });
+      }
+      if (order <= 0) old = (await olds.next()).value;
+      if (order >= 0) now = (await news.next()).value;
+      await pace();
+    }
+  } finally {
+    await Promise.all([olds.return(undefined), news.return(undefined)]);
+  }
+  return { done: true, share: 1, counts, items: items.slice(0, rowsMax), next: items[rowsMax] };
+}

@@ -1,0 +1,169 @@
+/** The rows of the transaction builder, and what they mean as a request and as commands. */
+import { create } from "@bufbuild/protobuf";
+import {
+  Compare_CompareResult as Result,
+  Compare_CompareTarget as Target,
+  type Compare,
+  CompareSchema,
+  type RequestOp,
+  RequestOpSchema,
+  type TxnRequest,
+  TxnRequestSchema,
+} from "../../../proto/gen/etcd/rpc_pb";
+import { Problem } from "../../../transport/http/problem";
+import { type Command, shellQuoted } from "../../components/values";
+import type { Form } from "../../form";
+import { curlTxn, etcdctl } from "./commands";
+import { deleteOp, oneKey, prefixRange, putOp, type Range } from "./store";
+
+export const parts = ["if", "success", "failure"] as const;
+export type Part = (typeof parts)[number];
+export const rowsMax = 16;
+/** A get returns this many keys, and counts the others. */
+const gotKeysMax = 10;
+
+export const targets = {
+  value: { text: "value", target: Target.VALUE, word: "value" },
+  version: { text: "version", target: Target.VERSION, word: "version" },
+  createRevision: { text: "create revision", target: Target.CREATE, word: "create" },
+  modRevision: { text: "mod revision", target: Target.MOD, word: "mod" },
+  lease: { text: "lease", target: Target.LEASE, word: undefined },
+} as const;
+export type TargetName = keyof typeof targets;
+export const signs: ReadonlyMap<string, Result> = new Map([
+  ["=", Result.EQUAL],
+  ["!=", Result.NOT_EQUAL],
+  ["<", Result.LESS],
+  [">", Result.GREATER],
+]);
+export const operations: readonly string[] = ["put", "get", "get prefix", "delete", "delete prefix"];
+
+export const fieldNames = ["kind", "key", "sign", "value", "lease"] as const;
+export type FieldName = (typeof fieldNames)[number];
+/** As typed. `kind` is the target of a condition, or an operation. */
+export type Row = Readonly<Record<FieldName, string>> & { readonly part: Part };
+
+export function blankRow(part: Part): Row {
+  return { part, kind: part === "if" ? "value" : "put", key: "", sign: "=", value: "", lease: "" };
+}
+
+export const isBlank = ({ key, value, lease }: Row): boolean => key + value + lease === "";
+export const rowsIn = (rows: readonly Row[], part: Part): Row[] => rows.filter((row) => row.part === part);
+
+export function rowsOf(form: Form): Row[] {
+  const rows: Row[] = [];
+  for (const part of parts) {
+    for (let at = 0; at < rowsMax && form.text(`${part}-${at}-kind`) !== undefined; at++) {
+      const text = (name: FieldName): string =>
+        form.text(`${part}-${at}-${name}`)?.replaceAll("\r\n", "\n") ?? "";
+      const row = {
+        part,
+        kind: text("kind"),
+        key: text("key"),
+        sign: text("sign"),
+        value: text("value"),
+        lease: text("lease").trim(),
+      };
+      const isKnown =
+        part === "if"
+          ? Object.hasOwn(targets, row.kind) && signs.has(row.sign)
+          : operations.includes(row.kind);
+      if (!isKnown)
+        throw new Problem("bad-body", "The form has a condition or operation that does not exist.");
+      rows.push(part === "if" || row.kind === "put" ? row : { ...row, value: "", lease: "" });
+    }
+  }
+  return rows;
+}
+
+/** What is wrong with a row in itself. */
+export function slipOf({ part, kind, key, value, lease }: Row): readonly [FieldName, string] | undefined {
+  const isId = (text: string): boolean => /^[0-7]?[\da-f]{1,15}$/i.test(text);
+  const noId = "Write the id of a lease in hexadecimal.";
+  if (key === "") return ["key", "Name a key."];
+  if (part !== "if") return lease === "" || isId(lease) ? undefined : ["lease", noId];
+  if (kind === "lease") return isId(value.trim()) ? undefined : ["value", noId];
+  return kind === "value" || /^\d{1,18}$/.test(value.replace(/\s/g, ""))
+    ? undefined
+    : ["value", "Write a whole number."];
+}
+
+const numberOf = ({ kind, value }: Row): bigint =>
+  BigInt(`${kind === "lease" ? "0x" : ""}${value.replace(/\s/g, "")}`);
+export const leaseOf = ({ lease }: Row): bigint => BigInt(`0x0${lease}`);
+export const rangeOf = ({ kind, key }: Row): Range =>
+  (kind.endsWith("prefix") ? prefixRange : oneKey)(Buffer.from(key));
+
+export function compareOf(row: Row): Compare {
+  const name = row.kind as TargetName;
+  return create(CompareSchema, {
+    key: Buffer.from(row.key),
+    target: targets[name].target,
+    result: signs.get(row.sign)!,
+    targetUnion:
+      name === "value" ? { case: name, value: Buffer.from(row.value) } : { case: name, value: numberOf(row) },
+  });
+}
+
+export function getOf(row: Row): RequestOp {
+  return create(RequestOpSchema, {
+    request: { case: "requestRange", value: { ...rangeOf(row), limit: BigInt(gotKeysMax) } },
+  });
+}
+
+function operationOf(row: Row): RequestOp {
+  if (row.kind === "put") return putOp(Buffer.from(row.key), Buffer.from(row.value), false, leaseOf(row));
+  return row.kind.startsWith("get") ? getOf(row) : deleteOp(rangeOf(row));
+}
+
+export function requestOf(rows: readonly Row[]): TxnRequest {
+  return create(TxnRequestSchema, {
+    compare: rowsIn(rows, "if").map(compareOf),
+    success: rowsIn(rows, "success").map(operationOf),
+    failure: rowsIn(rows, "failure").map(operationOf),
+  });
+}
+
+function jsonOf(row: Row): object {
+  const { part, kind, key, sign, value, lease } = row;
+  if (part === "if") {
+    const operand =
+      kind === "value"
+        ? { value }
+        : kind === "lease"
+          ? { lease: value.trim() }
+          : { number: String(numberOf(row)) };
+    return { key, target: kind, is: sign, ...operand };
+  }
+  const [verb = "", scope = "key"] = kind.split(" ");
+  return { [verb]: verb === "put" ? { key, value, lease: lease || undefined } : { [scope]: key } };
+}
+
+/** A line of `etcdctl txn`. Undefined for a condition on a lease, which it cannot read. */
+function lineOf(row: Row): string | undefined {
+  const { part, kind, sign, value, lease } = row;
+  const key = JSON.stringify(row.key);
+  if (part === "if") {
+    const { word } = targets[kind as TargetName];
+    return (
+      word && `${word}(${key}) ${sign} ${JSON.stringify(kind === "value" ? value : String(numberOf(row)))}`
+    );
+  }
+  if (kind === "put") return `put${lease && ` --lease=${lease}`} -- ${key} ${JSON.stringify(value)}`;
+  return `${kind.slice(0, 3)}${kind.endsWith("prefix") ? " --prefix" : ""} -- ${key}`;
+}
+
+/** `guards` are the protected prefixes to confirm, which etcdctl cannot. */
+export function commandsOf(origin: string, rows: readonly Row[], guards: readonly string[]): Command[] {
+  const [compare, success, failure] = parts.map((part) => rowsIn(rows, part).map(jsonOf));
+  const byCurl = curlTxn(origin, { compare, then: success, else: failure }, guards);
+  const lines = parts.flatMap((part) => [...rowsIn(rows, part).map(lineOf), ""]);
+  if (lines.includes(undefined) || guards.length > 0) return [byCurl];
+  return [
+    byCurl,
+    {
+      tool: "etcdctl",
+      text: `printf '%s\\n' ${lines.map((line) => shellQuoted(line!)).join(" ")} |\n  ${etcdctl(origin, "txn")!.text}`,
+    },
+  ];
+}

@@ -1,0 +1,155 @@
+/** @jsxImportSource #console */
+/** What a transaction would do, and what it has done. */
+import { create } from "@bufbuild/protobuf";
+import { hex16 } from "../../../ids";
+import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
+import { type RangeResponse, type TxnResponse, TxnRequestSchema } from "../../../proto/gen/etcd/rpc_pb";
+import { State } from "../../components/state";
+import { Table } from "../../components/table";
+import { Bytes } from "../../components/values";
+import type { Child, Html } from "../../html";
+import type { PageRequest } from "../../page";
+import { plural } from "../../text";
+import { briefDifferences } from "./difference";
+import { kubernetesPart } from "./store";
+import { compareOf, getOf, rangeOf, type Row, rowsIn, type TargetName, targets } from "./txn-draft";
+
+type Step = readonly [row: Row, result: Child];
+
+function Steps({ caption, steps }: { readonly caption: string; readonly steps: readonly Step[] }): Html {
+  const text = ({ part, kind, key, sign, value }: Row): Html => (
+    <>
+      {part === "if" ? `${targets[kind as TargetName].text} of ` : `${kind} `}
+      <Bytes of={Buffer.from(key)} />
+      {part === "if" && [` ${sign} `, <Bytes of={Buffer.from(value)} />]}
+    </>
+  );
+  return (
+    <Table
+      caption={caption}
+      class="stacked txn-steps"
+      rows={steps}
+      empty="This branch has no operations."
+      columns={[
+        { head: "Step", names: true, cell: ([row]) => text(row) },
+        { head: "Result", bare: true, cell: ([, result]) => result },
+      ]}
+    />
+  );
+}
+
+const valueOf = ({ key, value }: KeyValue): Child =>
+  kubernetesPart(key) === "secret" ? "a secret" : <Bytes of={value} bytesMax={80} />;
+
+function found(verb: string, { count, kvs, more }: RangeResponse): Html {
+  return (
+    <>
+      {`${verb} ${plural(Number(count), "key")}`}
+      <ul>
+        {kvs.map((kv) => (
+          <li>
+            <Bytes of={kv.key} /> <span class="muted">{valueOf(kv)}</span>
+          </li>
+        ))}
+        {more && <li>…</li>}
+      </ul>
+    </>
+  );
+}
+
+function overlaps(a: Row, b: Row): boolean {
+  const covers = (outer: Row, inner: Row): boolean =>
+    outer.kind.endsWith("prefix") && inner.key.startsWith(outer.key);
+  return a.key === b.key || covers(a, b) || covers(b, a);
+}
+
+/** Has the store judge each condition and read each key, in one transaction that writes nothing. */
+export async function dryRun({ services, call, may }: PageRequest, rows: readonly Row[]): Promise<Html> {
+  const conditions = rowsIn(rows, "if");
+  const readable = rows.filter((row) => may.read(rangeOf(row).key, rangeOf(row).rangeEnd));
+  const checks = conditions.map((row) => ({
+    request: { case: "requestTxn" as const, value: { compare: [compareOf(row)] } },
+  }));
+  const { header, responses } = await services.kv.txnResponse(
+    create(TxnRequestSchema, { success: [...readable.map(getOf), ...checks] }),
+    call,
+  );
+  const read = new Map(readable.map((row, at) => [row, responses[at]!.response.value as RangeResponse]));
+  const holds = responses
+    .slice(readable.length)
+    .map(({ response }) => (response.value as TxnResponse).succeeded);
+  const steps = conditions.map((row, at): Step => {
+    const [kv] = read.get(row)!.kvs;
+    const name = row.kind as TargetName;
+    const now =
+      kv === undefined
+        ? "the key does not exist"
+        : ["it is ", name === "value" ? valueOf(kv) : name === "lease" ? hex16(kv.lease) : kv[name]];
+    return [
+      row,
+      <>
+        <State tone={holds[at] ? "ok" : "warn"}>{holds[at] ? "Holds" : "Fails"}</State>: {now}
+      </>,
+    ];
+  });
+  const succeeds = !holds.includes(false);
+  const branch = rowsIn(rows, succeeds ? "success" : "failure");
+  const brief = briefDifferences();
+  for (const [at, row] of branch.entries()) {
+    const range = read.get(row);
+    if (range === undefined) steps.push([row, "Not shown: you may write here, but not read"]);
+    else if (row.kind === "put") {
+      const [kv] = range.kvs;
+      const loses = kv !== undefined && kv.lease !== 0n && row.lease === "";
+      steps.push([
+        row,
+        [
+          kv === undefined ? "Creates the key" : `Writes version ${kv.version + 1n}`,
+          loses && ", without its lease",
+          <div>{await brief(Buffer.from(row.key), kv?.value, Buffer.from(row.value))}</div>,
+        ],
+      ]);
+    } else {
+      const follows = branch
+        .slice(0, at)
+        .some((other) => !other.kind.startsWith("get") && overlaps(other, row));
+      steps.push([
+        row,
+        found(
+          follows
+            ? "Sees what the steps above have written. Before them:"
+            : row.kind.startsWith("get")
+              ? "Finds"
+              : "Deletes",
+          range,
+        ),
+      ]);
+    }
+  }
+  return (
+    <>
+      <p role="status">{`At revision ${header!.revision}, “${succeeds ? "Then" : "Else"}” would run. Nothing was written. A real run judges the conditions anew.`}</p>
+      <Steps caption="What would happen" steps={steps} />
+    </>
+  );
+}
+
+export function Results({
+  rows,
+  answer: { succeeded, responses },
+}: {
+  readonly rows: readonly Row[];
+  readonly answer: TxnResponse;
+}): Html {
+  const steps = rowsIn(rows, succeeded ? "success" : "failure").map((row, at): Step => {
+    const { response } = responses[at]!;
+    if (response.case === "responseRange") return [row, found("Found", response.value)];
+    return [
+      row,
+      response.case === "responseDeleteRange"
+        ? `Deleted ${plural(Number(response.value.deleted), "key")}`
+        : "Written",
+    ];
+  });
+  return <Steps caption="What happened" steps={steps} />;
+}

@@ -1,0 +1,290 @@
+/** @jsxImportSource #console */
+/** The transaction builder. A transaction runs only after a dry run, and exactly as that has shown it. */
+import { isRefusal } from "../../../errors";
+import { confirming } from "../../../service/protection";
+import { NoticeBox } from "../../components/boxes";
+import { Button } from "../../components/button";
+import { Field, Form, Select, TextArea, TextInput } from "../../components/form";
+import { Commands } from "../../components/values";
+import type { Html } from "../../html";
+import type { Action, Outcome, Page, PageContent, PageRequest, PostRequest } from "../../page";
+import { plainLine } from "../../values/visible";
+import { StaleNotice } from "./banners";
+import { isConfirmed, ProtectedFields, protectedIn } from "./protected-fields";
+import { kubernetesPart } from "./store";
+import {
+  blankRow,
+  commandsOf,
+  type FieldName,
+  fieldNames,
+  isBlank,
+  leaseOf,
+  operations,
+  type Part,
+  parts,
+  rangeOf,
+  requestOf,
+  type Row,
+  rowsIn,
+  rowsMax,
+  rowsOf,
+  signs,
+  slipOf,
+  targets,
+} from "./txn-draft";
+import { dryRun, Results } from "./txn-result";
+
+const words: Readonly<Record<Part, readonly [title: string, help: string]>> = {
+  if: ["If", "all of these hold. A key that does not exist has version 0."],
+  success: ["Then", "do this, in one revision."],
+  failure: ["Else", "do this."],
+};
+
+type Slip = ReturnType<typeof slipOf>;
+
+function problemOf({ may, services, call }: PageRequest, row: Row): Slip {
+  const slip = slipOf(row);
+  if (slip !== undefined) return slip;
+  const access = row.part === "if" || row.kind.startsWith("get") ? "read" : "write";
+  const { key, rangeEnd } = rangeOf(row);
+  if (!may[access](key, rangeEnd)) return ["key", `Your roles do not let you ${access} this.`];
+  const lease = row.kind === "put" ? leaseOf(row) : 0n;
+  return lease === 0n || services.browser.leases.may(lease, "write", call)
+    ? undefined
+    : ["lease", "There is no such lease that you may use."];
+}
+
+function RowFields({
+  row,
+  at,
+  slip,
+  focus,
+}: {
+  readonly row: Row;
+  readonly at: number;
+  readonly slip: Slip;
+  readonly focus: boolean;
+}): Html {
+  const control = (name: FieldName) => ({
+    id: `${row.part}-${at}-${name}`,
+    name: `${row.part}-${at}-${name}`,
+    value: row[name],
+    invalid: slip?.[0] === name,
+  });
+  const field = (name: FieldName, label: string) => ({
+    label,
+    for: control(name).id,
+    problem: slip?.[0] === name ? slip[1] : undefined,
+  });
+  const plain = (values: Iterable<string>) => [...values].map((value) => ({ value, text: value }));
+  const isCondition = row.part === "if";
+  return (
+    <div class={isCondition ? "txn-row condition" : "txn-row operation"}>
+      <Field {...field("kind", isCondition ? "Compare" : "Operation")}>
+        <Select
+          {...control("kind")}
+          options={
+            isCondition
+              ? Object.entries(targets).map(([value, { text }]) => ({ value, text }))
+              : plain(operations)
+          }
+        />
+      </Field>
+      <Field {...field("key", "Key")}>
+        <TextInput {...control("key")} mono autofocus={focus} />
+      </Field>
+      {isCondition && (
+        <Field {...field("sign", "Is")}>
+          <Select {...control("sign")} options={plain(signs.keys())} />
+        </Field>
+      )}
+      <Field {...field("value", "Value")}>
+        <TextArea {...control("value")} rows={Math.min(8, row.value.split("\n").length)} />
+      </Field>
+      {!isCondition && (
+        <Field {...field("lease", "Lease")}>
+          <TextInput {...control("lease")} mono placeholder="none" />
+        </Field>
+      )}
+      <Button
+        kind="quiet"
+        icon="x"
+        name="remove"
+        value={`${row.part}-${at}`}
+        label={`Remove row ${at + 1} of ${words[row.part][0]}`}
+      />
+    </div>
+  );
+}
+
+function contentOf(
+  request: PageRequest,
+  rows: readonly Row[],
+  {
+    above,
+    status = 200,
+    added,
+  }: { readonly above?: Html; readonly status?: number; readonly added?: Row } = {},
+): PageContent {
+  return {
+    title: "Transaction",
+    status,
+    body: (
+      <>
+        {above}
+        <Form request={request} action="/txn" class="bare txn">
+          {/* Enter presses the first button of a form, which must not remove a row. */}
+          <button hidden>Try</button>
+          {parts.map((part) => (
+            <fieldset>
+              <legend>
+                <strong>{words[part][0]}</strong> {words[part][1]}
+              </legend>
+              {rowsIn(rows, part).map((row, at) => (
+                <RowFields
+                  row={row}
+                  at={at}
+                  focus={row === added}
+                  slip={status === 422 && !isBlank(row) ? problemOf(request, row) : undefined}
+                />
+              ))}
+              <Button
+                kind="quiet"
+                icon="plus"
+                name="add"
+                value={part}
+                reason={rowsIn(rows, part).length < rowsMax ? undefined : `At most ${rowsMax} rows.`}
+              >
+                {part === "if" ? "Add a condition" : "Add an operation"}
+              </Button>
+            </fieldset>
+          ))}
+          <div class="actions">
+            <Button kind="primary">Dry run</Button>
+            <span class="muted">This writes nothing.</span>
+          </div>
+        </Form>
+      </>
+    ),
+  };
+}
+
+export const txnPage: Page = {
+  path: "/txn",
+  section: "txn",
+  permission: "read",
+  render: (request) => contentOf(request, [blankRow("if"), blankRow("success")]),
+};
+
+const guardsOf = (request: PageRequest, rows: readonly Row[]): string[] =>
+  protectedIn(request, rows.filter(({ kind }) => kind === "delete prefix").map(rangeOf));
+
+/** The form with what keeps these rows from running. Undefined if nothing does. */
+async function refusalOf(request: PostRequest, rows: readonly Row[]): Promise<PageContent | undefined> {
+  const { services, call, form } = request;
+  const refused = (title: string): PageContent =>
+    contentOf(request, rowsOf(form), {
+      status: 422,
+      above: <NoticeBox tone="warn" role="alert" title={title} />,
+    });
+  if (!(await services.browser.confirm(call)))
+    return contentOf(request, rows, {
+      status: 503,
+      above: <StaleNotice request={{ ...request, target: "/ui/txn" }} />,
+    });
+  if (rows.length === 0) return refused("Fill in a condition or an operation");
+  if (rows.some((row) => problemOf(request, row) !== undefined))
+    return refused("Nothing was run: see the marked fields");
+  try {
+    services.browser.judgeTxn(requestOf(rows), services.kv.txnOpsMax, call);
+    return undefined;
+  } catch (error) {
+    if (isRefusal(error, "duplicateKey"))
+      return refused("A branch cannot put a key twice, or put and delete it");
+    throw error;
+  }
+}
+
+async function dryRunContent(request: PostRequest, rows: readonly Row[]): Promise<PageContent> {
+  const guards = guardsOf(request, rows);
+  return {
+    title: "Run the transaction?",
+    body: (
+      <div class="stack">
+        {await dryRun(request, rows)}
+        <Form request={request} action="/txn/run" class="decide">
+          {parts.map((part) =>
+            rowsIn(rows, part).map((row, at) =>
+              fieldNames.map((name) => (
+                <input type="hidden" name={`${part}-${at}-${name}`} value={row[name]} />
+              )),
+            ),
+          )}
+          <ProtectedFields request={request} prefixes={guards} />
+          <div class="actions">
+            <Button kind={rows.some(({ kind }) => kind.startsWith("delete")) ? "danger" : "primary"}>
+              Run the transaction
+            </Button>
+            <button class="button secondary" formaction="/ui/txn" formnovalidate name="edit" value="on">
+              Edit further
+            </button>
+          </div>
+        </Form>
+        <div class="section">
+          <Commands of={commandsOf(request.origin, rows, guards)} />
+        </div>
+      </div>
+    ),
+  };
+}
+
+async function edited(request: PostRequest): Promise<PageContent> {
+  const { form } = request;
+  const typed = rowsOf(form);
+  const added = parts.map(blankRow).find(({ part }) => part === form.text("add"));
+  if (added !== undefined) return contentOf(request, [...typed, added], { added });
+  if ((form.text("remove") ?? form.text("edit")) !== undefined) {
+    return contentOf(
+      request,
+      parts.flatMap((part) => rowsIn(typed, part).filter((_, at) => `${part}-${at}` !== form.text("remove"))),
+    );
+  }
+  const rows = typed.filter((row) => !isBlank(row));
+  return (await refusalOf(request, rows)) ?? dryRunContent(request, rows);
+}
+
+async function run(request: PostRequest): Promise<Outcome> {
+  const { form, services, call } = request;
+  const rows = rowsOf(form);
+  const refusal = await refusalOf(request, rows);
+  if (refusal !== undefined) return { kind: "page", content: refusal };
+  const guards = guardsOf(request, rows);
+  if (!isConfirmed(form, guards))
+    return { kind: "page", content: { ...(await dryRunContent(request, rows)), status: 422 } };
+  const answer = await services.kv.txnResponse(requestOf(rows), confirming(call, guards));
+  const isSecret = rows.some(({ key }) => kubernetesPart(Buffer.from(key)) === "secret");
+  const keys = plainLine(Buffer.from([...new Set(rows.map(({ key }) => key))].join(", ")), 120);
+  return {
+    kind: "done",
+    to: "/ui/txn",
+    command: isSecret
+      ? "# Left out: a transaction on secrets"
+      : commandsOf(request.origin, rows, guards).at(-1)!.text,
+    notice: {
+      tone: answer.succeeded ? "ok" : "warn",
+      text: `“${answer.succeeded ? "Then" : "Else"}” ran at revision ${answer.header!.revision}: ${keys}`,
+      body: <Results rows={rows} answer={answer} />,
+    },
+  };
+}
+
+export const txnActions: readonly Action[] = [
+  {
+    path: "/txn",
+    section: "txn",
+    permission: "read",
+    run: async (request) => ({ kind: "page", content: await edited(request) }),
+  },
+  // A reader may run one that only reads. The store judges each operation.
+  { path: "/txn/run", section: "txn", permission: "read", run },
+];

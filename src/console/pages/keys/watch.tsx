@@ -1,0 +1,247 @@
+/** @jsxImportSource #console */
+/**
+ * The live watch. A page has the newest events of a span of revisions, and the script asks for the span behind
+ * it whenever the keys change. So a paused or slow browser holds nothing on the server.
+ */
+import { fromBinaryString, toBinaryString } from "../../../bytes";
+import { Problem } from "../../../transport/http/problem";
+import { Button, LinkButton } from "../../components/button";
+import { Checkbox, Field, QueryForm, Select } from "../../components/form";
+import { Tag } from "../../components/state";
+import { Table } from "../../components/table";
+import { Bytes, Commands, ExactTime } from "../../components/values";
+import { WriterName } from "../../components/writer";
+import type { Html } from "../../html";
+import type { Page, PageContent, PageRequest } from "../../page";
+import { address, type Query } from "../../query";
+import { StaleNotice } from "./banners";
+import { bytesParameter, commands, curl, etcdctl } from "./commands";
+import { briefDifferences } from "./difference";
+import { PrefixField, SearchChoices, SearchField, WhenField } from "./fields";
+import { boundsOf, Stamp, stampHref } from "./following";
+import {
+  keyHref,
+  parameter,
+  prefixOf,
+  queryBytes,
+  searchOf,
+  searchParameters,
+  withParameters,
+} from "./place";
+import { readsSome } from "./rights";
+import { getKey } from "./store";
+import { revisionOfText } from "./when";
+
+const rowsMax = 50;
+const kinds = [
+  { value: "", text: "All" },
+  { value: "put", text: "Puts" },
+  { value: "delete", text: "Deletions" },
+] as const;
+
+/** An event, or with `subject` alone a note about events that are not shown. */
+interface Row {
+  readonly subject: Html;
+  readonly revision?: bigint;
+  readonly kind?: string;
+  readonly difference?: Html;
+}
+
+function watchedOf(query: Query) {
+  const prefix = prefixOf(query);
+  const exact = query.has("exact") && prefix.length > 0;
+  const only = (["put", "delete"] as const).find((kind) => kind === query.text("only"));
+  const search = searchOf(query);
+  const href = address("/ui/watch", {
+    ...parameter("prefix", prefix),
+    exact,
+    ...searchParameters(search),
+    only: only ?? "",
+  });
+  return { prefix, exact, only, search, href, bounds: boundsOf(prefix, exact) };
+}
+
+export const watchPage: Page = {
+  path: "/watch",
+  section: "watch",
+  permission: "read",
+  allows: readsSome,
+  async render(request): Promise<PageContent> {
+    const { query, services, origin } = request;
+    const { prefix, exact, only, search, href, bounds } = watchedOf(query);
+    const fresh = await services.browser.confirm(request.call);
+    const sinceText = query.text("since") ?? "";
+    const since = query.number("after") ?? (await revisionOfText(request, sinceText));
+    const filter = (
+      <QueryForm action="/watch" class="inline filter key-filter" role="search">
+        <PrefixField prefix={prefix} label="Prefix or key" />
+        <SearchField search={search} />
+        <Field label="Events" for="only">
+          <Select id="only" name="only" value={only} options={kinds} />
+        </Field>
+        <WhenField
+          request={request}
+          name="since"
+          label="After"
+          value={query.text("after") ?? sinceText}
+          read={since}
+        />
+        <Button icon="eye">Watch</Button>
+        <div class="filter-choices">
+          <Checkbox name="exact" checked={exact}>
+            Only this key
+          </Checkbox>
+          <SearchChoices request={request} />
+        </div>
+      </QueryForm>
+    );
+    if (since instanceof Problem) return { title: "Watch", wide: true, status: since.status, body: filter };
+    const until = Math.min(query.number("until") ?? Infinity, services.store.revision);
+    const after = since ?? until;
+    const isLive = !query.has("until");
+    const first = since === undefined ? undefined : after + 1;
+    const same = commands(
+      curl(
+        origin,
+        withParameters(`/watch?${bytesParameter(exact ? "key" : "prefix", prefix)}`, {
+          revision: first,
+          only,
+          prev: "true",
+        }),
+        "-N",
+      ),
+      only === undefined
+        ? etcdctl(
+            origin,
+            `watch --prev-kv${exact ? "" : " --prefix"}${first === undefined ? "" : ` --rev=${first}`}`,
+            prefix,
+          )
+        : undefined,
+    );
+    return {
+      title: "Watch",
+      wide: true,
+      liveFrom: isLive ? stampHref(prefix, exact) : undefined,
+      actions: isLive ? (
+        <Button id="pause" type="button" icon="pause" class="needs-script">
+          Pause
+        </Button>
+      ) : (
+        <LinkButton href={href} icon="play">
+          Watch from now
+        </LinkButton>
+      ),
+      body: (
+        <>
+          {!fresh && <StaleNotice request={request} />}
+          {filter}
+          <p class="muted progress list-state">
+            <span>{`Events after revision ${after}, newest first`}</span>
+            <span id="watching" role="status">{`Up to revision ${until}`}</span>
+            {isLive && (
+              <a class="without-script" href={withParameters(href, { after })}>
+                Update
+              </a>
+            )}
+            <Stamp request={request} bounds={bounds} />
+          </p>
+          <div id="events" data-url={href} data-revision={Math.max(after, until)}>
+            <EventTable request={request} rows={await rowsOf(request, after, until)} />
+          </div>
+          <div class="section">
+            <Commands
+              title={search === undefined ? "The same by command" : "By command, without the search"}
+              of={same}
+            />
+          </div>
+        </>
+      ),
+    };
+  },
+};
+
+async function rowsOf(request: PageRequest, asked: number, until: number): Promise<Row[]> {
+  const { query, services, call } = request;
+  const { bounds, search, only, href } = watchedOf(query);
+  const after = Math.max(asked, services.store.compactedRevision);
+  const start = queryBytes(query, "start");
+  const from = start && { rank: -until, key: toBinaryString(start) };
+  const { items, next } = await services.browser.scans.events(
+    { bounds, search, only, after, at: until, from, rowsMax },
+    call,
+  );
+  const brief = briefDifferences();
+  const rows: Row[] = [];
+  for (const item of items) {
+    const [key, revision] = [fromBinaryString(item.key), -item.rank];
+    const [old, now] = [
+      (await getKey(request, key, revision - 1)).kv,
+      (await getKey(request, key, revision)).kv,
+    ];
+    rows.push({
+      subject: (
+        <a href={keyHref(key, "/history", { from: revision - 1, to: revision })}>
+          <Bytes of={key} />
+        </a>
+      ),
+      revision: BigInt(revision),
+      kind: now === undefined ? "deleted" : old === undefined ? "created" : "put",
+      difference: await brief(key, old?.value, now?.value),
+    });
+  }
+  if (next !== undefined) {
+    const more = withParameters(href, {
+      after: asked,
+      until: -next.rank,
+      ...parameter("start", fromBinaryString(next.key)),
+    });
+    rows.push({
+      subject: <a class="gap" href={more}>{`More events in revisions ${after + 1} to ${-next.rank}`}</a>,
+    });
+  } else if (after > asked) {
+    rows.push({
+      subject: (
+        <span class="gap">{`Revisions ${asked + 1} to ${after} were compacted: their events are not known`}</span>
+      ),
+    });
+  }
+  return rows;
+}
+
+function EventTable({
+  request: {
+    services: { history },
+    call,
+    nowMs,
+  },
+  rows,
+}: {
+  readonly request: PageRequest;
+  readonly rows: readonly Row[];
+}): Html {
+  return (
+    <Table
+      caption="Events"
+      class="stacked watched"
+      rows={rows}
+      empty={<span class="muted">No event yet.</span>}
+      columns={[
+        {
+          head: "When",
+          bare: true,
+          cell: ({ revision }) =>
+            revision && <ExactTime atMs={history.timeOf(revision, call)} nowMs={nowMs} />,
+        },
+        { head: "Revision", numeric: true, cell: ({ revision }) => revision },
+        { head: "What", bare: true, cell: ({ kind }) => kind && <Tag>{kind}</Tag> },
+        { head: "Key", names: true, cell: ({ subject }) => subject },
+        {
+          head: "Who",
+          priority: 3,
+          cell: ({ revision }) => revision && <WriterName writer={history.writerOf(revision, call)} />,
+        },
+        { head: "Difference", bare: true, cell: ({ difference }) => difference },
+      ]}
+    />
+  );
+}

@@ -1,0 +1,222 @@
+/** @jsxImportSource #console */
+/** Shows a plan of writes, and carries it out: as one transaction where that is wanted and fits, else as a job. */
+import { refuse } from "../../../errors";
+import { hex16 } from "../../../ids";
+import { byteField } from "../../../transport/http/byte-fields";
+import { NoticeBox } from "../../components/boxes";
+import { Button, LinkButton } from "../../components/button";
+import { Form } from "../../components/form";
+import { Tag } from "../../components/state";
+import { Amount, Bytes, Commands, Fact, Facts } from "../../components/values";
+import type { Html } from "../../html";
+import type { Action, Outcome, PageContent, PageRequest } from "../../page";
+import { bytesOf, countOf, plural } from "../../text";
+import { plainLine } from "../../values/visible";
+import { StaleNotice } from "./banners";
+import { BatchWriter, singleWrites, sizeOf, txnOf, type Write } from "./batch";
+import { curlTxn, etcdctl } from "./commands";
+import { plansOf, type Work, type WritePlan } from "./plan";
+import { kubernetesPart } from "./store";
+
+const commandWritesMax = 50;
+const commandBytesMax = 16 * 1024;
+
+function fitsCommand(writes: readonly Write[]): boolean {
+  if (writes.length > commandWritesMax || sizeOfAll(writes) > commandBytesMax) return false;
+  return !writes.some(
+    ({ key, value, source }) =>
+      value !== undefined && [key, source?.key ?? key].some((one) => kubernetesPart(one) === "secret"),
+  );
+}
+
+const sizeOfAll = (writes: readonly Write[]): number => writes.reduce((sum, write) => sum + sizeOf(write), 0);
+
+function operationJson({ key, value, lease }: Write): object {
+  if (value === undefined) return { delete: byteField("key", key) };
+  return {
+    put: {
+      ...byteField("key", key),
+      ...byteField("value", value),
+      ...(lease ? { lease: hex16(lease) } : {}),
+    },
+  };
+}
+
+/** Shell commands for the writes. They have no guards, whose revisions would fit no later run. */
+export function scriptOf(origin: string, writes: readonly Write[]): string {
+  if (!fitsCommand(writes))
+    return `# Left out, as too large or secret: the writes to ${plural(writes.length, "key")}`;
+  const lineOf = (write: Write): string => {
+    const { key, value, lease } = write;
+    const command =
+      value === undefined
+        ? etcdctl(origin, "del", key)
+        : etcdctl(origin, `put${lease ? ` --lease=${hex16(lease)}` : ""} --`, key, value);
+    return (command ?? curlTxn(origin, { then: [operationJson(write)] })).text;
+  };
+  return singleWrites(writes).map(lineOf).join("\n");
+}
+
+function guardedJson(writes: readonly Write[]): object {
+  const all = singleWrites(writes);
+  return {
+    compare: all.map(({ key, base }) => ({
+      ...byteField("key", key),
+      target: "modRevision",
+      number: String(base),
+    })),
+    then: all.map(operationJson),
+  };
+}
+
+function isOneStep({ services, call }: PageRequest, { writes, to }: Work): boolean {
+  const operations = writes.length * (writes[0]?.source === undefined ? 1 : 2);
+  return to !== undefined && services.browser.fitsOneStep(operations, sizeOfAll(writes), call);
+}
+
+export function planContent(
+  request: PageRequest,
+  plan: WritePlan,
+  about: Omit<Work, "writes"> & {
+    readonly verb: string;
+    readonly fresh: boolean;
+    readonly warning?: string | undefined;
+    readonly facts: Html;
+  },
+): PageContent {
+  const { created, changed, deleted, same, skipped, first, writes, bytes, revision } = plan;
+  const work = { ...plan, ...about };
+  const button = `${about.verb} ${plural(writes.length, "key")}`;
+  const forbidden = request.may.root
+    ? undefined
+    : singleWrites(writes).find(({ key }) => !request.may.write(key));
+  return {
+    title: `${button}?`,
+    trail: [{ text: "Keys", href: "/ui/keys" }],
+    body: (
+      <>
+        {!about.fresh && <StaleNotice request={request} />}
+        {about.warning !== undefined && <NoticeBox tone="warn" title={about.warning} />}
+        <Facts class="key-facts">
+          {about.facts}
+          <Fact label="New keys">{countOf(created)}</Fact>
+          <Fact
+            label="Keys with another value"
+            help={changed === 0 ? undefined : skipped > 0 ? "left alone" : "overwritten"}
+          >
+            {countOf(changed)}
+          </Fact>
+          {deleted > 0 && <Fact label="Keys to delete">{countOf(deleted)}</Fact>}
+          <Fact label="The same already">{countOf(same)}</Fact>
+          <Fact label="To be written">
+            <Amount of={bytesOf(bytes)} />
+          </Fact>
+        </Facts>
+        {first.length > 0 && (
+          <ul class="first-keys" aria-label="The first keys">
+            {first.map(({ key, kind, bytes: valueBytes }) => (
+              <li>
+                <Bytes of={key} />
+                <Tag>{kind}</Tag>
+                <Amount of={bytesOf(valueBytes)} />
+              </li>
+            ))}
+            {created + changed + deleted > first.length && (
+              <li class="muted">{`and ${plural(created + changed + deleted - first.length, "more key")}`}</li>
+            )}
+          </ul>
+        )}
+        {forbidden !== undefined ? (
+          <NoticeBox tone="warn" title={`Your roles do not permit writing ${plainLine(forbidden.key)}`} />
+        ) : writes.length === 0 ? (
+          <NoticeBox tone="ok" title="There is nothing to write">
+            <LinkButton href="/ui/keys">Back to the keys</LinkButton>
+          </NoticeBox>
+        ) : (
+          <>
+            <p class="lead">
+              {isOneStep(request, work)
+                ? `Compared at revision ${revision}. Written as one transaction: if any of these keys changes before, nothing is written.`
+                : `Compared at revision ${revision}. Written in batches of up to 64 keys, each in one step; a key that somebody else writes in between is left alone and counted.`}
+            </p>
+            <Form request={request} action="/keys/write" class="decide">
+              <input type="hidden" name="plan" value={plansOf(request.services).keep(work, request.nowMs)} />
+              <div class="actions">
+                <Button kind="primary" reason={about.fresh ? undefined : "No leader answers."}>
+                  {button}
+                </Button>
+                <LinkButton href="/ui/keys" kind="quiet">
+                  Cancel
+                </LinkButton>
+              </div>
+            </Form>
+            <div class="section">
+              {fitsCommand(writes) && <Commands of={[curlTxn(request.origin, guardedJson(writes))]} />}
+            </div>
+          </>
+        )}
+      </>
+    ),
+  };
+}
+
+export const writeKeys: Action = {
+  path: "/keys/write",
+  section: "keys",
+  permission: "write",
+  run: (request) =>
+    carryOut(request, plansOf(request.services).take(request.form.text("plan"), request.nowMs)),
+};
+
+export async function carryOut(request: PageRequest, work: Work): Promise<Outcome> {
+  const { services, call } = request;
+  const { writes, done, to = "" } = work;
+  const command = scriptOf(request.origin, writes);
+  const count = plural(writes.length, "key");
+  if (!isOneStep(request, work)) {
+    return {
+      kind: "done",
+      to: `/ui/jobs/${startJob(request, writes)}`,
+      command,
+      notice: { tone: "ok", text: `Started: ${count} to be ${done}` },
+    };
+  }
+  const { response, revision } = await services.browser.writeInOneStep(txnOf(writes), call);
+  if (response.succeeded)
+    return {
+      kind: "done",
+      to,
+      command,
+      notice: { tone: "ok", text: `${count} ${done} at revision ${revision}` },
+    };
+  const body = (
+    <NoticeBox tone="warn" title="One of the keys has changed since the preview" role="alert">
+      <p>Nothing was written. Look at the keys again, and decide anew.</p>
+      <div class="actions">
+        <LinkButton href="/ui/keys">Back to the keys</LinkButton>
+      </div>
+    </NoticeBox>
+  );
+  return { kind: "page", content: { title: "Somebody else was faster", status: 409, body } };
+}
+
+function startJob({ services, call }: PageRequest, writes: readonly Write[]): string {
+  const { id } = services.jobs.start("write keys", call, async (context) => {
+    const writer = new BatchWriter({ services, call: context });
+    for (const write of writes) {
+      if (context.canceled) throw refuse("canceled");
+      await writer.add(write);
+      context.progress(writer.written, writes.length);
+    }
+    const { written, conflicts } = await writer.finish();
+    context.progress(written, writes.length);
+    return {
+      written,
+      conflicts: conflicts.length,
+      firstConflicts: conflicts.slice(0, 20).map((key) => plainLine(key)),
+      revision: String(services.store.revision),
+    };
+  });
+  plansOf(services).started(id, call.caller.user);
+  return id;
+}

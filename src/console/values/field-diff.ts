@@ -1,0 +1,56 @@
+/** Compares two structured values field by field. */
+import { utf8Text } from "../../bytes";
+
+/** The values are written as JSON. One is undefined where the field is absent. */
+export interface FieldChange {
+  readonly path: string;
+  readonly before: string | undefined;
+  readonly after: string | undefined;
+}
+
+const parsedBytesMax = 256 * 1024;
+const depthMax = 64;
+
+export function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === "object" && value !== null && !Array.isArray(value);
+}
+
+/** A JSON object or list. Integers above 2^53 keep their digits. Undefined for anything else. */
+export function parsedJson(value: Uint8Array): unknown {
+  const text = value.length > parsedBytesMax ? undefined : utf8Text(value);
+  if (text === undefined || !/^\s*[{[]/.test(text)) return undefined;
+  const exact = (_name: string, parsed: unknown, context?: { source?: string }): unknown =>
+    /^-?\d{16,40}$/.test(context?.source ?? "") ? BigInt(context!.source!) : parsed;
+  try {
+    return JSON.parse(text, /\d{16}/.test(text) ? exact : undefined);
+  } catch {
+    return undefined;
+  }
+}
+
+/** Collects the plain values by their paths. False if they are nested too deeply. */
+function flatten(value: unknown, path: string, depth: number, leaves: Map<string, string>): boolean {
+  if (depth > depthMax) return false;
+  const children = typeof value === "object" && value !== null ? Object.entries(value) : [];
+  if (children.length === 0)
+    leaves.set(path, typeof value === "bigint" ? String(value) : JSON.stringify(value));
+  return children.every(([name, child]) => {
+    const step = Array.isArray(value)
+      ? `[${name}]`
+      : /^[\w-]+$/.test(name)
+        ? `${path === "" ? "" : "."}${name}`
+        : `[${JSON.stringify(name)}]`;
+    // A long name above many fields would be repeated for each of them.
+    return path.length + step.length <= 500 && flatten(child, path + step, depth + 1, leaves);
+  });
+}
+
+/** The fields that differ. Undefined if the values cannot be compared this way. */
+export function fieldChanges(before: unknown, after: unknown): FieldChange[] | undefined {
+  const [old, now] = [new Map<string, string>(), new Map<string, string>()];
+  if (before === undefined || after === undefined) return undefined;
+  if (!flatten(before, "", 0, old) || !flatten(after, "", 0, now)) return undefined;
+  return [...new Set([...now.keys(), ...old.keys()])]
+    .filter((path) => old.get(path) !== now.get(path))
+    .map((path) => ({ path, before: old.get(path), after: now.get(path) }));
+}

@@ -1,0 +1,76 @@
+/** Objects of Kubernetes: built-in kinds are stored as protobuf, custom resources as JSON. */
+import { toBinaryString } from "../../../bytes";
+import { messageOf } from "../../../errors";
+import { isRecord, parsedJson } from "../field-diff";
+
+/** One entry of `managedFields`. */
+export interface Manager {
+  readonly name: string;
+  readonly operation: string;
+  /** When this manager last changed any of its fields. */
+  readonly timeMs: number | undefined;
+  readonly fields: readonly string[];
+}
+
+interface KubernetesObject {
+  /** Without `managedFields`, as kubectl shows it. */
+  readonly object: Readonly<Record<string, unknown>>;
+  /** The latest writer is first. */
+  readonly managers: readonly Manager[];
+}
+
+const managersMax = 50;
+const depthMax = 40;
+
+export function isKubernetes(value: Uint8Array): boolean {
+  return /^(?:k8s\0|k8s:enc:|\{"(?:apiVersion|kind)":"[^"]*",(?="(?:apiVersion|kind)":))/.test(
+    toBinaryString(value.subarray(0, 200)),
+  );
+}
+
+/** Reads an object, or returns a sentence that says why the value is none. */
+export async function readObject(value: Uint8Array): Promise<KubernetesObject | string> {
+  const start = toBinaryString(value.subarray(0, 8));
+  if (start === "k8s:enc:") return "The API server has encrypted it. Only kubectl can show it.";
+  let object: unknown;
+  if (start.startsWith("k8s\0")) {
+    const { decodeObject } = await import("./protobuf");
+    try {
+      object = decodeObject(value);
+    } catch (error) {
+      return `It begins as a Kubernetes object, but cannot be read: ${messageOf(error)}.`;
+    }
+  } else object = parsedJson(value);
+  if (!isRecord(object) || typeof object["kind"] !== "string")
+    return "It is no Kubernetes object, or JSON above 256 KiB.";
+  if (!isRecord(object["metadata"])) return { object, managers: [] };
+  const { managedFields, ...metadata } = object["metadata"];
+  const entries = Array.isArray(managedFields) ? managedFields.filter(isRecord).slice(0, managersMax) : [];
+  return {
+    object: { ...object, metadata },
+    managers: entries.map(managerOf).sort((a, b) => (b.timeMs ?? 0) - (a.timeMs ?? 0)),
+  };
+}
+
+function managerOf(entry: Readonly<Record<string, unknown>>): Manager {
+  const text = (name: string): string => (typeof entry[name] === "string" ? entry[name] : "");
+  return {
+    name: text("manager"),
+    operation: `${text("operation")} ${text("subresource")}`.trim(),
+    timeMs: Date.parse(text("time")) || undefined,
+    fields: pathsOf(entry["fieldsV1"], "", 0),
+  };
+}
+
+/** In FieldsV1, "f:" names a field. "k:", "v:" and "i:" name an item by its keys, value or index. */
+function pathsOf(set: unknown, path: string, depth: number): string[] {
+  const children =
+    isRecord(set) && depth < depthMax ? Object.entries(set).filter(([name]) => name !== ".") : [];
+  if (children.length === 0) return path === "" ? [] : [path];
+  return children.flatMap(([name, child]) => {
+    const step = name.startsWith("f:")
+      ? `${path === "" ? "" : "."}${name.slice(2)}`
+      : `[${name.slice(2).replaceAll('":', "=").replace(/[{}"]/g, "")}]`;
+    return pathsOf(child, path + step, depth + 1);
+  });
+}

@@ -1,0 +1,125 @@
+/** Lists leases, locks and elections for the console. A caller sees those whose keys he may read. */
+import { Type } from "@sinclair/typebox";
+import type { Call } from "../api/call";
+import { refuse } from "../errors";
+import { hexId, type LeaseId, noMember } from "../ids";
+import type { Member } from "../member/member";
+import { decodeJson, encodeJson, HexId } from "../member/requests/peer-json";
+import { checkLease } from "./permissions";
+
+const timesMethod = "lease-times";
+const timesWaitMs = 800;
+const TimesQuestion = Type.Array(HexId, { maxItems: 1_000 });
+const TimesAnswer = Type.Array(Type.Union([Type.Number(), Type.Null()]));
+/** Leases and keys that are looked at before other work gets a turn. */
+const sliceVisits = 10_000;
+/** The names of queues are reused for a millisecond for each this many visits that finding them took. */
+const visitsPerMs = 20;
+
+export interface ListedLease {
+  readonly id: LeaseId;
+  readonly grantedTtlSeconds: number;
+  readonly keyCount: number;
+  /** Some of its keys, as binary strings. */
+  readonly keys: readonly string[];
+}
+
+export class LeaseBrowser {
+  readonly #member: Member;
+  #queues = { names: [] as string[], revision: 0, untilMs: 0 };
+
+  constructor(member: Member) {
+    this.#member = member;
+    member.calls.answer(timesMethod, async (_from, body) =>
+      encodeJson(
+        decodeJson(TimesQuestion, body).map(
+          (id) => member.leases.remainingMs(BigInt.asIntN(64, BigInt(`0x${id}`))) ?? null,
+        ),
+      ),
+    );
+  }
+
+  /** Undefined if there is no such lease. */
+  get(id: LeaseId, keysMax: number, call: Call): ListedLease | undefined {
+    checkLease(this.#member, call, id, "read");
+    const lease = this.#member.state.store.leases.get(id);
+    if (lease === undefined) return undefined;
+    const { grantedTtlSeconds, keys } = lease;
+    return { id, grantedTtlSeconds, keyCount: keys.size, keys: keys.values().take(keysMax).toArray().sort() };
+  }
+
+  /** Whether the lease exists, and the caller may access all its keys. */
+  may(id: LeaseId, access: "read" | "write", { caller }: Call): boolean {
+    const { state } = this.#member;
+    return state.lease(id) !== undefined && state.refusalOfLease(caller, id, access) === undefined;
+  }
+
+  /** Leases in the order of their grants, from a position on. `next` is the position of the next page. */
+  async page(
+    from: number,
+    rowsMax: number,
+    call: Call,
+  ): Promise<{ readonly rows: ListedLease[]; readonly next?: number }> {
+    const rows: ListedLease[] = [];
+    let position = -1;
+    for (const { id } of this.#member.state.eachLease()) {
+      if (++position >= from && this.may(id, "read", call)) {
+        if (rows.length === rowsMax) return { rows, next: position };
+        const lease = this.get(id, 1, call);
+        if (lease !== undefined) rows.push(lease);
+      }
+      if ((position + 1) % sliceVisits === 0) await this.#yield();
+    }
+    return { rows };
+  }
+
+  /** The time that leases have left. Only the leader knows it; without its answer the map is empty. */
+  async remainingMs(ids: readonly LeaseId[], _call: Call): Promise<ReadonlyMap<LeaseId, number | undefined>> {
+    const { leader, calls } = this.#member;
+    if (leader === noMember || ids.length === 0) return new Map();
+    try {
+      const times = decodeJson(
+        TimesAnswer,
+        await calls.call(leader, timesMethod, encodeJson(ids.map(hexId)), timesWaitMs),
+      );
+      return new Map(ids.map((id, at) => [id, times[at] ?? undefined]));
+    } catch {
+      // A leader of an older release does not know the question either.
+      return new Map();
+    }
+  }
+
+  /** The names of locks and elections, sorted. Their keys are the name, a slash, and the id of the key's own lease. */
+  async queueNames({ caller }: Call): Promise<string[]> {
+    const { state } = this.#member;
+    if (this.#queues.revision !== state.revision && this.#member.monotonicMs() >= this.#queues.untilMs)
+      await this.#findQueues();
+    return this.#queues.names.filter(
+      (name) => state.auth.refusalOf(caller, { low: `${name}/`, high: `${name}0` }, "read") === undefined,
+    );
+  }
+
+  async #findQueues(): Promise<void> {
+    const { store, revision } = this.#member.state;
+    const names = new Set<string>();
+    let visits = 0;
+    for (const { id } of store.leases.each()) {
+      const end = `/${hexId(id)}`;
+      for (const key of store.leases.get(id)!.keys) {
+        if (key.endsWith(end)) names.add(key.slice(0, -end.length));
+        if (++visits % sliceVisits === 0) await this.#yield();
+      }
+      if (++visits % sliceVisits === 0) await this.#yield();
+    }
+    this.#queues = {
+      names: [...names].sort(),
+      revision,
+      untilMs: visits < sliceVisits ? 0 : this.#member.monotonicMs() + visits / visitsPerMs,
+    };
+  }
+
+  async #yield(): Promise<void> {
+    await this.#member.yield();
+    if (this.#member.stopping) throw refuse("stopped");
+  }
+}

@@ -1,0 +1,239 @@
+/**
+ * Long looks at a range of keys: a search, a comparison of two revisions, the events between two. A scan holds
+ * only keys and revisions, so it can rest between two steps without a pin.
+ */
+import type { Revision } from "../../ids";
+import type { KeyEntry } from "./key-entry";
+import { type ListedKey, listedKey } from "./listing";
+import { parseRecord, recordValue } from "./record";
+import type { MvccStore } from "./store";
+
+/** The work of one step, about a millisecond, in visits of the index. A row from the database counts as more. */
+const stepVisits = 6_000;
+const rowVisits = 40;
+const bytesPerVisit = 100;
+
+/** The keys from `low` up to `high`, exclusive, as binary strings. Without `high` there is no end. */
+export interface Bounds {
+  readonly low: string;
+  readonly high: string | undefined;
+}
+
+/** Whether a key is wanted. Its value is only read if `value` is called. */
+export type KeyFilter = (key: string, value: () => Uint8Array) => boolean;
+
+export abstract class Scan {
+  done = false;
+  /** How much of the range has been passed, from 0 to 1. */
+  share = 0;
+  protected left = 0;
+  #next: string;
+
+  constructor(
+    readonly bounds: Bounds,
+    /** The oldest revision that is read. No step may follow its compaction. */
+    readonly oldest: Revision,
+    /** Keys that were not written after this revision are passed over. */
+    readonly since: Revision,
+  ) {
+    this.#next = bounds.low;
+  }
+
+  step(store: MvccStore): void {
+    const { index } = store;
+    const { low, high } = this.bounds;
+    let done = true;
+    this.left = stepVisits;
+    index.walkChanged(this.#next, high, this.since, (key, entry) => {
+      if (this.left-- > 0 && (entry.main <= this.since || this.visit(store, key, entry))) return true;
+      this.#next = key;
+      return (done = false);
+    });
+    this.done = done;
+    this.share = done ? 1 : index.countEntries(low, this.#next) / index.countEntries(low, high);
+  }
+
+  /** False if the next step has to visit this key again. */
+  protected abstract visit(store: MvccStore, key: string, entry: KeyEntry): boolean;
+
+  /** Reads past the cache, which a scan would flush. */
+  protected read(store: MvccStore, sequence: number): Uint8Array {
+    const record = store.rows.readSome([sequence], 0)[0]!;
+    this.left -= rowVisits + record.length / bytesPerVisit;
+    return record;
+  }
+}
+
+export type SortField = "valueBytes" | "version" | "mod" | "create";
+
+/** A place in a sorted list. Keys of equal rank are in the order of their bytes. */
+export interface Position {
+  readonly rank: number;
+  readonly key: string;
+}
+
+const order = (a: Position, b: Position): number =>
+  a.rank - b.rank || (a.key < b.key ? -1 : a.key > b.key ? 1 : 0);
+
+/** Keeps the first items from a position on, and where the next page begins. */
+class FirstItems<Item extends Position> {
+  readonly #items: Item[] = [];
+  #limit: Position | undefined;
+
+  constructor(
+    readonly itemsMax: number,
+    readonly from: Position | undefined,
+  ) {}
+
+  isBehind(position: Position): boolean {
+    return this.#limit !== undefined && order(position, this.#limit) > 0;
+  }
+
+  add(item: Item): void {
+    if (this.isBehind(item) || (this.from !== undefined && order(item, this.from) < 0)) return;
+    if (this.#items.push(item) > 2 * this.itemsMax) this.page();
+  }
+
+  page(): { readonly items: Item[]; readonly next: Position | undefined } {
+    this.#items.sort(order).splice(this.itemsMax + 1);
+    this.#limit = this.#items[this.itemsMax];
+    return { items: this.#items.slice(0, this.itemsMax), next: this.#limit };
+  }
+}
+
+export interface SearchOptions {
+  readonly sort?: { readonly by: SortField; readonly descending: boolean } | undefined;
+  readonly from?: Position | undefined;
+  readonly rowsMax: number;
+}
+
+/** Counts the keys that a filter wants, and keeps one page of them. */
+export class Search extends Scan {
+  hits = 0;
+  readonly first: FirstItems<Position>;
+
+  constructor(
+    bounds: Bounds,
+    readonly at: Revision,
+    readonly filter: KeyFilter | undefined,
+    readonly options: SearchOptions,
+  ) {
+    super(bounds, at, 0);
+    this.first = new FirstItems(options.rowsMax, options.from);
+  }
+
+  protected visit(store: MvccStore, key: string, entry: KeyEntry): boolean {
+    const sequence = entry.sequenceAt(this.at);
+    if (sequence === 0 || this.filter?.(key, () => recordValue(this.read(store, sequence))) === false)
+      return true;
+    this.hits++;
+    const { sort } = this.options;
+    const rank = sort === undefined ? 0 : this.#figure(store, key, entry, sort.by);
+    this.first.add({ rank: sort?.descending === true ? -rank : rank, key });
+    return true;
+  }
+
+  #figure(store: MvccStore, key: string, entry: KeyEntry, by: SortField): number {
+    const isNewest = entry.main <= this.at;
+    if (isNewest && by !== "valueBytes") return by === "mod" ? entry.main : entry[by];
+    const row: ListedKey = listedKey(store, key, entry, this.at);
+    this.left -= isNewest ? 3 : rowVisits + row.valueBytes / bytesPerVisit;
+    return row[by];
+  }
+}
+
+export type ChangeKind = "created" | "changed" | "deleted";
+
+/** Finds the keys whose value or lease differs between two revisions. */
+export class Comparison extends Scan {
+  readonly counts: Record<ChangeKind, number> = { created: 0, changed: 0, deleted: 0 };
+  readonly first: FirstItems<Position & { readonly kind: ChangeKind }>;
+
+  constructor(
+    bounds: Bounds,
+    before: Revision,
+    readonly after: Revision,
+    { rowsMax, from }: SearchOptions,
+  ) {
+    super(bounds, before, before);
+    this.first = new FirstItems(rowsMax, from);
+  }
+
+  protected visit(store: MvccStore, key: string, entry: KeyEntry): boolean {
+    const [old, now] = [entry.sequenceAt(this.since), entry.sequenceAt(this.after)];
+    if (old === now) return true;
+    const kind = old === 0 ? "created" : now === 0 ? "deleted" : "changed";
+    if (kind === "changed") {
+      const [a, b] = [this.read(store, old), this.read(store, now)];
+      if (
+        Buffer.compare(recordValue(a), recordValue(b)) === 0 &&
+        parseRecord(a).lease === parseRecord(b).lease
+      )
+        return true;
+    }
+    this.counts[kind]++;
+    this.first.add({ rank: 0, key, kind });
+    return true;
+  }
+}
+
+export interface EventOptions extends Omit<SearchOptions, "sort"> {
+  readonly only: "put" | "delete" | undefined;
+}
+
+/** Finds the newest events after one revision and up to another. The rank of an event is minus its revision. */
+export class Events extends Scan {
+  readonly first: FirstItems<Position>;
+  /** Where to go on within a key that has more versions than one step takes. */
+  #below: Revision | undefined;
+
+  constructor(
+    bounds: Bounds,
+    after: Revision,
+    readonly until: Revision,
+    readonly filter: KeyFilter | undefined,
+    readonly options: EventOptions,
+  ) {
+    super(bounds, after, after);
+    this.first = new FirstItems(options.rowsMax, options.from);
+  }
+
+  protected visit(store: MvccStore, key: string, entry: KeyEntry): boolean {
+    const below = this.#below ?? this.until + 1;
+    this.#below = undefined;
+    for (const [main, sequence] of entry.below(below)) {
+      const position = { rank: -main, key };
+      if (main <= this.since || this.first.isBehind(position)) break;
+      if (this.left-- <= 0) {
+        this.#below = main + 1;
+        return false;
+      }
+      if (this.options.only === (sequence < 0 ? "put" : "delete")) continue;
+      if (this.filter?.(key, () => recordValue(this.read(store, Math.abs(sequence)))) !== false)
+        this.first.add(position);
+    }
+    return true;
+  }
+}
+
+/** Finds the last change of a range up to a revision, and the first one after it. */
+export class Neighbours extends Scan {
+  last = 0;
+  next = Infinity;
+
+  constructor(bounds: Bounds, at: Revision) {
+    super(bounds, at, 0);
+  }
+
+  protected visit(_store: MvccStore, _key: string, entry: KeyEntry): boolean {
+    for (const [main] of entry.below(Infinity)) {
+      this.left--;
+      if (main <= this.oldest) {
+        this.last = Math.max(this.last, main);
+        break;
+      }
+      this.next = Math.min(this.next, main);
+    }
+    return true;
+  }
+}
