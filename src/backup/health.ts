@@ -5,7 +5,7 @@ import { type Progress, type Records, storedProgress, storedSchedule } from "./r
 import { parseTiming } from "./timing";
 
 /** A run that seems to lie this far in the future was made by a leader with a wrong clock. */
-const clockErrorMs = 10 * 60_000;
+export const clockErrorMs = 10 * 60_000;
 /** Short schedules get at least this long, so that an election raises no alarm. */
 const maxAgeMsMin = 60_000;
 

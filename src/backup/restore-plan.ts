@@ -89,7 +89,7 @@ export function planRestore(destination: string, contents: Contents, point: Rest
       `${destination} holds no backups${series ? ` of series ${series}` : ""}`,
     );
   const plans = bySeries(backups).flatMap((ofSeries) => planIn(ofSeries, contents.segments, point) ?? []);
-  if (plans.length === 1) return plans[0]!;
+  if (plans.length === 1) return given === 0 ? requireNewest(destination, plans[0]!, contents) : plans[0]!;
   if (plans.length === 0)
     throw new BackupError("missing", `${destination} ${whyNot({ ...contents, backups }, point)}`);
   const choices = plans.map(
@@ -98,6 +98,19 @@ export function planRestore(destination: string, contents: Contents, point: Rest
   throw new BackupError(
     "invalid",
     `${destination} holds backups of several clusters; choose with --series: ${choices.join(", ")}`,
+  );
+}
+
+/** Segments beyond a hole show that there is a newer state than the plan reaches. */
+function requireNewest(destination: string, plan: RestorePlan, contents: Contents): RestorePlan {
+  const { backup, segments } = plan;
+  const { lastIndex = backup.appliedIndex, untilMs = 0 } = segments.at(-1) ?? {};
+  if (!contents.segments.some((one) => one.series === backup.series && one.lastIndex > lastIndex))
+    return plan;
+  const until = new Date(Math.max(untilMs, backup.takenAtMs)).toISOString();
+  throw new BackupError(
+    "damaged",
+    `${destination}: a file of its archived log is missing; --to-time ${until} restores what comes before`,
   );
 }
 

@@ -5,7 +5,7 @@ import type { ReportProgress } from "../ports";
 import type { BackupSchedule } from "../server-options";
 import { Archiver } from "./archiver";
 import type { Catalog } from "./catalog";
-import { dueAtMs } from "./health";
+import { clockErrorMs, dueAtMs } from "./health";
 import type { Leader } from "./leader";
 import { type Backup, newSeries } from "./manifest";
 import type { Progress } from "./records";
@@ -125,7 +125,10 @@ export class Runner {
     const { leader, catalog } = this;
     const present = await catalog.settle(series, () => leader.confirm());
     // The leader before may have finished this run without being able to tell the cluster.
-    const finished = present.find((backup) => dueMs !== undefined && backup.dueAtMs === dueMs);
+    const finished = present.find(
+      (backup) =>
+        dueMs !== undefined && backup.dueAtMs === dueMs && backup.takenAtMs < leader.wallMs() + clockErrorMs,
+    );
     const backup =
       finished ?? (await this.#upload({ series, ...(dueMs !== undefined && { dueAtMs: dueMs }) }));
     const { name, takenAtMs, revision, bytes, tookMs } = backup;

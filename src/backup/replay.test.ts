@@ -1,0 +1,102 @@
+import { expect, test } from "bun:test";
+import { join } from "node:path";
+import { create } from "@bufbuild/protobuf";
+import { scratchDir } from "../../test/tools/server";
+import {
+  AlarmRequest_AlarmAction as AlarmAction,
+  AlarmType,
+  RangeRequestSchema,
+} from "../proto/gen/etcd/rpc_pb";
+import { SeededRng } from "../rng";
+import { StateMachine } from "../state/state-machine";
+import { openStateDatabase } from "../storage/sqlite";
+import { buildDatabase } from "./replay";
+import { planRestore, type RestorePoint } from "./restore-plan";
+import { pathOf } from "./segment";
+import { type CommandInit, TestCluster } from "./test-support";
+
+const archiving = { logInterval: "1s", keep: "100" };
+const folder = scratchDir("replay");
+let restores = 0;
+
+function contentOf(state: StateMachine) {
+  const all = create(RangeRequestSchema, { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) });
+  return {
+    revision: state.revision,
+    keys: state.range(all).records.map((record) => Bun.hash(record)),
+    leases: state
+      .leases()
+      .map(({ id }) => String(id))
+      .sort(),
+  };
+}
+
+async function restored(cluster: TestCluster, point: RestorePoint) {
+  const path = join(folder, String(restores++));
+  await buildDatabase(cluster.store, planRestore("/memory", await cluster.contents(), point), path, () => {});
+  using database = openStateDatabase(path);
+  return contentOf(StateMachine.open(database));
+}
+
+function noSpace(action: AlarmAction): CommandInit {
+  return { operation: { case: "alarm", value: { action, alarm: AlarmType.NOSPACE, memberID: 1n } } };
+}
+
+test("each moment and revision of a random history comes back", async () => {
+  const rng = new SeededRng(1);
+  const cluster = new TestCluster();
+  let runner = cluster.elect(archiving);
+  await runner.tick();
+  const moments = new Map<number, ReturnType<typeof contentOf>>();
+  for (let step = 0; step < 60; step++) {
+    const key = Buffer.from(`key-${rng.below(5)}`);
+    const lease = BigInt(1 + rng.below(2));
+    const commands: CommandInit[] = [
+      { operation: { case: "put", value: { key, value: Buffer.from(String(step)) } } },
+      { operation: { case: "put", value: { key, lease } } },
+      { operation: { case: "put", value: { key } }, idempotencyKey: key, requestHash: new Uint8Array(32) },
+      { operation: { case: "deleteRange", value: { key } } },
+      { operation: { case: "leaseGrant", value: { ID: lease, TTL: 60n } } },
+      { operation: { case: "leaseRevoke", value: { id: lease } } },
+      { operation: { case: "compaction", value: { revision: BigInt(cluster.state.revision) } } },
+    ];
+    cluster.apply(commands[rng.below(commands.length)]);
+    moments.set(cluster.nowMs, contentOf(cluster.state));
+    if (step % 13 === 0) runner = cluster.elect(archiving);
+    if (step % 17 === 0) await runner.backUp();
+    if (step % 5 === 4) await runner.archive(false);
+  }
+  for (const [timeMs, content] of moments) expect(await restored(cluster, { timeMs })).toEqual(content);
+  for (const [revision, keys] of new Map(moments.values().map((one) => [one.revision, one.keys])))
+    expect(await restored(cluster, { revision })).toMatchObject({ revision, keys });
+});
+
+test("a write that an alarm from before the backup has refused stays refused", async () => {
+  const cluster = new TestCluster();
+  const runner = cluster.elect(archiving);
+  cluster.apply(noSpace(AlarmAction.ACTIVATE));
+  await runner.tick();
+  cluster.put("refused");
+  cluster.apply(noSpace(AlarmAction.DEACTIVATE));
+  cluster.put("accepted");
+  await runner.tick();
+  expect(await restored(cluster, {})).toEqual({ ...contentOf(cluster.state), revision: 2 });
+});
+
+test("a backlog is split into segments, and what lies outside the archive is refused", async () => {
+  const cluster = new TestCluster();
+  const runner = cluster.elect(archiving);
+  const beganAtMs = cluster.nowMs;
+  await runner.tick();
+  for (let at = 0; at < 14; at++) cluster.put("a", String(at).padEnd(1024 ** 2));
+  await runner.tick();
+  const { segments } = await cluster.contents();
+  expect(segments.map(({ revision }) => revision)).toEqual([0, 0, 15]);
+  expect(await restored(cluster, {})).toEqual(contentOf(cluster.state));
+  for (const point of [{ timeMs: beganAtMs - 1 }, { timeMs: cluster.nowMs + 1 }, { revision: 16 }])
+    await expect(restored(cluster, point)).rejects.toThrow("its archived log reaches from revision 1");
+  cluster.files.delete(pathOf(segments[1]!));
+  expect((await restored(cluster, { revision: 3 })).revision).toBe(3);
+  await expect(restored(cluster, { revision: 15 })).rejects.toThrow("breaks off at revision 6");
+  await expect(restored(cluster, {})).rejects.toThrow("a file of its archived log is missing");
+});

@@ -1,0 +1,126 @@
+import { expect, test } from "bun:test";
+import { BackupError } from "./backup-error";
+import { spansOf } from "./restore-plan";
+import { TestCluster } from "./test-support";
+
+const hourMs = 3_600_000;
+const archiving = { logInterval: "1s" };
+
+test("a leader that stalls at any step and wakes up deposed neither skips nor doubles a run", async () => {
+  for (let stallAt = 0; ; stallAt++) {
+    const cluster = new TestCluster();
+    const old = cluster.elect();
+    await old.tick();
+    const firstMs = cluster.nowMs;
+    cluster.nowMs += hourMs;
+    let steps = 0;
+    cluster.step = () => (steps++ === stallAt ? cluster.elect().tick() : undefined);
+    await old.tick();
+    if (cluster.term === 1) return expect(stallAt).toBeGreaterThan(7);
+    expect(cluster.progress?.doneUntilMs).toBe(cluster.nowMs);
+    const next = cluster.elect();
+    await next.tick();
+    cluster.nowMs += hourMs;
+    await next.tick();
+    const runs = (await cluster.contents()).backups.map(({ dueAtMs = 0 }) => (dueAtMs - firstMs) / hourMs);
+    expect([stallAt, runs, cluster.files.size]).toEqual([stallAt, [2, 1, 0], 6]);
+  }
+});
+
+test("one backup stands for all that were missed, and a clock that was years ahead stops none", async () => {
+  const cluster = new TestCluster();
+  const runner = cluster.elect({ keep: "10" });
+  for (const [at, hours] of [0, 50, 90_000, -90_000, 1].entries()) {
+    cluster.nowMs += hours * hourMs;
+    await runner.tick();
+    await runner.tick();
+    expect((await cluster.contents()).backups).toHaveLength(at + 1);
+  }
+});
+
+test("an upload that reads back differently is no backup, costs no old one, and is repeated with pauses", async () => {
+  const cluster = new TestCluster();
+  const runner = cluster.elect({ keep: "1" });
+  await runner.tick();
+  const good = [...cluster.files.keys()];
+  const dueMs = (cluster.nowMs += hourMs);
+  const attempts: number[] = [];
+  cluster.step = (what) => {
+    if (!/^read .*db$/.test(what)) return;
+    attempts.push((cluster.nowMs - dueMs) / 1_000);
+    cluster.files.get(what.slice(5))![100]! ^= 1;
+  };
+  for (; cluster.nowMs < dueMs + 15_000; cluster.nowMs += 1_000) await runner.tick();
+  expect(attempts).toEqual([0, 1, 3, 7]);
+  expect(cluster.progress?.backupProblem).toContain("was altered");
+  expect([...cluster.files.keys()]).toEqual(good);
+  cluster.step = () => {};
+  await runner.tick();
+  expect(cluster.progress).toMatchObject({ backupProblem: undefined, doneUntilMs: cluster.nowMs });
+});
+
+test("retention removes old backups with their log, and nothing of others", async () => {
+  const cluster = new TestCluster();
+  await cluster.elect().tick();
+  cluster.files.set("notes.db", Buffer.from("mine"));
+  const others = [...cluster.files.keys()];
+  cluster.progress = undefined;
+  const runner = cluster.elect({ keep: "2", ...archiving });
+  for (let run = 0; run < 6; run++) {
+    await runner.backUp();
+    cluster.put("a");
+    await runner.archive(false);
+  }
+  const contents = await cluster.contents();
+  expect(contents.backups.map(({ revision }) => revision)).toEqual([6, 5, 1]);
+  expect(contents.segments.map(({ revision }) => revision)).toEqual([5, 6, 7]);
+  expect(spansOf(contents)).toMatchObject([{ fromRevision: 5, untilRevision: 7 }]);
+  expect(others.filter((file) => !cluster.files.has(file))).toEqual([]);
+});
+
+test("an idle cluster archives nothing, and an outage leaves no gap", async () => {
+  const cluster = new TestCluster();
+  const runner = cluster.elect(archiving);
+  await runner.tick();
+  await runner.tick();
+  cluster.step = (what) => {
+    if (what.startsWith("write")) throw new BackupError("unavailable", "no room");
+  };
+  await runner.archive(false);
+  cluster.put("a");
+  await expect(runner.archive(false)).rejects.toThrow("no room");
+  expect(cluster.progress?.archiveProblem).toBe("no room");
+  cluster.step = () => {};
+  await cluster.elect(archiving).tick();
+  expect(cluster.progress?.archiveProblem).toBeUndefined();
+  expect(spansOf(await cluster.contents())).toMatchObject([{ fromRevision: 1, untilRevision: 2 }]);
+});
+
+test.each<[string, number, (cluster: TestCluster) => unknown]>([
+  ["the log was cut", 1, (cluster) => (cluster.log.firstIndex = cluster.entries.length + 1)],
+  [
+    "the store was replaced",
+    1,
+    (cluster) => cluster.apply({ operation: { case: "restore", value: { id: "a" } } }),
+  ],
+  ["the log has forked", 2, (cluster) => cluster.entries.at(-2)!.data.fill(50, -1)],
+  ["its end is damaged", 2, (cluster) => [...cluster.files.values()].at(-1)!.fill(0)],
+])("the archive goes on from a new backup when %s", async (_, seriesCount, happen) => {
+  const cluster = new TestCluster();
+  const first = cluster.elect(archiving);
+  await first.tick();
+  cluster.put("a");
+  await first.tick();
+  cluster.put("b");
+  happen(cluster);
+  const second = cluster.elect(archiving);
+  for (let ticks = 0; ticks < 3; ticks++) await second.tick();
+  cluster.put("c");
+  await second.archive(false);
+  const spans = spansOf(await cluster.contents());
+  expect(spans).toMatchObject([
+    { fromRevision: 3, untilRevision: 4 },
+    { fromRevision: 1, untilRevision: 2 },
+  ]);
+  expect(new Set(spans.map(({ series }) => series)).size).toBe(seriesCount);
+});

@@ -1,0 +1,83 @@
+import { expect, test } from "bun:test";
+import { backupHealth } from "./health";
+import { parseMoment } from "./point-text";
+import { parseRetention, retained } from "./retention";
+import { checkSchedule, type ScheduleInput } from "./schedule";
+import { parseTiming } from "./timing";
+
+const hourMs = 3_600_000;
+
+test.each([
+  ["6h", "2030-07-01T12:00Z"],
+  ["@every 90s", "2030-07-01T06:01:30Z"],
+  ["0 6 * * *", "2030-07-02T06:00Z"],
+  ["@monthly", "2030-08-01T00:00Z"],
+  ["CRON_TZ=Europe/Paris 30 2 * * *", "2030-07-02T00:30Z"],
+])("after six in the morning, %s is due at %s", (when, due) => {
+  expect(parseTiming(when)(Date.parse("2030-07-01T06:00Z"))).toBe(Date.parse(due));
+});
+
+test.each<[Partial<ScheduleInput>, string]>([
+  [{ when: "1d" }, 'when: "1d" is neither a duration such as 24h'],
+  [{ when: "-1h" }, "when: -1h is too short"],
+  [{ when: "0 0 30 2 *" }, "a day that does not exist"],
+  [{ when: "TZ=Mars 0 0 * * *" }, '"Mars" is not a time zone'],
+  [{ to: [] }, "to: name 1 to 4"],
+  [{ to: ["backups"] }, "neither an absolute path nor s3://"],
+  [{ to: ["s3://key:secret@bucket"] }, "to: write s3://bucket/prefix without credentials"],
+  [{ to: ["s3://bucket/../other"] }, "write the prefix"],
+  [{ keep: "0" }, "would keep no backup"],
+  [{ keep: "constructor=1" }, "is not a rule"],
+  [{ keep: "daily=1,daily=2" }, "daily is there twice"],
+  [{ logInterval: "10" }, 'logInterval: "10" is neither off nor a duration'],
+])("%j is refused", (change, message) => {
+  expect(() => checkSchedule({ when: "1h", to: ["/b"], ...change })).toThrow(message);
+});
+
+test("one destination is one, however it is written", () => {
+  const to = ["/a/b/", "/a//b", "s3://bucket/x/", "S3://bucket//x"];
+  expect(checkSchedule({ when: "1h", to }).to).toEqual(["/a/b", "s3://bucket/x"]);
+});
+
+test("pruning after each backup leaves the newest of each period", () => {
+  const retention = parseRetention("last=2, hourly=3, daily=2, weekly=2, monthly=3");
+  let kept: { takenAtMs: number }[] = [];
+  // The last day is a Wednesday.
+  for (
+    let takenAtMs = Date.UTC(2029, 11);
+    takenAtMs <= Date.UTC(2030, 2, 13, 10, 30);
+    takenAtMs += hourMs / 2
+  )
+    kept = retained([{ takenAtMs }, ...kept], retention);
+  expect(kept.map(({ takenAtMs }) => new Date(takenAtMs).toISOString().slice(5, 16)).join(" ")).toBe(
+    "03-13T10:30 03-13T10:00 03-13T09:30 03-13T08:30 03-12T23:30 03-10T23:30 02-28T23:30 01-31T23:30",
+  );
+});
+
+test.each([
+  ["auto", 2 * hourMs],
+  ["90m", 1.5 * hourMs],
+])("with the age %s, hourly backups are overdue after %d ms", (maxAge, limitMs) => {
+  const stored = { schedule: checkSchedule({ when: "1h", to: ["/b"], maxAge }), setAtMs: 0 };
+  const progress = { doneUntilMs: 0, newest: { takenAtMs: 0 } };
+  const get = (kind: string, name: string) => ({
+    kind,
+    name,
+    version: 1,
+    value: JSON.stringify(name === "/b" ? progress : stored),
+  });
+  expect(backupHealth({ get }, limitMs)).toEqual({ newestAtMs: 0, overdue: false });
+  expect(backupHealth({ get }, limitMs + 1)).toEqual({ newestAtMs: 0, overdue: true });
+});
+
+test("a moment needs a zone and a day that exists", () => {
+  for (const text of [
+    "2030-01-02T03:04Z",
+    "2030-01-02 03:04:00.000 UTC",
+    "2030-01-02T05:04:00,000000000+02:00",
+    "2030-01-02 02:04:00 -0100",
+  ])
+    expect(parseMoment(text)).toBe(Date.UTC(2030, 0, 2, 3, 4));
+  for (const text of ["2030-01-02T03:04", "2030-02-30T03:04Z", "2030-13-01T03:04Z", "yesterday"])
+    expect(() => parseMoment(text)).toThrow("is not a time");
+});

@@ -1,0 +1,126 @@
+/** A destination in memory, and a real state machine whose leaders the tests can end at any step. */
+import { create, type MessageInitShape } from "@bufbuild/protobuf";
+import type { Entry } from "../consensus/types";
+import { refuse } from "../errors";
+import { newestLevel } from "../feature-level";
+import { encodeCommand } from "../member/requests/command-codec";
+import { CommandSchema } from "../proto/gen/keelson/command_pb";
+import { StateMachine } from "../state/state-machine";
+import { SnapshotWriter } from "../storage/etcd-files/snapshot-writer";
+import { openStateDatabase } from "../storage/sqlite";
+import { BackupError } from "./backup-error";
+import { Catalog } from "./catalog";
+import type { Leader } from "./leader";
+import type { Progress } from "./records";
+import { Runner } from "./runner";
+import { checkSchedule, type ScheduleInput } from "./schedule";
+import type { Store } from "./stores/store";
+
+export type CommandInit = Omit<MessageInitShape<typeof CommandSchema>, "$typeName" | "$unknown">;
+
+export class TestCluster {
+  readonly files = new Map<string, Buffer>();
+  readonly state = StateMachine.open(openStateDatabase(":memory:"));
+  readonly entries: Entry[] = [];
+  readonly log = {
+    firstIndex: 1,
+    read: (low: number, high: number) => this.entries.slice(low - 1, Math.min(high - 1, low + 2)),
+  };
+  nowMs = Date.UTC(2030, 0, 1);
+  term = 0;
+  progress: Progress | undefined;
+  /** Runs before each access to the destination or the cluster. */
+  step: (what: string) => unknown = () => {};
+
+  readonly store: Store = {
+    destination: "/memory",
+    list: async (folder) => {
+      await this.step("list");
+      const prefix = folder === "" ? "" : `${folder}/`;
+      return [...this.files.keys()]
+        .filter((path) => path.startsWith(prefix))
+        .map((path) => path.slice(prefix.length));
+    },
+    read: (path) => this.#read(path),
+    write: async (path, chunks) => {
+      const bytes = Buffer.concat(await Array.fromAsync(chunks));
+      await this.step(`write ${path}`);
+      this.files.set(path, bytes);
+    },
+    remove: async (path) => {
+      await this.step(`remove ${path}`);
+      this.files.delete(path);
+    },
+  };
+
+  async *#read(path: string): AsyncIterable<Uint8Array> {
+    await this.step(`read ${path}`);
+    const bytes = this.files.get(path);
+    if (bytes === undefined) throw new BackupError("missing", path);
+    yield bytes;
+  }
+
+  contents() {
+    return new Catalog(this.store).contents();
+  }
+
+  apply(init: CommandInit | undefined): void {
+    const command =
+      init && create(CommandSchema, { ...init, version: newestLevel, proposedAtMs: BigInt(++this.nowMs) });
+    const index = this.entries.length + 1;
+    this.entries.push({
+      kind: "command",
+      index,
+      term: this.term,
+      data: command ? encodeCommand(command) : new Uint8Array(),
+    });
+    this.state.apply(index, this.term, command);
+    while (this.state.pending) this.state.resume();
+  }
+
+  put(key: string, value = "1"): void {
+    this.apply({ operation: { case: "put", value: { key: Buffer.from(key), value: Buffer.from(value) } } });
+  }
+
+  /** Begins a term, and returns its runner. */
+  elect(schedule: Partial<ScheduleInput> = {}): Runner {
+    const term = ++this.term;
+    this.apply(undefined);
+    const confirm = async (): Promise<void> => {
+      await this.step("confirm");
+      if (term !== this.term) throw refuse("leaderChanged");
+    };
+    const leader: Leader = {
+      cluster: "0123456789abcdef",
+      state: this.state,
+      log: this.log,
+      wallMs: () => this.nowMs,
+      monotonicMs: () => this.nowMs,
+      isCurrent: () => term === this.term,
+      confirm,
+      pin: async () => {
+        this.state.flush();
+        const writer = new SnapshotWriter(this.state.database);
+        const file = Buffer.from(writer.read(0, writer.facts.bytes));
+        return {
+          ...writer.facts,
+          read: async (offset, length) => file.subarray(offset, offset + length),
+          close() {},
+        };
+      },
+      progress: () => this.progress,
+      save: async (progress) => {
+        await confirm();
+        this.progress = progress;
+        this.apply(undefined);
+      },
+      report() {},
+      count() {},
+    };
+    return new Runner(
+      leader,
+      new Catalog(this.store),
+      checkSchedule({ when: "1h", to: ["/memory"], ...schedule }),
+    );
+  }
+}

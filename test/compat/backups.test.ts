@@ -1,0 +1,345 @@
+/** Scheduled backups with real members and a real S3 server. */
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { randomBytes } from "node:crypto";
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { gunzipSync } from "node:zlib";
+import { Destinations } from "../../src/backup/destinations";
+import { BucketStore } from "../../src/backup/stores/bucket-store";
+import { probe, readWhole } from "../../src/backup/stores/checked";
+import type { S3Access } from "../../src/backup/stores/s3-access";
+import {
+  backupStatus,
+  momentBetween,
+  put,
+  setSchedule,
+  untilArchived,
+  untilBackedUp,
+  untilEachDestination,
+} from "../tools/backups";
+import { startCluster } from "../tools/cluster";
+import { ensureEtcd } from "../tools/etcd";
+import { runToEnd } from "../tools/install";
+import { manualBlock, markedBlocks, pageText } from "../tools/manual";
+import { type S3Server, startS3 } from "../tools/s3";
+import { freePorts, keelsonCommand, keelsonFlags, scratchDir, Server, startKeelson } from "../tools/server";
+import { until } from "../tools/until";
+
+let s3: S3Server;
+beforeAll(async () => {
+  s3 = await startS3();
+}, 600_000);
+afterAll(() => s3.stop());
+
+function spawnSnapshot(...words: readonly string[]) {
+  return Bun.spawn([...keelsonCommand(), "snapshot", ...words, "-w", "json"], { stderr: "pipe" });
+}
+
+async function snapshot(...words: readonly string[]): Promise<Record<string, unknown>> {
+  const child = spawnSnapshot(...words);
+  expect([await child.stderr.text(), await child.exited]).toEqual(["", 0]);
+  return (await child.stdout.json()) as Record<string, unknown>;
+}
+
+function filesIn(folder: string): string[] {
+  return [...new Bun.Glob("**/*").scanSync({ cwd: folder, absolute: true })].sort();
+}
+
+describe("three members that are killed and wiped", () => {
+  const bucket = "s3://backups/three";
+  const folder = scratchDir("backups");
+  /** The folder as the lost cluster has left it. */
+  const lost = scratchDir("lost");
+
+  test("come back from the bucket at a chosen moment, across a change of leader", async () => {
+    const flags = [
+      "--backup-schedule=@yearly",
+      `--backup-to=${bucket},${folder}`,
+      "--backup-log-interval=1s",
+      "--bcrypt-cost=4",
+      ...s3.flags,
+    ];
+    const cluster = await startCluster({ size: 3, kind: "keelson", flags });
+    try {
+      const first = await cluster.leader();
+      const survivor = cluster.members.find((member) => member !== first)!;
+      const url = survivor.clientUrl;
+      const etcdctl = await cluster.etcdctl([survivor]);
+      await untilBackedUp(url);
+      const lease = (await etcdctl.ok(["lease", "grant", "3600"])).split(" ")[1]!;
+      await etcdctl.ok(["put", "leased", "1", "--lease", lease]);
+      await etcdctl.ok(["user", "add", "root:password"]);
+      await etcdctl.ok(["auth", "enable"]);
+      const login = await fetch(`${url}/v3/auth/authenticate`, {
+        method: "POST",
+        body: '{"name":"root","password":"password"}',
+      });
+      const { token } = (await login.json()) as { token: string };
+      await etcdctl.ok(["auth", "disable", "--user", "root:password"]);
+      await untilArchived(url);
+      for (let at = 0; at < 20; at++) await put(url, `key/${at % 7}`, `first leader ${at}`);
+      await first.kill();
+      await cluster.leader();
+      await etcdctl.ok(["compact", "10", "--physical"]);
+      await put(url, "key/1", "second leader");
+      const everything = async () => ({
+        keys: await etcdctl.ok(["get", "", "--prefix"]),
+        leases: await etcdctl.ok(["lease", "list"]),
+        users: await etcdctl.ok(["user", "list"]),
+        hash: (await etcdctl.ok(["endpoint", "hashkv"])).split(", ")[1]!.trim(),
+      });
+      const before = await everything();
+      const moment = await momentBetween();
+      await etcdctl.ok(["lease", "revoke", lease]);
+      await etcdctl.ok(["del", "", "--prefix"]);
+      await untilArchived(url);
+      await cluster.kill();
+
+      const secrets = [s3.access.accessKeyId, s3.access.secretAccessKey];
+      const holds = (words: readonly string[]) => (path: string) => {
+        const bytes = path.endsWith(".gz") ? gunzipSync(readFileSync(path)) : readFileSync(path);
+        return words.some((word) => bytes.includes(word));
+      };
+      const ofMembers = cluster.members.flatMap(({ dataDir, logFile }) => [...filesIn(dataDir), logFile]);
+      expect(ofMembers.filter(holds(secrets))).toEqual([]);
+      expect(filesIn(folder).filter(holds([...secrets, token.split(".")[0]!]))).toEqual([]);
+      expect(await snapshot("list", bucket, ...s3.flags)).toMatchObject({
+        backups: [{ revision: "1" }],
+        spans: [{ fromRevision: "1", untilRevision: "25" }],
+      });
+
+      const file = join(scratchDir("fetched"), "moment.db");
+      await snapshot("fetch", folder, file, "--to-revision", "23");
+      expect(runToEnd([(await ensureEtcd()).etcdutl, "snapshot", "status", file])).toMatch(/^\w+, 23, 8, /);
+
+      const members = cluster.members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join();
+      await Promise.all(
+        cluster.members.map(({ name, dataDir }) => {
+          rmSync(dataDir, { recursive: true });
+          return snapshot(
+            "restore",
+            bucket,
+            `--to-time=${moment}`,
+            `--data-dir=${dataDir}`,
+            `--name=${name}`,
+            `--initial-cluster=${members}`,
+            ...s3.flags,
+          );
+        }),
+      );
+      cpSync(folder, lost, { recursive: true });
+      await Promise.all(cluster.members.map((member) => member.start({ begin: [] })));
+      expect(await everything()).toEqual(before);
+
+      // The restored cluster goes on in a series of its own, and loses its leader twice.
+      await untilBackedUp(url);
+      const periodMs = 2_000;
+      expect((await setSchedule(url, { when: "2s", to: [bucket], keep: "100" })).status).toBe(200);
+      const destinations = new Destinations(s3.settings);
+      const runs = async () => (await destinations.list(bucket)).backups.toReversed();
+      for (const end of ["stop", "kill"] as const) {
+        const leader = await cluster.leader();
+        const { length } = await runs();
+        await Bun.sleep(periodMs - (Date.now() % periodMs) + 20);
+        await leader[end]();
+        if (end === "stop") await leader.start({ begin: [] });
+        await until("another run", async () => (await Bun.sleep(100), (await runs()).length > length));
+      }
+      const [old, ...own] = await runs();
+      expect(own.map(({ series }) => series)).not.toContain(old!.series);
+      expect(own.slice(1).map(({ dueAtMs }) => dueAtMs)).toEqual(
+        own.slice(0, -1).map(({ takenAtMs }) => takenAtMs - (takenAtMs % periodMs) + periodMs),
+      );
+      // The restart with the old flags has not undone the change.
+      expect((await backupStatus(cluster.running[0]!.clientUrl)).schedule?.when).toBe("2s");
+    } finally {
+      await cluster.kill();
+    }
+  });
+
+  test("a refused restore says why in one line and leaves nothing, and a second run succeeds", async () => {
+    const dataDir = join(scratchDir("refused"), "data");
+    const refused = async (text: string, code: number, ...words: readonly string[]) => {
+      const child = spawnSnapshot("restore", ...words, "--data-dir", dataDir);
+      expect((await child.stderr.text()).split("\n")).toEqual([expect.stringContaining(text), ""]);
+      expect([await child.exited, existsSync(dataDir)]).toEqual([code, false]);
+    };
+    await refused("several clusters; choose with --series", 1, bucket, ...s3.flags);
+    await refused("has no such bucket", 1, "s3://missing", ...s3.flags);
+    await refused(
+      "cannot restore revision 26: its archived log reaches from revision 1",
+      1,
+      lost,
+      "--to-revision=26",
+    );
+    await refused("is not a time with its zone", 2, lost, "--to-time=2030-01-02T03:04:05");
+    for (const [ending, text, damage] of [
+      [".db", "was cut", (bytes: Buffer) => bytes.subarray(0, -1)],
+      [".db", "was altered", (bytes: Buffer) => Buffer.from(bytes).fill(7, 5_000, 5_001)],
+      [".gz", "was cut or altered", (bytes: Buffer) => bytes.subarray(0, -1)],
+      [".json", "newer Keelson", (bytes: Buffer) => String(bytes).replace('"format": 1', '"format": 2')],
+    ] as const) {
+      const path = filesIn(lost).find((file) => file.endsWith(ending))!;
+      const sound = readFileSync(path);
+      writeFileSync(path, damage(sound));
+      await refused(text, 1, lost);
+      writeFileSync(path, sound);
+    }
+
+    // A pipe in place of a segment holds the restore up until it is killed.
+    const segment = filesIn(lost).at(-1)!;
+    const sound = readFileSync(segment);
+    rmSync(segment);
+    runToEnd(["mkfifo", segment]);
+    const interrupted = spawnSnapshot("restore", lost, "--data-dir", dataDir);
+    await until(
+      "the restore has begun",
+      () => existsSync(dataDir) && readdirSync(dataDir, { recursive: true }).length > 3,
+    );
+    interrupted.kill("SIGKILL");
+    await interrupted.exited;
+    rmSync(segment);
+    writeFileSync(segment, sound);
+    expect(await snapshot("restore", lost, "--data-dir", dataDir)).toMatchObject({
+      revision: 25,
+      keys: 0,
+      users: 1,
+    });
+  });
+});
+
+describe("a bucket", () => {
+  const place = { kind: "bucket", text: "s3://backups/store", bucket: "backups", prefix: "store/" } as const;
+  const storeWith = (access: Partial<S3Access>, silenceMs?: number) =>
+    new BucketStore(place, () => ({ ...s3.access, ...access }), silenceMs);
+
+  test("takes a file in several parts whole or not at all", async () => {
+    const store = storeWith({});
+    const chunks = Array.from({ length: 18 }, () => randomBytes(1024 ** 2));
+    await store.write("whole", chunks);
+    expect((await readWhole(store, "whole", Infinity)).equals(Buffer.concat(chunks))).toBe(true);
+    function* broken(count: number) {
+      yield* chunks.slice(0, count);
+      throw new Error("the source broke");
+    }
+    for (const count of [1, 18])
+      await expect(store.write("half", broken(count))).rejects.toThrow("the source broke");
+    expect(await store.list("")).toEqual(["whole"]);
+    await expect(readWhole(store, "half", 1)).rejects.toMatchObject({ kind: "missing" });
+  });
+
+  test("says what is wrong with credentials and server", async () => {
+    await expect(probe(storeWith({ accessKeyId: "other" }))).rejects.toThrow("does not know the access key");
+    await expect(probe(storeWith({ secretAccessKey: "other" }))).rejects.toThrow("refuses the secret key");
+    const silent = Bun.listen({ hostname: "127.0.0.1", port: 0, socket: { data() {} } });
+    const endpoint = `http://127.0.0.1:${silent.port}`;
+    await expect(probe(storeWith({ endpoint }, 20))).rejects.toThrow("has not answered for 20ms");
+    await expect(storeWith({ endpoint }, 20).write("a", [Buffer.from("a")])).rejects.toThrow(
+      "has not answered",
+    );
+    silent.stop(true);
+    await expect(probe(storeWith({ endpoint }))).rejects.toThrow("cannot be reached");
+  });
+});
+
+test("wrong credentials raise the alarm, which ends without a restart when the file is mended", async () => {
+  const file = join(scratchDir("credentials"), "s3");
+  writeFileSync(file, `AWS_ACCESS_KEY_ID=${s3.access.accessKeyId}\nAWS_SECRET_ACCESS_KEY=not-the-secret\n`);
+  const server = await startKeelson({
+    flags: [
+      "--backup-schedule=1h",
+      "--backup-to=s3://backups/alarm",
+      `--s3-endpoint=${s3.access.endpoint}`,
+      `--s3-credentials-file=${file}`,
+    ],
+  });
+  const { url } = server;
+  const metrics = async () => (await fetch(`${url}/metrics`)).text();
+  try {
+    await untilEachDestination(url, "the alarm", ({ overdue }) => overdue);
+    expect((await backupStatus(url)).destinations[0]?.problem).toContain("refuses the secret key");
+    expect(await metrics()).toContain('keelson_snapshot_overdue{destination="s3://backups/alarm"} 1');
+    expect((await fetch(`${url}/health`)).status).toBe(200);
+    await until("the alarm is logged", () => server.log().includes("the newest good backup is too old"));
+    const refused = await setSchedule(url, { when: "5m", to: ["s3://backups/other"] });
+    expect(await refused.json()).toMatchObject({
+      status: 400,
+      detail: expect.stringMatching(/^to: .*secret key/),
+    });
+    expect((await backupStatus(url)).schedule?.when).toBe("1h");
+    cpSync(s3.settings.credentialsFile, file);
+    await untilEachDestination(
+      url,
+      "the end of the alarm",
+      ({ overdue, problem }) => !overdue && problem === undefined,
+    );
+    expect(await metrics()).toContain('keelson_snapshot_overdue{destination="s3://backups/alarm"} 0');
+    expect(server.log()).not.toContain("not-the-secret");
+  } finally {
+    await server.kill();
+  }
+});
+
+test("every block of the manual's page runs", async () => {
+  const folder = scratchDir("manual-backups");
+  const [port = 0, peerPort = 0] = await freePorts(2);
+  const url = `http://127.0.0.1:${port}`;
+  mkdirSync(join(folder, "bin"));
+  writeFileSync(join(folder, "bin/keelson"), `#!/bin/sh\nexec '${keelsonCommand().join("' '")}' "$@"\n`, {
+    mode: 0o755,
+  });
+  const env = { PATH: `${folder}/bin:${process.env["PATH"]}` };
+  const used: string[] = [];
+  let moment = "";
+  const block = (mark: string): string => {
+    used.push(mark);
+    return manualBlock(mark)
+      .replaceAll("http://127.0.0.1:2379", url)
+      .replaceAll("https://s3.example.com", s3.access.endpoint)
+      .replace("ACCESS-KEY", s3.access.accessKeyId)
+      .replace("SECRET-KEY", s3.access.secretAccessKey)
+      .replace("2030-01-02T03:04:05Z", moment);
+  };
+  const run = (mark: string) => runToEnd(["sh", "-ec", block(mark)], { cwd: folder, env });
+  const serve = async (mark: string, use: () => Promise<void>) => {
+    const dataDir = join(folder, "data");
+    const command = [
+      "sh",
+      "-c",
+      `cd "$0" && exec ${block(mark).trim()} "$@"`,
+      folder,
+      ...keelsonFlags(dataDir, port, peerPort),
+    ];
+    const server = new Server("keelson", command, port, dataDir, join(folder, "log"), env);
+    try {
+      await server.ready(30_000);
+      await use();
+    } finally {
+      await server.stop();
+    }
+  };
+  await serve("backups to a folder", async () => {
+    await untilBackedUp(url);
+    expect(run("backups by REST")).toContain('"kind":"backup"');
+    for (const key of ["a", "b", "c"]) await put(url, key, "1");
+    moment = await momentBetween();
+    // The stop archives this.
+    await put(url, "d", "1");
+  });
+  const restored = run("restore from a folder");
+  expect(restored).toContain("revisions 1 to 5");
+  expect([...restored.matchAll(/^keys +(\d+)/gm)].map(([, keys]) => keys)).toEqual(["4", "2", "3"]);
+  writeFileSync(join(folder, "s3-credentials"), block("S3 credentials"));
+  await serve("backups to a bucket", async () => {
+    await until("the new flags count", async () => (await backupStatus(url)).schedule?.when === "1h");
+    await untilBackedUp(url);
+  });
+  expect(run("fetch from a bucket")).toMatch(/^revision +5$/m);
+  const page = "web/docs/backups.md";
+  expect(used.sort()).toEqual(
+    markedBlocks(page)
+      .map(({ mark }) => mark)
+      .sort(),
+  );
+  expect(pageText(page).match(/^```\w/gm)).toHaveLength(used.length);
+});

@@ -1,0 +1,89 @@
+/** A real S3 server on loopback: MinIO, from conda-forge, or built with Go where there is no micromamba. */
+import { spawn } from "node:child_process";
+import { randomBytes } from "node:crypto";
+import { existsSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { cacheDirs, ensureDebianProgram, progress, runToEnd, which, writableCacheDir } from "./install";
+import { freePorts, scratchDir } from "./server";
+import { untilAnswered } from "./until";
+
+function ensureMinio(): string {
+  const present =
+    cacheDirs()
+      .map((dir) => join(dir, "minio/bin/minio"))
+      .find((path) => existsSync(path)) ?? which("minio");
+  if (present !== undefined) return present;
+  const prefix = join(writableCacheDir(), "minio");
+  rmSync(prefix, { recursive: true, force: true });
+  progress("installing MinIO");
+  if (which("micromamba") !== undefined) {
+    runToEnd([
+      "micromamba",
+      "create",
+      "-qy",
+      "-p",
+      prefix,
+      "-c",
+      "conda-forge",
+      "--no-deps",
+      "minio-server=2025.01.20",
+    ]);
+  } else if (which("go") !== undefined) {
+    runToEnd(["go", "install", "github.com/minio/minio@latest"], { env: { GOBIN: join(prefix, "bin") } });
+  } else throw new Error("the tests need minio on PATH, or micromamba or go to install it");
+  return join(prefix, "bin/minio");
+}
+
+export type S3Server = Awaited<ReturnType<typeof startS3>>;
+
+/** Starts a server with the bucket "backups". */
+export async function startS3() {
+  const directory = scratchDir("s3");
+  const [port] = await freePorts(1);
+  const endpoint = `http://127.0.0.1:${port}`;
+  const accessKeyId = randomBytes(8).toString("hex");
+  const secretAccessKey = randomBytes(16).toString("hex");
+  const child = spawn(
+    ensureMinio(),
+    ["server", "--quiet", "--address", `127.0.0.1:${port}`, join(directory, "data")],
+    {
+      env: {
+        HOME: directory,
+        MINIO_ROOT_USER: accessKeyId,
+        MINIO_ROOT_PASSWORD: secretAccessKey,
+        MINIO_UPDATE: "off",
+        MINIO_BROWSER: "off",
+      },
+      stdio: "ignore",
+    },
+  );
+  const stop = () => void child.kill("SIGKILL");
+  process.on("exit", stop);
+  await untilAnswered("MinIO serves", async () => (await fetch(`${endpoint}/minio/health/cluster`)).ok);
+  const signed = ["--aws-sigv4", "aws:amz:us-east-1:s3", "--user", `${accessKeyId}:${secretAccessKey}`];
+  runToEnd([
+    ensureDebianProgram("curl", "curl"),
+    "-fsS",
+    "--retry",
+    "5",
+    "--noproxy",
+    "*",
+    ...signed,
+    "-X",
+    "PUT",
+    `${endpoint}/backups`,
+  ]);
+  const credentialsFile = join(directory, "credentials");
+  writeFileSync(
+    credentialsFile,
+    `aws_access_key_id = ${accessKeyId}\naws_secret_access_key = ${secretAccessKey}\n`,
+    { mode: 0o600 },
+  );
+  const region = "us-east-1";
+  return {
+    access: { endpoint, region, accessKeyId, secretAccessKey, sessionToken: "" },
+    settings: { endpoint, region, credentialsFile },
+    flags: ["--s3-endpoint", endpoint, "--s3-region", region, "--s3-credentials-file", credentialsFile],
+    stop,
+  };
+}
