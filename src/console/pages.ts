@@ -1,6 +1,7 @@
 /** The lists of all pages and actions of the console. */
 import { login } from "./login";
 import type { Action, Page } from "./page";
+import { backupActions, backupPages } from "./pages/backups/all";
 import { kit } from "./pages/kit";
 import { helpPages } from "./pages/help";
 import { keyActions, keyPages } from "./pages/keys/all";
@@ -24,6 +25,7 @@ export const pages: readonly Page[] = [
   ...keyPages,
   rollbacksPage,
   ...snapshotPages,
+  ...backupPages,
   ...restorePages,
   metrics,
   ...accessPages,
@@ -50,5 +52,6 @@ export const actions: readonly Action[] = [
   ...keyActions,
   endRollback,
   ...snapshotActions,
+  ...backupActions,
   ...restoreActions,
 ];

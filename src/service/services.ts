@@ -49,7 +49,7 @@ export interface ApiServices {
   readonly activity: Activity;
   readonly overview: Overview;
   readonly snapshots: Snapshots;
-  readonly backups: Omit<Backups, "local" | "applyFlags" | "stop">;
+  readonly backups: Omit<Backups, "local" | "stop">;
   readonly previews: Previews;
   readonly restores: Restores;
   readonly jobs: Jobs;

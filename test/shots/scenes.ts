@@ -7,6 +7,7 @@ import { AlarmType, KV, Lease, Maintenance } from "../../src/proto/gen/etcd/rpc_
 import { Cluster, startCluster } from "../tools/cluster";
 import { GrpcClient } from "../tools/grpc-client";
 import { scratchDir } from "../tools/server";
+import { backups } from "./backups";
 import type { Camera } from "./camera";
 
 const coded = (key: string): string => Buffer.from(key).toString("base64url");
@@ -577,4 +578,5 @@ export const scenes: Readonly<Record<string, (camera: Camera) => Promise<void>>>
   alarmed,
   denied,
   huge,
+  backups,
 };

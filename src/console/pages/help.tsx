@@ -13,6 +13,7 @@ import limitsText from "../../../web/docs/limits.md" with { type: "text" };
 import performanceText from "../../../web/docs/performance.md" with { type: "text" };
 import restText from "../../../web/docs/rest.md" with { type: "text" };
 import serviceText from "../../../web/docs/service.md" with { type: "text" };
+import backupsText from "../../../web/docs/backups.md" with { type: "text" };
 import snapshotsText from "../../../web/docs/snapshots.md" with { type: "text" };
 import tlsText from "../../../web/docs/tls.md" with { type: "text" };
 import upgradesText from "../../../web/docs/upgrades.md" with { type: "text" };
@@ -45,6 +46,10 @@ const topics: ReadonlyMap<string, { readonly text: MarkdownText; readonly about:
     { text: markdown(restText), about: "A tour with curl: keys, history, watches, locks, transactions." },
   ],
   ["import-export", { text: markdown(importExportText), about: "Keys as files." }],
+  [
+    "backups",
+    { text: markdown(backupsText), about: "On a schedule, to folders and S3, back to any moment." },
+  ],
   ["snapshots", { text: markdown(snapshotsText), about: "Take them, check them, start anew from one." }],
   ["upgrades", { text: markdown(upgradesText), about: "To a new release without a pause, and back." }],
   [

@@ -18,6 +18,7 @@ import { refuse } from "../../errors";
 const titles: Readonly<Record<string, string>> = {
   "write keys": "Writing keys",
   snapshot: "Taking a snapshot",
+  backup: "Taking a backup",
   verify: "Checking a snapshot",
   compact: "Compacting",
   defragment: "Defragmenting",
@@ -107,7 +108,7 @@ export function JobFacts({ job }: { readonly job: JobView }): Html {
   const { kind, state, done, total, error } = job;
   // The progress in bytes is shown in percent. The number of bytes would confuse, because a snapshot's bytes
   // are read several times.
-  const inBytes = kind === "snapshot" || kind === "verify";
+  const inBytes = kind === "snapshot" || kind === "verify" || kind === "backup";
   const percent = `${Math.floor((100 * done) / Math.max(1, total))} %`;
   return (
     <div class="job stack" data-state={state}>

@@ -121,7 +121,7 @@ export const problemKinds = {
     status: 507,
     title: "The database has no space",
     fix:
-      "Quota reached: delete keys, compact (POST /maintenance/compact), give space back, then DELETE /alarms/nospace. " +
+      "Quota reached: delete keys and compact (POST /maintenance/compact); the alarm then ends by itself. " +
       "Disk full: free space on it, and writes go on by themselves.",
   },
 } as const satisfies Record<string, { status: number; title: string; fix: string }>;

@@ -1,0 +1,238 @@
+/** @jsxImportSource #console */
+/** What a destination holds, and the way from there to the preview of a restore. */
+import { BackupError } from "../../../backup/backup-error";
+import type { Listing } from "../../../backup/destinations";
+import { timeText } from "../../../backup/json";
+import { parseMoment, parseRevision } from "../../../backup/point-text";
+import type { RestorePoint } from "../../../backup/restore-plan";
+import { StoreError } from "../../../errors";
+import { Empty, NoticeBox, Section } from "../../components/boxes";
+import { Button } from "../../components/button";
+import { Field, Form, QueryForm, Select, TextInput } from "../../components/form";
+import { Table } from "../../components/table";
+import { Amount, Commands, shellQuoted } from "../../components/values";
+import type { Html } from "../../html";
+import type { Action, Page, PageContent, PageRequest } from "../../page";
+import { bytesOf } from "../../text";
+import { backupsArea, trail } from "./status";
+
+const rowsMax = 500;
+
+/** A form that was refused. */
+interface Refused {
+  readonly point: string;
+  readonly series: string | undefined;
+  readonly problem: string;
+}
+
+interface Shown {
+  readonly request: PageRequest;
+  readonly from: string;
+  readonly listing: Listing;
+  readonly refused?: Refused | undefined;
+}
+
+export const listPage: Page = {
+  ...backupsArea,
+  path: "/backups/list",
+  async render(request) {
+    const { query, services, call } = request;
+    const from = query.text("from")?.trim() || (await services.backups.status(call)).schedule?.to[0];
+    return contentOf(request, from ?? "");
+  },
+};
+
+async function contentOf(request: PageRequest, from: string, refused?: Refused): Promise<PageContent> {
+  let listing: Listing | undefined;
+  let problem: string | undefined;
+  try {
+    if (from !== "") listing = await request.services.backups.list(from, request.call);
+  } catch (error) {
+    if (!(error instanceof StoreError)) throw error;
+    problem = error.message;
+  }
+  return {
+    title: "Restore from a backup",
+    trail,
+    status: (problem ?? refused) === undefined ? 200 : 422,
+    body: (
+      <>
+        <QueryForm action="/backups/list">
+          <Field
+            label="Folder or bucket"
+            for="from"
+            problem={problem}
+            help="A folder on this member's machine, or s3://bucket/prefix. It may be another cluster's."
+          >
+            <div class="actions">
+              <TextInput
+                id="from"
+                name="from"
+                value={from}
+                width={44}
+                invalid={problem !== undefined}
+                mono
+                required
+              />
+              <Button>List</Button>
+            </div>
+          </Field>
+        </QueryForm>
+        {listing !== undefined && (
+          <>
+            {(listing.spans.length > 0 || refused !== undefined) && (
+              <PointForm request={request} from={from} listing={listing} refused={refused} />
+            )}
+            <BackupTable request={request} from={from} listing={listing} />
+            <div class="section">
+              <Commands
+                title="Without a running cluster"
+                of={[
+                  { tool: "keelson", text: `keelson snapshot list ${shellQuoted(from)}` },
+                  {
+                    tool: "keelson",
+                    text: `keelson snapshot restore ${shellQuoted(from)} --data-dir restored --bump-revision 1000000000 --mark-compacted`,
+                  },
+                ]}
+              />
+            </div>
+          </>
+        )}
+      </>
+    ),
+  };
+}
+
+/** In a form that the field for a moment accepts. */
+function momentOf(atMs: number): Html {
+  return <time datetime={timeText(atMs)}>{timeText(atMs).replace("T", " ").replace("Z", " UTC")}</time>;
+}
+
+function PointForm({ request, from, listing, refused }: Shown): Html {
+  const series = [...new Set(listing.backups.map((backup) => backup.series))];
+  return (
+    <Section
+      title="A moment or a revision"
+      lead="The archived log reaches this far. A preview changes nothing."
+    >
+      <div class="stack">
+        <Table
+          caption="What the archived log covers"
+          columns={[
+            { head: "From", names: true, cell: (span) => momentOf(span.fromMs) },
+            { head: "Until", cell: (span) => momentOf(span.untilMs) },
+            {
+              head: "Revisions",
+              numeric: true,
+              cell: (span) => `${span.fromRevision} to ${span.untilRevision}`,
+            },
+            { head: "Series", cell: (span) => <code>{span.series}</code> },
+          ]}
+          rows={listing.spans}
+        />
+        <Form request={request} action="/backups/open">
+          <input type="hidden" name="from" value={from} />
+          <Field
+            label="Moment or revision"
+            for="point"
+            problem={refused?.problem}
+            help="A time with its zone, such as 2030-01-02 03:04:05 UTC, or a revision. Empty for the newest."
+          >
+            <TextInput
+              id="point"
+              name="point"
+              value={refused?.point}
+              width={32}
+              invalid={refused !== undefined}
+              mono
+            />
+          </Field>
+          {series.length > 1 && (
+            <Field label="Series" for="series" help="Each cluster that has written here has its own.">
+              <Select
+                id="series"
+                name="series"
+                value={refused?.series}
+                options={[
+                  { value: "", text: "The one that has it" },
+                  ...series.map((id) => ({ value: id, text: id })),
+                ]}
+              />
+            </Field>
+          )}
+          <div class="actions">
+            <Button kind="primary">Preview this point</Button>
+          </div>
+        </Form>
+      </div>
+    </Section>
+  );
+}
+
+function BackupTable({ request, from, listing: { backups, problems } }: Shown): Html {
+  return (
+    <Section title="Backups">
+      {problems.map((problem) => (
+        <NoticeBox tone="warn" title="A backup cannot be listed">
+          <p>{problem}</p>
+        </NoticeBox>
+      ))}
+      <Table
+        caption="Backups, newest first"
+        columns={[
+          { head: "Taken", names: true, cell: (one) => momentOf(one.takenAtMs) },
+          { head: "Revision", numeric: true, cell: (one) => String(one.revision) },
+          { head: "Size", numeric: true, cell: (one) => <Amount of={bytesOf(one.bytes)} /> },
+          { head: "Series", cell: (one) => <code>{one.series}</code> },
+          {
+            head: "Actions",
+            bare: true,
+            headContent: <span class="unseen">Actions</span>,
+            cell: ({ name }) => (
+              <Form request={request} action="/backups/open" class="bare">
+                <input type="hidden" name="from" value={from} />
+                <input type="hidden" name="name" value={name} />
+                <Button>Preview</Button>
+              </Form>
+            ),
+          },
+        ]}
+        rows={backups.slice(0, rowsMax)}
+        empty={<Empty title="There are no backups here" />}
+      />
+      {backups.length > rowsMax && <p class="muted note">{`The newest ${rowsMax} of ${backups.length}.`}</p>}
+    </Section>
+  );
+}
+
+function pointOf(text: string): RestorePoint {
+  if (text === "") return {};
+  return /^\d+$/.test(text) ? { revision: parseRevision(text) } : { timeMs: parseMoment(text) };
+}
+
+export const openPoint: Action = {
+  ...backupsArea,
+  path: "/backups/open",
+  async run(request) {
+    const { form, services, call } = request;
+    const [from = "", point = "", name, series] = ["from", "point", "name", "series"].map(
+      (field) => form.text(field)?.trim() || undefined,
+    );
+    try {
+      const plan = await services.backups.plan(from, { ...pointOf(point), name, series }, call);
+      const label = `${from}, ${name ?? (point.replace(/^\d+$/, "revision $&") || "newest state")}`;
+      const { id } = services.previews.open(
+        label,
+        (path, job) => services.backups.fetch(from, plan, path, job),
+        call,
+      );
+      return { kind: "done", to: `/ui/restore/${id}` };
+    } catch (error) {
+      if (!(error instanceof StoreError || error instanceof BackupError)) throw error;
+      return {
+        kind: "page",
+        content: await contentOf(request, from, { point, series, problem: error.message }),
+      };
+    }
+  },
+};

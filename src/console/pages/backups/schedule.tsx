@@ -1,0 +1,164 @@
+/** @jsxImportSource #console */
+/** The forms that set and stop the backup schedule. */
+import { BadSchedule, keepDefault } from "../../../backup/schedule";
+import { isRefusal } from "../../../errors";
+import type { BackupSchedule } from "../../../server-options";
+import { Problem } from "../../../transport/http/problem";
+import { Button, LinkButton } from "../../components/button";
+import { Field, Form, TextArea, TextInput } from "../../components/form";
+import { Commands, shellQuoted } from "../../components/values";
+import type { Action, Page, PageContent, PageRequest } from "../../page";
+import { curl } from "../keys/commands";
+import { backupsArea, trail } from "./status";
+
+const suggested: BackupSchedule = {
+  when: "1h",
+  to: [],
+  keep: keepDefault,
+  logInterval: "off",
+  maxAge: "auto",
+};
+
+export const schedulePage: Page = {
+  ...backupsArea,
+  path: "/backups/schedule",
+  async render(request) {
+    const { schedule, version } = await request.services.backups.status(request.call);
+    return {
+      ...formOf(request, schedule ?? suggested, version),
+      ...(schedule && { actions: <LinkButton href="/ui/backups/stop">Stop backups</LinkButton> }),
+    };
+  },
+};
+
+function formOf(
+  request: PageRequest,
+  values: BackupSchedule,
+  version: number,
+  bad?: BadSchedule,
+): PageContent {
+  const field = (name: keyof BackupSchedule, label: string, help: string) => {
+    const invalid = bad?.field === name;
+    return (
+      <Field label={label} for={name} help={help} problem={invalid ? bad.problem : undefined}>
+        {name === "to" ? (
+          <TextArea id={name} name={name} rows={3} value={values.to.join("\n")} invalid={invalid} />
+        ) : (
+          <TextInput id={name} name={name} value={values[name]} width={40} invalid={invalid} mono />
+        )}
+      </Field>
+    );
+  };
+  return {
+    title: "Backup schedule",
+    trail,
+    status: bad === undefined ? 200 : 422,
+    body: (
+      <Form request={request} action="/backups/schedule">
+        <input type="hidden" name="version" value={version} />
+        {field("when", "When", "A duration such as 6h, or a cron expression in UTC such as 30 2 * * *.")}
+        {field(
+          "to",
+          "Destinations",
+          "One on each line: a folder that all members reach, or s3://bucket/prefix. Each member has the endpoint and credentials of S3 from its own flags.",
+        )}
+        {field(
+          "keep",
+          "Keep",
+          "The last few, and one of each recent hour, day, week or month (monthly). The next backup deletes all others.",
+        )}
+        {field(
+          "logInterval",
+          "Archive the log every",
+          "With a duration such as 1m, any revision or moment can be restored. Otherwise off.",
+        )}
+        {field(
+          "maxAge",
+          "Alarm after",
+          "The age at which the newest good backup is too old, or auto for two runs.",
+        )}
+        <div class="actions">
+          <Button kind="primary">Test and save</Button>
+          <LinkButton kind="quiet" href="/ui/backups">
+            Leave it as it is
+          </LinkButton>
+        </div>
+      </Form>
+    ),
+  };
+}
+
+export const saveSchedule: Action = {
+  ...backupsArea,
+  path: "/backups/schedule",
+  async run(request) {
+    const { form, services, call, origin } = request;
+    const text = (name: string) => form.text(name) ?? "";
+    const values = {
+      when: text("when"),
+      to: text("to")
+        .split(/[\r\n]+/)
+        .filter((line) => line.trim() !== ""),
+      keep: text("keep"),
+      logInterval: text("logInterval"),
+      maxAge: text("maxAge"),
+    };
+    const version = Number(/^\d{1,15}$/.exec(text("version"))?.[0] ?? 0);
+    try {
+      const schedule = await services.backups.setSchedule(values, version, call);
+      return {
+        kind: "done",
+        to: "/ui/backups",
+        notice: { tone: "ok", text: `Backups scheduled: ${schedule.when}, to ${schedule.to.join(", ")}.` },
+        command: curl(origin, "/backups/schedule", `-X PUT --json ${shellQuoted(JSON.stringify(schedule))}`)
+          .text,
+      };
+    } catch (error) {
+      if (error instanceof BadSchedule)
+        return { kind: "page", content: formOf(request, values, version, error) };
+      if (!isRefusal(error, "recordChanged")) throw error;
+      throw new Problem("conflict", "Somebody has changed the schedule since this form was opened.", {
+        fix: "Open the form again.",
+      });
+    }
+  },
+};
+
+const stopCommand = (origin: string) => curl(origin, "/backups/schedule", "-X DELETE");
+
+export const stopPage: Page = {
+  ...backupsArea,
+  path: "/backups/stop",
+  render: (request) => ({
+    title: "Stop backups",
+    trail,
+    body: (
+      <div class="stack">
+        <p>No more backups are taken, and the log is no longer archived. The backups that exist stay.</p>
+        <Form request={request} action="/backups/stop">
+          <div class="actions">
+            <Button kind="danger">Stop backups</Button>
+            <LinkButton kind="quiet" href="/ui/backups">
+              Leave it as it is
+            </LinkButton>
+          </div>
+        </Form>
+        <Commands of={[stopCommand(request.origin)]} />
+      </div>
+    ),
+  }),
+};
+
+export const stopSchedule: Action = {
+  ...backupsArea,
+  path: "/backups/stop",
+  async run({ services, call, origin }) {
+    await services.backups.removeSchedule(call);
+    return {
+      kind: "done",
+      to: "/ui/backups",
+      notice: { tone: "warn", text: "Scheduled backups stopped." },
+      command: stopCommand(origin).text,
+    };
+  },
+};

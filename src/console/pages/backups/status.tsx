@@ -1,0 +1,165 @@
+/** @jsxImportSource #console */
+/** How scheduled backups go. The page is live, so it never asks a destination. */
+import { parseDurationMs } from "../../../duration";
+import type { BackupSchedule } from "../../../server-options";
+import type { DestinationStatus } from "../../../service/backups/backups";
+import { Empty, NoticeBox, Section } from "../../components/boxes";
+import { Button, LinkButton } from "../../components/button";
+import { Form } from "../../components/form";
+import { Live } from "../../components/live";
+import { State } from "../../components/state";
+import { Commands, Fact, Facts, Time } from "../../components/values";
+import type { Html } from "../../html";
+import type { Action, Page } from "../../page";
+import { address } from "../../query";
+import { bytesOf, written } from "../../text";
+import { JobFacts } from "../job";
+import { curl } from "../keys/commands";
+
+export const backupsArea = { section: "backups", permission: "root" } as const;
+export const trail = [{ text: "Backups", href: "/ui/backups" }] as const;
+
+export const statusPage: Page = {
+  ...backupsArea,
+  path: "/backups",
+  live: true,
+  async render(request) {
+    const { services, call, query, origin, nowMs } = request;
+    const { schedule, destinations } = await services.backups.status(call);
+    if (schedule === undefined) return { title: "Backups", body: <NoSchedule /> };
+    const job = services.jobs.get(query.text("job") ?? "", call);
+    return {
+      title: "Backups",
+      actions: (
+        <>
+          <LinkButton href="/ui/backups/schedule" icon="calendar-clock">
+            Change the schedule
+          </LinkButton>
+          <Form request={request} action="/backups/now" class="bare">
+            <Button kind="primary" icon="archive">
+              Back up now
+            </Button>
+          </Form>
+        </>
+      ),
+      body: (
+        <>
+          <ScheduleFacts of={schedule} />
+          {job !== undefined && (
+            <Section title="Backup outside the schedule">
+              <Live id="job" as="div">
+                <JobFacts job={job} />
+              </Live>
+            </Section>
+          )}
+          {destinations.map((status, position) => (
+            <Section
+              title={status.destination}
+              actions={
+                <LinkButton href={address("/ui/backups/list", { from: status.destination })}>
+                  List and restore
+                </LinkButton>
+              }
+            >
+              <Live id={`destination-${position}`} as="div" class="stack" still>
+                <DestinationFacts of={status} nowMs={nowMs} />
+              </Live>
+            </Section>
+          ))}
+          <div class="section">
+            <Commands of={[curl(origin, "/backups/status")]} />
+          </div>
+        </>
+      ),
+    };
+  },
+};
+
+function NoSchedule(): Html {
+  return (
+    <Empty title="No backups are scheduled">
+      <p>The leader can write verified snapshots to a folder or an S3 bucket, and remove the old ones.</p>
+      <div class="actions">
+        <LinkButton href="/ui/backups/schedule" kind="primary" icon="calendar-clock">
+          Schedule backups
+        </LinkButton>
+        <LinkButton href="/ui/backups/list">Restore from a folder or bucket</LinkButton>
+      </div>
+    </Empty>
+  );
+}
+
+function ScheduleFacts({ of: { when, keep, logInterval, maxAge } }: { readonly of: BackupSchedule }): Html {
+  return (
+    <Facts>
+      <Fact label="When">{parseDurationMs(when) === undefined ? <code>{when}</code> : `Every ${when}`}</Fact>
+      <Fact label="Kept">{keep.replaceAll("=", " ").replaceAll(",", ", ")}</Fact>
+      <Fact label="Log archive">{logInterval === "off" ? "Off" : `Every ${logInterval}`}</Fact>
+      <Fact label="Alarm">{`After ${maxAge === "auto" ? "two runs" : maxAge} without a good backup`}</Fact>
+    </Facts>
+  );
+}
+
+function DestinationFacts({ of, nowMs }: { readonly of: DestinationStatus; readonly nowMs: number }): Html {
+  const { newest, problem, dueAtMs, archivedUntilMs, running, overdue } = of;
+  return (
+    <>
+      {problem !== undefined && (
+        <NoticeBox tone={overdue ? "bad" : "warn"} title="The last attempt failed">
+          <p>{problem}</p>
+          <p>The leader keeps trying. Reads and writes are not affected.</p>
+        </NoticeBox>
+      )}
+      <Facts>
+        <Fact label="State">{stateOf(of)}</Fact>
+        {newest !== undefined && (
+          <Fact
+            label="Newest good backup"
+            help={`Revision ${newest.revision}, ${written(bytesOf(newest.bytes))}, read back and verified`}
+          >
+            <Time atMs={newest.takenAtMs} nowMs={nowMs} />
+          </Fact>
+        )}
+        <Fact label="Next">
+          {running === undefined ? (
+            dueAtMs > nowMs + 1_500 ? (
+              <Time atMs={dueAtMs} nowMs={nowMs} />
+            ) : (
+              "Due now"
+            )
+          ) : (
+            `Under way, ${Math.floor((100 * running.done) / Math.max(1, running.total))} %`
+          )}
+        </Fact>
+        {archivedUntilMs !== undefined && (
+          <Fact label="Log archived">
+            <Time atMs={archivedUntilMs} nowMs={nowMs} />
+          </Fact>
+        )}
+      </Facts>
+    </>
+  );
+}
+
+function stateOf({ overdue, problem, newest }: DestinationStatus): Html {
+  if (overdue) return <State tone="bad">Overdue</State>;
+  if (problem !== undefined) return <State tone="warn">Failing</State>;
+  return newest === undefined ? (
+    <State tone="muted">No backup yet</State>
+  ) : (
+    <State tone="ok">Up to date</State>
+  );
+}
+
+export const backUpNow: Action = {
+  ...backupsArea,
+  path: "/backups/now",
+  run({ services: { jobs, backups }, call, origin }) {
+    const { id } = jobs.start("backup", call, (job) => backups.backUp(job));
+    return {
+      kind: "done",
+      to: address("/ui/backups", { job: id }),
+      command: curl(origin, "/backups", "-X POST").text,
+    };
+  },
+};

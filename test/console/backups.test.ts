@@ -1,0 +1,97 @@
+/** Backups in a browser: scheduled, and restored to a moment after all members were killed and wiped. */
+import { afterAll, beforeAll, expect, test } from "bun:test";
+import { rmSync } from "node:fs";
+import { backupStatus, momentBetween, put, untilArchived } from "../tools/backups";
+import { type Cluster, startCluster } from "../tools/cluster";
+import { type S3Server, startS3 } from "../tools/s3";
+import { accessFindings, TestBrowser } from "./browser";
+
+let s3: S3Server;
+let cluster: Cluster;
+let browser: TestBrowser;
+
+beforeAll(async () => {
+  s3 = await startS3();
+  [cluster, browser] = await Promise.all([
+    startCluster({ size: 3, kind: "keelson", flags: s3.flags }),
+    TestBrowser.launch(),
+  ]);
+}, 600_000);
+afterAll(async () => {
+  s3.stop();
+  await browser.close();
+  await cluster.kill();
+});
+
+test("a wiped cluster comes back from its bucket at a chosen moment", async () => {
+  const leader = await cluster.leader();
+  const base = cluster.members.find((member) => member !== leader)!.clientUrl;
+  const bucket = "s3://backups/console";
+  const page = await browser.page([base]);
+  const press = (name: string) => page.getByRole("button", { name, exact: true }).click();
+  const follow = (name: string) => page.locator("main").getByRole("link", { name }).click();
+  const schedule = async (destination: string) => {
+    await page.getByLabel("When").fill("@yearly");
+    await page.getByLabel("Destinations").fill(destination);
+    await page.getByLabel("Archive the log every").fill("1s");
+    await press("Test and save");
+  };
+  const preview = async (point: string) => {
+    await page.getByLabel("Moment or revision").fill(point);
+    await press("Preview this point");
+  };
+  const replace = async () => {
+    await follow("Replace the");
+    await page.locator("#confirmation").fill("replace");
+    await press("Replace the store");
+    await page.getByText("Confirm it, or go back").waitFor();
+  };
+  const expectEverywhere = async (content: string) => {
+    for (const member of cluster.members)
+      expect(
+        (await (await cluster.etcdctl([member])).ok(["get", "", "--prefix"])).trim().replaceAll("\n", " "),
+      ).toBe(content);
+  };
+
+  await put(base, "a", "backed-up");
+  await page.goto(`${base}/ui/backups`);
+  await follow("Schedule backups");
+  await schedule("s3://missing");
+  expect(await page.locator("#to-problem").innerText()).toContain("has no such bucket");
+  await schedule(bucket);
+  await page.getByText("Up to date").waitFor();
+  await press("Back up now");
+  await page.locator("#live-job").filter({ hasText: "Done" }).waitFor();
+  expect(await accessFindings(page)).toEqual([]);
+  await put(base, "b", "archived");
+  const moment = await momentBetween();
+  await put(base, "b", "mistake");
+  await untilArchived(base);
+
+  await cluster.kill();
+  for (const { dataDir } of cluster.members) rmSync(dataDir, { recursive: true });
+  await Promise.all(cluster.members.map((member) => member.start()));
+  // The empty cluster has the id of the lost one, and backs up to the same place.
+  await page.goto(`${base}/ui/backups/schedule`);
+  await schedule(bucket);
+  await page.getByText("Up to date").waitFor();
+  await follow("List and restore");
+  await preview("2001-01-01 00:00 UTC");
+  expect(await page.locator("#point-problem").innerText()).toContain("cannot restore 2001");
+  expect(await accessFindings(page)).toEqual([]);
+  await preview(moment);
+  await replace();
+  await expectEverywhere("a backed-up b archived");
+
+  // The archive goes on behind the replacement.
+  await untilArchived(base);
+  await put(base, "c", "afterwards");
+  await page.goto(`${base}/ui/backups/list`);
+  await preview(await momentBetween());
+  await page.locator("main table").getByText("c", { exact: true }).waitFor();
+
+  await page.goto(`${base}/ui/backups/stop`);
+  await press("Stop backups");
+  await page.getByText("No backups are scheduled").waitFor();
+  expect((await backupStatus(base)).destinations).toEqual([]);
+});

@@ -1,0 +1,37 @@
+/** The pages of scheduled backups, with one destination that works and one that fails. */
+import { rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { backupStatus, put, setSchedule, untilArchived } from "../tools/backups";
+import { scratchDir, startKeelson } from "../tools/server";
+import { until } from "../tools/until";
+import type { Camera } from "./camera";
+
+export async function backups(camera: Camera): Promise<void> {
+  const server = await startKeelson();
+  const { url } = server;
+  const page = await camera.browser.page([url]);
+  try {
+    await camera.visit(page, url, { "backups-none": "/ui/backups" });
+    const folder = scratchDir("backups");
+    const broken = join(folder, "offsite");
+    await setSchedule(url, {
+      when: "3s",
+      to: [join(folder, "local"), broken],
+      logInterval: "1s",
+      maxAge: "6s",
+    });
+    await put(url, "a", "1");
+    await untilArchived(url);
+    rmSync(broken, { recursive: true });
+    writeFileSync(broken, "");
+    await until("the alarm", async () => (await backupStatus(url)).destinations[1]!.overdue);
+    await camera.visit(page, url, {
+      "backups-status": "/ui/backups",
+      "backups-schedule": "/ui/backups/schedule",
+      "backups-list": "/ui/backups/list",
+    });
+  } finally {
+    await page.context().close();
+    await server.kill();
+  }
+}
