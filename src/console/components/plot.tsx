@@ -1,19 +1,42 @@
 /** @jsxImportSource #console */
 /**
  * Line plots as SVG. The y axis starts at zero and has four grid lines. Each line has its label
- * at the end, and gaps where values are missing. Elections are marked. The plot stretches with
- * the window, but its texts do not.
+ * at the end, and gaps where values are missing. The plot stretches with the window, but its texts do not.
  */
-import type { Html } from "../html";
-import { type Measured, shortened, written } from "../text";
+import { marks as markBits } from "../../service/status/series";
+import type { Child, Html } from "../html";
+import { clockOf, type PlotSpan } from "../plot-span";
+import { bytesOf, type Measured, millisecondsOf, shortened, written } from "../text";
 import { Disclosure } from "./boxes";
 import { type Column, Table } from "./table";
 
 const height = 120;
 const labelHeight = 14;
-const labelWidth = 104;
-/** The time between two points. */
-export const secondsPerPoint = 15;
+/** Values are outliers if they are this many times what 19 of 20 points stay below. */
+const outlierFactor = 4;
+
+function perSecond(value: number): Measured {
+  if (value >= 999_500) return { value: (value / 1e6).toPrecision(3), unit: "M/s" };
+  if (value >= 9_995) return { value: String(Math.round(value / 1_000)), unit: "k/s" };
+  if (value >= 1_000) return { value: (value / 1_000).toFixed(1), unit: "k/s" };
+  if (value > 0 && value < 0.01) return { value: "< 0.01", unit: "/s" };
+  return { value: String(value >= 10 ? Math.round(value) : Number(value.toFixed(value < 1 ? 2 : 1))), unit: "/s" };
+}
+
+export const formats = {
+  rate: perSecond,
+  ms: millisecondsOf,
+  bytes: bytesOf,
+  percent: (value: number): Measured => ({ value: value.toFixed(value < 10 ? 1 : 0), unit: "%" }),
+} as const;
+
+/** The marks differ in shape, because the colours belong to the lines. */
+const markShapes = [
+  { bit: markBits.election, text: "election", path: "M0 -6v12" },
+  { bit: markBits.snapshot, text: "snapshot", path: "M-3 0a3 3 0 1 0 6 0a3 3 0 1 0 -6 0" },
+  { bit: markBits.membership, text: "membership change", path: "M0 -4l4 4l-4 4l-4 -4z" },
+] as const;
+const outlierShape = "M0 -7l4 6h-8z";
 
 /** One line of a plot: the values of a member, oldest first. Null where a value is missing. */
 export interface Line {
@@ -29,14 +52,14 @@ export interface PlotInput {
   /** One sentence about what the plot shows. */
   readonly about: string;
   readonly lines: readonly Line[];
-  /** Formats a value, also for the axis. */
-  readonly format: (value: number) => Measured;
-  /** Base of the round numbers on the axis: 1024 for bytes, 10 otherwise. */
-  readonly base?: 10 | 1024;
-  /** Indexes of the points at which a leader was elected. */
-  readonly elections: readonly number[];
-  /** The time of a point as text, such as "12:04". */
-  readonly timeOf: (point: number) => string;
+  readonly unit: keyof typeof formats;
+  /** The value from which the verdict may call a member slow. */
+  readonly limit?: number;
+  /** For each point, the bits of what happened then. */
+  readonly marks: Line["values"];
+  readonly span: PlotSpan;
+  /** Whether the axis reaches up to outliers. */
+  readonly whole?: boolean;
 }
 
 /** The upper end of the axis: a round number of at least `max`, a quarter of which is round as well. */
@@ -49,24 +72,33 @@ function axisEnd(max: number, base: 10 | 1024 = 10): number {
   return 10 * power * unit;
 }
 
+/** The highest value, and the highest without outliers. The newest point is never one: it may be a new level. */
+export function peaksOf(lines: readonly Pick<Line, "values">[]): { readonly peak: number; readonly usual: number } {
+  const highest = (lines[0]?.values ?? []).map((_, at) => Math.max(...lines.map(({ values }) => values[at] ?? 0)));
+  const sorted = highest.filter((value) => value > 0).sort((a, b) => a - b);
+  const bound = outlierFactor * (sorted[Math.ceil(0.95 * sorted.length) - 1] ?? 0);
+  const usual = Math.max(sorted.findLast((value) => value <= bound) ?? 0, highest.at(-1) ?? 0);
+  return { peak: sorted.at(-1) ?? 0, usual };
+}
+
+const percent = (share: number): string => `${(100 * share).toFixed(1)}%`;
+const timeOf = ({ fromMs, pointMs }: PlotSpan, point: number): string => clockOf(fromMs + point * pointMs, pointMs < 60_000);
+
 export function Plot(input: PlotInput): Html {
-  const { id, title, about, lines, format, base, elections } = input;
-  const points = Math.max(0, ...lines.map(({ values }) => values.length));
-  const max = Math.max(0, ...lines.flatMap(({ values }) => values.map((value) => value ?? 0)));
-  const end = axisEnd(max, base);
-  const y = (value: number): number => height - (value / end) * height;
+  const { id, title, about, lines, unit, limit, marks, span, whole } = input;
+  const format = formats[unit];
+  const last = (span.to + 1 - span.from) / span.together - 1;
+  const { peak, usual } = peaksOf(lines);
+  const end = axisEnd(whole === true ? peak : usual, unit === "bytes" ? 1024 : 10);
+  const y = (value: number): number => height - Math.min(1, value / end) * height;
+  const rule = (classes: string, value: number): Html => <line class={classes} x1="0" x2={last} y1={y(value).toFixed(1)} y2={y(value).toFixed(1)} />;
   const measured = lines.some(({ values }) => values.some((value) => value !== null));
   return (
-    <figure
-      class="plot"
-      data-plot={id}
-      data-end={end}
-      data-seconds={points * secondsPerPoint}
-      data-unit={base === 1024 ? "bytes" : format(1).unit}
-    >
+    <figure class="plot" data-plot={id} data-unit={unit} data-last={last} data-from-ms={span.fromMs} data-point-ms={span.pointMs}>
       <figcaption>
         <h2>{title}</h2>
         <span class="readout" aria-hidden="true"></span>
+        <span class="about">{about}{peak > end && ` Clipped: up to ${written(format(peak))}.`}</span>
       </figcaption>
       <div class="plot-frame">
         <div class="axis" aria-hidden="true">
@@ -75,47 +107,69 @@ export function Plot(input: PlotInput): Html {
           ))}
         </div>
         <div class="canvas">
-          <svg
-            viewBox={`0 0 ${Math.max(1, points - 1)} ${height}`}
-            preserveAspectRatio="none"
-            role="img"
-            aria-label={`${title}. ${about} ${described(input)}`}
-          >
-            {[0, 0.25, 0.5, 0.75].map((share) => (
-              <line
-                class="grid"
-                x1="0"
-                x2={Math.max(1, points - 1)}
-                y1={height * share}
-                y2={height * share}
-              />
-            ))}
-            <line class="grid base" x1="0" x2={Math.max(1, points - 1)} y1={height} y2={height} />
-            {elections.map((at) => (
-              <line class="election" x1={at} x2={at} y1={height - 10} y2={height} />
-            ))}
+          <svg viewBox={`0 0 ${last} ${height}`} preserveAspectRatio="none" role="img" aria-label={`${title}. ${described(input)}`}>
+            {[1, 0.75, 0.5, 0.25].map((share) => rule("grid", end * share))}
+            {rule("grid base", 0)}
+            {limit !== undefined && limit <= end && rule("plot-limit", limit)}
             {lines.map(({ name, colour, values }) => (
-              <>
-                <path class={`line member-${colour}`} d={pathOf(values, y)} data-name={name} />
-                <path class={`dots member-${colour}`} d={lonePoints(values, y)} />
-              </>
+              <g class={`member-${colour}`}>
+                <path class="line" d={pathOf(values, y)} data-name={name} data-values={values.map((value) => value && Number(value.toPrecision(4))).join()} />
+                <path class="dots" d={lonePoints(values, y)} />
+              </g>
             ))}
           </svg>
+          <svg class="signs" aria-hidden="true">
+            {marks.flatMap((bits, at) => !bits ? [] : markShapes.filter(({ bit }) => bits & bit).map(({ text, path }) => (
+              <svg x={percent(at / last)} y="100%" data-mark={text} data-at={at}><path class="plot-mark" d={path} /></svg>
+            )))}
+            {peak > end && lines.map(({ colour, values }) => values.map((value, at) => (value ?? 0) > end && (
+              <svg x={percent(at / last)}><path class={`plot-outlier member-${colour}`} d={outlierShape} /></svg>
+            )))}
+          </svg>
           <span class="crosshair" hidden></span>
-          {!measured && <p class="no-points">Nothing was measured yet.</p>}
+          {!measured && <p class="no-points">Nothing was measured.</p>}
         </div>
-        <svg class="ends" width={labelWidth} height={height} aria-hidden="true">
+        <svg class="ends" aria-hidden="true">
           {endLabels(lines, y).map(({ line, at }) => (
-            <text class={`member-${line.colour}`} x="8" y={at + 4}>
-              {shortened(line.name, 6)}
-              <tspan class="value" dx="5">
-                {written(format(line.values.at(-1) ?? 0))}
-              </tspan>
-            </text>
+            <svg y={percent(at / height)}>
+              <path class={`swatch member-${line.colour}`} d="M9 0h4" />
+              <text x="20" y="4">
+                {shortened(line.name, 6)}
+                <tspan class="value" dx="5">{line.values.at(-1) === null ? "–" : written(rounded(format(line.values.at(-1)!)))}</tspan>
+              </text>
+            </svg>
           ))}
         </svg>
       </div>
+      <p class="times" aria-hidden="true">
+        {[0, last / 2, last].map((point) => <span>{timeOf(span, point)}</span>)}
+      </p>
     </figure>
+  );
+}
+
+export function PlotLegend(): Html {
+  const entry = (text: string, shape: Child): Html => (
+    <li><svg width="12" height="12" viewBox="-6 -6 12 12" aria-hidden="true">{shape}</svg>{text}</li>
+  );
+  return (
+    <ul class="plot-legend">
+      {markShapes.map(({ text, path }) => entry(text, <path class="plot-mark" d={path} />))}
+      {entry("outlier", <path class="plot-outlier" d={outlierShape} transform="translate(0 4)" />)}
+      {entry("slow from here", <path class="plot-limit" d="M-5 0h10" />)}
+    </ul>
+  );
+}
+
+/** A small line without axes, from zero to its highest value. It begins with the first measurement. */
+export function Sparkline({ values: all }: Pick<Line, "values">): Html {
+  const values = all.slice(Math.min(Math.max(0, all.findIndex((value) => value !== null)), all.length - 12));
+  const { peak } = peaksOf([{ values }]);
+  const y = (value: number): number => height - (value / (peak || 1)) * height;
+  return (
+    <svg class="sparkline" viewBox={`0 0 ${values.length - 1} ${height}`} preserveAspectRatio="none" aria-hidden="true">
+      <path d={pathOf(values, y) + lonePoints(values, y)} />
+    </svg>
   );
 }
 
@@ -153,8 +207,8 @@ function endLabels(
   y: (value: number) => number,
 ): { readonly line: Line; readonly at: number }[] {
   const labels = lines
-    .filter(({ values }) => (values.at(-1) ?? null) !== null)
-    .map((line) => ({ line, at: y(line.values.at(-1)!) }))
+    .filter(({ values }) => values.some((value) => value !== null))
+    .map((line) => ({ line, at: y(line.values.findLast((value) => value !== null)!) }))
     .sort((a, b) => a.at - b.at);
   let free = labelHeight / 2;
   for (const label of labels) {
@@ -170,19 +224,19 @@ function endLabels(
   return labels;
 }
 
-function described({ lines, format }: PlotInput): string {
+function described({ lines, unit }: PlotInput): string {
   return lines
     .map(({ name, values }) => {
       const last = values.at(-1);
-      return `${name}: ${last === null || last === undefined ? "no figure" : written(format(last))}.`;
+      return `${name}: ${last === null || last === undefined ? "no figure" : written(formats[unit](last))}.`;
     })
     .join(" ");
 }
 
 const tableRows = 12;
 
-/** The plot's values as a table, with one row every five minutes. */
-export function PlotTable({ title, lines, format, timeOf }: PlotInput): Html {
+/** The plot's values as a table, with a dozen rows. */
+export function PlotTable({ title, lines, unit, span }: PlotInput): Html {
   const points = Math.max(0, ...lines.map(({ values }) => values.length));
   const step = Math.max(1, Math.floor(points / tableRows));
   const rows = Array.from(
@@ -190,7 +244,7 @@ export function PlotTable({ title, lines, format, timeOf }: PlotInput): Html {
     (_, row) => points - 1 - row * step,
   ).filter((at) => at >= 0);
   const columns: readonly Column<number>[] = [
-    { head: "Time", names: true, cell: timeOf },
+    { head: "Time, UTC", names: true, cell: (at) => timeOf(span, at) },
     ...lines.map(({ name, values }): Column<number> => ({
       head: name,
       numeric: true,
@@ -199,7 +253,7 @@ export function PlotTable({ title, lines, format, timeOf }: PlotInput): Html {
         return value === null || value === undefined ? (
           <span class="unknown">–</span>
         ) : (
-          written(format(value))
+          written(formats[unit](value))
         );
       },
     })),

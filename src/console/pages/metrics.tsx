@@ -1,192 +1,69 @@
 /** @jsxImportSource #console */
-/** Plots of the last hour for all members. Each member records its own figures. */
-import type { ClusterView } from "../../service/status/cluster-status";
-import { Series, type SeriesName, seriesPoints, seriesStepMs } from "../../service/status/series";
-import { Section } from "../components/boxes";
+/** Plots of up to 24 hours for all members. Each member records its own figures. */
+import { windowsMs } from "../../service/status/activity/windows";
+import { NoticeBox, Section } from "../components/boxes";
+import { LinkButton } from "../components/button";
+import { ChoiceLinks } from "../components/choice-links";
 import { Live } from "../components/live";
-import { type Line, Plot, type PlotInput, PlotTable, secondsPerPoint } from "../components/plot";
+import { drawnOnce, plotInputs, Plots } from "../components/member-plots";
+import { PlotLegend, PlotTable } from "../components/plot";
 import { Commands } from "../components/values";
-import type { Html } from "../html";
 import type { Page } from "../page";
-import { bytesOf, type Measured, millisecondsOf } from "../text";
-import { nameOf } from "../words";
-
-/**
- * Several recorded steps are combined to one point, so that a line does not have more points than the window
- * can show.
- */
-const stepsPerPoint = (secondsPerPoint * 1_000) / seriesStepMs;
-const colours = 7;
-/**
- * The time ranges of the plots in minutes. A new cluster gets a shorter one, so that its plots are not mostly
- * empty.
- */
-const spans = [10, 30, 60];
-
-interface Drawn {
-  readonly name: SeriesName;
-  readonly title: string;
-  readonly about: string;
-  readonly format: (value: number) => Measured;
-  readonly base?: 1024;
-}
-
-function perSecond(value: number): Measured {
-  if (value >= 999_500) return { value: (value / 1e6).toPrecision(3), unit: "M/s" };
-  if (value >= 9_995) return { value: String(Math.round(value / 1_000)), unit: "k/s" };
-  if (value >= 1_000) return { value: (value / 1_000).toFixed(1), unit: "k/s" };
-  return {
-    value: value >= 10 || Number.isInteger(value) ? String(Math.round(value)) : value.toFixed(1),
-    unit: "/s",
-  };
-}
-
-const plots: readonly Drawn[] = [
-  {
-    name: "requestsPerSecond",
-    title: "Requests",
-    about: "Unary calls answered per second.",
-    format: perSecond,
-  },
-  {
-    name: "requestP99Ms",
-    title: "Latency, p99",
-    about: "99 of 100 unary calls were faster.",
-    format: millisecondsOf,
-  },
-  {
-    name: "fsyncP99Ms",
-    title: "fsync, p99",
-    about: "99 of 100 syncs of the log were faster.",
-    format: millisecondsOf,
-  },
-  {
-    name: "applyP99Ms",
-    title: "Apply, p99",
-    about: "99 of 100 entries were applied faster.",
-    format: millisecondsOf,
-  },
-  { name: "commitsPerSecond", title: "Raft", about: "Entries committed per second.", format: perSecond },
-  { name: "roundTripMs", title: "Round trip", about: "To the furthest member.", format: millisecondsOf },
-  {
-    name: "watchEventsPerSecond",
-    title: "Watch",
-    about: "Events sent to watchers per second.",
-    format: perSecond,
-  },
-  { name: "databaseBytes", title: "Database", about: "Size of the file.", format: bytesOf, base: 1024 },
-  { name: "memoryBytes", title: "Memory", about: "Resident memory.", format: bytesOf, base: 1024 },
-];
-
-/** The shortest of these time ranges that contains all recorded figures. */
-function minutesOf(all: Iterable<Series>, complete: number): number {
-  let first = complete;
-  for (const series of all) {
-    const terms = series.column("term", complete - seriesPoints, complete - 1);
-    const at = terms.findIndex((term) => term !== null);
-    if (at !== -1) first = Math.min(first, complete - seriesPoints + at);
-  }
-  const minutes = ((complete - first) * seriesStepMs) / 60_000;
-  return spans.find((span) => span >= minutes) ?? 60;
-}
-
-/** Combines several steps to one point. Uses the largest value, so that short peaks remain visible. */
-function condensed(values: readonly (number | null)[]): (number | null)[] {
-  const points: (number | null)[] = [];
-  for (let at = 0; at < values.length; at += stepsPerPoint) {
-    const known = values.slice(at, at + stepsPerPoint).filter((value) => value !== null);
-    points.push(known.length === 0 ? null : Math.max(...known));
-  }
-  return points;
-}
-
-/** The points at which a new term began, by the highest term that any member knew. */
-function electionsOf(all: Iterable<Series>, from: number, to: number): number[] {
-  let terms: number[] = [];
-  for (const series of all) {
-    const own = condensed(series.column("term", from, to)).map((term) => term ?? 0);
-    terms = own.map((term, at) => Math.max(term, terms[at] ?? 0));
-  }
-  return terms.flatMap((term, at) => {
-    const before = terms[at - 1] ?? 0;
-    return before > 0 && term > before ? [at] : [];
-  });
-}
-
-function inputOf(
-  { name, title, about, format, base }: Drawn,
-  view: ClusterView,
-  all: ReadonlyMap<string, Series>,
-  from: number,
-  to: number,
-  elections: readonly number[],
-): PlotInput {
-  const lines = view.members.flatMap((member, at): Line[] => {
-    const series = all.get(member.id);
-    return series === undefined
-      ? []
-      : [
-          {
-            name: nameOf(member),
-            colour: (at % colours) + 1,
-            values: condensed(series.column(name, from, to)),
-          },
-        ];
-  });
-  return {
-    id: name,
-    title,
-    about,
-    lines,
-    format,
-    elections,
-    ...(base === undefined ? {} : { base }),
-    timeOf: (point) =>
-      `${new Date((from + (point + 1) * stepsPerPoint) * seriesStepMs).toISOString().slice(11, 16)} UTC`,
-  };
-}
+import { clockOf, rangeNames, ranges, spanIn } from "../plot-span";
+import { address } from "../query";
+import { spanOf, written } from "../text";
 
 export const metrics: Page = {
   path: "/metrics",
   section: "metrics",
   permission: "user",
   live: true,
-  async render({ services, call, origin, nowMs }) {
+  async render({ services, call, origin, nowMs, query }) {
     const view = services.status.view(call);
-    const all = await services.status.series(call);
-    // Only complete points are drawn, so the plot changes once per point.
-    const complete = Math.floor(nowMs / seriesStepMs / stepsPerPoint) * stepsPerPoint;
-    const minutes = minutesOf(all.values(), complete);
-    const from = complete - (minutes * 60_000) / seriesStepMs;
-    const to = complete - 1;
-    const elections = electionsOf(all.values(), from, to);
-    const inputs = plots.map((plot) => inputOf(plot, view, all, from, to, elections));
+    // A new cluster gets a shorter range, so that its plots are not mostly empty.
+    const uptimeMs = Math.max(...view.members.map(({ status }) => status?.uptimeMs ?? 0));
+    const { span, problem } = spanIn(query, (["5m", "15m"] as const).find((name) => windowsMs[name] >= uptimeMs) ?? "1h", nowMs);
+    const all = await services.status.series(call, span.ring);
+    const whole = query.has("whole");
+    const { range, fromMs, pointMs } = span;
+    const toMs = ((span.to + 1) / span.together) * pointMs;
+    const here = range === undefined ? { from: query.number("from"), to: query.number("to") } : { range };
+    const around = rangeNames.find((name) => nowMs - windowsMs[name] <= fromMs) ?? "24h";
     return {
       title: "Metrics",
+      wide: true,
+      actions: (
+        <>
+          {range === undefined && <LinkButton href={address("/ui/metrics", { range: around, whole })}>Zoom out</LinkButton>}
+          <Live id="ranges" as="div" still>
+            <ChoiceLinks label="Range" of={rangeNames.map((name) => ({ text: ranges[name], href: address("/ui/metrics", { range: name, whole }), chosen: name === range }))} />
+          </Live>
+        </>
+      ),
       body: (
         <>
-          <p class="muted plots-lead">
-            {minutes === 60 ? "The last hour" : `The last ${minutes} minutes`}
-            {" of every member that answers, every 15 s, the highest of three measurements."}
-            {elections.length > 0 && " Ticks on the base line are elections."}
-          </p>
-          <div class="plots">
-            {inputs.map((input) => (
-              <Live id={`plot-${input.id}`} as="div" still>
-                <Plot {...input} />
-                <p class="times" aria-hidden="true">
-                  <span>{input.timeOf(0)}</span>
-                  <span>{`${minutes / 2} min ago`}</span>
-                  <span>now</span>
-                </p>
-              </Live>
-            ))}
+          {problem !== undefined && <NoticeBox tone="warn" title={problem} />}
+          <div class="plots-lead">
+            <Live id="lead" as="p" class="muted" still>
+              {range === undefined ? `${clockOf(fromMs, true)} to ${clockOf(toMs, true)} UTC` : `The last ${ranges[range]}, in UTC`}
+              {`, a point every ${written(spanOf(pointMs))}. `}
+              <span class="needs-script">Drag to zoom. </span>
+              <a href={address("/ui/metrics", { ...here, whole: !whole })}>{whole ? "Clip outliers" : "Show outliers"}</a>
+            </Live>
+            <PlotLegend />
           </div>
-          <Tables inputs={inputs} />
-          <Section
-            title="For Prometheus"
-            lead="All series, of which these are a few, stand at /metrics of each member under etcd's names and Keelson's own."
-          >
+          {drawnOnce(`metrics ${whole}`, view, all, span, () => {
+            const inputs = plotInputs(view, all, span).map((input) => ({ ...input, whole }));
+            return (
+              <>
+                <Plots inputs={inputs} />
+                <Section title="As tables" lead="As of when this page was loaded.">
+                  <div class="plot-tables">{inputs.map((input) => <PlotTable {...input} />)}</div>
+                </Section>
+              </>
+            );
+          })}
+          <Section title="For Prometheus" lead="Each member has these series and many more at /metrics, under etcd's names and its own.">
             <Commands title="" of={[{ tool: "curl", text: `curl ${origin}/metrics` }]} />
           </Section>
         </>
@@ -194,15 +71,3 @@ export const metrics: Page = {
     };
   },
 };
-
-function Tables({ inputs }: { readonly inputs: readonly PlotInput[] }): Html {
-  return (
-    <Section title="As tables">
-      <div class="stack-tight">
-        {inputs.map((input) => (
-          <PlotTable {...input} />
-        ))}
-      </div>
-    </Section>
-  );
-}

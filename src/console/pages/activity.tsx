@@ -1,0 +1,143 @@
+/** @jsxImportSource #console */
+/** What clients do, and why the cluster is slow. `keelson top` shows the same figures. */
+import type { ActivityView } from "../../service/status/activity/activity";
+import type { WindowName } from "../../service/status/activity/windows";
+import { activityLists, type ListName } from "../components/activity-tables";
+import { NoticeBox } from "../components/boxes";
+import { ChoiceLinks } from "../components/choice-links";
+import { Live } from "../components/live";
+import { formats } from "../components/plot";
+import { Commands } from "../components/values";
+import type { Html } from "../html";
+import type { Page, PageRequest } from "../page";
+import { rangeNames, ranges } from "../plot-span";
+import { address, type Query } from "../query";
+import { bytesOf, countOf, plural, shortened, spanOf, written } from "../text";
+import { nameOf, plainText } from "../words";
+
+const windows = ["1m", ...rangeNames] as const;
+const windowTexts = { "1m": "1 min", ...ranges };
+const listNames = Object.keys(activityLists) as ListName[];
+const firstRows = 6;
+
+type Place = { readonly range?: WindowName; readonly member?: string | undefined; readonly list?: ListName | undefined };
+const href = (place: Place, more = {}): string => address("/ui/activity", { ...place, ...more });
+
+function Part({ name, view, place }: { readonly name: ListName; readonly view: ActivityView; readonly place: Place }): Html {
+  const { title, lead, count, table } = activityLists[name];
+  return (
+    <Live id={`activity-${name}`} as="div" still>
+      <section class="section held" id={name} data-wait>
+        <header>
+          <h2>{title}</h2>
+          {count(view) > 0 && <a href={href({ ...place, list: name })} aria-label={`Show all: ${title}`}>Show all</a>}
+        </header>
+        {lead && <p class="lead">{lead(view)}</p>}
+        {table(view, firstRows)}
+      </section>
+    </Live>
+  );
+}
+
+function wholeList(name: ListName, view: ActivityView, place: Place, query: Query): Html {
+  const { lead, table } = activityLists[name];
+  const by = query.text("sort") ?? "";
+  const sorting = {
+    by,
+    descending: !query.has("ascending"),
+    // The largest come first, until the same column is chosen again.
+    href: (sort: string, descending: boolean) => href(place, { sort, ascending: sort === by && !descending }),
+  };
+  return (
+    <Live id="list" as="div" still>
+      <section class="section held" data-wait>
+        <header class="muted">{lead?.(view)}</header>
+        {table(view, Infinity, sorting)}
+      </section>
+    </Live>
+  );
+}
+
+function allLists(view: ActivityView, place: Place): Html {
+  const parts = (...names: ListName[]): Html[] => names.map((name) => <Part name={name} view={view} place={place} />);
+  return (
+    <>
+      {parts("load", "slow")}
+      <div class="halves">{parts("keys", "prefixes", "methods", "clients")}</div>
+      {parts("watchers", "connections")}
+    </>
+  );
+}
+
+function Summary({ view: { total, coveredMs, members, restricted } }: { readonly view: ActivityView }): Html {
+  const silent = members.filter(({ answered }) => !answered).map(nameOf);
+  return (
+    <>
+      {silent.length > 0 && <NoticeBox tone="warn" title={`No figures from ${silent.join(", ")}: no answer, or an older version.`} />}
+      <p class="muted">
+        {`${plural(total.requests, "request")} in the last ${written(spanOf(coveredMs))}: ${written(formats.rate(total.perSecond))}, ${written(bytesOf(total.bytesPerSecond))}/s.`}
+        {total.samples < total.requests && ` Figures by client and key are estimated from ${countOf(total.samples)} of them.`}
+        {restricted && " You see your own requests, and keys that you may read."}
+      </p>
+    </>
+  );
+}
+
+/** A section with the slow requests of one member in the last hour. */
+export async function slowRequestsOf({ services, call }: PageRequest, member: string): Promise<Html> {
+  return <Part name="slow" view={await services.activity.view("1h", BigInt(`0x${member}`), call)} place={{ range: "1h", member }} />;
+}
+
+export const activity: Page = {
+  path: "/activity",
+  section: "activity",
+  permission: "user",
+  live: true,
+  async render({ services, call, query, origin }) {
+    const { members, verdict: { slowness } } = services.status.view(call);
+    const problems: string[] = [];
+    const chosen = <Word extends string>(name: string, words: readonly Word[]): Word | undefined => {
+      const word = words.find((one) => one === query.text(name));
+      if (word === undefined && query.has(name)) problems.push(`The ${name} must be one of ${words.join(", ")}.`);
+      return word;
+    };
+    const range = chosen("range", windows) ?? "5m";
+    const member = chosen("member", members.map(({ id }) => id));
+    const list = chosen("list", listNames);
+    const place = { range, member, list };
+    const view = await services.activity.view(range, member === undefined ? undefined : BigInt(`0x${member}`), call);
+    const choices = [{ id: undefined, text: "All members" }, ...members.map((one) => ({ id: one.id, text: shortened(nameOf(one), 16) }))];
+    return {
+      title: list === undefined ? "Activity" : activityLists[list].title,
+      ...(list && { trail: [{ text: "Activity", href: href({ range, member }) }] }),
+      actions: (
+        <>
+          {members.length > 1 && <ChoiceLinks label="Member" of={choices.map(({ id, text }) => ({ text, href: href({ ...place, member: id }), chosen: id === member }))} />}
+          <ChoiceLinks label="Range" of={windows.map((name) => ({ text: windowTexts[name], href: href({ ...place, range: name }), chosen: name === range }))} />
+        </>
+      ),
+      body: (
+        <>
+          <Live id="summary" as="div" class="stack" still>
+            {problems.map((problem) => <NoticeBox tone="warn" title={problem} />)}
+            {slowness && (
+              <NoticeBox tone="warn" title={`Slow: ${plainText(slowness.sentence)}`}>
+                <p>{plainText(slowness.fix)}</p>
+              </NoticeBox>
+            )}
+            <Summary view={view} />
+          </Live>
+          {list === undefined ? allLists(view, place) : wholeList(list, view, place, query)}
+          <div class="section">
+            <Commands
+              of={[
+                { tool: "keelson", text: `keelson top --endpoints ${origin} --window ${range}${member === undefined ? "" : ` --member ${member}`}` },
+                { tool: "curl", text: `curl '${address(`${origin}/api/v1/activity`, { window: range, member })}'` },
+              ]}
+            />
+          </div>
+        </>
+      ),
+    };
+  },
+};

@@ -1,0 +1,63 @@
+/** The time that plots show: the last minutes or hours, or a part that was zoomed into. */
+import { type RingName, rings } from "../service/status/series";
+import { windowsMs } from "../service/status/activity/windows";
+import type { Query } from "./query";
+
+export const ranges = { "5m": "5 min", "15m": "15 min", "1h": "1 h", "6h": "6 h", "24h": "24 h" } as const;
+export type RangeName = keyof typeof ranges;
+export const rangeNames = Object.keys(ranges) as RangeName[];
+
+const pointsMax = 180;
+const stepsMin = 4;
+/** By then, all members have recorded the point of a step. */
+const settleMs = 2_000;
+
+export interface PlotSpan {
+  /** Undefined for a zoomed part, which does not move. */
+  readonly range: RangeName | undefined;
+  readonly ring: RingName;
+  /** The first and the last step of the ring, and how many steps make a point. */
+  readonly from: number;
+  readonly to: number;
+  readonly together: number;
+  /** The time of the first point, and between two points. */
+  readonly fromMs: number;
+  readonly pointMs: number;
+}
+
+function spanBetween(fromMs: number, toMs: number, ring: RingName, range?: RangeName): PlotSpan {
+  const { stepMs } = rings[ring];
+  const steps = Math.max(stepsMin, Math.ceil((toMs - fromMs) / stepMs));
+  const together = Math.ceil(steps / pointsMax);
+  // Points begin at multiples of their length, so that a line keeps its shape while it moves.
+  const end = (Math.floor(toMs / stepMs / together) + 1) * together;
+  const from = end - Math.ceil(steps / together) * together;
+  return { range, ring, from, to: end - 1, together, fromMs: from * stepMs, pointMs: together * stepMs };
+}
+
+export function lastSpan(range: RangeName, nowMs: number): PlotSpan {
+  const ring = windowsMs[range] <= windowsMs["1h"] ? "hour" : "day";
+  // A minute is recorded when it is over.
+  const toMs = nowMs - settleMs - (ring === "day" ? rings.day.stepMs : 0);
+  return spanBetween(toMs - windowsMs[range], toMs, ring, range);
+}
+
+/** Reads `range`, or `from` and `to` in seconds since 1970. A wrong value gives the fallback and a problem. */
+export function spanIn(query: Query, fallback: RangeName, nowMs: number): { span: PlotSpan; problem?: string } {
+  const instead = (problem: string) => ({ span: lastSpan(fallback, nowMs), problem });
+  if (query.has("from") || query.has("to")) {
+    const [from, to] = [query.number("from"), query.number("to")];
+    if (from === undefined || to === undefined || from >= to) return instead("The address needs from and to as seconds since 1970, from first.");
+    const fromMs = Math.max(1_000 * from, nowMs - windowsMs["24h"]);
+    const toMs = Math.min(1_000 * to, nowMs);
+    if (fromMs >= toMs) return instead("Members keep their figures for the last 24 hours, and that time is not in them.");
+    return { span: spanBetween(fromMs, toMs, fromMs >= nowMs - windowsMs["1h"] ? "hour" : "day") };
+  }
+  const range = rangeNames.find((name) => name === (query.text("range") ?? fallback));
+  return range === undefined ? instead(`The range must be one of ${rangeNames.join(", ")}.`) : { span: lastSpan(range, nowMs) };
+}
+
+/** A time of day in UTC, such as "12:04" or "12:04:35". */
+export function clockOf(atMs: number, seconds: boolean): string {
+  return new Date(atMs).toISOString().slice(11, seconds ? 19 : 16);
+}
