@@ -27,7 +27,9 @@ function readout(plot, share) {
     return `${dataset.name} ${value ? figure(Number(value), plot.dataset.unit) : "–"}`;
   });
   const marks = all(`[data-mark][data-at="${at}"]`, plot).map(({ dataset }) => dataset.mark);
-  return [`${new Date(timeAt(plot, share)).toISOString().slice(11, 19)} UTC`, ...values, ...marks].join(" · ");
+  return [`${new Date(timeAt(plot, share)).toISOString().slice(11, 19)} UTC`, ...values, ...marks].join(
+    " · ",
+  );
 }
 
 let shown;

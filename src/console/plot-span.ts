@@ -43,18 +43,26 @@ export function lastSpan(range: RangeName, nowMs: number): PlotSpan {
 }
 
 /** Reads `range`, or `from` and `to` in seconds since 1970. A wrong value gives the fallback and a problem. */
-export function spanIn(query: Query, fallback: RangeName, nowMs: number): { span: PlotSpan; problem?: string } {
+export function spanIn(
+  query: Query,
+  fallback: RangeName,
+  nowMs: number,
+): { span: PlotSpan; problem?: string } {
   const instead = (problem: string) => ({ span: lastSpan(fallback, nowMs), problem });
   if (query.has("from") || query.has("to")) {
     const [from, to] = [query.number("from"), query.number("to")];
-    if (from === undefined || to === undefined || from >= to) return instead("The address needs from and to as seconds since 1970, from first.");
+    if (from === undefined || to === undefined || from >= to)
+      return instead("The address needs from and to as seconds since 1970, from first.");
     const fromMs = Math.max(1_000 * from, nowMs - windowsMs["24h"]);
     const toMs = Math.min(1_000 * to, nowMs);
-    if (fromMs >= toMs) return instead("Members keep their figures for the last 24 hours, and that time is not in them.");
+    if (fromMs >= toMs)
+      return instead("Members keep their figures for the last 24 hours, and that time is not in them.");
     return { span: spanBetween(fromMs, toMs, fromMs >= nowMs - windowsMs["1h"] ? "hour" : "day") };
   }
   const range = rangeNames.find((name) => name === (query.text("range") ?? fallback));
-  return range === undefined ? instead(`The range must be one of ${rangeNames.join(", ")}.`) : { span: lastSpan(range, nowMs) };
+  return range === undefined
+    ? instead(`The range must be one of ${rangeNames.join(", ")}.`)
+    : { span: lastSpan(range, nowMs) };
 }
 
 /** A time of day in UTC, such as "12:04" or "12:04:35". */

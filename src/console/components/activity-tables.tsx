@@ -2,7 +2,12 @@
 /** The lists of the page Activity, with their columns. */
 import { fromBinaryString } from "../../bytes";
 import type { ActivityRow, ActivityView } from "../../service/status/activity/activity";
-import type { ClientConnection, SlowRequest, SlowWatcher, Subject } from "../../service/status/activity/report";
+import type {
+  ClientConnection,
+  SlowRequest,
+  SlowWatcher,
+  Subject,
+} from "../../service/status/activity/report";
 import { stageNames } from "../../trace";
 import type { Child, Html } from "../html";
 import { clockOf } from "../plot-span";
@@ -42,21 +47,43 @@ function list<Row>(
     table(view, rowsMax, sorting) {
       const value = sorting && fields.find(({ sort }) => sort === sorting.by)?.value;
       const sign = sorting?.descending === true ? -1 : 1;
-      const rows = value ? rowsOf(view).toSorted((a, b) => sign * ((value(a) ?? 0) - (value(b) ?? 0))) : rowsOf(view);
+      const rows = value
+        ? rowsOf(view).toSorted((a, b) => sign * ((value(a) ?? 0) - (value(b) ?? 0)))
+        : rowsOf(view);
       const columns = fields
         .filter(({ extra }) => extra !== true || sorting !== undefined)
-        .map((field, at): Column<Row> => ({ ...field, names: at === 0, cell: (row) => field.cell(row, view) }));
-      return <Table class="activity" caption={words.title} columns={columns} rows={rows.slice(0, rowsMax)} empty={words.empty} {...(sorting && { sorting })} />;
+        .map((field, at): Column<Row> => ({
+          ...field,
+          names: at === 0,
+          cell: (row) => field.cell(row, view),
+        }));
+      return (
+        <Table
+          class="activity"
+          caption={words.title}
+          columns={columns}
+          rows={rows.slice(0, rowsMax)}
+          empty={words.empty}
+          {...(sorting && { sorting })}
+        />
+      );
     },
   };
 }
 
 const none = <span class="unknown">–</span>;
 const whole = (value: number): Measured => ({ value: countOf(Math.round(value)), unit: "" });
-const share = (value: number): Measured => ({ value: value > 0 && value < 0.005 ? "< 1" : String(Math.round(100 * value)), unit: "%" });
+const share = (value: number): Measured => ({
+  value: value > 0 && value < 0.005 ? "< 1" : String(Math.round(100 * value)),
+  unit: "%",
+});
 const extra = { extra: true };
 
-function figure<Row>(head: string, format: (value: number) => Measured, value: (row: Row) => number | undefined): Field<Row> {
+function figure<Row>(
+  head: string,
+  format: (value: number) => Measured,
+  value: (row: Row) => number | undefined,
+): Field<Row> {
   const cell = (row: Row): Html => (value(row) === undefined ? none : <Amount of={format(value(row)!)} />);
   return { head, numeric: true, sort: head.toLowerCase().replaceAll(" ", "-"), value, cell };
 }
@@ -64,7 +91,10 @@ function figure<Row>(head: string, format: (value: number) => Measured, value: (
 function Keys({ of: { key, isPrefix, oneByOne, method } }: { readonly of: Subject }): Html {
   if (key === undefined) return none;
   if (key === "" && isPrefix !== true) return <span class="unknown">empty</span>;
-  if (key === "") return <a href="/ui/keys">{oneByOne === true || method === undefined ? "no prefix" : "across prefixes"}</a>;
+  if (key === "")
+    return (
+      <a href="/ui/keys">{oneByOne === true || method === undefined ? "no prefix" : "across prefixes"}</a>
+    );
   const bytes = fromBinaryString(key);
   return (
     <a href={isPrefix === true ? address("/ui/keys", { prefix: bytes }) : address("/ui/key", { k: bytes })}>
@@ -75,7 +105,11 @@ function Keys({ of: { key, isPrefix, oneByOne, method } }: { readonly of: Subjec
 }
 
 type Of = { readonly of: Subject };
-const method: Field<Of> = { head: "Method", bare: true, cell: ({ of }) => <span class="unbroken">{of.method}</span> };
+const method: Field<Of> = {
+  head: "Method",
+  bare: true,
+  cell: ({ of }) => <span class="unbroken">{of.method}</span>,
+};
 const keys: Field<Of> = { head: "Keys", bare: true, cell: ({ of }) => <Keys of={of} /> };
 const client: Field<Of> = {
   head: "Client",
@@ -83,7 +117,8 @@ const client: Field<Of> = {
   cell: ({ of }) => (
     <>
       {of.user && `${plainText(of.user)} at `}
-      <span class="unbroken">{of.client === "@" ? "Unix socket" : of.client}</span> <span class="muted unbroken">{of.agent}</span>
+      <span class="unbroken">{of.client === "@" ? "Unix socket" : of.client}</span>{" "}
+      <span class="muted unbroken">{of.agent}</span>
     </>
   ),
 };
@@ -93,16 +128,24 @@ const member: Field<{ readonly member: string }> = {
 };
 
 const rate = figure<ActivityRow>("Requests", formats.rate, (row) => row.perSecond);
-const mean = figure<ActivityRow>("Mean time", millisecondsOf, (row) => (row.timed === 0 ? undefined : row.totalMs / row.timed));
+const mean = figure<ActivityRow>("Mean time", millisecondsOf, (row) =>
+  row.timed === 0 ? undefined : row.totalMs / row.timed,
+);
 const busy = figure<ActivityRow>("Busy", share, (row) => row.busyShare);
 const writes = figure<ActivityRow>("Writes", share, (row) => row.writes / row.requests);
 const failed = figure<ActivityRow>("Failed", whole, (row) => row.failed || undefined);
 const found = figure<ActivityRow>("Keys per read", whole, (row) => row.found / row.requests || undefined);
-const traffic = figure<ActivityRow>("Traffic", (value) => ({ ...bytesOf(value), unit: `${bytesOf(value).unit}/s` }), (row) => row.bytesPerSecond);
+const traffic = figure<ActivityRow>(
+  "Traffic",
+  (value) => ({ ...bytesOf(value), unit: `${bytesOf(value).unit}/s` }),
+  (row) => row.bytesPerSecond,
+);
 const total = figure<ActivityRow>("Total", whole, (row) => row.requests);
 const figures = (...first: readonly Field<ActivityRow>[]): Field<ActivityRow>[] => [
   ...first,
-  ...[total, mean, busy, writes, found, traffic, failed].filter((field) => !first.some(({ head }) => head === field.head)).map((field) => ({ ...field, ...extra })),
+  ...[total, mean, busy, writes, found, traffic, failed]
+    .filter((field) => !first.some(({ head }) => head === field.head))
+    .map((field) => ({ ...field, ...extra })),
 ];
 
 /** A bar of the stages, and their times. Those below a hundredth are left out. */
@@ -115,20 +158,37 @@ function Stages({ of: { stagesMs, durationMs } }: { readonly of: SlowRequest }):
       <svg width="100%" height="6" aria-hidden="true">
         {stages.map((stage) => {
           doneMs += stagesMs[stage];
-          return <rect class={stage} x={percent(doneMs - stagesMs[stage])} width={percent(stagesMs[stage])} height="6" />;
+          return (
+            <rect
+              class={stage}
+              x={percent(doneMs - stagesMs[stage])}
+              width={percent(stagesMs[stage])}
+              height="6"
+            />
+          );
         })}
       </svg>
-      {stages.map((stage) => <span class={stage}>{`${stage} ${written(millisecondsOf(stagesMs[stage]))} `}</span>)}
+      {stages.map((stage) => (
+        <span class={stage}>{`${stage} ${written(millisecondsOf(stagesMs[stage]))} `}</span>
+      ))}
     </div>
   );
 }
 
-const twoLines = (first: Child, second: Child): Html => <>{first} <span class="second-line">{second}</span></>;
+const twoLines = (first: Child, second: Child): Html => (
+  <>
+    {first} <span class="second-line">{second}</span>
+  </>
+);
 const quiet = "No requests in this time.";
 
 export const activityLists = {
   load: list<ActivityRow>(
-    { title: "Heaviest load", lead: () => "Busy is the part of one member's time that went into reading or applying.", empty: quiet },
+    {
+      title: "Heaviest load",
+      lead: () => "Busy is the part of one member's time that went into reading or applying.",
+      empty: quiet,
+    },
     ({ loads }) => loads,
     [
       client,
@@ -138,7 +198,11 @@ export const activityLists = {
         ...busy,
         cell: (row, view) => (
           <span class="busy">
-            <Meter share={row.busyShare} label="Busy" {...(row.busyShare >= 0.3 && { tone: "warn" as const })} />
+            <Meter
+              share={row.busyShare}
+              label="Busy"
+              {...(row.busyShare >= 0.3 && { tone: "warn" as const })}
+            />
             {busy.cell(row, view)}
           </span>
         ),
@@ -148,7 +212,8 @@ export const activityLists = {
   slow: list<SlowRequest>(
     {
       title: "Slow requests",
-      lead: ({ counts, slowMs }) => `${plural(counts.slowRequests, "request")} took ${written(millisecondsOf(slowMs))} or longer.`,
+      lead: ({ counts, slowMs }) =>
+        `${plural(counts.slowRequests, "request")} took ${written(millisecondsOf(slowMs))} or longer.`,
       empty: "No slow request to show.",
     },
     ({ slowRequests }) => slowRequests,
@@ -157,29 +222,59 @@ export const activityLists = {
         head: "Request",
         cell: (row, view) =>
           twoLines(
-            <>{row.of.method} {row.of.key !== undefined && <Keys of={row.of} />} {row.error !== undefined && <State tone="bad">{row.error}</State>}</>,
-            <>{clockOf(row.atMs, true)} UTC on {member.cell(row, view)}</>,
+            <>
+              {row.of.method} {row.of.key !== undefined && <Keys of={row.of} />}{" "}
+              {row.error !== undefined && <State tone="bad">{row.error}</State>}
+            </>,
+            <>
+              {clockOf(row.atMs, true)} UTC on {member.cell(row, view)}
+            </>,
           ),
       },
-      { ...client, cell: ({ of }, view) => twoLines(client.cell({ of: { ...of, agent: "" } }, view), of.agent) },
+      {
+        ...client,
+        cell: ({ of }, view) => twoLines(client.cell({ of: { ...of, agent: "" } }, view), of.agent),
+      },
       figure("Keys read", whole, (row) => row.found || undefined),
       figure("Size", bytesOf, (row) => row.requestBytes + row.responseBytes),
       figure("Took", millisecondsOf, (row) => row.durationMs),
       { head: "Stages", bare: true, cell: (row) => <Stages of={row} /> },
     ],
   ),
-  keys: list<ActivityRow>({ title: "Hottest keys", empty: "No key stands out in this time." }, (view) => view.keys, [{ ...keys, head: "Key" }, ...figures(rate, writes)]),
-  prefixes: list<ActivityRow>({ title: "By prefix", empty: quiet }, (view) => view.prefixes, [{ ...keys, head: "Prefix" }, ...figures(rate, writes, traffic)]),
-  methods: list<ActivityRow>({ title: "By method", empty: quiet }, (view) => view.methods, [method, ...figures(rate, mean, failed)]),
-  clients: list<ActivityRow>({ title: "By client", empty: quiet }, (view) => view.clients, [client, ...figures(rate, mean, traffic)]),
+  keys: list<ActivityRow>(
+    { title: "Hottest keys", empty: "No key stands out in this time." },
+    (view) => view.keys,
+    [{ ...keys, head: "Key" }, ...figures(rate, writes)],
+  ),
+  prefixes: list<ActivityRow>({ title: "By prefix", empty: quiet }, (view) => view.prefixes, [
+    { ...keys, head: "Prefix" },
+    ...figures(rate, writes, traffic),
+  ]),
+  methods: list<ActivityRow>({ title: "By method", empty: quiet }, (view) => view.methods, [
+    method,
+    ...figures(rate, mean, failed),
+  ]),
+  clients: list<ActivityRow>({ title: "By client", empty: quiet }, (view) => view.clients, [
+    client,
+    ...figures(rate, mean, traffic),
+  ]),
   watchers: list<SlowWatcher>(
-    { title: "Slow watchers", lead: ({ counts }) => `${countOf(counts.slowWatchers)} of ${plural(counts.watchers, "watcher")} behind now.`, empty: "No slow watcher to show." },
+    {
+      title: "Slow watchers",
+      lead: ({ counts }) =>
+        `${countOf(counts.slowWatchers)} of ${plural(counts.watchers, "watcher")} behind now.`,
+      empty: "No slow watcher to show.",
+    },
     ({ slowWatchers }) => slowWatchers,
     [
       client,
       keys,
       member,
-      { head: "Why", bare: true, cell: ({ blocked }) => (blocked ? <State tone="warn">Does not read</State> : "Catches up") },
+      {
+        head: "Why",
+        bare: true,
+        cell: ({ blocked }) => (blocked ? <State tone="warn">Does not read</State> : "Catches up"),
+      },
       figure("Watchers", whole, (row) => row.watchers),
       figure("Revisions behind", whole, (row) => row.revisionsBehind),
     ],
@@ -187,7 +282,8 @@ export const activityLists = {
   connections: list<ClientConnection>(
     {
       title: "Connections",
-      lead: ({ counts }) => `${countOf(counts.grpcConnections)} over gRPC, the busiest first, and ${countOf(counts.httpConnections)} over HTTP/1.1.`,
+      lead: ({ counts }) =>
+        `${countOf(counts.grpcConnections)} over gRPC, the busiest first, and ${countOf(counts.httpConnections)} over HTTP/1.1.`,
       empty: "No gRPC connection to show.",
     },
     ({ connections }) => connections,

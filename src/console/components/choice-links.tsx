@@ -12,7 +12,9 @@ export function ChoiceLinks({ label, of }: { readonly label: string; readonly of
   return (
     <nav class="choice-links" aria-label={label}>
       {of.map(({ text, href, chosen }) => (
-        <a href={href} aria-current={chosen ? "true" : undefined}>{text}</a>
+        <a href={href} aria-current={chosen ? "true" : undefined}>
+          {text}
+        </a>
       ))}
     </nav>
   );

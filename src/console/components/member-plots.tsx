@@ -18,15 +18,38 @@ type Values = Line["values"];
 
 const colours = 7;
 const plots: readonly Drawn[] = [
-  { id: "requestsPerSecond", title: "Requests", about: "Answered per second, through all APIs.", unit: "rate" },
+  {
+    id: "requestsPerSecond",
+    title: "Requests",
+    about: "Answered per second, through all APIs.",
+    unit: "rate",
+  },
   { id: "methods", title: "Requests by method", about: "Answered per second.", unit: "rate" },
-  { id: "requestP99Ms", title: "Latency, p99", about: "Of reads and writes of keys.", unit: "ms", limit: slowRequestMs },
+  {
+    id: "requestP99Ms",
+    title: "Latency, p99",
+    about: "Of reads and writes of keys.",
+    unit: "ms",
+    limit: slowRequestMs,
+  },
   { id: "cpuPercent", title: "CPU", about: "100 % is one processor.", unit: "percent" },
   { id: "fsyncP99Ms", title: "fsync, p99", about: "Syncs of the log.", unit: "ms", limit: slowFsyncMs },
-  { id: "stallMs", title: "Longest stall", about: "If longer than a heartbeat.", unit: "ms", limit: slowStallMs },
+  {
+    id: "stallMs",
+    title: "Longest stall",
+    about: "If longer than a heartbeat.",
+    unit: "ms",
+    limit: slowStallMs,
+  },
   { id: "commitsPerSecond", title: "Raft", about: "Entries committed per second.", unit: "rate" },
   { id: "applyP99Ms", title: "Apply, p99", about: "Of one entry.", unit: "ms" },
-  { id: "roundTripMs", title: "Round trip", about: "To the furthest member.", unit: "ms", limit: slowRoundTripMs },
+  {
+    id: "roundTripMs",
+    title: "Round trip",
+    about: "To the furthest member.",
+    unit: "ms",
+    limit: slowRoundTripMs,
+  },
   { id: "watchEventsPerSecond", title: "Watch", about: "Events sent per second.", unit: "rate" },
   { id: "databaseBytes", title: "Database", about: "Size of the file.", unit: "bytes" },
   { id: "memoryBytes", title: "Memory", about: "Resident memory.", unit: "bytes" },
@@ -35,17 +58,30 @@ const plots: readonly Drawn[] = [
 const sum = (a: number, b: number): number => a + b;
 
 /** One figure of several members as one line. */
-function combined(all: Iterable<Series>, name: SeriesName, { from, to, together }: PlotSpan, join: typeof sum): Values {
+function combined(
+  all: Iterable<Series>,
+  name: SeriesName,
+  { from, to, together }: PlotSpan,
+  join: typeof sum,
+): Values {
   let total: Values = [];
   for (const series of all) {
     const before = total;
-    total = series.column(name, from, to, together).map((value, at) => (value === null ? (before[at] ?? null) : join(value, before[at] ?? 0)));
+    total = series
+      .column(name, from, to, together)
+      .map((value, at) => (value === null ? (before[at] ?? null) : join(value, before[at] ?? 0)));
   }
   return total;
 }
 
 /** All plots, or those of `ids`. With `only`, they show that member alone. */
-export function plotInputs(view: ClusterView, all: AllSeries, span: PlotSpan, only?: string, ids?: readonly Drawn["id"][]): PlotInput[] {
+export function plotInputs(
+  view: ClusterView,
+  all: AllSeries,
+  span: PlotSpan,
+  only?: string,
+  ids?: readonly Drawn["id"][],
+): PlotInput[] {
   const members = view.members.flatMap((member, at) => {
     const series = only === undefined || member.id === only ? all.get(member.id) : undefined;
     return series === undefined ? [] : [{ name: nameOf(member), colour: (at % colours) + 1, series }];
@@ -54,11 +90,21 @@ export function plotInputs(view: ClusterView, all: AllSeries, span: PlotSpan, on
   const linesOf = (id: Drawn["id"]): Line[] =>
     id === "methods"
       ? methodKinds
-          .map((kind, at) => ({ name: kind, colour: at + 1, values: combined(shown, `${kind}PerSecond`, span, sum) }))
+          .map((kind, at) => ({
+            name: kind,
+            colour: at + 1,
+            values: combined(shown, `${kind}PerSecond`, span, sum),
+          }))
           .filter(({ values }, at) => at < 2 || values.some(Boolean))
-      : members.map(({ name, colour, series }) => ({ name, colour, values: combined([series], id, span, sum) }));
+      : members.map(({ name, colour, series }) => ({
+          name,
+          colour,
+          values: combined([series], id, span, sum),
+        }));
   const marks = combined(all.values(), "marks", span, (a, b) => a | b);
-  return plots.filter(({ id }) => ids?.includes(id) ?? true).map((plot) => ({ ...plot, span, marks, lines: linesOf(plot.id) }));
+  return plots
+    .filter(({ id }) => ids?.includes(id) ?? true)
+    .map((plot) => ({ ...plot, span, marks, lines: linesOf(plot.id) }));
 }
 
 export function Plots({ inputs }: { readonly inputs: readonly PlotInput[] }): Html {
@@ -77,8 +123,18 @@ const drawnMax = 16;
 const drawn = new Map<string, Html>();
 
 /** Open pages are rendered every second, but their plots only change with a new point. */
-export function drawnOnce(name: string, view: ClusterView, all: AllSeries, span: PlotSpan, draw: () => Html): Html {
-  const newest = view.members.map(({ id, name: member }) => [id, member, Math.min(span.to, all.get(id)?.last ?? 0)]);
+export function drawnOnce(
+  name: string,
+  view: ClusterView,
+  all: AllSeries,
+  span: PlotSpan,
+  draw: () => Html,
+): Html {
+  const newest = view.members.map(({ id, name: member }) => [
+    id,
+    member,
+    Math.min(span.to, all.get(id)?.last ?? 0),
+  ]);
   const key = JSON.stringify([name, span, newest]);
   let html = drawn.get(key);
   if (html === undefined) {
@@ -89,10 +145,18 @@ export function drawnOnce(name: string, view: ClusterView, all: AllSeries, span:
 }
 
 /** The last 15 minutes of one member. */
-export async function memberPlots({ services, call, nowMs }: PageRequest, view: ClusterView, id: string): Promise<Html> {
+export async function memberPlots(
+  { services, call, nowMs }: PageRequest,
+  view: ClusterView,
+  id: string,
+): Promise<Html> {
   const span = lastSpan("15m", nowMs);
   const all = await services.status.series(call);
-  return drawnOnce(id, view, all, span, () => <Plots inputs={plotInputs(view, all, span, id, ["methods", "requestP99Ms", "cpuPercent", "fsyncP99Ms"])} />);
+  return drawnOnce(id, view, all, span, () => (
+    <Plots
+      inputs={plotInputs(view, all, span, id, ["methods", "requestP99Ms", "cpuPercent", "fsyncP99Ms"])}
+    />
+  ));
 }
 
 const vitals = [
@@ -112,7 +176,9 @@ export function Vitals({ all, nowMs }: { readonly all: AllSeries; readonly nowMs
         return (
           <a href={href}>
             <span class="label">{label}</span>
-            <span class="vital">{last === null ? <span class="unknown">–</span> : <Amount of={formats[unit](last)} />}</span>
+            <span class="vital">
+              {last === null ? <span class="unknown">–</span> : <Amount of={formats[unit](last)} />}
+            </span>
             <Sparkline values={values} />
           </a>
         );

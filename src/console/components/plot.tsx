@@ -20,7 +20,10 @@ function perSecond(value: number): Measured {
   if (value >= 9_995) return { value: String(Math.round(value / 1_000)), unit: "k/s" };
   if (value >= 1_000) return { value: (value / 1_000).toFixed(1), unit: "k/s" };
   if (value > 0 && value < 0.01) return { value: "< 0.01", unit: "/s" };
-  return { value: String(value >= 10 ? Math.round(value) : Number(value.toFixed(value < 1 ? 2 : 1))), unit: "/s" };
+  return {
+    value: String(value >= 10 ? Math.round(value) : Number(value.toFixed(value < 1 ? 2 : 1))),
+    unit: "/s",
+  };
 }
 
 export const formats = {
@@ -73,8 +76,13 @@ function axisEnd(max: number, base: 10 | 1024 = 10): number {
 }
 
 /** The highest value, and the highest without outliers. The newest point is never one: it may be a new level. */
-export function peaksOf(lines: readonly Pick<Line, "values">[]): { readonly peak: number; readonly usual: number } {
-  const highest = (lines[0]?.values ?? []).map((_, at) => Math.max(...lines.map(({ values }) => values[at] ?? 0)));
+export function peaksOf(lines: readonly Pick<Line, "values">[]): {
+  readonly peak: number;
+  readonly usual: number;
+} {
+  const highest = (lines[0]?.values ?? []).map((_, at) =>
+    Math.max(...lines.map(({ values }) => values[at] ?? 0)),
+  );
   const sorted = highest.filter((value) => value > 0).sort((a, b) => a - b);
   const bound = outlierFactor * (sorted[Math.ceil(0.95 * sorted.length) - 1] ?? 0);
   const usual = Math.max(sorted.findLast((value) => value <= bound) ?? 0, highest.at(-1) ?? 0);
@@ -82,7 +90,8 @@ export function peaksOf(lines: readonly Pick<Line, "values">[]): { readonly peak
 }
 
 const percent = (share: number): string => `${(100 * share).toFixed(1)}%`;
-const timeOf = ({ fromMs, pointMs }: PlotSpan, point: number): string => clockOf(fromMs + point * pointMs, pointMs < 60_000);
+const timeOf = ({ fromMs, pointMs }: PlotSpan, point: number): string =>
+  clockOf(fromMs + point * pointMs, pointMs < 60_000);
 
 export function Plot(input: PlotInput): Html {
   const { id, title, about, lines, unit, limit, marks, span, whole } = input;
@@ -91,14 +100,26 @@ export function Plot(input: PlotInput): Html {
   const { peak, usual } = peaksOf(lines);
   const end = axisEnd(whole === true ? peak : usual, unit === "bytes" ? 1024 : 10);
   const y = (value: number): number => height - Math.min(1, value / end) * height;
-  const rule = (classes: string, value: number): Html => <line class={classes} x1="0" x2={last} y1={y(value).toFixed(1)} y2={y(value).toFixed(1)} />;
+  const rule = (classes: string, value: number): Html => (
+    <line class={classes} x1="0" x2={last} y1={y(value).toFixed(1)} y2={y(value).toFixed(1)} />
+  );
   const measured = lines.some(({ values }) => values.some((value) => value !== null));
   return (
-    <figure class="plot" data-plot={id} data-unit={unit} data-last={last} data-from-ms={span.fromMs} data-point-ms={span.pointMs}>
+    <figure
+      class="plot"
+      data-plot={id}
+      data-unit={unit}
+      data-last={last}
+      data-from-ms={span.fromMs}
+      data-point-ms={span.pointMs}
+    >
       <figcaption>
         <h2>{title}</h2>
         <span class="readout" aria-hidden="true"></span>
-        <span class="about">{about}{peak > end && ` Clipped: up to ${written(format(peak))}.`}</span>
+        <span class="about">
+          {about}
+          {peak > end && ` Clipped: up to ${written(format(peak))}.`}
+        </span>
       </figcaption>
       <div class="plot-frame">
         <div class="axis" aria-hidden="true">
@@ -107,24 +128,50 @@ export function Plot(input: PlotInput): Html {
           ))}
         </div>
         <div class="canvas">
-          <svg viewBox={`0 0 ${last} ${height}`} preserveAspectRatio="none" role="img" aria-label={`${title}. ${described(input)}`}>
+          <svg
+            viewBox={`0 0 ${last} ${height}`}
+            preserveAspectRatio="none"
+            role="img"
+            aria-label={`${title}. ${described(input)}`}
+          >
             {[1, 0.75, 0.5, 0.25].map((share) => rule("grid", end * share))}
             {rule("grid base", 0)}
             {limit !== undefined && limit <= end && rule("plot-limit", limit)}
             {lines.map(({ name, colour, values }) => (
               <g class={`member-${colour}`}>
-                <path class="line" d={pathOf(values, y)} data-name={name} data-values={values.map((value) => value && Number(value.toPrecision(4))).join()} />
+                <path
+                  class="line"
+                  d={pathOf(values, y)}
+                  data-name={name}
+                  data-values={values.map((value) => value && Number(value.toPrecision(4))).join()}
+                />
                 <path class="dots" d={lonePoints(values, y)} />
               </g>
             ))}
           </svg>
           <svg class="signs" aria-hidden="true">
-            {marks.flatMap((bits, at) => !bits ? [] : markShapes.filter(({ bit }) => bits & bit).map(({ text, path }) => (
-              <svg x={percent(at / last)} y="100%" data-mark={text} data-at={at}><path class="plot-mark" d={path} /></svg>
-            )))}
-            {peak > end && lines.map(({ colour, values }) => values.map((value, at) => (value ?? 0) > end && (
-              <svg x={percent(at / last)}><path class={`plot-outlier member-${colour}`} d={outlierShape} /></svg>
-            )))}
+            {marks.flatMap((bits, at) =>
+              !bits
+                ? []
+                : markShapes
+                    .filter(({ bit }) => bits & bit)
+                    .map(({ text, path }) => (
+                      <svg x={percent(at / last)} y="100%" data-mark={text} data-at={at}>
+                        <path class="plot-mark" d={path} />
+                      </svg>
+                    )),
+            )}
+            {peak > end &&
+              lines.map(({ colour, values }) =>
+                values.map(
+                  (value, at) =>
+                    (value ?? 0) > end && (
+                      <svg x={percent(at / last)}>
+                        <path class={`plot-outlier member-${colour}`} d={outlierShape} />
+                      </svg>
+                    ),
+                ),
+              )}
           </svg>
           <span class="crosshair" hidden></span>
           {!measured && <p class="no-points">Nothing was measured.</p>}
@@ -135,14 +182,18 @@ export function Plot(input: PlotInput): Html {
               <path class={`swatch member-${line.colour}`} d="M9 0h4" />
               <text x="20" y="4">
                 {shortened(line.name, 6)}
-                <tspan class="value" dx="5">{line.values.at(-1) === null ? "–" : written(rounded(format(line.values.at(-1)!)))}</tspan>
+                <tspan class="value" dx="5">
+                  {line.values.at(-1) === null ? "–" : written(rounded(format(line.values.at(-1)!)))}
+                </tspan>
               </text>
             </svg>
           ))}
         </svg>
       </div>
       <p class="times" aria-hidden="true">
-        {[0, last / 2, last].map((point) => <span>{timeOf(span, point)}</span>)}
+        {[0, last / 2, last].map((point) => (
+          <span>{timeOf(span, point)}</span>
+        ))}
       </p>
     </figure>
   );
@@ -150,7 +201,12 @@ export function Plot(input: PlotInput): Html {
 
 export function PlotLegend(): Html {
   const entry = (text: string, shape: Child): Html => (
-    <li><svg width="12" height="12" viewBox="-6 -6 12 12" aria-hidden="true">{shape}</svg>{text}</li>
+    <li>
+      <svg width="12" height="12" viewBox="-6 -6 12 12" aria-hidden="true">
+        {shape}
+      </svg>
+      {text}
+    </li>
   );
   return (
     <ul class="plot-legend">
@@ -163,11 +219,24 @@ export function PlotLegend(): Html {
 
 /** A small line without axes, from zero to its highest value. It begins with the first measurement. */
 export function Sparkline({ values: all }: Pick<Line, "values">): Html {
-  const values = all.slice(Math.min(Math.max(0, all.findIndex((value) => value !== null)), all.length - 12));
+  const values = all.slice(
+    Math.min(
+      Math.max(
+        0,
+        all.findIndex((value) => value !== null),
+      ),
+      all.length - 12,
+    ),
+  );
   const { peak } = peaksOf([{ values }]);
   const y = (value: number): number => height - (value / (peak || 1)) * height;
   return (
-    <svg class="sparkline" viewBox={`0 0 ${values.length - 1} ${height}`} preserveAspectRatio="none" aria-hidden="true">
+    <svg
+      class="sparkline"
+      viewBox={`0 0 ${values.length - 1} ${height}`}
+      preserveAspectRatio="none"
+      aria-hidden="true"
+    >
       <path d={pathOf(values, y) + lonePoints(values, y)} />
     </svg>
   );

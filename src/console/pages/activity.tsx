@@ -20,17 +20,33 @@ const windowTexts = { "1m": "1 min", ...ranges };
 const listNames = Object.keys(activityLists) as ListName[];
 const firstRows = 6;
 
-type Place = { readonly range?: WindowName; readonly member?: string | undefined; readonly list?: ListName | undefined };
+type Place = {
+  readonly range?: WindowName;
+  readonly member?: string | undefined;
+  readonly list?: ListName | undefined;
+};
 const href = (place: Place, more = {}): string => address("/ui/activity", { ...place, ...more });
 
-function Part({ name, view, place }: { readonly name: ListName; readonly view: ActivityView; readonly place: Place }): Html {
+function Part({
+  name,
+  view,
+  place,
+}: {
+  readonly name: ListName;
+  readonly view: ActivityView;
+  readonly place: Place;
+}): Html {
   const { title, lead, count, table } = activityLists[name];
   return (
     <Live id={`activity-${name}`} as="div" still>
       <section class="section held" id={name} data-wait>
         <header>
           <h2>{title}</h2>
-          {count(view) > 0 && <a href={href({ ...place, list: name })} aria-label={`Show all: ${title}`}>Show all</a>}
+          {count(view) > 0 && (
+            <a href={href({ ...place, list: name })} aria-label={`Show all: ${title}`}>
+              Show all
+            </a>
+          )}
         </header>
         {lead && <p class="lead">{lead(view)}</p>}
         {table(view, firstRows)}
@@ -59,7 +75,8 @@ function wholeList(name: ListName, view: ActivityView, place: Place, query: Quer
 }
 
 function allLists(view: ActivityView, place: Place): Html {
-  const parts = (...names: ListName[]): Html[] => names.map((name) => <Part name={name} view={view} place={place} />);
+  const parts = (...names: ListName[]): Html[] =>
+    names.map((name) => <Part name={name} view={view} place={place} />);
   return (
     <>
       {parts("load", "slow")}
@@ -73,10 +90,16 @@ function Summary({ view: { total, coveredMs, members, restricted } }: { readonly
   const silent = members.filter(({ answered }) => !answered).map(nameOf);
   return (
     <>
-      {silent.length > 0 && <NoticeBox tone="warn" title={`No figures from ${silent.join(", ")}: no answer, or an older version.`} />}
+      {silent.length > 0 && (
+        <NoticeBox
+          tone="warn"
+          title={`No figures from ${silent.join(", ")}: no answer, or an older version.`}
+        />
+      )}
       <p class="muted">
         {`${plural(total.requests, "request")} in the last ${written(spanOf(coveredMs))}: ${written(formats.rate(total.perSecond))}, ${written(bytesOf(total.bytesPerSecond))}/s.`}
-        {total.samples < total.requests && ` Figures by client and key are estimated from ${countOf(total.samples)} of them.`}
+        {total.samples < total.requests &&
+          ` Figures by client and key are estimated from ${countOf(total.samples)} of them.`}
         {restricted && " You see your own requests, and keys that you may read."}
       </p>
     </>
@@ -85,7 +108,13 @@ function Summary({ view: { total, coveredMs, members, restricted } }: { readonly
 
 /** A section with the slow requests of one member in the last hour. */
 export async function slowRequestsOf({ services, call }: PageRequest, member: string): Promise<Html> {
-  return <Part name="slow" view={await services.activity.view("1h", BigInt(`0x${member}`), call)} place={{ range: "1h", member }} />;
+  return (
+    <Part
+      name="slow"
+      view={await services.activity.view("1h", BigInt(`0x${member}`), call)}
+      place={{ range: "1h", member }}
+    />
+  );
 }
 
 export const activity: Page = {
@@ -94,32 +123,64 @@ export const activity: Page = {
   permission: "user",
   live: true,
   async render({ services, call, query, origin }) {
-    const { members, verdict: { slowness } } = services.status.view(call);
+    const {
+      members,
+      verdict: { slowness },
+    } = services.status.view(call);
     const problems: string[] = [];
     const chosen = <Word extends string>(name: string, words: readonly Word[]): Word | undefined => {
       const word = words.find((one) => one === query.text(name));
-      if (word === undefined && query.has(name)) problems.push(`The ${name} must be one of ${words.join(", ")}.`);
+      if (word === undefined && query.has(name))
+        problems.push(`The ${name} must be one of ${words.join(", ")}.`);
       return word;
     };
     const range = chosen("range", windows) ?? "5m";
-    const member = chosen("member", members.map(({ id }) => id));
+    const member = chosen(
+      "member",
+      members.map(({ id }) => id),
+    );
     const list = chosen("list", listNames);
     const place = { range, member, list };
-    const view = await services.activity.view(range, member === undefined ? undefined : BigInt(`0x${member}`), call);
-    const choices = [{ id: undefined, text: "All members" }, ...members.map((one) => ({ id: one.id, text: shortened(nameOf(one), 16) }))];
+    const view = await services.activity.view(
+      range,
+      member === undefined ? undefined : BigInt(`0x${member}`),
+      call,
+    );
+    const choices = [
+      { id: undefined, text: "All members" },
+      ...members.map((one) => ({ id: one.id, text: shortened(nameOf(one), 16) })),
+    ];
     return {
       title: list === undefined ? "Activity" : activityLists[list].title,
       ...(list && { trail: [{ text: "Activity", href: href({ range, member }) }] }),
       actions: (
         <>
-          {members.length > 1 && <ChoiceLinks label="Member" of={choices.map(({ id, text }) => ({ text, href: href({ ...place, member: id }), chosen: id === member }))} />}
-          <ChoiceLinks label="Range" of={windows.map((name) => ({ text: windowTexts[name], href: href({ ...place, range: name }), chosen: name === range }))} />
+          {members.length > 1 && (
+            <ChoiceLinks
+              label="Member"
+              of={choices.map(({ id, text }) => ({
+                text,
+                href: href({ ...place, member: id }),
+                chosen: id === member,
+              }))}
+            />
+          )}
+          <ChoiceLinks
+            label="Range"
+            of={windows.map((name) => ({
+              text: windowTexts[name],
+              href: href({ ...place, range: name }),
+              chosen: name === range,
+            }))}
+          />
         </>
       ),
       body: (
         <>
           <Live id="summary" as="div" class="stack" still>
-            {problems.map((problem) => <NoticeBox tone="warn" title={problem} />)}
+            {problems.map((problem) => (
+              <NoticeBox tone="warn" title={problem} />
+            ))}
             {slowness && (
               <NoticeBox tone="warn" title={`Slow: ${plainText(slowness.sentence)}`}>
                 <p>{plainText(slowness.fix)}</p>
@@ -131,8 +192,14 @@ export const activity: Page = {
           <div class="section">
             <Commands
               of={[
-                { tool: "keelson", text: `keelson top --endpoints ${origin} --window ${range}${member === undefined ? "" : ` --member ${member}`}` },
-                { tool: "curl", text: `curl '${address(`${origin}/api/v1/activity`, { window: range, member })}'` },
+                {
+                  tool: "keelson",
+                  text: `keelson top --endpoints ${origin} --window ${range}${member === undefined ? "" : ` --member ${member}`}`,
+                },
+                {
+                  tool: "curl",
+                  text: `curl '${address(`${origin}/api/v1/activity`, { window: range, member })}'`,
+                },
               ]}
             />
           </div>

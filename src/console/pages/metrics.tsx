@@ -22,7 +22,11 @@ export const metrics: Page = {
     const view = services.status.view(call);
     // A new cluster gets a shorter range, so that its plots are not mostly empty.
     const uptimeMs = Math.max(...view.members.map(({ status }) => status?.uptimeMs ?? 0));
-    const { span, problem } = spanIn(query, (["5m", "15m"] as const).find((name) => windowsMs[name] >= uptimeMs) ?? "1h", nowMs);
+    const { span, problem } = spanIn(
+      query,
+      (["5m", "15m"] as const).find((name) => windowsMs[name] >= uptimeMs) ?? "1h",
+      nowMs,
+    );
     const all = await services.status.series(call, span.ring);
     const whole = query.has("whole");
     const { range, fromMs, pointMs } = span;
@@ -34,9 +38,18 @@ export const metrics: Page = {
       wide: true,
       actions: (
         <>
-          {range === undefined && <LinkButton href={address("/ui/metrics", { range: around, whole })}>Zoom out</LinkButton>}
+          {range === undefined && (
+            <LinkButton href={address("/ui/metrics", { range: around, whole })}>Zoom out</LinkButton>
+          )}
           <Live id="ranges" as="div" still>
-            <ChoiceLinks label="Range" of={rangeNames.map((name) => ({ text: ranges[name], href: address("/ui/metrics", { range: name, whole }), chosen: name === range }))} />
+            <ChoiceLinks
+              label="Range"
+              of={rangeNames.map((name) => ({
+                text: ranges[name],
+                href: address("/ui/metrics", { range: name, whole }),
+                chosen: name === range,
+              }))}
+            />
           </Live>
         </>
       ),
@@ -45,10 +58,14 @@ export const metrics: Page = {
           {problem !== undefined && <NoticeBox tone="warn" title={problem} />}
           <div class="plots-lead">
             <Live id="lead" as="p" class="muted" still>
-              {range === undefined ? `${clockOf(fromMs, true)} to ${clockOf(toMs, true)} UTC` : `The last ${ranges[range]}, in UTC`}
+              {range === undefined
+                ? `${clockOf(fromMs, true)} to ${clockOf(toMs, true)} UTC`
+                : `The last ${ranges[range]}, in UTC`}
               {`, a point every ${written(spanOf(pointMs))}. `}
               <span class="needs-script">Drag to zoom. </span>
-              <a href={address("/ui/metrics", { ...here, whole: !whole })}>{whole ? "Clip outliers" : "Show outliers"}</a>
+              <a href={address("/ui/metrics", { ...here, whole: !whole })}>
+                {whole ? "Clip outliers" : "Show outliers"}
+              </a>
             </Live>
             <PlotLegend />
           </div>
@@ -58,12 +75,19 @@ export const metrics: Page = {
               <>
                 <Plots inputs={inputs} />
                 <Section title="As tables" lead="As of when this page was loaded.">
-                  <div class="plot-tables">{inputs.map((input) => <PlotTable {...input} />)}</div>
+                  <div class="plot-tables">
+                    {inputs.map((input) => (
+                      <PlotTable {...input} />
+                    ))}
+                  </div>
                 </Section>
               </>
             );
           })}
-          <Section title="For Prometheus" lead="Each member has these series and many more at /metrics, under etcd's names and its own.">
+          <Section
+            title="For Prometheus"
+            lead="Each member has these series and many more at /metrics, under etcd's names and its own."
+          >
             <Commands title="" of={[{ tool: "curl", text: `curl ${origin}/metrics` }]} />
           </Section>
         </>

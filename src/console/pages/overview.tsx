@@ -7,6 +7,7 @@ import { LinkButton } from "../components/button";
 import { Drawing } from "../components/drawing";
 import { Icon } from "../components/icon";
 import { Live } from "../components/live";
+import { Vitals } from "../components/member-plots";
 import { State, verdictTone } from "../components/state";
 import type { Column } from "../components/table";
 import { Amount, Commands, Fact, Facts, Meter, Mono, Time } from "../components/values";
@@ -25,7 +26,8 @@ export const overview: Page = {
   section: "overview",
   permission: "user",
   live: true,
-  render(request) {
+  async render(request) {
+    const series = await request.services.status.series(request.call);
     const view = request.services.status.view(request.call);
     const self = view.members.find(({ id }) => id === view.self);
     return {
@@ -45,27 +47,42 @@ export const overview: Page = {
             <Live id="verdict" as="div" still class="hero-verdict">
               <VerdictWords view={view} nowMs={request.nowMs} />
             </Live>
-            <Live id="drawing" as="div" class="hero-drawing" still>
-              <Drawing view={view} />
-            </Live>
+            <Vitals all={series} nowMs={request.nowMs} />
           </div>
           <Live id="alarms" as="div">
             <Alarms view={view} origin={self?.clientUrls[0] ?? request.origin} />
           </Live>
+          <div class="halves">
+            <Section title="Replication">
+              <Live id="drawing" as="div" class="hero-drawing" still>
+                <Drawing view={view} />
+              </Live>
+            </Section>
+            <Events view={view} nowMs={request.nowMs} />
+          </div>
           {view.members.length === 1 && <AddTwo view={view} request={request} />}
           <Section title="Members">
             <MembersTable view={view} columns={memberColumns} />
           </Section>
           <div class="halves">
             <Data view={view} nowMs={request.nowMs} />
-            <ClusterFacts view={view} nowMs={request.nowMs} />
+            <ClusterFacts view={view} needsUser={request.needsUser} />
           </div>
-          <Events view={view} nowMs={request.nowMs} />
         </>
       ),
     };
   },
 };
+
+/** Where each cause of slowness can be seen. */
+const ways = {
+  load: ["/ui/activity?range=1m", "Show its requests"],
+  processor: ["/ui/activity?range=1m", "Show the requests"],
+  unknown: ["/ui/activity?range=1m&list=slow", "Show the slow requests"],
+  stall: ["/ui/metrics?range=15m#live-plot-stallMs", "Show the stalls"],
+  disk: ["/ui/metrics?range=15m#live-plot-fsyncP99Ms", "Show the fsync times"],
+  network: ["/ui/metrics?range=15m#live-plot-roundTripMs", "Show the round trips"],
+} as const;
 
 function VerdictWords({ view, nowMs }: { readonly view: ClusterView; readonly nowMs: number }): Html {
   const { verdict, leader, term } = view;
@@ -81,6 +98,11 @@ function VerdictWords({ view, nowMs }: { readonly view: ClusterView; readonly no
             <li>{plainText(reason)}</li>
           ))}
         </ul>
+      )}
+      {verdict.slowness && (
+        <p>
+          <a href={ways[verdict.slowness.cause][0]}>{ways[verdict.slowness.cause][1]}</a>
+        </p>
       )}
       <p class="muted">
         {leader === undefined ? (
@@ -171,7 +193,7 @@ const memberColumns: readonly Column<MemberView>[] = [
   {
     head: "fsync p99",
     numeric: true,
-    cell: (member) => memberCell(member, "fsync", <Milliseconds of={member.status?.fsyncP99Ms} />),
+    cell: (member) => memberCell(member, "fsync", <Milliseconds of={member.status?.fsyncP99Ms} />, true),
   },
   {
     head: "Longest stall",
@@ -240,30 +262,31 @@ function Data({ view, nowMs }: { readonly view: ClusterView; readonly nowMs: num
     quotaBytes === undefined || growthBytesPerDay === undefined
       ? undefined
       : (quotaBytes - databaseBytes) / growthBytesPerDay;
-  const snapshots = view.members.flatMap((member) =>
-    member.status?.lastSnapshot === undefined ? [] : [{ ...member.status.lastSnapshot, member }],
-  );
-  const last = snapshots.sort((a, b) => b.takenAtMs - a.takenAtMs)[0];
+  const last = view.lastBackup;
   return (
     <Section title="Data">
       <Facts class="list">
         <Fact label="Revision">
-          <Live id="revision">{countOf(view.revision)}</Live>
+          <Live id="revision" still>
+            {view.revision}
+          </Live>
         </Fact>
         <Fact label="Compacted revision">
           <Live id="compacted">
             {status.compactedRevision < 0 ? (
               <span class="muted">never compacted</span>
             ) : (
-              countOf(status.compactedRevision)
+              status.compactedRevision
             )}
           </Live>
         </Fact>
         <Fact label="Keys">
-          <Live id="keys">{countOf(status.keys)}</Live>
+          <Live id="keys" still>
+            {countOf(status.keys)}
+          </Live>
         </Fact>
         <Fact label="In use, of the file">
-          <Live id="size">
+          <Live id="size" still>
             <Amount of={bytesOf(status.databaseBytesInUse)} /> <span class="muted">of</span>{" "}
             <Amount of={bytesOf(databaseBytes)} />
           </Live>
@@ -304,17 +327,19 @@ function Data({ view, nowMs }: { readonly view: ClusterView; readonly nowMs: num
             )}
           </Live>
         </Fact>
-        <Fact label="Last snapshot">
+        <Fact label="Last backup">
           <Live id="snapshot" still>
             {last === undefined ? (
               <>
-                <span class="muted">none kept, </span>
+                <span class="muted">none known, </span>
                 <a href="/ui/snapshots">take one</a>
               </>
             ) : (
               <>
-                <a href="/ui/snapshots">{`revision ${countOf(last.revision)}`}</a>
-                {`, on ${nameOf(last.member)}, `}
+                <a
+                  href={last.scheduled === true ? "/ui/backups" : "/ui/snapshots"}
+                >{`revision ${last.revision}`}</a>
+                {`, ${plainText(last.place)}, `}
                 <Time atMs={last.takenAtMs} nowMs={nowMs} />
               </>
             )}
@@ -346,7 +371,13 @@ function shared(
   );
 }
 
-function ClusterFacts({ view }: { readonly view: ClusterView; readonly nowMs: number }): Html {
+function ClusterFacts({
+  view,
+  needsUser,
+}: {
+  readonly view: ClusterView;
+  readonly needsUser: boolean;
+}): Html {
   const self = view.members.find(({ id }) => id === view.self);
   const voters = view.members.filter(({ learner }) => !learner).length;
   const learners = view.members.length - voters;
@@ -389,14 +420,18 @@ function ClusterFacts({ view }: { readonly view: ClusterView; readonly nowMs: nu
           </Live>
         </Fact>
         <Fact label="Access">
-          {self?.status === undefined ? unknown : <PostureWords of={self.status.posture} />}
+          {self?.status === undefined ? (
+            unknown
+          ) : (
+            <PostureWords of={self.status.posture} needsUser={needsUser} />
+          )}
         </Fact>
       </Facts>
     </Section>
   );
 }
 
-function PostureWords({ of }: { readonly of: Posture }): Html {
+function PostureWords({ of, needsUser }: { readonly of: Posture; readonly needsUser: boolean }): Html {
   const open = !of.loopbackOnly && !of.clientTls;
   return (
     <ul class="posture">
@@ -409,7 +444,9 @@ function PostureWords({ of }: { readonly of: Posture }): Html {
           "Clients on this machine only"
         )}
       </li>
-      {of.adminToken ? (
+      {needsUser ? (
+        <li>Clients, console and REST have to log in</li>
+      ) : of.adminToken ? (
         <li>Console and REST ask for the admin token</li>
       ) : (
         <li>
@@ -417,7 +454,7 @@ function PostureWords({ of }: { readonly of: Posture }): Html {
           HAProxy, set <code>--admin-token-file</code>
         </li>
       )}
-      <li class="muted">Users and roles are off: clients may do everything</li>
+      {!needsUser && <li class="muted">Users and roles are off: clients may do everything</li>}
     </ul>
   );
 }
@@ -429,7 +466,7 @@ function Events({ view, nowMs }: { readonly view: ClusterView; readonly nowMs: n
         {view.events.length === 0 ? (
           <p class="muted">Nothing has happened since the members started.</p>
         ) : (
-          <ol class="events" data-wait>
+          <ol class="events recent-events" tabindex="0" aria-label="Events" data-wait>
             {view.events.map(({ atMs, tone, text }) => (
               <li>
                 <Time atMs={atMs} nowMs={nowMs} coarse />
