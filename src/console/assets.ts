@@ -20,6 +20,9 @@ import keysScript from "../../web/keys.client.js" with { type: "text" };
 import paletteScript from "../../web/palette.client.js" with { type: "text" };
 import restoreSheet from "../../web/restore.css" with { type: "text" };
 import restoreScript from "../../web/restore.client.js" with { type: "text" };
+import activitySheet from "../../web/activity.css" with { type: "text" };
+import plotsScript from "../../web/plots.client.js" with { type: "text" };
+import plotsSheet from "../../web/plots.css" with { type: "text" };
 import iconSprite from "../../web/icons.svg" with { type: "text" };
 import mark from "../../web/mark.svg" with { type: "text" };
 import { acceptedEncodings } from "../transport/http/accept-encoding";
@@ -29,9 +32,9 @@ import { securityHeaders } from "./headers";
 export const assetsPath = "/ui/assets/";
 
 /** The style sheets by subject. They are served as one, behind the common one. */
-const sheets = [accessSheet, keysSheet, restoreSheet];
+const sheets = [activitySheet, plotsSheet, accessSheet, keysSheet, restoreSheet];
 /** The scripts by subject. Each runs in a block of its own behind the common one, and may use its functions. */
-const scripts = [accessScript, keysScript, paletteScript, restoreScript];
+const scripts = [plotsScript, accessScript, keysScript, paletteScript, restoreScript];
 
 const types = {
   css: "text/css; charset=utf-8",

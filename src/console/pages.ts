@@ -8,6 +8,7 @@ import { keyActions, keyPages } from "./pages/keys/all";
 import { member } from "./pages/member";
 import { members } from "./pages/members";
 import { membershipActions, membershipPages } from "./pages/membership";
+import { activity } from "./pages/activity";
 import { metrics } from "./pages/metrics";
 import { overview } from "./pages/overview";
 import { endRollback, rollbacksPage } from "./pages/rollbacks";
@@ -27,6 +28,7 @@ export const pages: readonly Page[] = [
   ...snapshotPages,
   ...backupPages,
   ...restorePages,
+  activity,
   metrics,
   ...accessPages,
   script,
