@@ -160,6 +160,16 @@ export const refusals = {
     code: GrpcCode.unimplemented,
     text: "keelson: users and roles can be changed when all members are connected and run a release that knows them",
   },
+  /** These three are not errors of etcd; see `state/move-in.ts`. */
+  movingIn: {
+    code: GrpcCode.failedPrecondition,
+    text: "keelson: this cluster is being filled by keelson migrate, and takes writes after the cut-over",
+  },
+  moveOutOfStep: {
+    code: GrpcCode.failedPrecondition,
+    text: "keelson: a client or another keelson migrate has changed this cluster meanwhile",
+  },
+  badMove: { code: GrpcCode.invalidArgument, text: "keelson: the data of this move are not valid" },
   /** Not an error of etcd: the cluster has not reached the feature level that a request needs. */
   olderMembers: {
     code: GrpcCode.failedPrecondition,

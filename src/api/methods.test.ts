@@ -14,7 +14,7 @@ class Ranges {
 
 describe("[E2] the method table", () => {
   test("names every RPC of etcd's eight services once, with the path of the wire", () => {
-    const etcd = methods.filter((method) => !method.labels.grpc_service.startsWith("grpc."));
+    const etcd = methods.filter((method) => !/^(?:grpc|keelson)\./.test(method.labels.grpc_service));
     // 48 RPCs at the 3.6 level, and KV.RangeStream from 3.7.
     expect(etcd.length).toBe(49);
     expect(new Set(methods.map((method) => method.path)).size).toBe(methods.length);
@@ -31,6 +31,7 @@ describe("[E2] the method table", () => {
       "/grpc.health.v1.Health/List",
       "/grpc.health.v1.Health/Watch",
       "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
+      "/keelson.Move/MoveIn",
     ]);
     const paths = methods.flatMap((method) => method.gatewayPaths);
     expect(new Set(paths).size).toBe(paths.length);

@@ -8,6 +8,7 @@ import { Lock } from "../proto/gen/etcd/lock_pb";
 import { Auth, Cluster, KV, Lease, Maintenance, Watch } from "../proto/gen/etcd/rpc_pb";
 import { Health } from "../proto/gen/grpc/health_pb";
 import { ServerReflection } from "../proto/gen/grpc/reflection_pb";
+import { Move } from "../proto/gen/keelson/move_pb";
 import { assert } from "../assert";
 import { GrpcCode, StoreError } from "../errors";
 import type { StreamHandler, UnaryHandler } from "./call";
@@ -131,6 +132,7 @@ const serviceDescriptors = {
   auth: Auth,
   lock: Lock,
   election: Election,
+  move: Move,
   health: Health,
   reflection: ServerReflection,
 } as const;
@@ -206,6 +208,7 @@ const table: Readonly<Record<ServiceKey, readonly Method[]>> = {
     observe: { gateway: ["/v3/election/observe"], permission: "inner" },
     resign: { gateway: ["/v3/election/resign"], permission: "inner" },
   }),
+  move: declare(Move, { moveIn: { permission: "root" } }),
   // A learner also refuses calls of the health service, as in etcd (E4).
   health: declare(Health, {
     check: { permission: "open" },

@@ -6,6 +6,7 @@ import type { MessageInitShape, MessageShape } from "@bufbuild/protobuf";
 import { GrpcCode, type RefusalName, refusals, StoreError } from "../errors";
 import { methodLayouts } from "../proto/gen/etcd/layouts";
 import type { Auth, Cluster, KV, Lease, Maintenance, Watch } from "../proto/gen/etcd/rpc_pb";
+import type { Move } from "../proto/gen/keelson/move_pb";
 import { encodeMessage } from "../proto/layout-codec";
 import { dial, type Dialed, type DialOptions, Unreachable } from "./dial";
 import type { Metadata } from "./http2/request-headers";
@@ -18,6 +19,7 @@ type Methods = (typeof KV)["method"] &
   (typeof Lease)["method"] &
   (typeof Cluster)["method"] &
   (typeof Maintenance)["method"] &
+  (typeof Move)["method"] &
   (typeof Auth)["method"];
 export type MethodName = keyof Methods;
 export type RequestOf<Name extends MethodName> = MessageInitShape<Methods[Name]["input"]>;
@@ -77,6 +79,7 @@ const repeatable: ReadonlySet<MethodName> = new Set<MethodName>([
   "userList",
   "roleGet",
   "roleList",
+  "moveIn",
 ]);
 const retryFirstMs = 25;
 const retryLongestMs = 500;

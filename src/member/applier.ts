@@ -8,6 +8,7 @@ import { toCounter, type MemberId } from "../ids";
 import type { Command } from "../proto/gen/keelson/command_pb";
 import type { RestoreEntry } from "../state/graft";
 import { dueRestore } from "../state/restores";
+import type { MoveBatch } from "../proto/gen/keelson/move_pb";
 import type { Applied, ApplyResult, AuthResult } from "../state/results";
 import type { StateMachine } from "../state/state-machine";
 import type { WatchHub } from "../watch/hub";
@@ -191,6 +192,25 @@ export class Applier {
     this.#long?.proposal?.reject(refuse("stopped"));
   }
 
+  #moved({ revision, fromRevision, compactedRevision, leases: granted, auth, isLast }: MoveBatch): void {
+    const { state, hub, leases, host } = this.#parts;
+    if (revision > fromRevision) hub.reset(state.history);
+    if (compactedRevision > 0n) {
+      hub.compacted(state.compactedRevision);
+      host.compacted();
+    }
+    for (const { id, ttlSeconds } of granted) {
+      if (ttlSeconds > 0n) leases.granted(id, Number(ttlSeconds));
+      else leases.revoked(id);
+    }
+    // Holders could not renew here so far, so all leases begin anew, as after an election.
+    if (isLast && leases.term !== undefined) leases.promote(leases.term, leaseSourceOf(state));
+    if (auth === undefined) return;
+    // The logins of the replaced users end, as when authentication is switched off.
+    const change = { case: "disable", value: { $typeName: "etcdserverpb.AuthDisableRequest" } } as const;
+    host.authChanged({ kind: "auth", revision: state.revision, change });
+  }
+
   /** Passes results on to the lessor, the watch hub and the host. */
   #notifyParts(entry: Entry, command: Command | undefined, result: ApplyResult): void {
     const { state, raft, hub, leases, host } = this.#parts;
@@ -215,6 +235,8 @@ export class Applier {
       case "compaction":
         hub.compacted(result.compactedRevision);
         return host.compacted();
+      case "move":
+        return result.batch && this.#moved(result.batch);
       case "member-update":
         return host.configurationChanged();
       case "auth":

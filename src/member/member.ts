@@ -191,7 +191,10 @@ export class Member {
       observer: options.observer,
     });
     this.hub = watchHubOf(this, ports, (error) => this.#fatal(error));
-    this.leases = lessorOf(options, clock, (operation, term) => void this.#proposeQuietly(operation, term));
+    this.leases = lessorOf(options, clock, (operation, term) => {
+      // During a move, leases end only at its source.
+      if (!state.isMoving) void this.#proposeQuietly(operation, term);
+    });
     this.#renewals = new LeaseRenewals({
       lessor: this.leases,
       state,

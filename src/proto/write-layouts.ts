@@ -1,6 +1,7 @@
 /** Writes `gen/etcd/layouts.ts`, the table behind `layout-codec.ts`. Part of `npm run generate`. */
 import { type DescField, type DescMessage, ScalarType } from "@bufbuild/protobuf";
 import { file_etcd_rpc } from "./gen/etcd/rpc_pb";
+import { Move } from "./gen/keelson/move_pb";
 
 function describeField(field: DescField): string {
   const type = field.message?.typeName ?? (field.enum ? "enum" : ScalarType[field.scalar!].toLowerCase());
@@ -8,9 +9,9 @@ function describeField(field: DescField): string {
   return [field.number, field.name, field.localName, type, ...(group === undefined ? [] : [group])].join(" ");
 }
 
-/** All methods of etcd's API, and the messages that they use. */
+/** All methods of etcd's API and of moves, and the messages that they use. */
 export function describeApi() {
-  const methods = file_etcd_rpc.services.flatMap((service) => service.methods);
+  const methods = [...file_etcd_rpc.services, Move].flatMap((service) => service.methods);
   const messages = new Set<DescMessage>(methods.flatMap(({ input, output }) => [input, output]));
   // A set also visits what is added meanwhile.
   for (const { fields } of messages) for (const { message } of fields) if (message) messages.add(message);

@@ -18,6 +18,7 @@ import { KvService } from "../service/kv";
 import { LeaseService } from "../service/lease";
 import { LockService } from "../service/lock";
 import { MaintenanceService } from "../service/maintenance";
+import { MoveService } from "../service/move";
 import { refusalOfRead } from "../service/permissions";
 import { WatchService } from "../service/watch";
 import { HealthService } from "../service/grpc-health";
@@ -91,6 +92,7 @@ export function createServices(
   const methods = bindMethods({
     ...services,
     auth,
+    move: new MoveService(member, audit),
     election: new ElectionService(programs, watching),
     health,
     reflection: new ReflectionService(),

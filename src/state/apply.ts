@@ -22,6 +22,7 @@ import { refusalOfOperation } from "./auth/judge";
 import type { ClusterTable } from "./cluster-table";
 import type { KeptResults } from "./kept-results";
 import type { LeaseTable } from "./lease/lease-table";
+import { isMoving, moveIn } from "./move-in";
 import { keyRange } from "./mvcc/key-range";
 import { SortedRuns } from "./mvcc/sorted-runs";
 import type { MvccStore } from "./mvcc/store";
@@ -141,6 +142,8 @@ function applyOperation(
         "the store was replaced by a snapshot here, which a log alone cannot repeat",
       );
       return refused(store, "recordChanged");
+    case "moveIn":
+      return moveIn(context, operation.value);
     case "record":
       return changeRecord(context, operation.value);
     case "nameMoment": {
@@ -183,21 +186,26 @@ function refused(store: MvccStore, name: RefusalName): ApplyResult {
   return { kind: "refused", name, revision: store.revision };
 }
 
-/** The refusal that a raised alarm demands for an operation. All members decide alike (E15). */
+/** The refusal that a raised alarm or a move demands for an operation. All members decide alike (E15). */
 function forbiddenBy(cluster: ClusterTable, operation: Command["operation"]): RefusalName | undefined {
   switch (operation.case) {
     case "put":
     case "putWithRollback":
     case "leaseGrant":
+      if (isMoving(cluster.settings)) return "movingIn";
       if (cluster.isRaised(AlarmType.CORRUPT)) return "corrupt";
       return cluster.isRaised(AlarmType.NOSPACE) ? "noSpace" : undefined;
     case "txn":
+      if (isMoving(cluster.settings)) return "movingIn";
       if (cluster.isRaised(AlarmType.CORRUPT)) return "corrupt";
       return cluster.isRaised(AlarmType.NOSPACE) && puts(operation.value) ? "noSpace" : undefined;
     case "deleteRange":
     case "compaction":
     case "endRollback":
     case "leaseRevoke":
+      if (isMoving(cluster.settings)) return "movingIn";
+      return cluster.isRaised(AlarmType.CORRUPT) ? "corrupt" : undefined;
+    case "moveIn":
       return cluster.isRaised(AlarmType.CORRUPT) ? "corrupt" : undefined;
     default:
       return undefined;

@@ -3,6 +3,7 @@ import type { RefusalName } from "../errors";
 import type { LeaseId, MemberId, Revision } from "../ids";
 import type { AlarmMember, TxnResponse } from "../proto/gen/etcd/rpc_pb";
 import type { AuthChange } from "../proto/gen/keelson/command_pb";
+import type { MoveBatch } from "../proto/gen/keelson/move_pb";
 import type { RevisionChanges } from "./mvcc/changes";
 
 /**
@@ -68,6 +69,8 @@ export type ApplyResult =
   | { readonly kind: "login"; readonly revision: Revision; readonly user: string; readonly token: string }
   /** A named record was changed. `version` is the one that it has now, 0 after a deletion. */
   | { readonly kind: "record"; readonly revision: Revision; readonly version: number }
+  /** A step of a move. `batch` is what it has brought, which may be many revisions. */
+  | { readonly kind: "move"; readonly revision: Revision; readonly batch: MoveBatch | undefined }
   | { readonly kind: "configuration"; readonly revision: Revision }
   /** The empty entry with which a leader opens its term. */
   | { readonly kind: "nothing"; readonly revision: Revision };

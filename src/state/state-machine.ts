@@ -34,6 +34,7 @@ import type { Moments } from "./moments";
 import type { KeyIndex } from "./mvcc/key-index";
 import type { Rollbacks } from "./rollbacks";
 import type { Writer } from "./writers";
+import { isMoving, moveOf } from "./move-in";
 import { bumpsOf, bumpsSetting } from "./mvcc/bumps";
 import { HashRun, type SlicedHash } from "./mvcc/hash-kv";
 import { keyRange } from "./mvcc/key-range";
@@ -561,6 +562,13 @@ export class StateMachine {
   isRaised(alarm: AlarmType): boolean {
     return this.#now.cluster.isRaised(alarm);
   }
+  /** True while the history of another store is brought in; see `move-in.ts`. */
+  get isMoving(): boolean {
+    return isMoving(this.#now.cluster.settings);
+  }
+  get move(): { readonly source: bigint; readonly step: number } {
+    return moveOf(this.#now.cluster.settings);
+  }
   /** Users, roles and permissions. Ask again when the state was replaced. */
   get auth(): AuthTable {
     return this.#now.auth;
@@ -587,7 +595,7 @@ export class StateMachine {
     const { cluster, auth, records } = this.#now;
     // A restored cluster begins at the first level, but members that ignore its users or records must not
     // take part.
-    if (cluster.settings.get(bumpsSetting) !== undefined || records.version > 0)
+    if (this.isMoving || cluster.settings.get(bumpsSetting) !== undefined || records.version > 0)
       return Math.max(cluster.featureLevel, recordsLevel);
     return auth.isEmpty ? cluster.featureLevel : Math.max(cluster.featureLevel, usersLevel);
   }

@@ -3,7 +3,16 @@
  * an earlier release saved it, is the state database itself. Everything here blocks: a server uses a Worker.
  */
 import { Database } from "bun:sqlite";
-import { closeSync, fsyncSync, openSync, readSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  closeSync,
+  existsSync,
+  fsyncSync,
+  openSync,
+  readSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { fromBinary } from "@bufbuild/protobuf";
 import { messageOf } from "../errors";
 import { MemberSchema } from "../proto/gen/etcd/rpc_pb";
@@ -186,9 +195,8 @@ export function checkDigest(
   const stats = statSync(path, { throwIfNoEntry: false });
   if (stats === undefined) throw new BadSnapshot(`${path}: no such file or directory`);
   if (stats.isDirectory()) {
-    throw new BadSnapshot(
-      `${path} is a folder; name the file in it, or read etcd's data directory with keelson migrate --from-data-dir`,
-    );
+    const advice = existsSync(`${path}/member`) ? ", or use keelson migrate --from-data-dir" : "";
+    throw new BadSnapshot(`${path} is a folder; name the file in it${advice}`);
   }
   const { size } = stats;
   const cut = `${path} is no whole snapshot: ${size} bytes are not a database with its ${digestBytes} bytes of digest; was it cut?`;

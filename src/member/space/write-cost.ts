@@ -14,6 +14,8 @@ export function operationCost(operation: Command["operation"]): number {
       return operation.value.put === undefined
         ? 0
         : operationCost({ case: "put", value: operation.value.put });
+    case "moveIn":
+      return operation.value.data.length;
     case "leaseGrant":
       return leaseGrantBytes;
     case "txn":
@@ -32,6 +34,7 @@ export function isFromClient(operation: Command["operation"]): boolean {
     case "putWithRollback":
     case "nameMoment":
     case "compaction":
+    case "moveIn":
     case "leaseGrant":
       return true;
     case "leaseRevoke":

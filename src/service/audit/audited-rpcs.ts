@@ -6,8 +6,8 @@ import type { BoundMethod, BoundMethods, Method } from "../../api/methods";
 import { hexId } from "../../ids";
 import { type AlarmRequest, AlarmRequest_AlarmAction } from "../../proto/gen/etcd/rpc_pb";
 
-/** RPCs that need root, but neither change anything nor hand out keys. */
-const harmless = new Set(["AuthStatus", "UserList", "RoleList", "Hash", "HashKV"]);
+/** RPCs that need root, but neither change anything nor hand out keys. MoveIn reports by itself. */
+const harmless = new Set(["AuthStatus", "UserList", "RoleList", "Hash", "HashKV", "MoveIn"]);
 /** Only these fields are shown, so that no password and no value can be. */
 const shownFields = new Set(
   `name user role perm permType key rangeEnd options noPassword ID targetID memberID peerURLs isLearner revision action

@@ -48,6 +48,7 @@ export function refusalOfOperation(
       if (key === undefined || operation.value.byMember) return undefined;
       return auth.refusalOf(caller, { low: key, high: `${key}\0` }, "write");
     }
+    case "moveIn":
     case "nameMoment":
       return auth.refusalOfRoot(caller);
     case "record":

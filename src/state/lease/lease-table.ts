@@ -93,6 +93,15 @@ export class LeaseTable {
     this.#write(lease);
   }
 
+  /** Like {@link grant}, but a lease that exists keeps its keys. */
+  grantAgain(id: LeaseId, ttlSeconds: number): void {
+    const lease = this.#leases.get(id);
+    if (lease === undefined) return this.grant(id, ttlSeconds);
+    this.#journal.position.rows.subtract(checksumOf(lease));
+    lease.grantedTtlSeconds = lease.remainingTtlSeconds = ttlSeconds;
+    this.#write(lease);
+  }
+
   checkpoint(lease: Lease, remainingTtlSeconds: number): void {
     if (lease.remainingTtlSeconds === remainingTtlSeconds) return;
     this.#journal.position.rows.subtract(checksumOf(lease));

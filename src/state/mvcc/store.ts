@@ -200,6 +200,41 @@ export class MvccStore {
     this.#changes.push({ type: "delete", key, revision: main, sub, created: false, record });
   }
 
+  /** Adds a version from another store to the write under way. It keeps its revision, which must be a later one. */
+  adopt(
+    record: Uint8Array,
+    { keyStart, keyEnd, create, mod, version, lease }: RecordFields,
+    sub: number,
+  ): void {
+    const key = Buffer.prototype.latin1Slice.call(record, keyStart, keyEnd);
+    const sequence = this.rows.append(mod, sub, record);
+    const attached = lease === 0n ? undefined : this.leases.get(lease);
+    this.#place(
+      this.index.find(key),
+      key,
+      version === 0 ? -sequence : sequence,
+      mod,
+      create,
+      version,
+      attached,
+      record.length,
+    );
+    this.#changes.push({
+      type: version === 0 ? "delete" : "put",
+      key,
+      revision: mod,
+      sub,
+      created: version === 1,
+      record,
+    });
+  }
+
+  /** Ends a write of adopted versions. Readers see them from now on; watchers must read them from the history. */
+  publishAdopted(revision: Revision): void {
+    this.#changes = [];
+    this.journal.position.revision = revision;
+  }
+
   /**
    * Ends the write under way. Readers see all its changes from now on. Returns undefined when there are none.
    */

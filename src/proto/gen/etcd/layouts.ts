@@ -64,6 +64,7 @@ export const methodLayouts: Readonly<Record<string, string>> = {
     "/etcdserverpb.Auth/RoleGrantPermission etcdserverpb.AuthRoleGrantPermissionRequest etcdserverpb.AuthRoleGrantPermissionResponse",
   roleRevokePermission:
     "/etcdserverpb.Auth/RoleRevokePermission etcdserverpb.AuthRoleRevokePermissionRequest etcdserverpb.AuthRoleRevokePermissionResponse",
+  moveIn: "/keelson.Move/MoveIn keelson.MoveInRequest keelson.MoveInResponse",
 };
 /** For each field: number, name, property, type, and "repeated" or the property of its oneof. */
 export const messageLayouts: Readonly<Record<string, string>> = {
@@ -179,6 +180,9 @@ export const messageLayouts: Readonly<Record<string, string>> = {
   "etcdserverpb.AuthRoleRevokePermissionRequest":
     "1 role role string,2 key key bytes,3 range_end rangeEnd bytes",
   "etcdserverpb.AuthRoleRevokePermissionResponse": "1 header header etcdserverpb.ResponseHeader",
+  "keelson.MoveInRequest":
+    "1 source source uint64,2 step step uint64,3 data data bytes,4 part part uint32,5 has_more hasMore bool",
+  "keelson.MoveInResponse": "1 source source uint64,2 step step uint64,3 revision revision int64",
   "etcdserverpb.ResponseHeader":
     "1 cluster_id clusterId uint64,2 member_id memberId uint64,3 revision revision int64,4 raft_term raftTerm uint64",
   "mvccpb.KeyValue":

@@ -1,0 +1,78 @@
+/** Decides how a target is filled, or refuses one whose own data would be lost. */
+import { randomInt } from "node:crypto";
+import { wasRefused } from "../../client/grpc-client";
+import { hexId, type Revision } from "../../ids";
+import { hashOfKeys } from "./compare";
+import { EtcdTarget, markOf } from "./etcd-target";
+import { KeelsonTarget } from "./keelson-target";
+import { answerOf, type Store } from "./store";
+import type { Display, Target } from "./target";
+
+export async function chooseTarget(
+  source: Store,
+  store: Store,
+  overwrites: boolean,
+  display: Display,
+): Promise<Target> {
+  // Only root may list users. So a missing permission shows before anything is written.
+  for (const side of [source, store]) await side.call("userList", {});
+  const { clusterId } = (await source.call("status", {})).header!;
+  if (await store.isFrozen()) {
+    throw new Error(
+      "--to: an earlier move has frozen it; see that no client uses it, then thaw it: keelson ctl alarm disarm",
+    );
+  }
+  if (clusterId === (await store.call("status", {})).header!.clusterId && (await isSame(source, store))) {
+    throw new Error("--from and --to are the same cluster");
+  }
+  const found = await store.callIfKnown("moveIn", {});
+  const revision = found === undefined ? await store.revision() : Number(found.revision);
+  if (found !== undefined && found.source !== 0n) {
+    if (found.source !== clusterId || revision > (await source.revision())) {
+      throw new Error(
+        `--to: it is being filled from another cluster (${hexId(found.source)}); finish that move, or take a new target`,
+      );
+    }
+    display.say(`going on with the move that reached revision ${revision}`);
+    return new KeelsonTarget(store, clusterId, found, display);
+  }
+  const isCopy = revision > 1 && (await hadSameKeys(source, store, revision));
+  if (isCopy) display.say(`the target has the source's revision ${revision}; going on from there`);
+  if (found !== undefined && (isCopy || revision === 1))
+    return new KeelsonTarget(store, clusterId, found, display);
+  const mark = markOf(clusterId);
+  if (!isCopy && !overwrites && !(await store.leaseIds()).has(mark)) {
+    const keys = await store.count();
+    if (keys > 0 || found !== undefined) {
+      throw new Error(
+        `--to: it has data of its own (${keys} keys, revision ${revision}); take a new cluster, or let --overwrite replace ` +
+          "its keys, which gives them new revisions",
+      );
+    }
+  }
+  if (!isCopy) display.say("the target gives its own revisions, and gets no history");
+  return new EtcdTarget(store, source, mark, isCopy ? revision : undefined, display);
+}
+
+/** Clusters with the same flags have the same id. So this looks at the source for a lease given to the target. */
+async function isSame(source: Store, store: Store): Promise<boolean> {
+  const ID = BigInt(randomInt(2 ** 40, 2 ** 48));
+  try {
+    await store.call("leaseGrant", { ID, TTL: 60n });
+  } catch (error) {
+    if (!wasRefused(answerOf(error), "movingIn")) throw error;
+    return Boolean((await source.callIfKnown("moveIn", {}))?.source);
+  }
+  const isThere = (await source.leaseIds()).has(ID);
+  await store.call("leaseRevoke", { ID });
+  return isThere;
+}
+
+async function hadSameKeys(source: Store, store: Store, revision: Revision): Promise<boolean> {
+  try {
+    return (await hashOfKeys(source, revision, true)) === (await hashOfKeys(store, revision, true));
+  } catch (error) {
+    if (wasRefused(answerOf(error), "compacted", "futureRev", "corrupt")) return false;
+    throw error;
+  }
+}

@@ -1,0 +1,89 @@
+/** Compares source and target by hashes. */
+import type { Revision } from "../../ids";
+import { allKeys, callTimeoutMs, hashTimeoutMs, isPassing, type Store } from "./store";
+import type { Display, Target } from "./target";
+
+export interface Comparison {
+  /** "hashkv" covers revisions and history. "keys" is a SHA-256 over key, value and lease. */
+  readonly comparedBy: "hashkv" | "keys";
+  readonly hash: string;
+}
+
+/** Thrown when source and target differ. */
+export class HashesDiffer extends Error {
+  override readonly name = "HashesDiffer";
+}
+
+/** A SHA-256 over key, value and lease of all keys, and over their revisions if asked for. */
+export async function hashOfKeys(
+  store: Store,
+  revision: Revision,
+  withRevisions: boolean,
+  seen: (keys: number) => void = () => {},
+): Promise<string> {
+  const hash = new Bun.CryptoHasher("sha256");
+  let keys = 0;
+  for await (const { key, value, lease, createRevision, modRevision, version } of store.keys(revision)) {
+    if (withRevisions) hash.update(`${createRevision} ${modRevision} ${version} `);
+    hash.update(`${key.length} ${value.length} ${lease} `).update(key).update(value);
+    if (++keys % 1_000 === 0) seen(keys);
+  }
+  return hash.digest("hex");
+}
+
+/** Undefined when the source has gone on meanwhile. Rejects with {@link HashesDiffer}. */
+export async function compare(
+  source: Store,
+  store: Store,
+  target: Target,
+  display: Display,
+): Promise<Comparison | undefined> {
+  const { revision } = target;
+  const differ = (where: string, own: unknown, wanted: unknown) =>
+    new HashesDiffer(
+      `the hashes differ at revision ${revision}: ${String(wanted)} at the source, ${String(own)} at ${where}. Do not use the ` +
+        "target. Keep other writers away from it, and move again to a new one",
+    );
+  if (target.isExact) {
+    display.say(`comparing hashkv at revision ${revision}`);
+    const { hash, compactRevision, header } = await source.call("hashKV", {}, hashTimeoutMs);
+    if (Number(header!.revision) !== revision) return undefined;
+    if (compactRevision > 0n) await target.compact(Number(compactRevision));
+    // HashKV depends on the compacted revision, and a target may have compacted more by itself.
+    const hashes = (await hashesOfMembers(store, display)).filter(
+      (own) => own.compactRevision <= compactRevision,
+    );
+    const other = hashes.find((own) => own.hash !== hash);
+    if (other !== undefined) throw differ(other.endpoint, other.hash, hash);
+    if (hashes.length > 0) return { comparedBy: "hashkv", hash: String(hash) };
+  }
+  const [total, ownRevision] = [await store.count(), await store.revision()];
+  const [hash, own] = await display.during(
+    `comparing keys, values and leases at revision ${revision}`,
+    (progress) =>
+      Promise.all([
+        hashOfKeys(source, revision, false),
+        hashOfKeys(store, ownRevision, false, (done) => progress(done, total)),
+      ]),
+    "keys",
+  );
+  if (own !== hash) throw differ("the target", own, hash);
+  return { comparedBy: "keys", hash };
+}
+
+async function hashesOfMembers(store: Store, display: Display) {
+  const { signal } = store;
+  const hashes = store.options.endpoints.map(async (endpoint) => {
+    const member = store.client.at(endpoint);
+    try {
+      // HashKV is of what the member has applied, so it catches up first.
+      await member.call("range", { key: allKeys.key, countOnly: true }, { signal, timeoutMs: callTimeoutMs });
+      return [{ endpoint, ...(await member.call("hashKV", {}, { signal, timeoutMs: hashTimeoutMs })) }];
+    } catch (error) {
+      if (!isPassing(error)) throw store.failure(error);
+      display.say(`${endpoint} does not answer, and is not compared`);
+      return [];
+    }
+  });
+  return (await Promise.all(hashes)).flat();
+}

@@ -1,0 +1,228 @@
+/**
+ * A target that is written through etcd's API, and so gives its own revisions. They are the source's only if it
+ * began from a snapshot of the source, and gets each revision as one request.
+ */
+import { compareBytes, toBinaryString } from "../../bytes";
+import { wasRefused } from "../../client/grpc-client";
+import type { ClusterId, LeaseId, Revision } from "../../ids";
+import { leaseTtlSecondsMax } from "../../limits";
+import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
+import type { AuthContents } from "../../state/auth/auth-table";
+import { replaceUsers } from "./etcd-users";
+import type { Changes } from "./follower";
+import { LeaseKeeper } from "./lease-keeper";
+import { type LeaseTtls, ttlsOf } from "./source";
+import { answerOf, inParallel, type Store } from "./store";
+import type { Display, Target } from "./target";
+
+/** Within etcd's default limits. */
+const txnOpsMax = 128;
+const txnBytesMax = 1024 ** 2;
+const txnsAtOnce = 8;
+
+/** The lease that marks a half-filled target. Unlike a key, it takes no revision. */
+export function markOf(source: ClusterId): LeaseId {
+  return BigInt.asUintN(63, source ^ 0x6b65656c736f6en);
+}
+
+export class EtcdTarget implements Target {
+  revision: Revision;
+  isExact: boolean;
+  #hasCopied = false;
+  readonly #leases: LeaseKeeper;
+
+  /** `commonRevision` is the target's revision if the source had the same keys then. */
+  constructor(
+    readonly store: Store,
+    readonly source: Store,
+    readonly mark: LeaseId,
+    commonRevision: Revision | undefined,
+    readonly display: Display,
+  ) {
+    this.revision = commonRevision ?? 0;
+    this.isExact = commonRevision !== undefined;
+    this.#leases = new LeaseKeeper(store);
+  }
+
+  [Symbol.dispose](): void {
+    this.#leases[Symbol.dispose]();
+  }
+
+  async begin(): Promise<void> {
+    await this.grant(new Map([[this.mark, BigInt(leaseTtlSecondsMax)]]));
+    await this.grant(await ttlsOf(this.store, await this.store.leaseIds()));
+  }
+
+  /** Writes only what differs, so a second run goes on where the first ended. */
+  async copy(): Promise<void> {
+    const isFirst = !this.#hasCopied;
+    this.#hasCopied = true;
+    if (this.isExact && isFirst) return;
+    this.#loseRevisions("the source has compacted revisions that the target lacks");
+    const total = await this.source.count();
+    const revision = await this.source.revision();
+    await this.display.during(
+      "copying the keys",
+      async (progress) => {
+        const changes: KeyValue[] = [];
+        let [done, bytes] = [0, 0];
+        const write = async () => {
+          const unknown = new Set(
+            changes.map(({ lease }) => lease).filter((id) => id !== 0n && !this.#leases.has(id)),
+          );
+          await this.grant(await ttlsOf(this.source, unknown));
+          await this.#write(changes.splice(0));
+          bytes = 0;
+          progress(Math.min(done, total), total);
+        };
+        for await (const change of differences(
+          this.source.keys(revision),
+          this.store.keys(await this.store.revision()),
+          () => done++,
+        )) {
+          changes.push(change);
+          bytes += change.key.length + change.value.length;
+          if (changes.length >= 4 * txnsAtOnce * txnOpsMax || bytes >= txnsAtOnce * txnBytesMax)
+            await write();
+        }
+        await write();
+      },
+      "keys",
+    );
+    this.revision = revision;
+  }
+
+  async apply(revisions: readonly Changes[]): Promise<void> {
+    let at = 0;
+    while (this.isExact && at < revisions.length) {
+      const changes = revisions[at]!;
+      const { modRevision } = changes[0]!;
+      if ((await this.#writeAsOne(changes)) === modRevision) at++;
+      else this.#loseRevisions(`revision ${modRevision} could not be repeated as it was`);
+    }
+    const newest = new Map(
+      revisions
+        .slice(at)
+        .flat()
+        .map((change) => [toBinaryString(change.key), change]),
+    );
+    await this.#write(newest.values());
+    this.revision = Number(revisions.at(-1)![0]!.modRevision);
+  }
+
+  grant(leases: LeaseTtls): Promise<void> {
+    return this.#leases.grant(leases);
+  }
+
+  async keepLeases(ids: ReadonlySet<LeaseId>): Promise<void> {
+    await inParallel((await this.store.leaseIds()).difference(ids), 32, async (id) => {
+      if (id !== this.mark && (await this.#keysOf(id)).length === 0) await this.#leases.revoke(id);
+    });
+  }
+
+  replaceAuth(auth: AuthContents): Promise<void> {
+    return replaceUsers(this.store, auth);
+  }
+
+  async compact(revision: Revision): Promise<void> {
+    const own = this.isExact ? revision : await this.store.revision();
+    await this.store.call("compact", { revision: BigInt(own) }).catch((error: unknown) => {
+      if (!wasRefused(answerOf(error), "compacted")) throw error;
+    });
+  }
+
+  async finish(): Promise<void> {
+    await this.#leases.renewAll();
+    await this.#leases.revoke(this.mark);
+  }
+
+  #loseRevisions(reason: string): void {
+    if (this.isExact) this.display.say(`${reason}: from here on the target gives its own revisions`);
+    this.isExact = false;
+  }
+
+  async #keysOf(ID: LeaseId): Promise<Uint8Array[]> {
+    return (await this.store.call("leaseTimeToLive", { ID, keys: true })).keys;
+  }
+
+  /** Resolves with the target's new revision. Undefined when no single request makes these changes. */
+  async #writeAsOne(changes: Changes): Promise<bigint | undefined> {
+    if (changes.length > txnOpsMax && changes.every(({ version }) => version === 0n))
+      return this.#deleteAsOne(changes);
+    return this.#txn(changes).catch((error: unknown) => {
+      if (wasRefused(answerOf(error), "tooManyOps", "duplicateKey", "requestTooLarge")) return undefined;
+      throw error;
+    });
+  }
+
+  /** So many deletes in one revision are those of a range, or of the keys of a lease. */
+  async #deleteAsOne(changes: Changes): Promise<bigint | undefined> {
+    const { store } = this;
+    if (changes.some(({ key }, at) => at > 0 && compareBytes(changes[at - 1]!.key, key) >= 0))
+      return undefined;
+    const range = { key: changes[0]!.key, rangeEnd: Buffer.concat([changes.at(-1)!.key, Uint8Array.of(0)]) };
+    const { count, kvs } = await store.call("range", { ...range, limit: 1n });
+    if (count === BigInt(changes.length)) return (await store.call("deleteRange", range)).header!.revision;
+    const lease = kvs[0]?.lease ?? 0n;
+    const attached = new Set((await this.#keysOf(lease)).map(toBinaryString));
+    if (attached.size !== changes.length || !changes.every(({ key }) => attached.has(toBinaryString(key))))
+      return undefined;
+    await this.#leases.revoke(lease);
+    // Its id may be in use again in revisions that are already on their way.
+    await this.grant(await ttlsOf(this.source, [lease]));
+    return BigInt(await store.revision());
+  }
+
+  /** Writes changes of different keys, in any order. */
+  #write(changes: Iterable<KeyValue>): Promise<void> {
+    const txns: KeyValue[][] = [];
+    let bytes = Infinity;
+    for (const change of changes) {
+      const changeBytes = change.key.length + change.value.length;
+      if (bytes + changeBytes > txnBytesMax || txns.at(-1)!.length === txnOpsMax) {
+        txns.push([]);
+        bytes = 0;
+      }
+      txns.at(-1)!.push(change);
+      bytes += changeBytes;
+    }
+    return inParallel(txns, txnsAtOnce, (txn) => this.#txn(txn));
+  }
+
+  async #txn(changes: Changes): Promise<bigint> {
+    const success = changes.map(({ key, value, lease, version }) => ({
+      request:
+        version === 0n
+          ? ({ case: "requestDeleteRange", value: { key } } as const)
+          : ({ case: "requestPut", value: { key, value, lease } } as const),
+    }));
+    const { request } = success[0]!;
+    // The largest values fit only into a request of their own.
+    const isOnePut = success.length === 1 && request.case === "requestPut";
+    const { header } = await (isOnePut
+      ? this.store.call("put", request.value)
+      : this.store.call("txn", { success }));
+    return header!.revision;
+  }
+}
+
+/** The puts and deletes that turn `present` into `wanted`. Both are in key order. */
+async function* differences(
+  wanted: AsyncIterable<KeyValue>,
+  present: AsyncIterator<KeyValue, undefined>,
+  seen: () => void,
+): AsyncGenerator<KeyValue, void> {
+  const next = async () => (await present.next()).value;
+  const deleted = (kv: KeyValue): KeyValue => ({ ...kv, version: 0n, lease: 0n });
+  let own = await next();
+  for await (const kv of wanted) {
+    for (; own !== undefined && compareBytes(own.key, kv.key) < 0; own = await next()) yield deleted(own);
+    seen();
+    if (own === undefined || compareBytes(own.key, kv.key) > 0) yield kv;
+    else {
+      if (own.lease !== kv.lease || compareBytes(own.value, kv.value) !== 0) yield kv;
+      own = await next();
+    }
+  }
+  for (; own !== undefined; own = await next()) yield deleted(own);
+}

@@ -1,0 +1,56 @@
+/** Gives a running etcd the users and roles of the source, through its API. A second run changes nothing. */
+import type { Permission, Role, User } from "../../proto/gen/etcd/auth_pb";
+import type { AuthContents } from "../../state/auth/auth-table";
+import type { Store } from "./store";
+
+const nameOf = ({ name }: User | Role) => Buffer.from(name).toString();
+const textOf = ({ permType, key, rangeEnd }: Permission) => `${permType} ${key.toHex()} ${rangeEnd.toHex()}`;
+
+export async function replaceUsers(target: Store, { enabled, users, roles }: AuthContents): Promise<void> {
+  const status = await target.callIfKnown("authStatus", {});
+  if (status === undefined) {
+    // It would ignore the hash, and set an empty password.
+    throw new Error(
+      "--to: etcd 3.4 cannot be given the passwords of users; restore a snapshot with its etcdctl instead",
+    );
+  }
+  if (status.enabled && !enabled) await target.call("authDisable", {});
+  const otherRoles = new Set((await target.call("roleList", {})).roles);
+  const otherUsers = new Set((await target.call("userList", {})).users);
+  for (const role of roles) await writeRole(target, role, otherRoles.delete(nameOf(role)));
+  for (const user of users) await writeUser(target, user, otherUsers.delete(nameOf(user)));
+  for (const name of otherUsers) await target.call("userDelete", { name });
+  // Users can hold the role root whether it is listed or not. Deleting it would take it from them.
+  for (const role of otherRoles) if (role !== "root") await target.call("roleDelete", { role });
+  if (enabled && !status.enabled) await target.call("authEnable", {});
+}
+
+async function writeRole(target: Store, role: Role, exists: boolean): Promise<void> {
+  const name = nameOf(role);
+  if (!exists) await target.call("roleAdd", { name });
+  if (name === "root") return;
+  const missing = new Map(role.keyPermission.map((perm) => [textOf(perm), perm]));
+  for (const perm of (await target.call("roleGet", { role: name })).perm) {
+    if (!missing.delete(textOf(perm)))
+      await target.call("roleRevokePermission", { role: name, key: perm.key, rangeEnd: perm.rangeEnd });
+  }
+  for (const perm of missing.values()) await target.call("roleGrantPermission", { name, perm });
+}
+
+async function writeUser(target: Store, user: User, exists: boolean): Promise<void> {
+  const name = nameOf(user);
+  const noPassword = user.options?.noPassword === true;
+  // etcd takes a hash only with a change of the password. Until then the user has one that nobody knows.
+  if (!exists)
+    await target.call("userAdd", {
+      name,
+      password: noPassword ? "" : crypto.randomUUID(),
+      options: { noPassword },
+    });
+  const held = new Set((await target.call("userGet", { name })).roles);
+  for (const role of user.roles)
+    if (!held.delete(role)) await target.call("userGrantRole", { user: name, role });
+  for (const role of held) await target.call("userRevokeRole", { name, role });
+  if (exists || !noPassword)
+    await target.call("userChangePassword", { name, hashedPassword: user.password.toBase64() });
+}

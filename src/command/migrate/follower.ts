@@ -1,0 +1,111 @@
+/** Watches all keys of the source. Hands out every revision once, whole and in order, across broken connections. */
+import { setTimeout as sleep } from "node:timers/promises";
+import type { Revision } from "../../ids";
+import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
+import { allKeys, callTimeoutMs, isPassing, type Store } from "./store";
+
+/** The changes of one revision. A delete has version 0. */
+export type Changes = readonly KeyValue[];
+
+/** Thrown when the source no longer has revisions that the target lacks. */
+export class FellBehind extends Error {
+  override readonly name = "FellBehind";
+
+  constructor() {
+    super(
+      "--from: it compacts its history faster than the target catches up; let it keep more for the time of the move",
+    );
+  }
+}
+
+const queuedBytesMax = 8 * 1024 ** 2;
+const changeOverheadBytes = 200;
+const retryMs = 200;
+const refusalsMax = 5;
+
+export class Follower {
+  readonly #source: Store;
+  readonly #ended = new AbortController();
+  #queue: KeyValue[][] = [];
+  #queuedBytes = 0;
+  #received: Revision;
+  #failure: unknown;
+  #arrived = () => {};
+  #taken = () => {};
+
+  constructor(source: Store, after: Revision) {
+    this.#source = source;
+    this.#received = after;
+    this.#run().catch((error: unknown) => {
+      this.#failure = error instanceof FellBehind ? error : source.failure(error);
+      this.#arrived();
+    });
+  }
+
+  [Symbol.dispose](): void {
+    this.#ended.abort();
+    this.#taken();
+  }
+
+  /** All revisions that have arrived. Waits up to `waitMs` for the first. */
+  async take(waitMs: number): Promise<Changes[]> {
+    if (this.#queue.length === 0 && this.#failure === undefined) {
+      const { promise, resolve } = Promise.withResolvers<void>();
+      const timer = setTimeout((this.#arrived = resolve), waitMs);
+      await promise;
+      clearTimeout(timer);
+    }
+    if (this.#failure !== undefined) throw this.#failure;
+    this.#queuedBytes = 0;
+    this.#taken();
+    return this.#queue.splice(0);
+  }
+
+  async #run(): Promise<void> {
+    const signal = AbortSignal.any([this.#source.signal, this.#ended.signal]);
+    for (let refusals = 0; ; await sleep(retryMs, undefined, { signal })) {
+      // Waits for a source that is away, and renews an old token.
+      await this.#source.revision();
+      const before = this.#received;
+      try {
+        const reason = await this.#watch(signal);
+        refusals = this.#received > before ? 0 : refusals + 1;
+        if (refusals === refusalsMax) throw new Error(`it ends the watch: ${reason}`);
+      } catch (error) {
+        if (!isPassing(error)) throw error;
+      }
+    }
+  }
+
+  /** Resolves with the reason when the server ends the watch. */
+  async #watch(signal: AbortSignal): Promise<string> {
+    const requestUnion = {
+      case: "createRequest",
+      value: { ...allKeys, startRevision: BigInt(this.#received + 1) },
+    } as const;
+    const stream = await this.#source.client.stream(
+      "watch",
+      { requestUnion },
+      { signal, timeoutMs: callTimeoutMs, requiresLeader: true },
+    );
+    for await (const { events, canceled, compactRevision, cancelReason } of stream) {
+      if (compactRevision > 0n) throw new FellBehind();
+      if (canceled) return cancelReason;
+      for (const [revision, changes] of Map.groupBy(
+        events.map(({ kv }) => kv!),
+        ({ modRevision }) => Number(modRevision),
+      )) {
+        // Every revision changes a key. Older etcds leave out a delete at the compacted revision.
+        if (revision !== this.#received + 1) throw new FellBehind();
+        this.#received = revision;
+        this.#queue.push(changes);
+        for (const { key, value } of changes)
+          this.#queuedBytes += key.length + value.length + changeOverheadBytes;
+      }
+      this.#arrived();
+      if (this.#queuedBytes > queuedBytesMax && !signal.aborted)
+        await new Promise<void>((resolve) => (this.#taken = resolve));
+    }
+    return "without a reason";
+  }
+}

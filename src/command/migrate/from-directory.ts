@@ -1,0 +1,54 @@
+/** `keelson migrate --from-data-dir`: makes the data directory of a new member from that of a stopped etcd. */
+import { existsSync, readdirSync, realpathSync } from "node:fs";
+import { EtcdDirectory, newestOf } from "../../storage/etcd-files/directory";
+import { directoryToDatabase } from "../../storage/etcd-files/replay";
+import { writeTakenNote } from "../../storage/etcd-files/taken-note";
+import { BadSnapshot, type Progress } from "../../storage/snapshot-file";
+import { makeDataDirectory, type NewMember, type Restored } from "../snapshot/restore";
+
+export interface EtcdPlaces {
+  /** Those of several members of one cluster. */
+  readonly directories: readonly string[];
+  /** One for each directory, or none. */
+  readonly walDirectories: readonly string[];
+  readonly allowsMinority: boolean;
+}
+
+export async function migrateDirectory(
+  places: EtcdPlaces,
+  member: NewMember,
+  progress: Progress,
+): Promise<Restored & { readonly from: string; readonly logEntries: number }> {
+  using opened = new DisposableStack();
+  const directories = places.directories.map((path, at) =>
+    opened.use(new EtcdDirectory(path, places.walDirectories[at])),
+  );
+  const { newest, isCertain } = newestOf(directories);
+  if (!isCertain && !places.allowsMinority) {
+    throw new BadSnapshot(
+      `${newest.path} belongs to a cluster of ${newest.members.length} members, and the others may have acknowledged writes ` +
+        "that it lacks. Give --from-data-dir once for each member of a majority, or copy the running cluster with --from. If " +
+        "the others are lost, --allow-minority takes what is here",
+    );
+  }
+  const { dataDirectory } = member;
+  const isInPlace =
+    existsSync(dataDirectory) &&
+    directories.some(({ path }) => realpathSync(path) === realpathSync(dataDirectory));
+  const isForeign = (name: string) => !/^state-\d+$/.test(name) && name !== "log";
+  const { clusterId, last } = newest.log;
+  const made = await makeDataDirectory(
+    member,
+    (path) => {
+      const { alarms, revision } = directoryToDatabase(newest, path, progress);
+      if (isInPlace) writeTakenNote(dataDirectory, dataDirectory);
+      // Logs with the same last entry are the same. Members made of different logs do not form a cluster.
+      return {
+        alarms,
+        sha256: Bun.SHA256.hash(`${clusterId} ${last.term} ${last.index} ${revision}`, "hex"),
+      };
+    },
+    isInPlace ? readdirSync(dataDirectory).filter(isForeign) : [],
+  );
+  return { from: newest.path, logEntries: newest.unapplied.length, ...made };
+}

@@ -1,0 +1,183 @@
+/** A Keelson cluster as the target. It takes the source's history as it is (`state/move-in.ts`). */
+import { create, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
+import { toBinaryString } from "../../bytes";
+import type { ClusterId, LeaseId, Revision } from "../../ids";
+import { MoveBatchSchema, type MoveInResponse } from "../../proto/gen/keelson/move_pb";
+import type { AuthContents } from "../../state/auth/auth-table";
+import { encodeInt64, encodeRecord, encodeTombstone, parseRecord } from "../../state/mvcc/record";
+import type { EtcdDatabase } from "../../storage/etcd-files/database";
+import type { Changes } from "./follower";
+import type { LeaseTtls } from "./source";
+import type { Store } from "./store";
+import type { Display, Target } from "./target";
+
+type Batch = Omit<MessageInitShape<typeof MoveBatchSchema>, "$typeName">;
+
+interface Row {
+  readonly main: Revision;
+  readonly sub: number;
+  readonly record: Uint8Array;
+}
+
+/** A batch ends with the revision that reaches this size. It is sent in parts when it is much larger. */
+const batchBytes = 512 * 1024;
+const partBytes = 768 * 1024;
+const rowOverheadBytes = 64;
+const batchLeases = 2_000;
+/** Above the sub revisions that a real transaction has. */
+const firstAddedSub = 2 ** 31;
+
+export class KeelsonTarget implements Target {
+  readonly isExact = true;
+  revision: Revision;
+  #step: bigint;
+
+  constructor(
+    readonly store: Store,
+    readonly source: ClusterId,
+    found: MoveInResponse,
+    readonly display: Display,
+  ) {
+    this.revision = Number(found.revision);
+    this.#step = found.step;
+  }
+
+  [Symbol.dispose](): void {}
+
+  begin(): Promise<void> {
+    return this.#send({});
+  }
+
+  async copy(snapshot: () => Promise<EtcdDatabase>): Promise<void> {
+    const database = await snapshot();
+    const { bolt, compactedRevision } = database;
+    await this.grant(new Map(database.leases().map(({ id, ttlSeconds }) => [id, ttlSeconds])));
+    const deletes =
+      this.revision > 1 && compactedRevision > this.revision ? await this.#missedDeletes(database) : [];
+    const before = bolt.readBytes;
+    await this.display.during("copying the history", async (progress) => {
+      const rows = rowsAfter(database, this.revision, deletes);
+      await this.#sendRows(rows, compactedRevision, () => progress(bolt.readBytes - before, bolt.bytes));
+      progress(bolt.bytes, bolt.bytes);
+    });
+    // The rows of the newest revisions may be compacted away.
+    await this.#send({
+      revision: BigInt(Math.max(this.revision, compactedRevision)),
+      compactedRevision: BigInt(compactedRevision),
+    });
+  }
+
+  /**
+   * The source has compacted revisions that the target never got, and with them all traces of deleted keys.
+   * These keys are deleted in the next revision, which nobody can read once the compaction has arrived.
+   */
+  async #missedDeletes(database: EtcdDatabase): Promise<Row[]> {
+    const main = this.revision + 1;
+    const kept = new Set<string>();
+    for (const row of database.rows()) {
+      if (row.main > main) break;
+      if (row.record.length === 0) continue;
+      const { keyStart, keyEnd } = parseRecord(row.record);
+      kept.add(row.record.toString("latin1", keyStart, keyEnd));
+    }
+    const rows: Row[] = [];
+    for await (const { key } of this.store.keys(this.revision, true)) {
+      if (!kept.has(toBinaryString(key)))
+        rows.push({ main, sub: firstAddedSub + rows.length, record: encodeTombstone(key, main) });
+    }
+    return rows;
+  }
+
+  apply(revisions: readonly Changes[]): Promise<void> {
+    const rows = revisions.flatMap((changes) =>
+      changes.map(({ key, value, createRevision, modRevision, version, lease }, sub) => {
+        const main = Number(modRevision);
+        if (version === 0n) return { main, sub, record: encodeTombstone(key, main) };
+        const leaseId = lease === 0n ? undefined : encodeInt64(lease);
+        return {
+          main,
+          sub,
+          record: encodeRecord(key, Number(createRevision), main, Number(version), value, leaseId),
+        };
+      }),
+    );
+    return this.#sendRows(rows, 0, () => {});
+  }
+
+  async grant(ttls: LeaseTtls): Promise<void> {
+    const leases = Array.from(ttls, ([id, ttlSeconds]) => ({ id, ttlSeconds }));
+    while (leases.length > 0) await this.#send({ leases: leases.splice(0, batchLeases) });
+  }
+
+  async keepLeases(ids: ReadonlySet<LeaseId>): Promise<void> {
+    const ended = (await this.store.leaseIds()).difference(ids);
+    await this.grant(new Map(Array.from(ended, (id) => [id, 0n])));
+  }
+
+  replaceAuth(auth: AuthContents): Promise<void> {
+    return this.#send({ auth });
+  }
+
+  compact(revision: Revision): Promise<void> {
+    return this.#send({ compactedRevision: BigInt(revision) });
+  }
+
+  finish(): Promise<void> {
+    return this.#send({ isLast: true });
+  }
+
+  async #sendRows(rows: Iterable<Row>, compactedRevision: Revision, sent: () => void): Promise<void> {
+    for (const batch of batchesOf(rows)) {
+      const revision = batch.at(-1)!.main;
+      const withKeys = batch.filter(({ record }) => record.length > 0);
+      await this.#send({
+        revision: BigInt(revision),
+        compactedRevision: BigInt(Math.min(revision, compactedRevision)),
+        records: withKeys.map(({ record }) => record),
+        subs: withKeys.map(({ sub }) => sub),
+        bumps: batch.filter(({ record }) => record.length === 0).map(({ main }) => BigInt(main)),
+      });
+      sent();
+    }
+  }
+
+  async #send(fields: Batch): Promise<void> {
+    const fromRevision = BigInt(this.revision);
+    const batch = create(MoveBatchSchema, { fromRevision, revision: fromRevision, ...fields });
+    const bytes = toBinary(MoveBatchSchema, batch);
+    for (let part = 0, at = 0; at < bytes.length; part++, this.#step++) {
+      const data = bytes.subarray(at, (at += partBytes));
+      await this.store.call("moveIn", {
+        source: this.source,
+        step: this.#step,
+        data,
+        part,
+        hasMore: at < bytes.length,
+      });
+    }
+    this.revision = Number(batch.revision);
+  }
+}
+
+/** The rows behind a revision, with some added to the first of them. */
+function* rowsAfter(database: EtcdDatabase, revision: Revision, added: Row[]): Generator<Row, void> {
+  for (const row of database.rows()) {
+    if (row.main > revision + 1 && added.length > 0) yield* added.splice(0);
+    if (row.main > revision) yield row;
+  }
+  yield* added;
+}
+
+function* batchesOf(rows: Iterable<Row>): Generator<Row[], void> {
+  const batch: Row[] = [];
+  let bytes = 0;
+  for (const row of rows) {
+    if (bytes >= batchBytes && row.main !== batch.at(-1)!.main) {
+      yield batch.splice(0);
+      bytes = 0;
+    }
+    batch.push(row);
+    bytes += row.record.length + rowOverheadBytes;
+  }
+  if (batch.length > 0) yield batch;
+}

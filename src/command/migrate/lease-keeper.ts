@@ -1,0 +1,82 @@
+/** Grants leases at an etcd, and keeps them alive while their holders still talk to the source. */
+import { wasRefused } from "../../client/grpc-client";
+import type { LeaseId } from "../../ids";
+import type { LeaseTtls } from "./source";
+import { answerOf, inParallel, type Store } from "./store";
+
+const tickMs = 250;
+const renewTimeoutMs = 5_000;
+const renewalsPerStream = 1_000;
+
+export class LeaseKeeper {
+  readonly #leases = new Map<LeaseId, { readonly everyMs: number; dueAtMs: number }>();
+  readonly #timer = setInterval(() => void this.#tick(), tickMs);
+  #isRenewing = false;
+
+  constructor(readonly store: Store) {}
+
+  [Symbol.dispose](): void {
+    clearInterval(this.#timer);
+  }
+
+  has(id: LeaseId): boolean {
+    return this.#leases.has(id);
+  }
+
+  grant(ttls: LeaseTtls): Promise<void> {
+    return inParallel(ttls, 32, async ([ID, TTL]) => {
+      if (this.has(ID)) return;
+      await this.store.call("leaseGrant", { ID, TTL }).catch((error: unknown) => {
+        if (!wasRefused(answerOf(error), "leaseExist")) throw error;
+      });
+      this.#leases.set(ID, { everyMs: (Number(TTL) * 1_000) / 4, dueAtMs: 0 });
+    });
+  }
+
+  async revoke(ID: LeaseId): Promise<void> {
+    this.#leases.delete(ID);
+    await this.store.call("leaseRevoke", { ID }).catch((error: unknown) => {
+      if (!wasRefused(answerOf(error), "leaseNotFound")) throw error;
+    });
+  }
+
+  /** Gives every lease its whole TTL. Rejects if one has ended. */
+  async renewAll(): Promise<void> {
+    const ended = await this.#renew([...this.#leases.keys()]).catch((error: unknown) =>
+      Promise.reject(this.store.failure(error)),
+    );
+    if (ended > 0) throw new Error(`--to: ${ended} leases have ended there during the move`);
+  }
+
+  async #tick(): Promise<void> {
+    if (this.#isRenewing) return;
+    this.#isRenewing = true;
+    const nowMs = performance.now();
+    const due = this.#leases
+      .entries()
+      .filter(([, { dueAtMs }]) => dueAtMs <= nowMs)
+      .map(([id]) => id);
+    // The next tick tries again. A lease that ends nevertheless is found before the move is done.
+    await this.#renew(due.toArray()).catch(() => 0);
+    this.#isRenewing = false;
+  }
+
+  /** Resolves with the number of leases that have ended. */
+  async #renew(ids: LeaseId[]): Promise<number> {
+    let ended = 0;
+    while (ids.length > 0) {
+      const [first, ...others] = ids.splice(0, renewalsPerStream);
+      const signal = AbortSignal.any([this.store.signal, AbortSignal.timeout(renewTimeoutMs)]);
+      const stream = await this.store.client.stream("leaseKeepAlive", { ID: first! }, { signal });
+      for (const ID of others) stream.send({ ID });
+      let answers = 0;
+      for await (const { ID, TTL } of stream) {
+        const lease = this.#leases.get(ID);
+        if (lease !== undefined) lease.dueAtMs = performance.now() + lease.everyMs;
+        if (TTL <= 0n) ended++;
+        if (++answers > others.length) break;
+      }
+    }
+    return ended;
+  }
+}

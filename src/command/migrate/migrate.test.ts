@@ -1,0 +1,15 @@
+import { expect, spyOn, test } from "bun:test";
+import { runMigrate } from "./migrate";
+
+test.each([
+  ["", "give --from, --to or --from-data-dir"],
+  ["--from-data-dir a", "needs --data-dir"],
+  ["--from-data-dir a --data-dir b --cut-over", "--cut-over does not go with --from-data-dir"],
+  ["--data-dir b", "--data-dir needs --from-data-dir"],
+  ["--from-data-dir a --from-data-dir b --from-wal-dir c --data-dir d", "one for each"],
+  ["--from ftp://a --to ftp://b", "--from: "],
+])("the flags %p are refused in one line", async (words, said) => {
+  using write = spyOn(process.stderr, "write").mockReturnValue(true);
+  expect(await runMigrate(words.split(" ").filter(Boolean))).toBe(2);
+  expect(write.mock.calls.map(([line]) => line)).toEqual([expect.stringContaining(said)]);
+});

@@ -1,0 +1,236 @@
+/** A move between two running clusters: copy, follow, cut over, compare. */
+import { wasRefused } from "../../client/grpc-client";
+import { isSecure } from "../../client/place";
+import { messageOf } from "../../errors";
+import type { LeaseId, Revision } from "../../ids";
+import type { AuthContents } from "../../state/auth/auth-table";
+import type { EtcdDatabase } from "../../storage/etcd-files/database";
+import { compare, type Comparison, HashesDiffer } from "./compare";
+import { FellBehind, Follower } from "./follower";
+import { compactionAfter, hasSameAuth, takeSnapshot, ttlsOf } from "./source";
+import { answerOf, callTimeoutMs, type Store } from "./store";
+import type { Display, Target } from "./target";
+
+export interface MoveOptions {
+  readonly workDirectory: string;
+  readonly freezesSource: boolean;
+  readonly display: Display;
+  /** Called once, when the target has caught up. */
+  following(): void;
+  isToldToCutOver(): boolean;
+}
+
+export interface Moved extends Comparison {
+  /** The last revision of the source. */
+  readonly revision: Revision;
+  readonly keys: number;
+  readonly leases: number;
+  readonly users: number;
+  readonly roles: number;
+  readonly sourceFrozen: boolean;
+}
+
+const pollMs = 200;
+/** A source that is not frozen must have had no write for so long. */
+const quietMs = 2_000;
+/** How often leases and compactions are followed, and the state of the move is told. */
+const upkeepIntervalMs = 10_000;
+/** Number of copies in a row after which the source's compaction may be ahead again. */
+const copiesMax = 3;
+
+export class Move {
+  #auth: AuthContents | undefined;
+  /** The leases whose TTL the target has. */
+  #leases = new Set<LeaseId>();
+  #compactedRevision: Revision = 0;
+  #hasCaughtUp = false;
+  #isFrozen = false;
+  #copies = 0;
+  #upkeep = { atMs: 0, revision: 0 };
+
+  constructor(
+    readonly source: Store,
+    readonly store: Store,
+    readonly target: Target,
+    readonly options: MoveOptions,
+  ) {}
+
+  async run(): Promise<Moved> {
+    const { source, store, target } = this;
+    const wasFrozen = (this.#isFrozen = await source.isFrozen());
+    let isFinishing = false;
+    try {
+      const comparison = await this.#copyAndFollow();
+      const keys = await store.count();
+      isFinishing = true;
+      await target.finish();
+      const { users = [], roles = [] } = this.#auth ?? {};
+      const counts = { keys, leases: this.#leases.size, users: users.length, roles: roles.length };
+      return { revision: target.revision, ...counts, ...comparison, sourceFrozen: this.#isFrozen };
+    } catch (error) {
+      const advice =
+        error instanceof HashesDiffer ? "" : ". The move is not done; the same command goes on with it";
+      // Once the target may take writes, the source must not.
+      if (this.#isFrozen && !wasFrozen && !isFinishing) {
+        source.signal = AbortSignal.timeout(callTimeoutMs);
+        this.#isFrozen = await source.freeze(false).then(
+          () => false,
+          () => true,
+        );
+      }
+      const frozen = this.#isFrozen ? ". The source is frozen; keelson ctl alarm disarm thaws it" : "";
+      throw new Error(messageOf(error) + advice + frozen, { cause: error });
+    }
+  }
+
+  async #copyAndFollow(): Promise<Comparison> {
+    for (;;) {
+      try {
+        await this.#copy();
+        for (;;) {
+          const comparison = await this.#follow();
+          if (comparison !== undefined) return comparison;
+        }
+      } catch (error) {
+        if (!(error instanceof FellBehind) && !wasRefused(answerOf(error), "compacted")) throw error;
+        if (++this.#copies === copiesMax) throw new FellBehind();
+        this.options.display.say("the source has compacted revisions that were not copied yet; catching up");
+      }
+    }
+  }
+
+  async #copy(): Promise<void> {
+    using opened = new DisposableStack();
+    let taken: EtcdDatabase | undefined;
+    const snapshot = async () => (taken ??= opened.use(await this.#snapshot()));
+    // Users come first, so that the keys are never open to everybody.
+    await this.#copyAuth(async () => (await snapshot()).auth());
+    await this.target.begin();
+    await this.target.copy(snapshot);
+    this.#upkeep = { atMs: performance.now(), revision: this.target.revision };
+  }
+
+  #snapshot(): Promise<EtcdDatabase> {
+    const { display, workDirectory } = this.options;
+    return display.during("taking a snapshot of the source", (progress) =>
+      takeSnapshot(this.source, workDirectory, progress),
+    );
+  }
+
+  /** A source without users and roles leaves those of the target alone. */
+  async #copyAuth(read: () => Promise<AuthContents>): Promise<void> {
+    const { source, store } = this;
+    if (await hasSameAuth(source, this.#auth)) return;
+    const auth = await read();
+    if (!auth.enabled && this.#auth === undefined && (await store.callIfKnown("authStatus", {}))?.enabled) {
+      throw new Error(
+        "--to: its authentication is on, and the source's users would switch it off; make both alike first",
+      );
+    }
+    const { login, tls, endpoints } = store.client.options;
+    if (auth.enabled && login === undefined && !(tls?.certFile !== undefined && endpoints.every(isSecure))) {
+      throw new Error(
+        "--to: it gets the source's users, and then asks for a login; give a user with the role root as --to-user",
+      );
+    }
+    await this.target.replaceAuth(auth);
+    this.#auth = auth;
+  }
+
+  /** Follows until the cut-over. Undefined when the watch has gone silent and must be opened again. */
+  async #follow(): Promise<Comparison | undefined> {
+    const { source, target, options } = this;
+    using follower = new Follower(source, target.revision);
+    let changedAtMs = performance.now();
+    for (let hasWarned = false; ;) {
+      const askedAtMs = performance.now();
+      const before = target.revision;
+      const goal = await source.revision();
+      if (goal < before) throw new Error(`--from: its revision has gone back from ${before} to ${goal}`);
+      // A round lasts for a while even if nothing is missing, so that the source is not asked for each write.
+      for (
+        let heardAtMs = askedAtMs;
+        target.revision < goal || (!this.#isFrozen && performance.now() < askedAtMs + pollMs);
+      ) {
+        if (await this.#applyNext(follower)) heardAtMs = changedAtMs = performance.now();
+        else if (performance.now() > heardAtMs + callTimeoutMs) return undefined;
+      }
+      // A cut-over stops the writers, so it waits until the target is less than a moment behind.
+      if (performance.now() > askedAtMs + quietMs) continue;
+      this.#copies = 0;
+      if (!this.#hasCaughtUp) options.following();
+      this.#hasCaughtUp = true;
+      if (!options.isToldToCutOver()) await this.#applyNext(follower);
+      else if (options.freezesSource && !this.#isFrozen) {
+        options.display.say("freezing the source: it refuses writes from now on");
+        this.#isFrozen = true;
+        await source.freeze(true);
+      } else if (this.#isFrozen || askedAtMs >= changedAtMs + quietMs) {
+        const comparison = await this.#cutOver();
+        if (comparison !== undefined) return comparison;
+      } else if (target.revision > before && !hasWarned) {
+        options.display.say(
+          "waiting for the writes at the source to end; stop its writers, or use --freeze-source",
+        );
+        hasWarned = true;
+      }
+      if (target.revision > before) changedAtMs = performance.now();
+    }
+  }
+
+  /** False when nothing has arrived for a moment. */
+  async #applyNext(follower: Follower): Promise<boolean> {
+    const revisions = await follower.take(pollMs);
+    if (revisions.length > 0) {
+      const named = new Set(revisions.flatMap((changes) => changes.map(({ lease }) => lease)));
+      named.delete(0n);
+      await this.#grant(named);
+      await this.target.apply(revisions);
+    }
+    if (performance.now() >= this.#upkeep.atMs + upkeepIntervalMs && !this.#isFrozen) await this.#keepUp();
+    return revisions.length > 0;
+  }
+
+  async #grant(ids: ReadonlySet<LeaseId>): Promise<void> {
+    await this.target.grant(await ttlsOf(this.source, ids.difference(this.#leases)));
+    for (const id of ids) this.#leases.add(id);
+  }
+
+  async #copyLeases(): Promise<void> {
+    const ids = await this.source.leaseIds();
+    await this.#grant(ids);
+    await this.target.keepLeases(ids);
+    this.#leases = ids;
+  }
+
+  async #keepUp(): Promise<void> {
+    const { source, target } = this;
+    const { revision } = target;
+    await this.#copyLeases();
+    const compacted = await compactionAfter(source, this.#compactedRevision);
+    if (compacted !== undefined && compacted <= revision)
+      await target.compact((this.#compactedRevision = compacted));
+    const perSecond = Math.ceil(
+      (1_000 * (revision - this.#upkeep.revision)) / (performance.now() - this.#upkeep.atMs),
+    );
+    if (perSecond > 0)
+      this.options.display.say(
+        `at revision ${revision}, ${(await source.revision()) - revision} behind, ${perSecond} revisions/s`,
+      );
+    this.#upkeep = { atMs: performance.now(), revision };
+  }
+
+  /** Undefined when the source was written to meanwhile. */
+  async #cutOver(): Promise<Comparison | undefined> {
+    const { source, target } = this;
+    await this.#copyAuth(async () => {
+      using snapshot = await this.#snapshot();
+      return snapshot.auth();
+    });
+    const comparison = await compare(source, this.store, target, this.options.display);
+    // All TTLs are asked for again: an id may have been revoked and granted anew.
+    this.#leases.clear();
+    await this.#copyLeases();
+    return (await source.revision()) === target.revision ? comparison : undefined;
+  }
+}

@@ -1,0 +1,126 @@
+/** What a move reads from its source besides keys: snapshots, users and the TTLs of leases. */
+import { closeSync, openSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { messageOf } from "../../errors";
+import type { LeaseId, Revision } from "../../ids";
+import type { AuthContents } from "../../state/auth/auth-table";
+import { EtcdDatabase } from "../../storage/etcd-files/database";
+import { checkDigest, type Progress } from "../../storage/snapshot-file";
+import { workFolderIn } from "../snapshot/verify";
+import {
+  allKeys,
+  callTimeoutMs,
+  hashTimeoutMs,
+  inParallel,
+  isPassing,
+  patienceMs,
+  type Store,
+} from "./store";
+
+/** TTLs in seconds. */
+export type LeaseTtls = ReadonlyMap<LeaseId, bigint>;
+
+/** The TTL of a lease that has ended at the source. It only has to last until the deletes of its keys arrive. */
+const endedTtlSeconds = 60n;
+const downloadsMax = 3;
+
+/** Downloads and checks a snapshot. Its file loses its name at once, so nothing stays however the process ends. */
+export async function takeSnapshot(
+  source: Store,
+  workDirectory: string,
+  progress: Progress,
+): Promise<EtcdDatabase> {
+  using opened = new DisposableStack();
+  const file = opened.adopt(openNameless(workDirectory), closeSync);
+  const path = `/proc/self/fd/${file}`;
+  for (let attempt = 1; ; attempt++) {
+    try {
+      // A member makes the snapshot of what it has applied.
+      await source.revision();
+      await download(source, path, progress);
+      break;
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).syscall === "write") {
+        throw new Error(`--work-dir: ${workDirectory} has no room for the snapshot (${messageOf(error)})`, {
+          cause: error,
+        });
+      }
+      if (attempt === downloadsMax || !isPassing(error)) throw source.failure(error);
+    }
+  }
+  if (checkDigest(path, () => {}).layout === "etcd") return new EtcdDatabase(path);
+  throw new Error("--from: its snapshots are those of an earlier Keelson; upgrade it first");
+}
+
+function openNameless(workDirectory: string): number {
+  using folder = workFolderIn(workDirectory);
+  return openSync(join(folder.path, "snapshot"), "wx", 0o600);
+}
+
+async function download(source: Store, path: string, progress: Progress): Promise<void> {
+  const stalled = new AbortController();
+  const signal = AbortSignal.any([source.signal, stalled.signal]);
+  const stream = await source.client.stream("snapshot", {}, { signal, timeoutMs: hashTimeoutMs });
+  const file = openSync(path, "w");
+  const timer = setTimeout(() => stalled.abort(new Error("the snapshot has stopped coming")), patienceMs);
+  try {
+    let bytes = 0;
+    for await (const { blob, remainingBytes } of stream) {
+      timer.refresh();
+      writeFileSync(file, blob);
+      bytes += blob.length;
+      progress(bytes, bytes + Number(remainingBytes));
+    }
+  } finally {
+    clearTimeout(timer);
+    closeSync(file);
+  }
+}
+
+/** Whether the users and roles are certain to be those that were read before. Only a snapshot has the passwords. */
+export async function hasSameAuth(source: Store, known: AuthContents | undefined): Promise<boolean> {
+  if (known === undefined) {
+    const [{ users }, { roles }] = [await source.call("userList", {}), await source.call("roleList", {})];
+    return users.length + roles.length === 0;
+  }
+  // etcd 3.4 cannot tell.
+  const status = await source.callIfKnown("authStatus", {});
+  return status?.authRevision === known.revision && status.enabled === known.enabled;
+}
+
+export async function ttlsOf(source: Store, ids: Iterable<LeaseId>): Promise<LeaseTtls> {
+  const ttls = new Map<LeaseId, bigint>();
+  await inParallel(ids, 64, async (ID) => {
+    ttls.set(ID, (await source.call("leaseTimeToLive", { ID })).grantedTTL || endedTtlSeconds);
+  });
+  return ttls;
+}
+
+/** The compacted revision if it is above `known`. Only a watch from before it tells that without reading the store. */
+export async function compactionAfter(source: Store, known: Revision): Promise<Revision | undefined> {
+  const revision = BigInt(Math.max(1, known));
+  const signal = AbortSignal.any([source.signal, AbortSignal.timeout(callTimeoutMs)]);
+  const isReadable = await source.client
+    .call("range", { key: allKeys.key, countOnly: true, revision }, { signal })
+    .then(
+      () => true,
+      () => false,
+    );
+  if (isReadable) return undefined;
+  try {
+    const requestUnion = {
+      case: "createRequest",
+      value: { key: allKeys.key, startRevision: revision },
+    } as const;
+    for await (const { canceled, compactRevision } of await source.client.stream(
+      "watch",
+      { requestUnion },
+      { signal },
+    )) {
+      if (canceled) return Number(compactRevision) || undefined;
+    }
+  } catch {
+    // This only saves space at the target. The comparison at the end finds the compacted revision by itself.
+  }
+  return undefined;
+}

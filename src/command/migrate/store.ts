@@ -1,0 +1,190 @@
+/** A running cluster of etcd or Keelson, as the source or the target of a move. */
+import { setTimeout as sleep } from "node:timers/promises";
+import {
+  type ClientOptions,
+  GrpcClient,
+  type Login,
+  type MethodName,
+  type RequestOf,
+  type ResponseOf,
+  wasRefused,
+} from "../../client/grpc-client";
+import { GrpcCode, messageOf, StoreError } from "../../errors";
+import type { LeaseId, Revision } from "../../ids";
+import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
+import { AlarmRequest_AlarmAction as AlarmAction, AlarmType } from "../../proto/gen/etcd/rpc_pb";
+
+export const allKeys = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
+
+/** How long a cluster that has answered before may be away, for an election or a restart. */
+export const patienceMs = 30_000;
+export const callTimeoutMs = 20_000;
+/** A hash reads the whole store. */
+export const hashTimeoutMs = 600_000;
+const retryMs = 200;
+const pageBytes = 4 * 1024 ** 2;
+const pageKeysMax = 10_000;
+/** The member id under which a store is frozen: "keelson" in ASCII. No member has it, so the alarm is known as ours. */
+const freezeAlarm = { memberID: 0x6b65656c736f6en, alarm: AlarmType.CORRUPT };
+
+/** A failed call. Its message says which side failed; its cause is the server's answer. */
+export class CallFailed extends Error {
+  override readonly name = "CallFailed";
+}
+
+export function answerOf(error: unknown): StoreError | undefined {
+  const cause = error instanceof CallFailed ? error.cause : error;
+  return cause instanceof StoreError ? cause : undefined;
+}
+
+/** Whether the same call may succeed in a moment. */
+export function isPassing(error: unknown): boolean {
+  const answer = answerOf(error);
+  return (
+    answer?.code === GrpcCode.unavailable ||
+    answer?.code === GrpcCode.deadlineExceeded ||
+    wasRefused(answer, "requestTooManyRequests")
+  );
+}
+
+export class Store {
+  readonly client: GrpcClient;
+  #hasAnswered = false;
+  /** The first is used. A target takes the second once it has the source's users. */
+  readonly #logins: Login[];
+
+  constructor(
+    readonly flag: "--from" | "--to",
+    readonly options: ClientOptions,
+    /** Ends all calls. */
+    public signal: AbortSignal,
+    otherLogin?: Login,
+  ) {
+    const logins = (this.#logins = [options.login, otherLogin].filter((login) => login !== undefined));
+    this.client = new GrpcClient({
+      ...options,
+      get login() {
+        return logins[0];
+      },
+    });
+  }
+
+  [Symbol.dispose](): void {
+    this.client.close();
+  }
+
+  /** Repeats the call while the cluster is away. So it must do no harm when it takes effect twice. */
+  async call<Name extends MethodName>(
+    name: Name,
+    request: RequestOf<Name>,
+    timeoutMs = callTimeoutMs,
+  ): Promise<ResponseOf<Name>> {
+    const { signal } = this;
+    for (const untilMs = performance.now() + patienceMs; ; await sleep(retryMs)) {
+      try {
+        const response = await this.client.call(name, request, { timeoutMs, signal });
+        this.#hasAnswered = true;
+        return response;
+      } catch (error) {
+        if (wasRefused(error, "authFailed") && this.#logins.length > 1) this.#logins.shift();
+        else if (!this.#hasAnswered || !isPassing(error) || performance.now() > untilMs)
+          throw this.failure(error);
+      }
+    }
+  }
+
+  /** Like {@link call}, but undefined for a method that this server does not have. */
+  async callIfKnown<Name extends MethodName>(
+    name: Name,
+    request: RequestOf<Name>,
+  ): Promise<ResponseOf<Name> | undefined> {
+    try {
+      return await this.call(name, request);
+    } catch (error) {
+      if (answerOf(error)?.code === GrpcCode.unimplemented) return undefined;
+      throw error;
+    }
+  }
+
+  failure(error: unknown): unknown {
+    if (this.signal.aborted) return this.signal.reason;
+    if (error instanceof CallFailed) return error;
+    return new CallFailed(`${this.flag}: ${messageOf(error)}${this.#adviceOn(error)}`, { cause: error });
+  }
+
+  #adviceOn(error: unknown): string {
+    if (wasRefused(error, "authFailed", "userEmpty", "permissionDenied")) {
+      return `; give a user with the role root as ${this.flag === "--to" ? "--to-user" : "--user"}`;
+    }
+    if (wasRefused(error, "noSpace"))
+      return "; give it more disk or a higher --quota-backend-bytes, and disarm its alarm";
+    return wasRefused(error, "requestTooLarge") ? "; start it with a higher --max-request-bytes" : "";
+  }
+
+  /** A revision that has every write acknowledged so far. */
+  async revision(): Promise<Revision> {
+    try {
+      return Number((await this.call("range", { key: allKeys.key, countOnly: true })).header!.revision);
+    } catch (error) {
+      // A frozen etcd may refuse reads. Alarms are listed through its log, so the member has caught up then.
+      if (!wasRefused(answerOf(error), "corrupt") || !(await this.isFrozen())) throw error;
+      return Number((await this.call("status", {})).header!.revision);
+    }
+  }
+
+  async count(): Promise<number> {
+    return Number((await this.call("range", { ...allKeys, countOnly: true })).count);
+  }
+
+  /** All keys at a revision, in order. */
+  async *keys(revision: Revision, keysOnly = false): AsyncGenerator<KeyValue, undefined> {
+    let key: Uint8Array = allKeys.key;
+    for (let limit = 16; ;) {
+      const { kvs, more } = await this.call("range", {
+        ...allKeys,
+        key,
+        keysOnly,
+        revision: BigInt(revision),
+        limit: BigInt(limit),
+      });
+      yield* kvs;
+      if (!more) return undefined;
+      key = Buffer.concat([kvs.at(-1)!.key, allKeys.key]);
+      const bytes = kvs.reduce((sum, kv) => sum + kv.key.length + kv.value.length, 0);
+      limit = Math.min(pageKeysMax, 4 * limit, Math.ceil((limit * pageBytes) / bytes));
+    }
+  }
+
+  async leaseIds(): Promise<Set<LeaseId>> {
+    // etcd lists what this member has applied.
+    await this.revision();
+    return new Set((await this.call("leaseLeases", {})).leases.map(({ ID }) => ID));
+  }
+
+  /** A CORRUPT alarm is the one switch in etcd's API that stops all writes, deletes and expiries of leases too. */
+  async freeze(on: boolean): Promise<void> {
+    await this.call("alarm", { ...freezeAlarm, action: on ? AlarmAction.ACTIVATE : AlarmAction.DEACTIVATE });
+  }
+
+  async isFrozen(): Promise<boolean> {
+    return (await this.call("alarm", {})).alarms.some(({ memberID }) => memberID === freezeAlarm.memberID);
+  }
+}
+
+/** Does some work for each item, for up to `width` of them at a time. */
+export async function inParallel<Item>(
+  items: Iterable<Item>,
+  width: number,
+  work: (item: Item) => Promise<unknown>,
+): Promise<void> {
+  const left = [...items].toReversed();
+  const lane = async () => {
+    try {
+      while (left.length > 0) await work(left.pop()!);
+    } finally {
+      // After a failure the other lanes end too.
+      left.length = 0;
+    }
+  };
+  await Promise.all(Array.from({ length: Math.min(width, left.length) }, lane));
+}

@@ -1,0 +1,148 @@
+/**
+ * A move brings the history of another store into this one, with the revisions that it has there. From the
+ * first step to the last the store refuses all other writes, because they would take those revisions.
+ */
+import { fromBinary } from "@bufbuild/protobuf";
+import type { RefusalName } from "../errors";
+import type { ClusterId } from "../ids";
+import { leaseTtlSecondsMax } from "../limits";
+import { type MoveBatch, MoveBatchSchema, type MoveInRequest } from "../proto/gen/keelson/move_pb";
+import type { AuthTable } from "./auth/auth-table";
+import type { ClusterTable } from "./cluster-table";
+import { bumpsOf, bumpsSetting } from "./mvcc/bumps";
+import { kindOfRecord } from "./mvcc/foreign-record";
+import { parseRecord, RecordFields } from "./mvcc/record";
+import type { MvccStore } from "./mvcc/store";
+import type { ApplyResult } from "./results";
+import type { SettingsTable } from "./settings-table";
+import { type Slice, spend, type Steps } from "./txn";
+
+interface MoveContext {
+  readonly store: MvccStore;
+  readonly cluster: ClusterTable;
+  readonly auth: AuthTable;
+  readonly slice: Slice;
+}
+
+/** The cluster id of the source. Only there while a move is under way. */
+const sourceSetting = "move source";
+/** The number of steps, a checksum of the last, and number and bytes of the parts that wait for the rest. */
+const stepsSetting = "move steps";
+const partSetting = (part: number) => `move part ${part}`;
+
+const batchBytesMax = 256 * 1024 ** 2;
+const revisionMax = 2n ** 52n;
+
+export function isMoving(settings: SettingsTable): boolean {
+  return settings.get(sourceSetting) !== undefined;
+}
+
+/** `source` is 0 when no move is under way. */
+export function moveOf(settings: SettingsTable) {
+  const [step = 0, checksum = 0, parts = 0, bytes = 0] =
+    settings.get(stepsSetting)?.split(" ").map(Number) ?? [];
+  const source: ClusterId = BigInt(settings.get(sourceSetting) ?? 0);
+  return { source, step, checksum, parts, bytes };
+}
+
+export function* moveIn(context: MoveContext, request: MoveInRequest): Steps<ApplyResult> {
+  const {
+    store,
+    cluster: { settings },
+  } = context;
+  const { data, part, hasMore } = request;
+  const refused = (name: RefusalName): ApplyResult => ({ kind: "refused", name, revision: store.revision });
+  const move = moveOf(settings);
+  const checksum = Bun.hash.crc32(data, Bun.hash.crc32(`${request.source} ${part}`));
+  const step = Number(request.step) + 1;
+  if (step === move.step && checksum === move.checksum)
+    return { kind: "move", revision: store.revision, batch: undefined };
+  const isOtherSource = request.source === 0n || (move.source !== 0n && move.source !== request.source);
+  if (isOtherSource || step !== move.step + 1 || (part > 0 && part !== move.parts))
+    return refused("moveOutOfStep");
+  const bytes = data.length + (part > 0 ? move.bytes : 0);
+  if (bytes > batchBytesMax) return refused("requestTooLarge");
+  let batch: MoveBatch | undefined;
+  if (!hasMore) {
+    const before = Array.from({ length: part }, (_, at) =>
+      Buffer.from(settings.get(partSetting(at)) ?? "", "base64"),
+    );
+    batch = decode(Buffer.concat([...before, data]));
+    if (batch === undefined || !(yield* isValid(batch, context.slice))) return refused("badMove");
+    if (batch.fromRevision !== BigInt(store.revision)) return refused("moveOutOfStep");
+    yield* take(context, batch);
+  }
+  if (!hasMore || part === 0) for (let at = 0; at < move.parts; at++) settings.remove(partSetting(at));
+  if (hasMore) settings.set(partSetting(part), data.toBase64());
+  settings.set(stepsSetting, [step, checksum, ...(hasMore ? [part + 1, bytes] : [])].join(" "));
+  if (batch?.isLast === true) settings.remove(sourceSetting);
+  else if (move.source === 0n) settings.set(sourceSetting, String(request.source));
+  return { kind: "move", revision: store.revision, batch };
+}
+
+function decode(bytes: Uint8Array): MoveBatch | undefined {
+  try {
+    return fromBinary(MoveBatchSchema, bytes);
+  } catch {
+    return undefined;
+  }
+}
+
+/** The batch comes from a client. Whatever passes here must also pass the checks of every later start. */
+function* isValid(batch: MoveBatch, slice: Slice): Steps<boolean> {
+  const { fromRevision, revision, records, subs, bumps, auth } = batch;
+  if (revision < fromRevision || revision > revisionMax || batch.compactedRevision > revision) return false;
+  if (bumps.some((bump, at) => bump <= (bumps[at - 1] ?? fromRevision) || bump > revision)) return false;
+  if (batch.leases.some(({ id, ttlSeconds: ttl }) => id === 0n || ttl < 0n || ttl > leaseTtlSecondsMax))
+    return false;
+  if (auth !== undefined) {
+    const root = auth.users.findLast(({ name }) => Buffer.from(name).toString() === "root");
+    if (auth.revision > revisionMax || (auth.enabled && root?.roles.includes("root") !== true)) return false;
+  }
+  if (subs.length !== records.length) return false;
+  const fields = new RecordFields();
+  let lastMain = Number(fromRevision);
+  let lastSub = Infinity;
+  for (const [at, record] of records.entries()) {
+    const kind = kindOfRecord(record);
+    if (kind !== "put" && kind !== "tombstone") return false;
+    const { mod, create, version } = parseRecord(record, fields);
+    if (mod < lastMain || (mod === lastMain && subs[at]! <= lastSub) || create > mod || version > revisionMax)
+      return false;
+    lastMain = mod;
+    lastSub = subs[at]!;
+    if (at % 256 === 255) yield* spend(slice, 8);
+  }
+  return lastMain <= revision;
+}
+
+function* take({ store, auth, cluster, slice }: MoveContext, batch: MoveBatch): Steps<void> {
+  const { leases } = store;
+  for (const { id, ttlSeconds } of batch.leases) {
+    const lease = leases.get(id);
+    if (ttlSeconds > 0n) leases.grantAgain(id, Number(ttlSeconds));
+    else if (lease?.keys.size === 0) leases.remove(lease);
+    yield* spend(slice, 1);
+  }
+  const fields = new RecordFields();
+  for (const [at, record] of batch.records.entries()) {
+    const { lease } = parseRecord(record, fields);
+    // Old versions name leases that are long gone. These are removed again when their keys have left them.
+    if (lease !== 0n && leases.get(lease) === undefined) leases.grant(lease, leaseTtlSecondsMax);
+    store.adopt(record, fields, batch.subs[at]!);
+    if (at % 16 === 15) yield* spend(slice, 16);
+  }
+  store.publishAdopted(Number(batch.revision));
+  if (batch.compactedRevision > Math.max(0, store.compactedRevision))
+    store.compact(Number(batch.compactedRevision));
+  if (batch.bumps.length > 0) {
+    cluster.settings.set(
+      bumpsSetting,
+      [...bumpsOf(cluster.settings.get(bumpsSetting)), ...batch.bumps].join(" "),
+    );
+  }
+  if (batch.auth === undefined) return;
+  // The revision never falls, or logins of the replaced users would count as new.
+  const revision = batch.auth.revision > auth.revision ? batch.auth.revision : auth.revision + 1n;
+  auth.replace({ ...batch.auth, revision });
+}
