@@ -13,17 +13,10 @@ COPY src src
 COPY web web
 RUN npm run build
 # Links, not symbolic ones: tools copy single files out of the image, or mount it and start them there.
-RUN mkdir etcd && ln dist/keelson etcd/etcd && ln dist/keelson etcd/etcdutl
-
-# etcd's own client, of the release that Keelson is tested against.
-FROM golang:1.26-bookworm AS etcdctl
-WORKDIR /build
-COPY test/tools/etcd ./
-RUN CGO_ENABLED=0 go build -trimpath -o etcdctl-program ./etcdctl
+RUN mkdir etcd && for name in keelson etcd etcdctl etcdutl; do ln dist/keelson etcd/$name; done
 
 # As etcd's image: root, no entrypoint, the programs in /usr/local/bin. Its tag is a release of etcd, which kubeadm reads.
 FROM debian:bookworm-slim AS etcd
-COPY --from=etcdctl /build/etcdctl-program /usr/local/bin/etcdctl
 COPY --from=build /build/etcd/ /usr/local/bin/
 WORKDIR /var/lib/etcd
 EXPOSE 2379 2380
@@ -31,8 +24,8 @@ CMD ["/usr/local/bin/etcd"]
 
 FROM debian:bookworm-slim AS keelson
 COPY --from=build /build/dist/keelson /usr/local/bin/keelson
-# A manifest that starts "etcd" needs to change nothing but its image.
-RUN ln -s keelson /usr/local/bin/etcd \
+# A manifest that starts etcd's programs needs to change nothing but its image.
+RUN for name in etcd etcdctl etcdutl; do ln -s keelson /usr/local/bin/$name; done \
  && useradd --system --uid 2379 --user-group --home-dir /var/lib/keelson --create-home \
       --shell /usr/sbin/nologin keelson \
  && chmod 0700 /var/lib/keelson

@@ -10,12 +10,19 @@ const name = process.argv0.slice(process.argv0.lastIndexOf("/") + 1);
 const words = process.argv.slice(2);
 const row = commandNamed(words[0]);
 
-// Ignores write errors: a reader such as head(1) may close the pipe early, and a disk may be full.
-for (const stream of [process.stdout, process.stderr]) stream.on("error", () => {});
-
-if (name === "etcdutl") process.exitCode = await (await import("./command/etcdutl")).runEtcdutl(words);
-else if (row !== undefined) process.exitCode = await row.run(words.slice(1));
-else await run((await import("./command/parse")).parseCommandLine(words, process.env));
+if (words[0]?.startsWith("__complete"))
+  await (await import("./command/completion/complete")).runComplete(name, words);
+else if (name === "etcdctl") await (await import("./command/ctl/ctl")).runCtl(words, name);
+else if (name === "etcdutl")
+  process.exitCode = await (await import("./command/utl/etcdutl")).runEtcdutl(words, name);
+else {
+  // Ignores write errors: a reader such as head(1) may close the pipe early, and a disk may be full.
+  // `ctl` does without these streams, which are slow to load.
+  if (row?.name !== "ctl")
+    for (const stream of [process.stdout, process.stderr]) stream.on("error", () => {});
+  if (row !== undefined) process.exitCode = await row.run(words.slice(1));
+  else await run((await import("./command/parse")).parseCommandLine(words, process.env));
+}
 
 async function run(command: ParsedCommand): Promise<void> {
   switch (command.kind) {

@@ -45,6 +45,8 @@ export interface ClientOptions extends DialOptions {
 export interface CallOptions {
   /** Time until the first response, connecting included. Absent: no limit. */
   readonly timeoutMs?: number | undefined;
+  /** The time only counts while no server has the request. */
+  readonly waitsForAnswer?: boolean;
   /** Ends the call with the signal's reason. */
   readonly signal?: AbortSignal | undefined;
   readonly metadata?: Metadata;
@@ -203,10 +205,11 @@ export class GrpcClient {
       attempts.responses?.stop(error);
     };
     const abort = () => end(signal?.reason);
+    const expire = () => {
+      if (!options.waitsForAnswer || attempts.responses === undefined) end(this.#late(name, attempts));
+    };
     const timer =
-      timeoutMs === undefined
-        ? undefined
-        : setTimeout(() => end(this.#late(name, attempts)), Math.min(timeoutMs, timerLongestMs));
+      timeoutMs === undefined ? undefined : setInterval(expire, Math.min(timeoutMs, timerLongestMs));
     signal?.addEventListener("abort", abort);
     try {
       return await Promise.race([
@@ -214,7 +217,7 @@ export class GrpcClient {
         this.#attempt(name, this.#encode(name, request), options, isUnary, attempts),
       ]);
     } finally {
-      clearTimeout(timer);
+      clearInterval(timer);
       signal?.removeEventListener("abort", abort);
     }
   }
@@ -311,7 +314,8 @@ export class GrpcClient {
         )
       );
     const hasOthers = failures + 1 < endpoints.length;
-    if (wasRefused(error, "notSupportedForLearner")) return hasOthers;
+    if (wasRefused(error, "notSupportedForLearner") || (name === "watch" && wasRefused(error, "noLeader")))
+      return hasOthers;
     if (!(error instanceof StoreError) || error.code !== GrpcCode.unavailable) return false;
     return (error.definite || repeatable.has(name)) && (waitsForServer || hasOthers);
   }

@@ -11,7 +11,17 @@ export interface CommandRow {
   run(words: readonly string[]): Promise<number>;
 }
 
+async function runEtcdutl(...words: readonly string[]): Promise<number> {
+  return (await import("./utl/etcdutl")).runEtcdutl(words);
+}
+
 export const commands = [
+  {
+    name: "ctl",
+    usage: "<command>",
+    summary: "keys, leases, members, users: all of etcdctl",
+    run: async (words) => (await import("./ctl/ctl")).runCtl(words),
+  },
   {
     name: "status",
     usage: "[options]",
@@ -64,6 +74,24 @@ export const commands = [
       process.stdout.write("", () => process.exit(exitCode));
       return exitCode;
     },
+  },
+  {
+    name: "hashkv",
+    usage: "<file>",
+    summary: "print the hash of the keys in a snapshot",
+    run: (words) => runEtcdutl("hashkv", ...words),
+  },
+  {
+    name: "defrag",
+    usage: "[flags]",
+    summary: "shrink the data of a stopped member",
+    run: (words) => runEtcdutl("defrag", ...words),
+  },
+  {
+    name: "completion",
+    usage: "<shell>",
+    summary: "print the completions for bash, zsh or fish",
+    run: async (words) => (await import("./completion/scripts")).runCompletion(words),
   },
 ] as const satisfies readonly CommandRow[];
 

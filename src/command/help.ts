@@ -42,7 +42,7 @@ export function generalHelp(): string {
 ${overview}
 First steps:
   keelson --data-dir /var/lib/keelson
-  etcdctl put greeting hello && etcdctl get greeting
+  keelson ctl put greeting hello && keelson ctl get greeting
 
 One more member for a cluster that runs:
   keelson --name m2 --data-dir /var/lib/keelson --join http://10.0.0.1:2379 \\

@@ -25,10 +25,16 @@ export async function readLine(): Promise<Buffer | undefined> {
   return take(unread.indexOf("\n") + 1).subarray(0, -1);
 }
 
-/** The rest of the input. Stops reading when there is more than `bytesMax`. */
+/** The rest of the input. Throws when there is more than `bytesMax`. */
 export async function readRest(bytesMax = Infinity): Promise<Buffer> {
-  while (unread.length <= bytesMax && (await readMore()));
-  return take(unread.length);
+  const parts: Buffer[] = [];
+  let bytes = 0;
+  do {
+    bytes += unread.length;
+    if (bytes > bytesMax) throw new BadUsage(`standard input has more than ${bytesMax} bytes`);
+    parts.push(take(unread.length));
+  } while (await readMore());
+  return Buffer.concat(parts);
 }
 
 /** Asks on the terminal without showing what is typed. In a pipe, the password is the next line. */

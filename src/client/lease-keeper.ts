@@ -1,0 +1,52 @@
+/** Keeps a lease alive. */
+import { GrpcCode, StoreError } from "../errors";
+import type { LeaseKeepAliveResponse } from "../proto/gen/etcd/rpc_pb";
+import { type CallOptions, type GrpcClient, Unreachable } from "./grpc-client";
+
+const retryMs = 100;
+const pauseLongestMs = 3_600_000;
+
+/** The response has no TTL when the lease is gone. */
+export async function renewLease(
+  client: GrpcClient,
+  id: bigint,
+  options: CallOptions,
+): Promise<LeaseKeepAliveResponse> {
+  for await (const response of await client.stream("leaseKeepAlive", { ID: id }, options)) return response;
+  throw new Unreachable("the answer is empty", false);
+}
+
+/**
+ * Renews after each third of the lease's time. Ends when the lease is gone. Throws when no renewal has succeeded for
+ * that time, which is `ttlMs` until a server has told it: others may then believe that the lease has expired.
+ */
+export async function* keepLease(
+  client: GrpcClient,
+  id: bigint,
+  ttlMs: number,
+): AsyncGenerator<LeaseKeepAliveResponse> {
+  let thirdMs = ttlMs / 3;
+  let endMs = performance.now() + ttlMs;
+  for (;;) {
+    const askedAtMs = performance.now();
+    try {
+      // A third, so that there is time left for another member when this one hangs.
+      const response = await renewLease(client, id, {
+        timeoutMs: Math.max(retryMs, Math.min(thirdMs, endMs - askedAtMs)),
+      });
+      if (response.TTL <= 0n) return;
+      thirdMs = (Number(response.TTL) * 1000) / 3;
+      endMs = askedAtMs + 3 * thirdMs;
+      yield response;
+      await Bun.sleep(Math.min(thirdMs, pauseLongestMs));
+    } catch (error) {
+      if (
+        !(error instanceof StoreError) ||
+        error.code === GrpcCode.permissionDenied ||
+        performance.now() + retryMs >= endMs
+      )
+        throw error;
+      await Bun.sleep(retryMs);
+    }
+  }
+}

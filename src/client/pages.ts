@@ -1,0 +1,25 @@
+/** Reads a range of any size in pages. */
+import type { RangeResponse } from "../proto/gen/etcd/rpc_pb";
+import type { CallOptions, GrpcClient } from "./grpc-client";
+
+const pageBytes = 4 * 1024 ** 2;
+const firstPageKeys = 64;
+const pageKeysMax = 10_000;
+
+/** All pages are of one revision: the given one, or that in the header of the first. There is at least one. */
+export async function* pagesOf(
+  client: GrpcClient,
+  range: { readonly key: Uint8Array; readonly rangeEnd: Uint8Array; readonly revision?: bigint },
+  options: CallOptions,
+): AsyncGenerator<RangeResponse> {
+  let { key, revision = 0n } = range;
+  for (let keys = firstPageKeys; ;) {
+    const page = await client.call("range", { ...range, key, revision, limit: BigInt(keys) }, options);
+    yield page;
+    if (!page.more) return;
+    revision ||= page.header!.revision;
+    key = Buffer.concat([page.kvs.at(-1)!.key, Buffer.of(0)]);
+    const bytes = page.kvs.reduce((sum, kv) => sum + kv.key.length + kv.value.length, 0);
+    keys = Math.min(Math.ceil((keys * pageBytes) / bytes), keys * 4, pageKeysMax);
+  }
+}

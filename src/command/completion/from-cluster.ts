@@ -1,0 +1,81 @@
+/** Keys, members, leases, users and roles for completion. A person waits, so it is quick or gives up. */
+import { prefixRangeEnd } from "../../bytes";
+import { type CallOptions, GrpcClient } from "../../client/grpc-client";
+import { hexId } from "../../ids";
+import { leaseText } from "../ctl/go-text";
+import type { CommandLine } from "../ctl/grammar";
+import { prefixRange } from "../ctl/keys";
+import { Session } from "../ctl/session";
+import { bytesOf, textOf } from "../terminal/byte-text";
+
+export interface Candidate {
+  readonly word: string;
+  readonly description?: string;
+  /** More is to be typed behind it, without a space. */
+  readonly goesOn?: boolean;
+}
+
+const timeoutMs = 3000;
+const keysMax = 200;
+
+/**
+ * The keys that begin with `typed`, each cut behind the first match of `end` in its rest. It jumps over the keys that
+ * share a cut one. Undefined when there are too many.
+ */
+async function keysUpTo(
+  end: RegExp,
+  typed: string,
+  client: GrpcClient,
+  options: CallOptions,
+): Promise<Candidate[] | undefined> {
+  const found = new Map<string, Candidate>();
+  let range = prefixRange(typed);
+  for (;;) {
+    const { kvs, more } = await client.call(
+      "range",
+      { ...range, keysOnly: true, serializable: true, limit: BigInt(keysMax) },
+      options,
+    );
+    for (const kv of kvs) {
+      const key = textOf(kv.key);
+      const cut = end.exec(key.slice(typed.length))?.[0];
+      const word = cut === undefined ? key : typed + cut;
+      found.set(word, { word, goesOn: cut !== undefined });
+      range = { ...range, key: cut === undefined ? bytesOf(`${key}\0`) : prefixRangeEnd(bytesOf(word)) };
+    }
+    if (found.size > keysMax) return undefined;
+    if (!more || Buffer.compare(range.key, kvs.at(-1)!.key) <= 0) return [...found.values()];
+  }
+}
+
+/** Asks the cluster that the command line and the variables name. */
+export async function fromCluster(kind: string, typed: string, line: CommandLine): Promise<Candidate[]> {
+  const session = new Session(line, false);
+  session.readVariables();
+  const wouldAskPassword = /^[^:]+$/.test(line.text("user")) && line.text("password") === "";
+  if (wouldAskPassword || line.text("endpoints").includes("$")) return [];
+  const client = new GrpcClient({ ...(await session.unconnected()).options, waitsForServer: false });
+  const options = { signal: AbortSignal.timeout(timeoutMs) };
+  switch (kind) {
+    case "member":
+      return (await client.call("memberList", {}, options)).members.map(({ ID, name }) => ({
+        word: hexId(ID),
+        description: name || "unstarted",
+      }));
+    case "lease":
+      return (await client.call("leaseLeases", {}, options)).leases.map(({ ID }) => ({
+        word: leaseText(ID),
+      }));
+    case "user":
+      return (await client.call("userList", {}, options)).users.map((word) => ({ word }));
+    case "role":
+      return (await client.call("roleList", {}, options)).roles.map((word) => ({ word }));
+    default:
+      // Of too many, the next character is offered. Given only some, a shell would insert what just those share.
+      return (
+        (await keysUpTo(/^[^/]*\//, typed, client, options)) ??
+        (await keysUpTo(/^./su, typed, client, options)) ??
+        []
+      );
+  }
+}

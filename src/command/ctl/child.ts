@@ -1,0 +1,40 @@
+/** Runs the user's command for `watch`, `lock` and `elect`. */
+import { exit, Failure } from "./failure";
+import { quote } from "./go-text";
+
+const signalWords: Readonly<Record<string, string>> = {
+  SIGHUP: "hangup",
+  SIGINT: "interrupt",
+  SIGQUIT: "quit",
+  SIGABRT: "aborted",
+  SIGKILL: "killed",
+  SIGSEGV: "segmentation fault",
+  SIGPIPE: "broken pipe",
+  SIGTERM: "terminated",
+};
+
+/** The command gets no input, as with etcdctl. Throws a {@link Failure} with its exit code unless that is 0. */
+export async function runChild(
+  command: readonly string[],
+  variables: Readonly<Record<string, string>>,
+): Promise<void> {
+  const [program = ""] = command;
+  if (!program.includes("/") && Bun.which(program) === null)
+    throw new Failure(exit.error, `exec: ${quote(program)}: executable file not found in $PATH`);
+  const child = Bun.spawn([...command], {
+    env: { ...process.env, ...variables },
+    stdio: ["ignore", "inherit", "inherit"],
+  });
+  const exitCode = await child.exited;
+  if (child.signalCode !== null)
+    throw new Failure(255, `signal: ${signalWords[child.signalCode] ?? child.signalCode}`);
+  if (exitCode !== 0) throw new Failure(exitCode, `exit status ${exitCode}`);
+}
+
+/** From now on, SIGINT and SIGTERM abort the returned signal instead of ending the process. */
+export function catchInterrupts(): AbortSignal {
+  const interrupts = new AbortController();
+  for (const name of ["SIGINT", "SIGTERM"])
+    process.on(name, () => interrupts.abort(new Error("context canceled")));
+  return interrupts.signal;
+}

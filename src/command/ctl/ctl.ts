@@ -1,0 +1,19 @@
+/** `keelson ctl`, and the program under the name etcdctl. */
+import { runProgram } from "./program";
+import { Session } from "./session";
+import { ctlTree } from "./tree";
+
+/** Ends the process, because watches, standard input and connections that are being opened would keep it alive. */
+export async function runCtl(words: readonly string[], name = "keelson ctl"): Promise<never> {
+  const exitCode = await runProgram(name, ctlTree, words, async (line, isLink) => {
+    const session = new Session(line, isLink);
+    session.readVariables();
+    try {
+      await line.command.run!(session);
+    } catch (error) {
+      throw session.explained(error);
+    }
+    session.warnOfProblems();
+  });
+  return process.exit(exitCode);
+}

@@ -1,0 +1,50 @@
+/** How a command ends badly: etcdctl's exit codes, and its words for errors. */
+import { Unreachable } from "../../client/dial";
+import { GrpcCode, grpcCodeNames, messageOf, StoreError } from "../../errors";
+
+export const exit = {
+  error: 1,
+  connection: 2,
+  input: 3,
+  feature: 4,
+  interrupted: 5,
+  io: 6,
+  usage: 128,
+} as const;
+
+/** Ends the command with "Error: " and the message. An empty message prints nothing. */
+export class Failure extends Error {
+  override readonly name = "Failure";
+
+  constructor(
+    readonly exitCode: number,
+    message: string,
+    options?: ErrorOptions,
+  ) {
+    super(message, options);
+  }
+}
+
+export function badArguments(message: string): Failure {
+  return new Failure(exit.usage, message);
+}
+
+/** Begins with the words of etcd's client, because scripts look for them. */
+export function errorText(error: unknown): string {
+  if (error instanceof Unreachable)
+    return error.code === GrpcCode.deadlineExceeded
+      ? `context deadline exceeded (${error.message})`
+      : error.message;
+  if (!(error instanceof StoreError) || error.message.startsWith("etcdserver: ")) return messageOf(error);
+  return `rpc error: code = ${grpcCodeNames[error.code]} desc = ${error.message}`;
+}
+
+/** For `catch`: gives an error another exit code, and maybe says what failed. */
+export function failsWith(exitCode: number, what?: string): (error: unknown) => never {
+  return (error) => {
+    if (error instanceof Failure) throw error;
+    throw new Failure(exitCode, what === undefined ? errorText(error) : `${what} (${errorText(error)})`, {
+      cause: error,
+    });
+  };
+}

@@ -1,0 +1,190 @@
+/**
+ * Trees of commands, and how a command line is read against one. The rules are those of etcdctl: flags stand anywhere,
+ * `--flag=false` is allowed, and a command may be shortened while only one fits.
+ */
+import { parseDurationMs } from "../duration";
+import { nearestName } from "../nearest";
+import { exit, Failure } from "./failure";
+import { parseInteger, quote } from "./go-text";
+
+/** What the shell offers for a word: names from the cluster, files, or these words. */
+export type Offer = "key" | "member" | "lease" | "user" | "role" | "file" | readonly string[];
+
+export interface Flag {
+  readonly type: "switch" | "text" | "list" | "number" | "count" | "duration";
+  readonly help: string;
+  readonly short?: string;
+  readonly fallback?: string;
+  readonly offer?: Offer;
+}
+
+export interface Command<Context = never> {
+  readonly summary: string;
+  /** The arguments, as help shows them. */
+  readonly usage?: string;
+  readonly details?: string;
+  /** Command lines, with "%" for the program and this command. */
+  readonly examples?: readonly string[];
+  /** They also hold for the commands below this one. */
+  readonly flags?: Readonly<Record<string, Flag>>;
+  /** For each argument in turn. */
+  readonly offers?: readonly Offer[];
+  readonly commands?: Readonly<Record<string, Command<Context>>>;
+  /** etcd's program lacks it, so a shortened name means this command only if none of etcd's fits. */
+  readonly isOurs?: boolean;
+  readonly run?: (context: Context) => Promise<void>;
+}
+
+export function flag(type: Flag["type"], help: string, more: Omit<Flag, "type" | "help"> = {}): Flag {
+  return { type, help, ...more };
+}
+
+const trueWords = ["1", "t", "T", "true", "TRUE", "True"];
+const falseWords = ["0", "f", "F", "false", "FALSE", "False"];
+
+export class CommandLine<Context = never> {
+  command: Command<Context>;
+  /** The full names that lead to the command. */
+  readonly path: string[] = [];
+  readonly flags = new Map<string, Flag>([["help", flag("switch", "print this help", { short: "h" })]]);
+  readonly arguments: string[] = [];
+  /** How many arguments stand before "--", if that was given. */
+  dashesAt: number | undefined;
+  /** The last word is this flag, and its value is missing. */
+  unfinished: { readonly flag: Flag; readonly problem: string } | undefined;
+  readonly #values = new Map<string, readonly string[]>();
+
+  /** Throws a {@link Failure} for an unknown flag or a wrong value. */
+  constructor(root: Command<Context>, words: readonly string[]) {
+    this.command = root;
+    const rest = this.#descend(words);
+    // With an unknown command, its flags would only hide that mistake.
+    for (let word = rest.shift(); word !== undefined; word = rest.shift()) {
+      if (this.dashesAt !== undefined || !isFlag(word) || this.hasUnknownCommand) this.arguments.push(word);
+      else if (word === "--") this.dashesAt = this.arguments.length;
+      else if (word.startsWith("--")) this.#readLong(word, rest);
+      else this.#readShort(word.slice(1), rest);
+    }
+  }
+
+  get hasUnknownCommand(): boolean {
+    return this.command.commands !== undefined && this.arguments.length > 0;
+  }
+
+  /** Throws if a value is missing at the end. Only completion can do without. */
+  finished(): this {
+    if (this.unfinished !== undefined) throw new Failure(exit.error, this.unfinished.problem);
+    return this;
+  }
+
+  /** Finds the command, and returns the other words. */
+  #descend(words: readonly string[]): string[] {
+    for (const [name, one] of Object.entries(this.command.flags ?? {})) this.flags.set(name, one);
+    for (let at = 0; at < words.length && words[at] !== "--"; at++) {
+      const word = words[at]!;
+      if (isFlag(word)) {
+        if (this.#takesNextWord(word)) at++;
+        continue;
+      }
+      const [name, ...others] = namesFor(this.command, word);
+      if (name === undefined || others.length > 0) break;
+      this.path.push(name);
+      this.command = this.command.commands![name]!;
+      return this.#descend(words.toSpliced(at, 1));
+    }
+    return [...words];
+  }
+
+  #takesNextWord(word: string): boolean {
+    if (word.startsWith("--")) return !word.includes("=") && this.flags.get(word.slice(2))?.type !== "switch";
+    return word.length === 2 && this.#withShort(word[1]!)?.[1].type !== "switch";
+  }
+
+  #withShort(letter: string) {
+    return [...this.flags].find(([, { short }]) => short === letter);
+  }
+
+  #readLong(word: string, rest: string[]): void {
+    const [name = "", ...joined] = word.slice(2).split("=");
+    const found = this.flags.get(name);
+    if (found === undefined) {
+      const nearest = nearestName(name, this.flags.keys());
+      throw new Failure(
+        exit.error,
+        `unknown flag: --${name}${nearest === undefined ? "" : `; did you mean --${nearest}?`}`,
+      );
+    }
+    const value = joined.length > 0 ? joined.join("=") : found.type === "switch" ? "true" : rest.shift();
+    if (value === undefined) this.unfinished = { flag: found, problem: `flag needs an argument: ${word}` };
+    else this.set(name, value);
+  }
+
+  #readShort(letters: string, rest: string[]): void {
+    const place = `'${letters[0]}' in -${letters}`;
+    const [name = "", found] = this.#withShort(letters[0]!) ?? [];
+    if (found === undefined)
+      throw new Failure(
+        exit.error,
+        `unknown shorthand flag: ${place}; write -- before an argument that begins with a dash`,
+      );
+    const joined = letters.slice(1);
+    if (joined.startsWith("=")) this.set(name, joined.slice(1));
+    else if (found.type === "switch") {
+      this.set(name, "true");
+      if (joined !== "") this.#readShort(joined, rest);
+    } else if (joined !== "" || rest.length > 0) this.set(name, joined || rest.shift()!);
+    else this.unfinished = { flag: found, problem: `flag needs an argument: ${place}` };
+  }
+
+  /** `place` names where the value comes from, for errors. */
+  set(name: string, value: string, place = `"--${name}" flag`): void {
+    const { type } = this.flags.get(name)!;
+    const refusal = (problem: string) =>
+      new Failure(exit.error, `invalid argument ${quote(value)} for ${place}: ${problem}`);
+    if (type === "switch" && !trueWords.includes(value) && !falseWords.includes(value))
+      throw refusal("write true or false");
+    if (type === "duration" && parseDurationMs(value) === undefined)
+      throw refusal("write a duration such as 500ms or 5s");
+    if (type === "number" || type === "count")
+      this.#values.set(name, [String(parseInteger(value, 0, type === "count" ? "Uint" : "Int", refusal))]);
+    else this.#values.set(name, type === "list" ? [...this.all(name), value] : [value]);
+  }
+
+  /** The value, unless it is the default. */
+  given(name: string): string | undefined {
+    return this.#values.get(name)?.join(",");
+  }
+
+  /** Each value of a flag that may be repeated. */
+  all(name: string): readonly string[] {
+    return this.#values.get(name) ?? [];
+  }
+
+  text(name: string): string {
+    return this.given(name) ?? this.flags.get(name)!.fallback ?? "";
+  }
+
+  isOn(name: string): boolean {
+    return trueWords.includes(this.text(name));
+  }
+
+  number(name: string): bigint {
+    return BigInt(this.text(name));
+  }
+
+  durationMs(name: string): number {
+    return parseDurationMs(this.text(name))!;
+  }
+}
+
+function isFlag(word: string): boolean {
+  return word.length > 1 && word.startsWith("-");
+}
+
+/** The commands below this one that a word may mean. */
+export function namesFor({ commands = {} }: Command, word: string): string[] {
+  if (Object.hasOwn(commands, word)) return [word];
+  const fitting = Object.keys(commands).filter((name) => word !== "" && name.startsWith(word));
+  const ofEtcd = fitting.filter((name) => !commands[name]!.isOurs);
+  return ofEtcd.length > 0 ? ofEtcd : fitting;
+}

@@ -1,0 +1,219 @@
+/** `get`, `put` and `del`. Transactions use their requests and views too. */
+import { prefixRangeEnd } from "../../bytes";
+import type { CallOptions, RequestOf } from "../../client/grpc-client";
+import type { DeleteRangeResponse, PutResponse, RangeResponse } from "../../proto/gen/etcd/rpc_pb";
+import { bytesOf } from "../terminal/byte-text";
+import { complain, print, printLines } from "../terminal/output";
+import { badArguments, exit, Failure } from "./failure";
+import { goJson } from "./go-json";
+import { parseInteger, quote } from "./go-text";
+import type { CommandLine } from "./grammar";
+import { fieldLines, type Printer } from "./printer";
+import type { Session } from "./session";
+
+/** By their numbers in the API. */
+const sortOrders = ["", "ASCEND", "DESCEND"];
+const sortTargets = ["KEY", "VERSION", "CREATE", "MODIFY", "VALUE"];
+/** Far above any limit of a server. Keeps an endless input from filling the memory. */
+const inputBytesMax = 256 * 1024 ** 2;
+
+export interface KeyRange {
+  readonly key: Uint8Array;
+  readonly rangeEnd: Uint8Array;
+}
+
+export function prefixRange(prefix: string): KeyRange {
+  return { key: bytesOf(prefix || "\0"), rangeEnd: prefixRangeEnd(bytesOf(prefix)) };
+}
+
+export function notBoth(one: string, other: string): Failure {
+  return badArguments(`\`--${one}\` and \`--${other}\` cannot be set at the same time, choose one`);
+}
+
+function rangeOf(line: CommandLine): KeyRange {
+  const [key = "", end] = line.arguments;
+  const [prefix, fromKey] = [line.isOn("prefix"), line.isOn("from-key")];
+  if (prefix && fromKey) throw notBoth("prefix", "from-key");
+  if (!prefix && !fromKey) return { key: bytesOf(key), rangeEnd: bytesOf(end ?? "") };
+  if (end !== undefined)
+    throw badArguments("too many arguments, only accept one argument when `--prefix` or `--from-key` is set");
+  return prefix ? prefixRange(key) : { key: bytesOf(key || "\0"), rangeEnd: bytesOf("\0") };
+}
+
+export function isSerializable(line: CommandLine): boolean {
+  const level = line.text("consistency");
+  if (level !== "l" && level !== "s")
+    throw new Failure(exit.feature, `unknown consistency flag ${quote(level)}`);
+  return level === "s";
+}
+
+export function rangeRequest(line: CommandLine): RequestOf<"range"> {
+  if (line.arguments.length === 0)
+    throw badArguments("get command needs one argument as key and an optional argument as range_end");
+  const range = rangeOf(line);
+  const [keysOnly, countOnly] = [line.isOn("keys-only"), line.isOn("count-only")];
+  if (keysOnly && countOnly) throw notBoth("keys-only", "count-only");
+  const order = sortOrders.indexOf(line.text("order").toUpperCase());
+  if (order < 0) throw new Failure(exit.feature, `bad sort order ${line.text("order")}`);
+  const sortTarget = sortTargets.indexOf(line.text("sort-by").toUpperCase() || "KEY");
+  if (sortTarget < 0) throw new Failure(exit.feature, `bad sort target ${line.text("sort-by")}`);
+  const revisionOf = (flag: string) => (line.number(flag) > 0n ? line.number(flag) : 0n);
+  const bounds = (kind: "Create" | "Mod") => {
+    const [min, max] = [
+      revisionOf(`min-${kind.toLowerCase()}-rev`),
+      revisionOf(`max-${kind.toLowerCase()}-rev`),
+    ];
+    if (max > 0n && min > max)
+      throw new Failure(exit.feature, `getMin${kind}Rev(=${min}) > getMax${kind}Rev(=${max})`);
+    return { [`min${kind}Revision`]: min, [`max${kind}Revision`]: max };
+  };
+  // Keys ascend anyway, and a server that is asked to sort reads all of them despite a limit.
+  const sortOrder = sortTarget === 0 && order === 1 ? 0 : order;
+  return {
+    ...range,
+    keysOnly,
+    countOnly,
+    sortOrder,
+    sortTarget,
+    serializable: isSerializable(line),
+    limit: line.number("limit"),
+    revision: revisionOf("rev"),
+    ...bounds("Create"),
+    ...bounds("Mod"),
+  };
+}
+
+/** `input` is the value if the command line has none. */
+export function putRequest(line: CommandLine, input?: Uint8Array): RequestOf<"put"> {
+  const [key, text] = line.arguments;
+  const ignoreValue = line.isOn("ignore-value");
+  if (ignoreValue && text !== undefined)
+    throw badArguments("put command needs only 1 argument when 'ignore-value' is set");
+  if (key === undefined || (!ignoreValue && text === undefined && !input?.length))
+    throw badArguments("put command needs 1 argument and input from stdin or 2 arguments");
+  const lease = parseInteger(line.text("lease"), 16, "Int", (problem) =>
+    badArguments(`bad lease ID (${problem}), expecting ID in Hex`),
+  );
+  return {
+    key: bytesOf(key),
+    value: input ?? bytesOf(text ?? ""),
+    lease,
+    ignoreValue,
+    prevKv: line.isOn("prev-kv"),
+    ignoreLease: line.isOn("ignore-lease"),
+  };
+}
+
+export async function deleteRequest(line: CommandLine): Promise<RequestOf<"deleteRange">> {
+  const [key, end, more] = line.arguments;
+  if (key === undefined || more !== undefined)
+    throw badArguments("del command needs one argument as key and an optional argument as range_end");
+  const range = rangeOf(line);
+  if (end !== undefined && !line.isOn("range")) {
+    complain(
+      `Warning: Keys between ${quote(key)} and ${quote(end)} will be deleted. Please interrupt the command within next 2 seconds to cancel. ` +
+        "You can provide `--range` flag to avoid the delay.",
+    );
+    await Bun.sleep(2000);
+  }
+  return { ...range, prevKv: line.isOn("prev-kv") };
+}
+
+/** Tells the server which protected prefixes the user means to delete from. */
+export function confirmation(line: CommandLine): CallOptions {
+  const encoded = line.all("confirm").map((prefix) => bytesOf(prefix).toString("hex").replace(/../g, "%$&"));
+  return encoded.length === 0 ? {} : { metadata: { "keelson-confirm": encoded.join(",") } };
+}
+
+export function rangeView(printer: Printer, message: RangeResponse) {
+  return {
+    message,
+    simple: () => message.kvs.flatMap((kv) => printer.pairLines(kv)),
+    fields: () => [
+      ...printer.headerFields(message),
+      ...message.kvs.flatMap((kv) => printer.pairFields(kv)),
+      ...fieldLines({ More: message.more, Count: message.count }),
+    ],
+  };
+}
+
+export function putView(printer: Printer, message: PutResponse) {
+  return {
+    message,
+    simple: () => ["OK", ...printer.pairLines(message.prevKv)],
+    fields: () => [...printer.headerFields(message), ...printer.pairFields(message.prevKv, "Prev")],
+  };
+}
+
+export function deleteView(printer: Printer, message: DeleteRangeResponse) {
+  return {
+    message,
+    simple: () => [String(message.deleted), ...message.prevKvs.flatMap((kv) => printer.pairLines(kv))],
+    fields: () => [
+      ...printer.headerFields(message),
+      ...fieldLines({ Deleted: message.deleted }),
+      ...message.prevKvs.flatMap((kv) => printer.pairFields(kv, "Prev")),
+    ],
+  };
+}
+
+/** Makes the one request that etcdctl makes, but prints the keys while the response arrives. */
+export async function get(session: Session): Promise<void> {
+  const request = rangeRequest(session.line);
+  const format = session.format();
+  const valuesOnly = session.line.isOn("print-value-only");
+  if (request.countOnly && format !== "fields" && !session.addsJson)
+    throw badArguments("--count-only is only for `--write-out=fields`");
+  if (valuesOnly && format !== "simple")
+    throw badArguments("print-value-only is only for `--write-out=simple`");
+  const parts = await (
+    await session.client()
+  ).stream("range", request, { ...session.limited, inParts: true });
+  if (format === "json") return printJson(parts);
+  if (format === "fields") return printFields(session, parts);
+  for await (const part of parts) {
+    if (valuesOnly) printLines(part.kvs.map(({ value }) => session.bytes(value)));
+    else session.show(rangeView(session, part));
+  }
+}
+
+async function printJson(parts: AsyncIterable<RangeResponse>): Promise<void> {
+  let hasKeys = false;
+  let end = "";
+  for await (const { header, kvs, more, count } of parts) {
+    if (header !== undefined) print(`{"header":${goJson(header)}`);
+    if (kvs.length > 0) print(`,${hasKeys ? "" : '"kvs":['}${kvs.map(goJson).join(",")}`);
+    hasKeys ||= kvs.length > 0;
+    if (more) end += ',"more":true';
+    if (count > 0n) end += `,"count":${count}`;
+  }
+  print(`${hasKeys ? "]" : ""}${end}}\n`);
+}
+
+async function printFields(printer: Printer, parts: AsyncIterable<RangeResponse>): Promise<void> {
+  const end = { More: false, Count: 0n };
+  for await (const part of parts) {
+    if (part.header !== undefined) printLines(printer.headerFields(part));
+    printLines(part.kvs.flatMap((kv) => printer.pairFields(kv)));
+    end.More ||= part.more;
+    end.Count ||= part.count;
+  }
+  printLines(fieldLines(end));
+}
+
+export async function put(session: Session): Promise<void> {
+  const { line } = session;
+  const readsInput = line.arguments.length === 1 && !line.isOn("ignore-value");
+  const input = readsInput ? await (await import("../terminal/input")).readRest(inputBytesMax) : undefined;
+  session.show(putView(session, await session.call("put", putRequest(line, input))));
+}
+
+export async function del(session: Session): Promise<void> {
+  const request = await deleteRequest(session.line);
+  session.show(
+    deleteView(
+      session,
+      await session.call("deleteRange", request, { ...session.limited, ...confirmation(session.line) }),
+    ),
+  );
+}

@@ -1,0 +1,164 @@
+/**
+ * `lock` and `elect`. Both queue up as all etcd clients do: each contender writes the key NAME/LEASE, and the oldest key
+ * wins. So they exclude etcdctl, and programs that use the lock service.
+ */
+import type { GrpcClient } from "../../client/grpc-client";
+import { keepLease } from "../../client/lease-keeper";
+import { cancelReasonOf, eventType, Watcher, type WatchWish } from "../../client/watcher";
+import type { RangeResponse } from "../../proto/gen/etcd/rpc_pb";
+import { bytesOf } from "../terminal/byte-text";
+import { catchInterrupts, runChild } from "./child";
+import { badArguments, errorText } from "./failure";
+import { prefixRange, rangeView } from "./keys";
+import { type Session, warn } from "./session";
+
+const ttlDefaultSeconds = 60n;
+/** Sorted by the revision of creation. */
+const oldest = { sortTarget: 2, sortOrder: 1, limit: 1n } as const;
+const youngest = { ...oldest, sortOrder: 2 } as const;
+
+interface Contender {
+  readonly name: string;
+  readonly value: string;
+  readonly ttlSeconds: bigint;
+  readonly command: readonly string[];
+  /** The error when the lease is lost. */
+  readonly whenLost: string;
+}
+
+/** The events behind a revision. They end when history was compacted, so that the caller reads again. */
+async function* eventsAfter(client: GrpcClient, range: WatchWish, revision: bigint, signal: AbortSignal) {
+  for await (const response of new Watcher(client, { ...range, startRevision: revision + 1n }, { signal })) {
+    if (response.canceled && response.compactRevision === 0n) throw new Error(cancelReasonOf(response));
+    for (const event of response.events) yield { ...event, header: response.header! };
+  }
+}
+
+async function waitForElders(
+  client: GrpcClient,
+  name: string,
+  ownRevision: bigint,
+  signal: AbortSignal,
+): Promise<void> {
+  const elders = { ...prefixRange(`${name}/`), ...youngest, maxCreateRevision: ownRevision - 1n };
+  for (;;) {
+    const { kvs, header } = await client.call("range", elders, { signal });
+    if (kvs.length === 0) return;
+    for await (const { type } of eventsAfter(client, { key: kvs[0]!.key }, header!.revision, signal))
+      if (type === eventType.delete) break;
+  }
+}
+
+/** Keeps the lease alive. The signal is aborted when that has failed. */
+function keepUntilLost(client: GrpcClient, lease: bigint, ttlSeconds: bigint, whenLost: string): AbortSignal {
+  const lost = new AbortController();
+  const keep = async () => {
+    const renewals = keepLease(client, lease, Number(ttlSeconds) * 1000);
+    while (!(await renewals.next()).done);
+  };
+  keep().then(
+    () => lost.abort(new Error(whenLost)),
+    (error: unknown) => lost.abort(new Error(`${whenLost}: ${errorText(error)}`)),
+  );
+  return lost.signal;
+}
+
+async function contend(
+  session: Session,
+  { name, value, ttlSeconds, command, whenLost }: Contender,
+): Promise<void> {
+  const client = await session.lastingClient();
+  const { ID: lease, TTL } = await client.call("leaseGrant", {
+    TTL: ttlSeconds > 0n ? ttlSeconds : ttlDefaultSeconds,
+  });
+  const lost = keepUntilLost(client, lease, TTL, whenLost);
+  const signal = AbortSignal.any([lost, catchInterrupts()]);
+  const ended = new Promise((resolve) => signal.addEventListener("abort", resolve));
+  const keyText = `${name}/${lease.toString(16)}`;
+  const key = bytesOf(keyText);
+  const leave = async () => lost.aborted || (await session.call("deleteRange", { key }));
+  try {
+    const { header } = await client.call("put", { key, value: bytesOf(value), lease }, { signal });
+    await waitForElders(client, name, header!.revision, signal);
+    const own = await client.call("range", { key }, { signal });
+    if (own.kvs.length === 0) throw new Error(whenLost);
+    if (command.length > 0) {
+      // As with etcdctl, neither a signal nor the loss stops the command.
+      lost.addEventListener("abort", () =>
+        warn(`${errorText(lost.reason)}; the command goes on, and others may get ${name}`),
+      );
+      await runChild(command, { ETCD_LOCK_KEY: keyText, ETCD_LOCK_REV: String(own.header!.revision) });
+    } else {
+      session.show(rangeView(session, own));
+      await ended;
+      lost.throwIfAborted();
+    }
+  } catch (error) {
+    // If this fails too, the key ends with its lease.
+    await leave().catch(() => {});
+    throw error;
+  }
+  await leave();
+}
+
+export async function lock(session: Session): Promise<void> {
+  const [name, ...command] = session.line.arguments;
+  if (name === undefined)
+    throw badArguments("lock takes a lock name argument and an optional command to execute");
+  await contend(session, {
+    name,
+    value: "",
+    ttlSeconds: session.line.number("ttl"),
+    command,
+    whenLost: "session expired",
+  });
+}
+
+/** Each leader, and each new proposal of one. */
+async function* leaders(
+  client: GrpcClient,
+  name: string,
+  signal: AbortSignal,
+): AsyncGenerator<RangeResponse> {
+  const range = prefixRange(`${name}/`);
+  for (;;) {
+    const found = {
+      ...(await client.call("range", { ...range, ...oldest }, { signal })),
+      more: false,
+      count: 0n,
+    };
+    let leader = found.kvs[0]?.key;
+    if (leader !== undefined) yield found;
+    for await (const { type, kv, header } of eventsAfter(client, range, found.header!.revision, signal)) {
+      leader ??= kv!.key;
+      if (Buffer.compare(leader, kv!.key) !== 0) continue;
+      if (type === eventType.delete) break;
+      yield { ...found, header, kvs: [kv!] };
+    }
+  }
+}
+
+export async function elect(session: Session): Promise<void> {
+  const { line } = session;
+  const [name, value, ...command] = line.arguments;
+  if (name === undefined || (command.length > 0 && line.dashesAt !== 2))
+    throw badArguments("elect takes one election name argument and an optional proposal argument");
+  if (value !== undefined) {
+    if (line.isOn("listen")) throw badArguments("proposal given but -l is set");
+    return contend(session, {
+      name,
+      value,
+      ttlSeconds: ttlDefaultSeconds,
+      command,
+      whenLost: "elect: session expired",
+    });
+  }
+  if (!line.isOn("listen")) throw badArguments("no proposal argument but -l not set");
+  const client = await session.lastingClient();
+  const signal = catchInterrupts();
+  try {
+    for await (const leader of leaders(client, name, signal)) session.show(rangeView(session, leader));
+  } catch (error) {
+    if (!signal.aborted) throw error;
+  }
+}

@@ -1,0 +1,140 @@
+/** The commands under `member`, and `move-leader`. */
+import { StoreError } from "../../errors";
+import { hexId } from "../../ids";
+import type { Member, MemberListResponse, ResponseHeader } from "../../proto/gen/etcd/rpc_pb";
+import { badArguments } from "./failure";
+import { listOrNull } from "./go-json";
+import { parseInteger, quote } from "./go-text";
+import { isSerializable } from "./keys";
+import { fieldLines } from "./printer";
+import type { Session } from "./session";
+
+function memberOf(session: Session): bigint {
+  const [text] = session.exactly(1, "member ID is not provided");
+  return parseInteger(text, 16, "Uint", (why) =>
+    badArguments(`bad member ID arg (${why}), expecting ID in Hex`),
+  );
+}
+
+function peerUrlsOf({ line }: Session): string[] {
+  if (line.text("peer-urls") === "") throw badArguments("member peer urls not provided");
+  const urls = line.text("peer-urls").split(",");
+  for (const url of urls.map((one) => one.trim())) {
+    if (/^unixs?:/i.test(url)) continue;
+    const [, address, path] = /^https?:\/\/([^/]*)(.*)$/is.exec(url) ?? [];
+    if (address === undefined) throw new Error(`URL scheme must be http, https, unix, or unixs: ${url}`);
+    if (!/:\d*$/.test(address)) throw new Error(`URL address does not have the form "host:port": ${url}`);
+    if (path !== "") throw new Error(`URL must not contain a path: ${url}`);
+  }
+  return urls;
+}
+
+function changeLine(id: bigint, change: string, header: ResponseHeader | undefined): string {
+  return `Member ${hexId(id).padStart(16)} ${change} cluster ${hexId(header!.clusterId).padStart(16)}`;
+}
+
+export async function add(session: Session): Promise<void> {
+  const words = session.line.arguments;
+  const hints = words.filter((word) => /^http/i.test(word)).map((url) => `, did you mean --peer-urls=${url}`);
+  const [name] = session.exactly(
+    1,
+    words.length === 0 ? "member name not provided" : `too many arguments${hints.join("")}`,
+  );
+  const message = await session.call("memberAdd", {
+    peerURLs: peerUrlsOf(session),
+    isLearner: session.line.isOn("learner"),
+  });
+  const { ID, isLearner } = message.member!;
+  const cluster = message.members.flatMap((member) =>
+    member.peerURLs.map((url) => `${member.ID === ID ? name : member.name}=${url}`),
+  );
+  const simple = () => [
+    changeLine(ID, isLearner ? "added as learner to" : "added to", message.header),
+    "",
+    `ETCD_NAME=${quote(name)}`,
+    `ETCD_INITIAL_CLUSTER=${quote(cluster.join(","))}`,
+    `ETCD_INITIAL_ADVERTISE_PEER_URLS=${quote(session.line.text("peer-urls"))}`,
+    'ETCD_INITIAL_CLUSTER_STATE="existing"',
+  ];
+  session.show({ message, simple });
+}
+
+async function change(
+  session: Session,
+  method: "memberRemove" | "memberUpdate" | "memberPromote",
+  words: string,
+) {
+  const ID = memberOf(session);
+  const message = await session.call(
+    method,
+    method === "memberUpdate" ? { ID, peerURLs: peerUrlsOf(session) } : { ID },
+  );
+  session.show({ message, simple: () => [changeLine(ID, words, message.header)] });
+}
+
+export const remove = (session: Session) => change(session, "memberRemove", "removed from");
+export const update = (session: Session) => change(session, "memberUpdate", "updated in");
+export const promote = (session: Session) => change(session, "memberPromote", "promoted in");
+
+function hexJson({ header, members }: MemberListResponse) {
+  return {
+    header: {
+      cluster_id: hexId(header!.clusterId),
+      member_id: hexId(header!.memberId),
+      raft_term: header!.raftTerm,
+    },
+    members: members.map(({ ID, name, peerURLs, clientURLs }) => ({
+      ID: hexId(ID),
+      name,
+      peerURLs,
+      clientURLs: listOrNull(clientURLs),
+    })),
+  };
+}
+
+export async function list(session: Session): Promise<void> {
+  const message = await session.call("memberList", { linearizable: !isSerializable(session.line) });
+  const fieldsOf = ({ ID, name, peerURLs, clientURLs, isLearner }: Member) => [
+    ...fieldLines({ ID: session.idField(ID), Name: quote(name) }),
+    ...peerURLs.flatMap((url) => fieldLines({ PeerURL: quote(url) })),
+    ...clientURLs.flatMap((url) => fieldLines({ ClientURL: quote(url) })),
+    ...fieldLines({ IsLearner: isLearner }),
+    "",
+  ];
+  session.show({
+    message,
+    json: session.isHex ? hexJson(message) : message,
+    table: {
+      titles: ["id", "status", "name", "peer addrs", "client addrs", "is learner"],
+      rows: message.members.map(({ ID, name, peerURLs, clientURLs, isLearner }) => [
+        hexId(ID),
+        name === "" ? "unstarted" : "started",
+        name,
+        peerURLs.join(","),
+        clientURLs.join(","),
+        String(isLearner),
+      ]),
+    },
+    fields: () => [...session.headerFields(message), ...message.members.flatMap(fieldsOf)],
+  });
+}
+
+export async function moveLeader(session: Session): Promise<void> {
+  const [text] = session.exactly(1, "move-leader command needs 1 argument");
+  const targetID = parseInteger(text, 16, "Uint", badArguments);
+  const client = await session.client();
+  const asked = client.options.endpoints.map(async (endpoint) => {
+    const { header, leader } = await client.at(endpoint).call("status", {}, session.limited);
+    if (header?.memberId !== leader)
+      throw badArguments(`no leader endpoint given at [${session.endpointNames.join(" ")}]`);
+    return { endpoint, leader };
+  });
+  const { endpoint, leader } = await Promise.any(asked).catch(({ errors }: AggregateError) => {
+    throw errors.find((error) => error instanceof StoreError) ?? errors[0];
+  });
+  const message = await client.at(endpoint).call("moveLeader", { targetID }, session.limited);
+  session.show({
+    message,
+    simple: () => [`Leadership transferred from ${hexId(leader)} to ${hexId(targetID)}`],
+  });
+}

@@ -1,0 +1,79 @@
+/** What etcdctl and etcdutl share: from the words to the command, help, and from errors to the exit code. */
+import { readFileSync } from "node:fs";
+import { etcdLevel } from "../../version";
+import { withoutPasswords } from "../passwords";
+import { textOf } from "../terminal/byte-text";
+import { allowColours, complain, OutputFailed, printLines } from "../terminal/output";
+import { errorText, exit, Failure } from "./failure";
+import { type Command, CommandLine, flag } from "./grammar";
+import { formats, type Printer } from "./printer";
+
+export const writeOutFlag = flag("text", "output format", { short: "w", fallback: "simple", offer: formats });
+
+/** The commands that both programs have. */
+export function commonCommands(original: "etcdctl" | "etcdutl"): Record<string, Command<Printer>> {
+  const api = etcdLevel.slice(0, etcdLevel.lastIndexOf("."));
+  return {
+    version: {
+      summary: `print the release of ${original} that this program stands for`,
+      run: async (printer) =>
+        printer.tell([`${original} version: ${etcdLevel}`, `API version: ${api}`], {
+          version: etcdLevel,
+          api,
+        }),
+    },
+    completion: {
+      summary: "print the completion script for a shell",
+      usage: "<shell>",
+      offers: [["bash", "zsh", "fish", "powershell"]],
+      examples: ["source <(% bash)", "% fish | source"],
+      run: async ({ line, isLink }) =>
+        (await import("../completion/scripts")).printScript(isLink ? original : "keelson", line.arguments),
+    },
+    help: { summary: "print the help of a command", usage: "[command]", examples: ["% snapshot"] },
+  };
+}
+
+/** The runtime replaces bytes that are not UTF-8 in arguments, which would name another key. Linux still has them. */
+function exactWords(words: readonly string[]): readonly string[] {
+  if (process.platform !== "linux" || !words.some((word) => word.includes("\ufffd"))) return words;
+  return textOf(readFileSync("/proc/self/cmdline"))
+    .split("\0")
+    .slice(-words.length - 1, -1);
+}
+
+/** Reads the words and passes them to `run`, unless they ask for help. Returns the exit code. */
+export async function runProgram<Context>(
+  name: string,
+  root: Command<Context>,
+  words: readonly string[],
+  run: (line: CommandLine<Context>, isLink: boolean) => Promise<void>,
+): Promise<number> {
+  const isLink = !name.startsWith("keelson");
+  if (!isLink) allowColours();
+  try {
+    const line = new CommandLine(root, exactWords(words)).finished();
+    if (line.command.run !== undefined && !line.isOn("help")) await run(line, isLink);
+    else await answerWithHelp(name, root, line, isLink);
+    return 0;
+  } catch (error) {
+    if (error instanceof OutputFailed && error.code === "EPIPE") return 0;
+    const text = errorText(error);
+    if (text !== "") complain(`Error: ${withoutPasswords(text)}`);
+    return error instanceof Failure ? error.exitCode : error instanceof OutputFailed ? exit.io : exit.error;
+  }
+}
+
+async function answerWithHelp(
+  name: string,
+  root: Command,
+  line: CommandLine,
+  isLink: boolean,
+): Promise<void> {
+  const { helpOf, unknownCommand } = await import("./help");
+  const topic = line.path[0] === "help" && !line.isOn("help") ? new CommandLine(root, line.arguments) : line;
+  // etcd's programs fail only for a wrong first word.
+  if (topic.hasUnknownCommand)
+    throw new Failure(isLink && line.path.length > 0 ? 0 : exit.error, unknownCommand(name, topic));
+  printLines(helpOf(name, root, topic));
+}

@@ -1,0 +1,104 @@
+/** The commands under `role`. */
+import { prefixRangeEnd } from "../../bytes";
+import type { Permission } from "../../proto/gen/etcd/auth_pb";
+import { bytesOf, textOf } from "../terminal/byte-text";
+import { badArguments } from "./failure";
+import { quote } from "./go-text";
+import { type KeyRange, prefixRange } from "./keys";
+import { fieldLines } from "./printer";
+import type { Session } from "./session";
+
+/** By their numbers in the API. */
+const permissionTypes = ["READ", "WRITE", "READWRITE"];
+
+function roleOf(session: Session): string {
+  return session.exactly(1, `${session.line.path.join(" ")} command requires role name as its argument`)[0];
+}
+
+function rangeOf({ line }: Session, key: string, end: string | undefined): KeyRange {
+  const flags = ["prefix", "from-key"].filter((name) => line.isOn(name));
+  const ownEnd = key === "" ? undefined : end;
+  if (ownEnd !== undefined && flags.length > 0)
+    throw badArguments(`unexpected endkey argument with --${flags[0]} flag`);
+  if (flags.length > 1) throw badArguments("--from-key and --prefix flags are mutually exclusive");
+  if (line.isOn("prefix")) return prefixRange(key);
+  return { key: bytesOf(key || "\0"), rangeEnd: bytesOf(line.isOn("from-key") ? "\0" : (ownEnd ?? "")) };
+}
+
+function rangeText(key: string, end: string): string {
+  return `[${key}, ${end === "\0" ? "<open ended>" : `${end})`}`;
+}
+
+function permissionLine({ key, rangeEnd }: Permission): string {
+  if (rangeEnd.length === 0) return `\t${textOf(key)}`;
+  const isPrefix = key.length > 0 && Buffer.compare(prefixRangeEnd(key), rangeEnd) === 0;
+  return `\t${rangeText(textOf(key), textOf(rangeEnd))}${isPrefix ? ` (prefix ${textOf(key)})` : ""}`;
+}
+
+export async function showRole(session: Session, role: string): Promise<void> {
+  const message = await session.call("roleGet", { role }, session.patient);
+  const { perm } = message;
+  const permitted = (access: string) =>
+    role === "root" && perm.length === 0
+      ? [`\t${rangeText("", "\0")}`]
+      : perm.filter(({ permType }) => permissionTypes[permType]?.includes(access)).map(permissionLine);
+  session.show({
+    message,
+    simple: () => [`Role ${role}`, "KV Read:", ...permitted("READ"), "KV Write:", ...permitted("WRITE")],
+    fields: () => [
+      ...session.headerFields(message),
+      ...perm.flatMap(({ permType, key, rangeEnd }) =>
+        fieldLines({ PermType: ` ${permissionTypes[permType]}`, Key: quote(key), RangeEnd: quote(rangeEnd) }),
+      ),
+    ],
+  });
+}
+
+export const get = (session: Session) => showRole(session, roleOf(session));
+
+export async function add(session: Session): Promise<void> {
+  const name = roleOf(session);
+  session.confirm(await session.call("roleAdd", { name }, session.patient), `Role ${name} created`);
+}
+
+export async function remove(session: Session): Promise<void> {
+  const role = roleOf(session);
+  session.confirm(await session.call("roleDelete", { role }, session.patient), `Role ${role} deleted`);
+}
+
+export async function list(session: Session): Promise<void> {
+  session.exactly(0, "role list command requires no arguments");
+  const message = await session.call("roleList", {}, session.patient);
+  session.show({
+    message,
+    simple: () => message.roles,
+    fields: () => [...session.headerFields(message), ['"Roles" :', ...message.roles.map(quote)].join(" ")],
+  });
+}
+
+export async function grant(session: Session): Promise<void> {
+  const [name = "", type = "", key, end] = session.line.arguments;
+  if (key === undefined)
+    throw badArguments(
+      "role grant command requires role name, permission type, and key [endkey] as its argument",
+    );
+  const permType = permissionTypes.indexOf(type.toUpperCase());
+  if (permType < 0) throw badArguments(`invalid permission type: ${type}`);
+  const perm = { permType, ...rangeOf(session, key, end) };
+  session.confirm(
+    await session.call("roleGrantPermission", { name, perm }, session.patient),
+    `Role ${name} updated`,
+  );
+}
+
+export async function revoke(session: Session): Promise<void> {
+  const [role = "", key, end] = session.line.arguments;
+  if (key === undefined)
+    throw badArguments("role revoke-permission command requires role name and key [endkey] as its argument");
+  const range = rangeOf(session, key, end);
+  const what = range.rangeEnd.length === 0 ? `key ${key}` : `range ${rangeText(key, textOf(range.rangeEnd))}`;
+  session.confirm(
+    await session.call("roleRevokePermission", { role, ...range }, session.patient),
+    `Permission of ${what} is revoked from role ${role}`,
+  );
+}

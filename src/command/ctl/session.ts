@@ -1,0 +1,186 @@
+/** One run of a command of `keelson ctl`: its settings, its client and its output. */
+import {
+  type CallOptions,
+  type ClientOptions,
+  GrpcClient,
+  type MethodName,
+  type RequestOf,
+  type ResponseOf,
+  wasRefused,
+} from "../../client/grpc-client";
+import { readConnection, variableOf } from "../connection-flags";
+import { withoutPasswords } from "../passwords";
+import { complain } from "../terminal/output";
+import { badArguments, errorText, exit, failsWith, Failure } from "./failure";
+import { Printer } from "./printer";
+
+const requestBytesDefault = 2 * 1024 ** 2;
+/** gRPC clients ping no more often than this, or servers close the connection. */
+const keepAliveShortestMs = 10_000;
+
+export function warn(line: string): void {
+  complain(`Warning: ${withoutPasswords(line)}`);
+}
+
+export class Session extends Printer {
+  /** The endpoints as the user wrote them, in the order of the client's. Known once there is a client. */
+  endpointNames: readonly string[] = [];
+  #client: GrpcClient | undefined;
+  #isLoggedIn = false;
+  readonly #problems = new Map<string, string>();
+  #warnsAtOnce = false;
+
+  /** Sets the flags that the command inherits from their variables. */
+  readVariables(): void {
+    const { line } = this;
+    for (const name of line.flags.keys()) {
+      const variable =
+        name === "help" || line.command.flags?.[name] ? undefined : variableOf(name, process.env);
+      if (variable === undefined) continue;
+      if (line.given(name) === undefined) line.set(name, variable.text, variable.shownAs);
+      else if (this.isLink && variable.shownAs.startsWith("ETCDCTL_")) {
+        throw new Failure(
+          exit.error,
+          `conflicting environment variable: ${variable.shownAs} and --${name} are both set; remove one`,
+        );
+      }
+    }
+  }
+
+  /** The options of a call that must end within `--command-timeout`. */
+  get limited(): CallOptions {
+    return { timeoutMs: this.line.durationMs("command-timeout") };
+  }
+
+  /** Those of a call that may take any time once a server has it. */
+  get patient(): CallOptions {
+    return { ...this.limited, waitsForAnswer: true };
+  }
+
+  async call<Name extends MethodName>(
+    name: Name,
+    request: RequestOf<Name>,
+    options = this.limited,
+  ): Promise<ResponseOf<Name>> {
+    return (await this.client()).call(name, request, options);
+  }
+
+  /** The client, logged in. */
+  async client(): Promise<GrpcClient> {
+    const client = await this.unconnected();
+    if (!this.#isLoggedIn) await client.logIn(this.limited).catch(failsWith(exit.connection));
+    this.#isLoggedIn = true;
+    return client;
+  }
+
+  /** The client for a command that runs until it is stopped. It waits for servers, and says why. */
+  lastingClient(): Promise<GrpcClient> {
+    this.#warnsAtOnce = true;
+    return this.client();
+  }
+
+  /** The client before any call. */
+  async unconnected(): Promise<GrpcClient> {
+    if (this.#client !== undefined) return this.#client;
+    const { line } = this;
+    // A mistake here must stop the command before it changes anything.
+    this.format();
+    const domain = line.text("discovery-srv");
+    const discovered = domain === "" ? "" : await (await import("./discovery")).discoverEndpoints(line);
+    const endpoints = discovered || line.text("endpoints");
+    this.endpointNames = endpoints
+      .split(",")
+      .map((one) => one.trim())
+      .filter(Boolean);
+    if (this.endpointNames.length === 0)
+      throw new Failure(exit.connection, "etcdclient: no available endpoints");
+    const options = await this.clientOptions(endpoints);
+    const serverName = domain === "" || line.isOn("insecure-discovery") ? undefined : domain;
+    if (line.isOn("debug")) this.#printSettings();
+    return (this.#client = new GrpcClient({ ...options, tls: { ...options.tls, serverName } }));
+  }
+
+  /** `prefix` selects the flags for another cluster, such as `--dest-cert`. */
+  async clientOptions(endpoints: string, prefix = ""): Promise<ClientOptions> {
+    const { line } = this;
+    const [cert, key, cacert] = ["cert", "key", "cacert"].map((name) => {
+      if (line.given(name) === "") throw badArguments(`empty string is passed to --${name} option`);
+      return line.given(prefix + name);
+    });
+    const insecureSkipTlsVerify = prefix === "" && line.isOn("insecure-skip-tls-verify");
+    const flags = {
+      endpoints,
+      cert,
+      key,
+      cacert,
+      insecureSkipTlsVerify,
+      insecureTransport: line.isOn(`${prefix}insecure-transport`),
+      user: line.given(`${prefix}user`),
+      password: line.given(`${prefix}password`),
+      dialTimeout: line.text("dial-timeout"),
+    };
+    const options = await readConnection(flags, {}, this.isLink ? () => {} : warn).catch(
+      failsWith(exit.usage),
+    );
+    const intervalMs = line.durationMs("keepalive-time");
+    return {
+      ...options,
+      // The files are also for members that only the member list shows to have TLS.
+      tls: { caFile: cacert, certFile: cert, keyFile: key, insecureSkipVerify: insecureSkipTlsVerify },
+      waitsForServer: true,
+      keepAlive:
+        intervalMs > 0
+          ? {
+              intervalMs: Math.max(intervalMs, keepAliveShortestMs),
+              timeoutMs: line.durationMs("keepalive-timeout") || 2 * keepAliveShortestMs,
+            }
+          : undefined,
+      requestBytesMax: Number(line.number("max-request-bytes")) || requestBytesDefault,
+      responseBytesMax: Number(line.number("max-recv-bytes")) || 2 ** 31 - 1,
+      onProblem: (endpoint, cause) => {
+        if (this.#warnsAtOnce || line.isOn("debug")) warn(`${endpoint}: ${cause}`);
+        else this.#problems.set(endpoint, cause);
+      },
+    };
+  }
+
+  #printSettings(): void {
+    for (const name of [...this.line.flags.keys()].sort()) {
+      if (name === "help" || this.line.command.flags?.[name]) continue;
+      const text = this.line.text(name);
+      const shown =
+        name === "password"
+          ? text && "***"
+          : name === "user"
+            ? text.replace(/:.*/s, ":***")
+            : withoutPasswords(text);
+      complain(`ETCDCTL_${name.toUpperCase().replaceAll("-", "_")}=${shown}`);
+    }
+  }
+
+  /** After a success: names the endpoints that were tried in vain. */
+  warnOfProblems(): void {
+    const used = this.#client?.endpoint;
+    if (this.isLink || used === undefined) return;
+    const failed = [...this.#problems].filter(([endpoint]) => endpoint !== used);
+    if (failed.length > 0)
+      warn(`${failed.map((problem) => problem.join(": ")).join("; ")}; ${used} answered`);
+  }
+
+  /** Adds endpoint and cause to a refusal that is about the user. */
+  explained(error: unknown): unknown {
+    const refusal = error instanceof Failure ? error.cause : error;
+    const user = this.#client?.options.login?.name;
+    let cause: string | undefined;
+    if (wasRefused(refusal, "permissionDenied"))
+      cause = `${user ?? "the certificate's user"} has no role that permits this`;
+    else if (wasRefused(refusal, "authFailed")) cause = "check the name and the password of --user";
+    else if (wasRefused(refusal, "userEmpty") && user === undefined && this.line.arguments[0] !== "")
+      cause = "it wants a login; give --user";
+    if (cause === undefined || this.isLink || this.#client?.endpoint === undefined) return error;
+    return new Failure(
+      error instanceof Failure ? error.exitCode : exit.error,
+      `${errorText(error)} (${this.#client.endpoint}: ${cause})`,
+    );
+  }
+}

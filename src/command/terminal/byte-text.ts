@@ -1,0 +1,50 @@
+/**
+ * Text that can hold any bytes, because keys and values need not be UTF-8. A byte that is no part of a character becomes
+ * the lone surrogate U+DC00 + byte, which valid UTF-8 never gives.
+ */
+const strayBase = 0xdc00;
+
+export function textOf(bytes: Uint8Array): string {
+  const buffer = Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes);
+  const whole = buffer.toString();
+  if (!whole.includes("\ufffd")) return whole;
+  return buffer
+    .toString("latin1")
+    .replace(
+      /[\xc2-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\xf0-\xf4][\x80-\xbf]{3}|[\x80-\xff]/g,
+      (found) => {
+        if (found.length === 1) return strayText(found.charCodeAt(0));
+        const sequence = Buffer.from(found, "latin1");
+        const character = sequence.toString();
+        return Buffer.from(character).equals(sequence) ? character : Array.from(sequence, strayText).join("");
+      },
+    );
+}
+
+export function bytesOf(text: string): Buffer {
+  if (text.isWellFormed()) return Buffer.from(text);
+  const bytes = Buffer.allocUnsafe(Buffer.byteLength(text));
+  let end = 0;
+  for (const [at, part] of text.split(/([\udc80-\udcff])/u).entries()) {
+    if (at % 2 === 1) bytes[end++] = part.charCodeAt(0) - strayBase;
+    else if (part !== "") end += bytes.write(part, end);
+  }
+  return bytes.subarray(0, end);
+}
+
+/** One byte as text. */
+export function strayText(byte: number): string {
+  return String.fromCharCode(byte < 0x80 ? byte : strayBase + byte);
+}
+
+/** Each byte as \xNN. */
+export function hexEscaped(bytes: Uint8Array): string {
+  return Buffer.from(bytes).toString("hex").replace(/../g, "\\x$&");
+}
+
+/** Escapes what a terminal would obey or cannot show. Newlines and tabs stay. */
+export function harmless(text: string): string {
+  return text.replace(/(?![\n\t]|\r\n)[\p{Cc}\udc80-\udcff\u202a-\u202e\u2066-\u2069]/gu, (found) =>
+    hexEscaped(bytesOf(found)),
+  );
+}

@@ -1,0 +1,71 @@
+/**
+ * Writes to standard output and error without `process.stdout`, whose streams take longer to load than a short command
+ * runs. Writes block, so a slow reader slows the command and nothing piles up. A pipe gets the exact bytes, a terminal
+ * nothing that it would obey.
+ */
+import { fstatSync, statSync, writeSync } from "node:fs";
+import { bytesOf, harmless } from "./byte-text";
+
+/** Standard output cannot be written. */
+export class OutputFailed extends Error {
+  override readonly name = "OutputFailed";
+
+  constructor(readonly code: string) {
+    super(`the output cannot be written (${code})`);
+  }
+}
+
+const terminals: (boolean | undefined)[] = [];
+
+export function isTerminal(descriptor: 1 | 2): boolean {
+  if (terminals[descriptor] === undefined) {
+    const stats = fstatSync(descriptor);
+    terminals[descriptor] =
+      stats.isCharacterDevice() && stats.rdev !== statSync("/dev/null", { throwIfNoEntry: false })?.rdev;
+  }
+  return terminals[descriptor];
+}
+
+/** Stands for the escape character in our own colours. No key or value can contain it; see `byte-text.ts`. */
+const ownEscape = "\ud800[";
+const styles = { bold: 1, dim: 2, red: 31, green: 32, yellow: 33, cyan: 36 } as const;
+export type Style = keyof typeof styles;
+let colours = false;
+
+/** Turns colours on, if standard output is a terminal and the user has nothing against them. */
+export function allowColours(): void {
+  colours = isTerminal(1) && !process.env["NO_COLOR"] && process.env["TERM"] !== "dumb";
+}
+
+/** Colours text for {@link print}. */
+export function paint(style: Style, text: string): string {
+  return colours ? `${ownEscape}${styles[style]}m${text}${ownEscape}0m` : text;
+}
+
+function write(descriptor: 1 | 2, text: string): void {
+  const bytes = bytesOf(isTerminal(descriptor) ? harmless(text).replaceAll(ownEscape, "\x1b[") : text);
+  for (let at = 0; at < bytes.length;) {
+    try {
+      at += writeSync(descriptor, bytes, at);
+    } catch (error) {
+      const { code = "EIO" } = error as NodeJS.ErrnoException;
+      if (code === "EAGAIN") Bun.sleepSync(2);
+      else if (descriptor === 1) throw new OutputFailed(code);
+      else return;
+    }
+  }
+}
+
+/** Throws {@link OutputFailed}. */
+export function print(text: string): void {
+  write(1, text);
+}
+
+export function printLines(lines: readonly string[]): void {
+  if (lines.length > 0) print(`${lines.join("\n")}\n`);
+}
+
+/** Writes a line to standard error. */
+export function complain(line: string): void {
+  write(2, `${line}\n`);
+}

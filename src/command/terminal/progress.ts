@@ -1,0 +1,42 @@
+/** A progress bar on standard error, if that is a terminal and the work takes a while. */
+import { isTerminal } from "./output";
+
+const quietMs = 300;
+
+export async function withProgress<Result>(
+  work: (report: (done: number, total: number) => void) => Promise<Result> | Result,
+): Promise<Result> {
+  if (!isTerminal(2)) return work(() => {});
+  const { SingleBar } = await import("cli-progress");
+  // With `linewrap` it changes no mode of the terminal, which a signal would leave behind.
+  const bar = new SingleBar({
+    format: "{bar} {percentage} % | {eta_formatted} left",
+    stream: process.stderr,
+    clearOnComplete: true,
+    linewrap: true,
+  });
+  const fromMs = performance.now() + quietMs;
+  try {
+    return await work((done, total) => {
+      if (bar.isActive) {
+        bar.setTotal(total);
+        bar.update(done);
+      } else if (performance.now() > fromMs) bar.start(total, done);
+    });
+  } finally {
+    bar.stop();
+  }
+}
+
+/** Counts the seconds while a server does work whose end nobody knows. */
+export async function whileWaiting<Result>(what: string, work: Promise<Result>): Promise<Result> {
+  if (!isTerminal(2)) return work;
+  let seconds = 0;
+  const timer = setInterval(() => process.stderr.write(`\r${what}: ${++seconds} s`), 1000);
+  try {
+    return await work;
+  } finally {
+    clearInterval(timer);
+    if (seconds > 0) process.stderr.write("\r\x1b[K");
+  }
+}

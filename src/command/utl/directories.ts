@@ -1,0 +1,126 @@
+/** The commands of etcdutl for the data directory of a stopped member. */
+import { existsSync, readdirSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { databaseName } from "../../member/snapshots/generations";
+import { type Buckets, rewriteBoltFile } from "../../storage/etcd-files/bolt-copy";
+import { buckets, metaKeys } from "../../storage/etcd-files/buckets";
+import { EtcdDatabase } from "../../storage/etcd-files/database";
+import { lockDirectory } from "../../storage/lock";
+import type { Progress } from "../../storage/snapshot-file";
+import { openStateDatabase } from "../../storage/sqlite";
+import { badArguments, exit, failsWith } from "../ctl/failure";
+import { humanBytes, quote } from "../ctl/go-text";
+import type { Printer } from "../ctl/printer";
+import { complain } from "../terminal/output";
+import { withProgress } from "../terminal/progress";
+
+/** Each step is checkpointed, so that a nearly full disk has room for it. */
+const stepPages = 1024;
+
+function requireFlags({ line }: Printer, ...names: readonly string[]): void {
+  const missing = names.filter((name) => line.given(name) === undefined);
+  if (missing.length > 0) throw new Error(`required flag(s) ${missing.map(quote).join(", ")} not set`);
+}
+
+/** Keelson's databases in a directory or, if there is none, etcd's. */
+function databasesIn(directory: string): { readonly ofEtcd: boolean; readonly paths: readonly string[] } {
+  const names = existsSync(directory) ? readdirSync(directory) : [];
+  const own = names
+    .filter((name) => name.startsWith("state-"))
+    .map((name) => join(directory, name, databaseName))
+    .filter((path) => existsSync(path));
+  if (own.length > 0) return { ofEtcd: false, paths: own };
+  const path = join(directory, "member/snap/db");
+  if (!existsSync(path)) throw new Error(`stat ${path}: no such file or directory`);
+  return { ofEtcd: true, paths: [path] };
+}
+
+/** etcdutl keeps standard output empty. */
+function conclude(printer: Printer, sentence: string, json: object): void {
+  if (printer.isLink) complain(sentence);
+  else printer.tell([sentence], json);
+}
+
+function vacuum(directory: string, path: string, report: Progress): void {
+  using held = new DisposableStack();
+  held.adopt(lockDirectory(directory), (lock) => lock.release());
+  const database = held.use(openStateDatabase(path));
+  const freePages = () => Number(database.query("PRAGMA freelist_count").values()[0]![0]);
+  const total = freePages();
+  for (let left = total, before = Infinity; left > 0 && left < before; before = left, left = freePages()) {
+    database.query(`PRAGMA incremental_vacuum(${stepPages})`).all();
+    database.run("PRAGMA wal_checkpoint(TRUNCATE)");
+    report(total - left, total);
+  }
+}
+
+export async function defrag(printer: Printer): Promise<void> {
+  requireFlags(printer, "data-dir");
+  const directory = printer.line.text("data-dir");
+  const sizes = await withProgress((report) => {
+    const { ofEtcd, paths } = databasesIn(directory);
+    const bytes = () =>
+      paths
+        .flatMap((path) => [path, `${path}-wal`])
+        .reduce((sum, path) => sum + (statSync(path, { throwIfNoEntry: false })?.size ?? 0), 0);
+    const beforeBytes = bytes();
+    for (const path of paths) {
+      if (ofEtcd) rewriteBoltFile(path, report);
+      else vacuum(directory, path, report);
+    }
+    return { beforeBytes, afterBytes: bytes() };
+  }).catch(failsWith(exit.error, `Failed to defragment etcd data[${directory}]`));
+  conclude(
+    printer,
+    `Defragmented ${directory}: ${humanBytes(sizes.beforeBytes)} before, ${humanBytes(sizes.afterBytes)} now`,
+    sizes,
+  );
+}
+
+function storageVersionOf(path: string): string {
+  using database = new EtcdDatabase(path);
+  if (database.appliedIndexLags)
+    throw new Error("cannot detect storage schema version: run etcd 3.5 on this data first");
+  return database.version.replace(/\.\d+$/, "") || "3.5";
+}
+
+/** The versions differ in this one entry, which 3.5 lacks. */
+function withStorageVersion(source: Buckets, version: string): Buckets {
+  const key = Buffer.from(metaKeys.storageVersion);
+  const meta = [...source.entries(buckets.meta)].filter((entry) => !entry.key.equals(key));
+  if (version !== "3.5") meta.push({ key, value: Buffer.from(`${version}.0`), isBucket: false });
+  meta.sort((a, b) => Buffer.compare(a.key, b.key));
+  return {
+    bucketNames: () => source.bucketNames(),
+    entries: (name) => (name === buckets.meta ? meta : source.entries(name)),
+  };
+}
+
+export async function migrate(printer: Printer): Promise<void> {
+  requireFlags(printer, "data-dir", "target-version");
+  const { line } = printer;
+  const target = line.text("target-version");
+  if (!/^\d+\.\d+$/.test(target))
+    throw badArguments(`wrong target version format, expected "X.Y", got ${quote(target)}`);
+  if (Bun.semver.order(`${target}.0`, "3.5.0") < 0)
+    throw badArguments(`target version "${target}" not supported. Minimal "3.5"`);
+  const {
+    ofEtcd,
+    paths: [path = ""],
+  } = databasesIn(line.text("data-dir"));
+  if (!ofEtcd)
+    return conclude(printer, "Keelson's data needs no migration; etcd can read only a snapshot of it", {
+      changed: false,
+    });
+  const current = storageVersionOf(path);
+  if (current === target) return conclude(printer, "storage version up-to-date", { changed: false });
+  if (!(current === "3.5" && target === "3.6") && !line.isOn("force")) {
+    throw new Error(
+      `etcd ${target} may not understand this data of ${current} or its log; --force sets the version anyway`,
+    );
+  }
+  await withProgress((report) =>
+    rewriteBoltFile(path, report, (source) => withStorageVersion(source, target)),
+  );
+  conclude(printer, `storage version set to ${target}`, { changed: true });
+}

@@ -1,0 +1,154 @@
+/** The commands of etcdutl for snapshot files. */
+import { mkdtempSync, rmSync, statSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { messageOf } from "../../errors";
+import { StateMachine } from "../../state/state-machine";
+import { boltChecksum } from "../../storage/etcd-files/bolt-copy";
+import { EtcdDatabase } from "../../storage/etcd-files/database";
+import {
+  checkSnapshot,
+  type ReadOptions,
+  type SnapshotFacts,
+  snapshotToDatabase,
+} from "../../storage/snapshot-file";
+import { openStateDatabase } from "../../storage/sqlite";
+import { etcdClusterVersion } from "../../version";
+import { inPlace } from "../bad-usage";
+import { badArguments } from "../ctl/failure";
+import { humanBytes } from "../ctl/go-text";
+import { fieldLines, type Printer } from "../ctl/printer";
+import { parseEndpoints } from "../endpoint";
+import { initialCluster, memberName } from "../flags";
+import { newMemberOf } from "../snapshot/member-flags";
+import { restore } from "../snapshot/restore";
+import { complain, printLines } from "../terminal/output";
+import { withProgress } from "../terminal/progress";
+
+const hashSliceRows = 10_000;
+
+/** A database without a SHA-256, such as etcd's `member/snap/db`, is read too. One that is there must be right. */
+function readOptionsOf(path: string): ReadOptions {
+  const stats = statSync(path, { throwIfNoEntry: false });
+  if (stats === undefined) throw new Error(`stat ${path}: no such file or directory`);
+  return { skipHashCheck: stats.size % 512 === 0 };
+}
+
+function statusOf(path: string, facts: SnapshotFacts) {
+  if (facts.layout === "sqlite") {
+    return {
+      hash: Number.parseInt(facts.sha256.slice(0, 8), 16),
+      revision: facts.revision,
+      totalKey: facts.keys,
+      totalSize: facts.databaseBytes,
+      version: etcdClusterVersion,
+    };
+  }
+  using database = new EtcdDatabase(path);
+  // etcdutl takes the revision from the last row, and counts the empty key of --bump-revision.
+  let revision = 0;
+  let totalKey = facts.keys;
+  for (const { main, record } of database.rows()) {
+    revision = main;
+    if (record.length === 0) totalKey = facts.keys + 1;
+  }
+  return {
+    hash: boltChecksum(database.bolt),
+    revision,
+    totalKey,
+    totalSize: database.bolt.bytes,
+    version: database.version,
+  };
+}
+
+export async function status(printer: Printer): Promise<void> {
+  const [path] = printer.exactly(1, "snapshot status requires exactly one argument");
+  const json = await withProgress((report) =>
+    statusOf(path, checkSnapshot(path, report, readOptionsOf(path))),
+  );
+  const { hash, revision, totalKey, totalSize, version } = json;
+  printer.show({
+    json,
+    table: {
+      titles: ["hash", "revision", "total keys", "total size", "version"],
+      rows: [[hash.toString(16), String(revision), String(totalKey), humanBytes(totalSize), version]],
+    },
+    fields: () =>
+      fieldLines({ Hash: hash, Revision: revision, Keys: totalKey, Size: totalSize, Version: version }),
+  });
+}
+
+function hashOf(databasePath: string, revision: number) {
+  using database = openStateDatabase(databasePath);
+  try {
+    const hashing = StateMachine.open(database).hashKV(revision);
+    for (;;) {
+      const answer = hashing.next(hashSliceRows);
+      if (answer !== undefined) return answer;
+    }
+  } catch (error) {
+    throw new Error(messageOf(error).replace(/^etcdserver: /, ""), { cause: error });
+  }
+}
+
+export async function hashKv(printer: Printer): Promise<void> {
+  const words = printer.line.arguments;
+  if (words.length !== 1) throw new Error(`accepts 1 arg(s), received ${words.length}`);
+  printer.format();
+  const options = readOptionsOf(words[0]!);
+  const folder = mkdtempSync(join(tmpdir(), "keelson-hashkv-"));
+  try {
+    const copy = join(folder, "state.db");
+    await withProgress((report) => snapshotToDatabase(words[0]!, copy, report, options));
+    const { hash, hashRevision, compactRevision } = hashOf(copy, Number(printer.line.number("rev")));
+    printer.show({
+      json: { hash, hashRevision, compactRevision },
+      table: {
+        titles: ["hash", "hash revision", "compact revision"],
+        rows: [[hash, hashRevision, compactRevision].map(String)],
+      },
+      fields: () =>
+        fieldLines({ Hash: hash, "Hash revision": hashRevision, "Compact revision": compactRevision }),
+    });
+  } finally {
+    rmSync(folder, { recursive: true });
+  }
+}
+
+export async function restoreSnapshot(printer: Printer): Promise<void> {
+  const { line } = printer;
+  const [file] = printer.exactly(1, "snapshot restore requires exactly one argument");
+  const bumpRevision = Number(line.number("bump-revision"));
+  const markCompacted = line.isOn("mark-compacted");
+  if (bumpRevision > 0 !== markCompacted)
+    throw badArguments("--mark-compacted required if --revision-bump > 0");
+  if (!Number.isSafeInteger(bumpRevision)) throw badArguments("--bump-revision must be below 2^53");
+  const parsed = <Value>(flag: string, parse: (text: string) => Value) =>
+    line.given(flag) === undefined ? undefined : inPlace(`--${flag}`, () => parse(line.text(flag)));
+  const name = parsed("name", (text) => memberName.parse(text)) ?? line.text("name");
+  const members = parsed("initial-cluster", (text) => initialCluster.parse(text));
+  const urls = parsed("initial-advertise-peer-urls", (text) =>
+    parseEndpoints(text, "advertise-peer", false).map(({ url }) => url),
+  );
+  const member = newMemberOf({
+    dataDir: line.text("data-dir") || `${name}.etcd`,
+    walDir: line.text("wal-dir"),
+    name,
+    bumpRevision,
+    markCompacted,
+    ...(members && { initialCluster: members }),
+    ...(urls && { initialAdvertisePeerUrls: urls }),
+  });
+  const options = {
+    ...member,
+    clusterToken: line.given("initial-cluster-token"),
+    file,
+    skipHashCheck: line.isOn("skip-hash-check"),
+  };
+  const restored = await withProgress((report) => restore(options, report));
+  if (line.text("write-out") === "json") printLines([JSON.stringify(restored)]);
+  else
+    complain(
+      `restored snapshot ${file} to ${restored.dataDirectory}: ${restored.keys} keys at revision ${restored.revision}`,
+    );
+}

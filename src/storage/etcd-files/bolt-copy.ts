@@ -1,0 +1,97 @@
+/** Writes the database of a stopped etcd anew, without its free pages. */
+import {
+  closeSync,
+  fchmodSync,
+  fchownSync,
+  fstatSync,
+  fsyncSync,
+  openSync,
+  readSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { dirname } from "node:path";
+import { assert } from "../../assert";
+import { crc32c } from "../../checksum";
+import { systemDisk } from "../disk";
+import { libc } from "../libc";
+import { type BoltEntry, BoltReader } from "./bolt-reader";
+import { type BucketSource, planBoltFile } from "./bolt-writer";
+
+/** The operation of `flock` that takes an exclusive lock without waiting. */
+const lockAloneAtOnce = 2 | 4;
+
+export interface Buckets {
+  bucketNames(): readonly string[];
+  /** In key order. */
+  entries(bucket: string): Iterable<BoltEntry>;
+}
+
+/** The CRC-32C of all names, keys and values, which `etcdutl snapshot status` prints. */
+export function boltChecksum(source: Buckets): number {
+  let sum = 0;
+  for (const name of source.bucketNames()) {
+    sum = crc32c(Buffer.from(name), sum);
+    for (const { key, value } of source.entries(name)) sum = crc32c(value, crc32c(key, sum));
+  }
+  return sum;
+}
+
+/** Appends a bucket to a scratch file, because the writer reads it out of order and it may not fit into memory. */
+function spooled(name: string, entries: Iterable<BoltEntry>, spool: number): BucketSource {
+  const offsets = [fstatSync(spool).size];
+  const keySizes: number[] = [];
+  for (const { key, value, isBucket } of entries) {
+    if (isBucket) throw new Error(`the bucket ${name} has another in it, which etcd never writes`);
+    writeFileSync(spool, Buffer.concat([key, value]));
+    offsets.push(offsets.at(-1)! + key.length + value.length);
+    keySizes.push(key.length);
+  }
+  const sizeAt = (place: number) => offsets[place + 1]! - offsets[place]!;
+  return {
+    name,
+    keyBytesMax: keySizes.reduce((most, size) => Math.max(most, size), 0),
+    measure: (take) => keySizes.forEach((_, place) => take(place, sizeAt(place))),
+    read: (from, to) => ({
+      sizes: keySizes.slice(from, to + 1).map((_, at) => sizeAt(from + at)),
+      keyBytes: (at) => keySizes[from + at]!,
+      write: (at, target, offset) =>
+        offset + readSync(spool, target, offset, sizeAt(from + at), offsets[from + at]!),
+    }),
+  };
+}
+
+/** The old file is replaced only after the new one was synced and read back. `change` gives the content to write. */
+export function rewriteBoltFile(
+  path: string,
+  progress: (done: number, total: number) => void,
+  change = (source: Buckets) => source,
+): void {
+  using opened = new DisposableStack();
+  const original = opened.adopt(openSync(path, "r"), closeSync);
+  if (libc()?.flock(original, lockAloneAtOnce) !== 0) throw new Error(`${path} is in use; stop etcd first`);
+  const read = (file: string) => opened.adopt(new BoltReader(file), (reader) => reader.close());
+  const create = (file: string) => {
+    rmSync(file, { force: true });
+    opened.defer(() => rmSync(file, { force: true }));
+    return opened.adopt(openSync(file, "wx+", 0o600), closeSync);
+  };
+  const source = change(read(path));
+  // etcd removes files with these names when it starts.
+  const copyPath = `${path}.tmp.copy`;
+  const spool = create(`${path}.tmp.spool`);
+  const copy = create(copyPath);
+  const parts = planBoltFile(source.bucketNames().map((name) => spooled(name, source.entries(name), spool)));
+  for (const [at, part] of parts.entries()) {
+    writeFileSync(copy, part.make());
+    progress(at + 1, parts.length);
+  }
+  const { uid, gid, mode } = fstatSync(original);
+  fchownSync(copy, uid, gid);
+  fchmodSync(copy, mode & 0o777);
+  fsyncSync(copy);
+  assert(boltChecksum(read(copyPath)) === boltChecksum(source), `the copy of ${path} differs from it`);
+  renameSync(copyPath, path);
+  systemDisk().syncDirectory(dirname(path));
+}
