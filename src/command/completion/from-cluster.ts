@@ -29,7 +29,7 @@ async function keysUpTo(
   options: CallOptions,
 ): Promise<Candidate[] | undefined> {
   const found = new Map<string, Candidate>();
-  let range = prefixRange(typed);
+  const range = { ...prefixRange(typed) };
   for (;;) {
     const { kvs, more } = await client.call(
       "range",
@@ -41,7 +41,7 @@ async function keysUpTo(
       const cut = end.exec(key.slice(typed.length))?.[0];
       const word = cut === undefined ? key : typed + cut;
       found.set(word, { word, goesOn: cut !== undefined });
-      range = { ...range, key: cut === undefined ? bytesOf(`${key}\0`) : prefixRangeEnd(bytesOf(word)) };
+      range.key = cut === undefined ? bytesOf(`${key}\0`) : prefixRangeEnd(bytesOf(word));
     }
     if (found.size > keysMax) return undefined;
     if (!more || Buffer.compare(range.key, kvs.at(-1)!.key) <= 0) return [...found.values()];

@@ -39,8 +39,8 @@ export function flag(type: Flag["type"], help: string, more: Omit<Flag, "type" |
   return { type, help, ...more };
 }
 
-const trueWords = ["1", "t", "T", "true", "TRUE", "True"];
-const falseWords = ["0", "f", "F", "false", "FALSE", "False"];
+const trueWords = new Set(["1", "t", "T", "true", "TRUE", "True"]);
+const falseWords = new Set(["0", "f", "F", "false", "FALSE", "False"]);
 
 export class CommandLine<Context = never> {
   command: Command<Context>;
@@ -141,7 +141,7 @@ export class CommandLine<Context = never> {
     const { type } = this.flags.get(name)!;
     const refusal = (problem: string) =>
       new Failure(exit.error, `invalid argument ${quote(value)} for ${place}: ${problem}`);
-    if (type === "switch" && !trueWords.includes(value) && !falseWords.includes(value))
+    if (type === "switch" && !trueWords.has(value) && !falseWords.has(value))
       throw refusal("write true or false");
     if (type === "duration" && parseDurationMs(value) === undefined)
       throw refusal("write a duration such as 500ms or 5s");
@@ -165,7 +165,7 @@ export class CommandLine<Context = never> {
   }
 
   isOn(name: string): boolean {
-    return trueWords.includes(this.text(name));
+    return trueWords.has(this.text(name));
   }
 
   number(name: string): bigint {

@@ -93,7 +93,7 @@ async function replay(session: Session, key: Buffer, limit: number, startRevisio
   } finally {
     clearInterval(timer);
   }
-  return versions.reverse();
+  return versions.toReversed();
 }
 
 export async function history(session: Session): Promise<void> {
