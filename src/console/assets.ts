@@ -15,6 +15,7 @@ import consoleScript from "../../web/console.client.js" with { type: "text" };
 import styleSheet from "../../web/console.css" with { type: "text" };
 import accessScript from "../../web/access.client.js" with { type: "text" };
 import accessSheet from "../../web/access.css" with { type: "text" };
+import spaceSheet from "../../web/space.css" with { type: "text" };
 import keysSheet from "../../web/keys.css" with { type: "text" };
 import keysScript from "../../web/keys.client.js" with { type: "text" };
 import paletteScript from "../../web/palette.client.js" with { type: "text" };
@@ -32,7 +33,7 @@ import { securityHeaders } from "./headers";
 export const assetsPath = "/ui/assets/";
 
 /** The style sheets by subject. They are served as one, behind the common one. */
-const sheets = [activitySheet, plotsSheet, accessSheet, keysSheet, restoreSheet];
+const sheets = [spaceSheet, activitySheet, plotsSheet, accessSheet, keysSheet, restoreSheet];
 /** The scripts by subject. Each runs in a block of its own behind the common one, and may use its functions. */
 const scripts = [plotsScript, accessScript, keysScript, paletteScript, restoreScript];
 

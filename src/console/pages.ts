@@ -11,6 +11,10 @@ import { membershipActions, membershipPages } from "./pages/membership";
 import { activity } from "./pages/activity";
 import { metrics } from "./pages/metrics";
 import { overview } from "./pages/overview";
+import { momentActions, momentPages } from "./pages/moments/moment";
+import { protectedActions, protectedPage } from "./pages/protected";
+import { maintenanceActions, maintenancePages } from "./pages/space/maintenance";
+import { spacePage } from "./pages/space/space";
 import { endRollback, rollbacksPage } from "./pages/rollbacks";
 import { restoreActions, restorePages } from "./pages/restore/all";
 import { snapshotActions, snapshotPages } from "./pages/snapshots";
@@ -25,6 +29,10 @@ export const pages: readonly Page[] = [
   member,
   ...keyPages,
   rollbacksPage,
+  protectedPage,
+  ...momentPages,
+  spacePage,
+  ...maintenancePages,
   ...snapshotPages,
   ...backupPages,
   ...restorePages,
@@ -53,6 +61,9 @@ export const actions: readonly Action[] = [
   clearScript,
   ...keyActions,
   endRollback,
+  ...protectedActions,
+  ...momentActions,
+  ...maintenanceActions,
   ...snapshotActions,
   ...backupActions,
   ...restoreActions,

@@ -3,7 +3,6 @@
  * ask for. It can also cancel them.
  */
 import type { Call } from "../api/call";
-import type { Caller } from "../api/caller";
 import { PlainCall } from "../api/plain-call";
 import { GrpcCode, messageOf, StoreError } from "../errors";
 
@@ -42,9 +41,9 @@ interface Job {
 class Work extends PlainCall implements JobContext {
   constructor(
     readonly job: Job,
-    caller: Caller,
+    { caller, remote }: Call,
   ) {
-    super(caller);
+    super(caller, undefined, { remote });
   }
 
   progress(done: number, total: number): void {
@@ -68,7 +67,7 @@ export class Jobs {
   ) {}
 
   /** Starts a job. Throws a StoreError if too many jobs are running. */
-  start(kind: string, { caller }: Call, work: (context: JobContext) => Promise<unknown>): JobView {
+  start(kind: string, call: Call, work: (context: JobContext) => Promise<unknown>): JobView {
     const running = [...this.#jobs.values()].filter(({ view }) => view.state === "running").length;
     if (running >= runningMax) {
       throw new StoreError(GrpcCode.resourceExhausted, `${running} jobs are running already`);
@@ -88,7 +87,7 @@ export class Jobs {
       },
       work: undefined,
     };
-    const context = new Work(job, caller);
+    const context = new Work(job, call);
     job.work = context;
     this.#jobs.set(id, job);
     work(context).then(

@@ -9,6 +9,7 @@ import { GrpcClient } from "../tools/grpc-client";
 import { scratchDir } from "../tools/server";
 import { backups } from "./backups";
 import type { Camera } from "./camera";
+import { space } from "./space";
 
 const coded = (key: string): string => Buffer.from(key).toString("base64url");
 const utf8 = (text: string): Uint8Array => Buffer.from(text);
@@ -578,5 +579,6 @@ export const scenes: Readonly<Record<string, (camera: Camera) => Promise<void>>>
   alarmed,
   denied,
   huge,
+  space,
   backups,
 };

@@ -12,6 +12,8 @@ import installText from "../../../web/docs/install.md" with { type: "text" };
 import limitsText from "../../../web/docs/limits.md" with { type: "text" };
 import performanceText from "../../../web/docs/performance.md" with { type: "text" };
 import restText from "../../../web/docs/rest.md" with { type: "text" };
+import safeguardsText from "../../../web/docs/safeguards.md" with { type: "text" };
+import spaceText from "../../../web/docs/space.md" with { type: "text" };
 import serviceText from "../../../web/docs/service.md" with { type: "text" };
 import backupsText from "../../../web/docs/backups.md" with { type: "text" };
 import snapshotsText from "../../../web/docs/snapshots.md" with { type: "text" };
@@ -45,6 +47,11 @@ const topics: ReadonlyMap<string, { readonly text: MarkdownText; readonly about:
     "rest",
     { text: markdown(restText), about: "A tour with curl: keys, history, watches, locks, transactions." },
   ],
+  [
+    "safeguards",
+    { text: markdown(safeguardsText), about: "Who changed a key, protected prefixes, moments, a way back." },
+  ],
+  ["space", { text: markdown(spaceText), about: "What takes it, when it is full, compaction." }],
   ["import-export", { text: markdown(importExportText), about: "Keys as files." }],
   [
     "backups",

@@ -15,6 +15,7 @@ import type { Child, Html } from "../html";
 import type { Page, PageRequest } from "../page";
 import { bytesOf, countOf, millisecondsOf, plural, spanOf, written } from "../text";
 import { joinCommand, localPeerUrl, nameOf, nameOfId, plainText } from "../words";
+import { FullIn } from "./space/forecast";
 import { lagColumn, memberCell, MembersTable, unknown } from "./members";
 
 /** When clocks differ by more than this, times in logs are hard to compare, so the page warns. */
@@ -256,12 +257,8 @@ function Skew({ of }: { readonly of: number | undefined }): Html {
 function Data({ view, nowMs }: { readonly view: ClusterView; readonly nowMs: number }): Html {
   const status = view.members.find(({ id }) => id === view.self)?.status;
   if (status === undefined) return <Empty title="This member has not measured itself yet." />;
-  const { quotaBytes, databaseBytes, growthBytesPerDay } = status;
+  const { quotaBytes, databaseBytes } = status;
   const share = quotaBytes === undefined ? undefined : databaseBytes / quotaBytes;
-  const daysLeft =
-    quotaBytes === undefined || growthBytesPerDay === undefined
-      ? undefined
-      : (quotaBytes - databaseBytes) / growthBytesPerDay;
   const last = view.lastBackup;
   return (
     <Section title="Data">
@@ -313,18 +310,8 @@ function Data({ view, nowMs }: { readonly view: ClusterView; readonly nowMs: num
           </Live>
         </Fact>
         <Fact label="Full in">
-          <Live id="days">
-            {daysLeft === undefined ? (
-              <span class="muted">not growing</span>
-            ) : daysLeft > 999 ? (
-              <span class="muted">more than 999 d</span>
-            ) : (
-              <>
-                {daysLeft < 1 ? `${Math.max(1, Math.floor(daysLeft * 24))}` : Math.floor(daysLeft)}
-                <span class="unit">{daysLeft < 1 ? " h" : " d"}</span>{" "}
-                <span class="muted">at the last hour&#39;s pace</span>
-              </>
-            )}
+          <Live id="days" still>
+            <FullIn sizes={status} />
           </Live>
         </Fact>
         <Fact label="Last backup">

@@ -1,0 +1,332 @@
+/** @jsxImportSource #console */
+/** One named moment: its keys and their values, when it ends, and its deletion. */
+import { compareBytes, emptyBytes, fromBinaryString, prefixRangeEnd, toBinaryString } from "../../../bytes";
+import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
+import type { MomentInfo } from "../../../service/moments";
+import { Problem } from "../../../transport/http/problem";
+import { Disclosure, NoticeBox, Section } from "../../components/boxes";
+import { Button, LinkButton } from "../../components/button";
+import { Content } from "../../components/content";
+import { Field, Form, QueryForm, TextInput } from "../../components/form";
+import { Table } from "../../components/table";
+import { Amount, Bytes, Commands, Fact, Facts, Time } from "../../components/values";
+import type { Html } from "../../html";
+import type { Action, Page, PageContent, PageRequest } from "../../page";
+import { bytesOf, written } from "../../text";
+import { plainLine } from "../../values/visible";
+import { plainText } from "../../words";
+import { curlJson } from "../curl-json";
+import { bytesParameter, curl } from "../keys/commands";
+import { keyOf, parameter, queryBytes } from "../keys/place";
+import { momentsPage, nameMoment } from "./moments";
+import { compareHref, dateText, momentHref, momentPath, untilOf, untilProblem } from "./place";
+
+const pageKeys = 50;
+const home = { text: "Moments", href: "/ui/moments" };
+
+function momentOf({ services, query, call }: PageRequest): MomentInfo {
+  return services.moments.get(query.text("name") ?? "", call);
+}
+
+/** `badUntil` is what was typed for its end, if that is no time in the future. */
+async function content(request: PageRequest, moment: MomentInfo, badUntil?: string): Promise<PageContent> {
+  const { nowMs, may, query } = request;
+  const asked = queryBytes(query, "prefix") ?? emptyBytes;
+  const prefix = moment.prefix.startsWith(toBinaryString(asked)) ? fromBinaryString(moment.prefix) : asked;
+  const invalid = badUntil !== undefined;
+  return {
+    title: moment.name,
+    trail: [home],
+    status: invalid ? 422 : 200,
+    actions: (
+      <>
+        <LinkButton href={momentHref(moment, "/delete")} icon="trash-2">
+          Delete…
+        </LinkButton>
+        {!moment.lost && (
+          <LinkButton href={compareHref(moment, prefix)} kind="primary" icon="git-compare">
+            Compare with now
+          </LinkButton>
+        )}
+      </>
+    ),
+    body: (
+      <>
+        <div class="stack">
+          <Facts>
+            <Fact label="Revision">{moment.revision}</Fact>
+            <Fact label="Named">
+              <Time atMs={moment.namedAtMs} nowMs={nowMs} />
+              {moment.user !== "" && ` by ${plainText(moment.user)}`}
+            </Fact>
+            <Fact label="Ends">{`${dateText(moment.untilMs)} UTC`}</Fact>
+            <Fact label="Kept apart">
+              <Amount of={bytesOf(moment.keptBytes)} />
+            </Fact>
+          </Facts>
+          {moment.lost ? (
+            <NoticeBox tone="bad" title="This moment was given up">
+              <p>
+                Moments needed more than a tenth of the quota, and this was the largest one. Its keys can no
+                longer be read here. A snapshot from that time still has them.
+              </p>
+            </NoticeBox>
+          ) : (
+            may.root && (
+              <Disclosure summary="Change when it ends" open={invalid}>
+                <Form request={request} action="/moment/until">
+                  <input type="hidden" name="name" value={moment.name} />
+                  <Field
+                    label="Keep until"
+                    for="until"
+                    help="In UTC"
+                    problem={invalid ? untilProblem : undefined}
+                  >
+                    <div class="row">
+                      <TextInput
+                        id="until"
+                        name="until"
+                        value={badUntil ?? dateText(moment.untilMs)}
+                        invalid={invalid}
+                      />
+                      <Button>Save</Button>
+                    </div>
+                  </Field>
+                </Form>
+              </Disclosure>
+            )
+          )}
+        </div>
+        {!moment.lost && (await keysOf(request, moment, prefix))}
+      </>
+    ),
+  };
+}
+
+async function keysOf(
+  { services, call, query, may, origin }: PageRequest,
+  moment: MomentInfo,
+  prefix: Uint8Array,
+): Promise<Html> {
+  const first = prefix.length === 0 ? Uint8Array.of(0) : prefix;
+  const rangeEnd = prefixRangeEnd(prefix);
+  const problem = !toBinaryString(prefix).startsWith(moment.prefix)
+    ? `This moment has only keys that begin with ${plainLine(fromBinaryString(moment.prefix), 80)}`
+    : may.read(first, rangeEnd)
+      ? undefined
+      : "Type a prefix that you may read.";
+  const from = queryBytes(query, "from") ?? first;
+  const key = compareBytes(from, first) > 0 ? from : first;
+  const found =
+    problem === undefined
+      ? await services.moments.range(moment.name, { key, rangeEnd, limit: pageKeys }, call)
+      : undefined;
+  const href = (kv: KeyValue) => momentHref(moment, "/key", parameter("k", kv.key));
+  return (
+    <Section title="Keys at this moment">
+      <div class="stack">
+        <QueryForm action="/moment">
+          <input type="hidden" name="name" value={moment.name} />
+          <Field label="Prefix" for="prefix" problem={problem}>
+            <div class="row">
+              <TextInput
+                id="prefix"
+                name="prefix"
+                value={Buffer.from(prefix).toString()}
+                mono
+                width={28}
+                invalid={problem !== undefined}
+              />
+              <Button>Show</Button>
+            </div>
+          </Field>
+        </QueryForm>
+        {found !== undefined && (
+          <Table
+            caption="Keys at this moment"
+            class="space-table"
+            rows={found.kvs}
+            rowHref={href}
+            empty="No key had this prefix."
+            columns={[
+              {
+                head: "Key",
+                names: true,
+                cell: (kv) => (
+                  <a href={href(kv)}>
+                    <Bytes of={kv.key} />
+                  </a>
+                ),
+              },
+              { head: "Size", numeric: true, cell: ({ value }) => <Amount of={bytesOf(value.length)} /> },
+              { head: "Mod revision", numeric: true, cell: ({ modRevision }) => String(modRevision) },
+            ]}
+          />
+        )}
+        {found?.more === true && (
+          <p>
+            <LinkButton
+              icon="arrow-right"
+              href={momentHref(moment, "", {
+                ...parameter("prefix", prefix),
+                ...parameter("from", Buffer.concat([found.kvs.at(-1)!.key, Buffer.of(0)])),
+              })}
+            >
+              Next page
+            </LinkButton>
+          </p>
+        )}
+        <Commands
+          of={[curl(origin, `${momentPath(moment.name)}/keys?${bytesParameter("prefix", prefix)}`)]}
+        />
+      </div>
+    </Section>
+  );
+}
+
+async function versionOf(request: PageRequest): Promise<KeyValue> {
+  const range = { key: keyOf(request.query), rangeEnd: emptyBytes, limit: 1 };
+  const [kv] = (await request.services.moments.range(momentOf(request).name, range, request.call)).kvs;
+  if (kv === undefined)
+    throw new Problem("key-not-found", "The key did not exist at this moment.", {
+      fix: "Look at the list of its keys.",
+    });
+  return kv;
+}
+
+const momentKey: Page = {
+  path: "/moment/key",
+  section: "moments",
+  permission: "read",
+  async render(request) {
+    const moment = momentOf(request);
+    const { key, value, modRevision, version } = await versionOf(request);
+    return {
+      title: plainLine(key, 120),
+      trail: [home, { text: moment.name, href: momentHref(moment) }],
+      actions: (
+        <>
+          <LinkButton href={momentHref(moment, "/value", parameter("k", key))} icon="download">
+            Download
+          </LinkButton>
+          <LinkButton href={compareHref(moment, key)} kind="primary" icon="git-compare">
+            Compare with now
+          </LinkButton>
+        </>
+      ),
+      body: (
+        <div class="stack">
+          <Facts>
+            <Fact label="Mod revision">{String(modRevision)}</Fact>
+            <Fact label="Version">{String(version)}</Fact>
+            <Fact label="Size">
+              <Amount of={bytesOf(value.length)} />
+            </Fact>
+          </Facts>
+          <Content of={value} label="The value at this moment" />
+        </div>
+      ),
+    };
+  },
+};
+
+const momentValue: Page = {
+  path: "/moment/value",
+  section: "moments",
+  permission: "read",
+  render: async (request) => ({
+    status: 200,
+    headers: {
+      "content-type": "application/octet-stream",
+      "content-disposition": 'attachment; filename="value"',
+    },
+    body: (await versionOf(request)).value,
+  }),
+};
+
+const deletePreview: Page = {
+  path: "/moment/delete",
+  section: "moments",
+  permission: "root",
+  render(request) {
+    const moment = momentOf(request);
+    const { name, revision, keptBytes } = moment;
+    const isCompacted = revision < request.services.store.compactedRevision;
+    return {
+      title: `Delete the moment “${name}”`,
+      trail: [home, { text: name, href: momentHref(moment) }],
+      body: (
+        <div class="stack narrow-page">
+          <p>
+            {isCompacted
+              ? `Revision ${revision} is compacted, so it can never be read again. This frees ${written(bytesOf(keptBytes))}.`
+              : `Revision ${revision} stays readable until it is compacted.`}{" "}
+            No current key changes.
+          </p>
+          <Form request={request} action="/moment/delete">
+            <input type="hidden" name="name" value={name} />
+            <div class="actions">
+              <Button kind="danger">Delete moment</Button>
+              <LinkButton href={momentHref(moment)} kind="quiet">
+                Cancel
+              </LinkButton>
+            </div>
+          </Form>
+          <Commands of={[curl(request.origin, momentPath(name), "-X DELETE")]} />
+        </div>
+      ),
+    };
+  },
+};
+
+const deleteMoment: Action = {
+  path: "/moment/delete",
+  section: "moments",
+  permission: "root",
+  async run({ form, services, call, origin }) {
+    const name = form.text("name") ?? "";
+    await services.moments.delete(name, call);
+    return {
+      kind: "done",
+      to: home.href,
+      notice: { tone: "ok", text: `The moment “${name}” is deleted` },
+      command: curl(origin, momentPath(name), "-X DELETE").text,
+    };
+  },
+};
+
+const keepUntil: Action = {
+  path: "/moment/until",
+  section: "moments",
+  permission: "root",
+  async run(request) {
+    const { form, services, call, origin, nowMs } = request;
+    const moment = services.moments.get(form.text("name") ?? "", call);
+    const typed = form.text("until") ?? "";
+    const untilMs = untilOf(typed, nowMs);
+    if (untilMs === undefined) return { kind: "page", content: await content(request, moment, typed) };
+    await services.moments.keepUntil(moment.name, untilMs, call);
+    return {
+      kind: "done",
+      to: momentHref(moment),
+      notice: { tone: "ok", text: `“${moment.name}” is kept until ${dateText(untilMs)} UTC` },
+      command: curlJson(origin, "PUT", `${momentPath(moment.name)}/until`, {
+        until: new Date(untilMs).toISOString(),
+      }).text,
+    };
+  },
+};
+
+export const momentPages: readonly Page[] = [
+  momentsPage,
+  {
+    path: "/moment",
+    section: "moments",
+    permission: "user",
+    render: (request) => content(request, momentOf(request)),
+  },
+  momentKey,
+  momentValue,
+  deletePreview,
+];
+export const momentActions: readonly Action[] = [nameMoment, deleteMoment, keepUntil];

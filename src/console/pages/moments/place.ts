@@ -1,0 +1,35 @@
+/** The addresses of a moment, and the field that says when it ends. */
+import { fromBinaryString } from "../../../bytes";
+import type { MomentInfo } from "../../../service/moments";
+import { address, escapeBytes } from "../../query";
+import { parameter } from "../keys/place";
+import { timeOfText } from "../keys/when";
+
+export function momentHref(
+  { name }: Pick<MomentInfo, "name">,
+  page: "" | "/key" | "/value" | "/delete" = "",
+  more: Parameters<typeof address>[1] = {},
+): string {
+  return address(`/ui/moment${page}`, { name, ...more });
+}
+
+export function compareHref({ name, prefix }: MomentInfo, narrower = fromBinaryString(prefix)): string {
+  return address("/ui/keys/compare", { ...parameter("prefix", narrower), from: name });
+}
+
+/** Its path in the REST API. */
+export function momentPath(name: string): string {
+  return `/moments/${escapeBytes(Buffer.from(name)).replaceAll("/", "%2F")}`;
+}
+
+export function dateText(timeMs: number): string {
+  return new Date(timeMs).toISOString().slice(0, 16).replace("T", " ");
+}
+
+export const untilProblem = "Write a date in the future, such as 2099-01-02 or 2099-01-02 15:40.";
+
+/** Undefined unless the text is a time in the future. */
+export function untilOf(text: string, nowMs: number): number | undefined {
+  const timeMs = timeOfText(text.trim(), nowMs);
+  return timeMs !== undefined && timeMs > nowMs ? timeMs : undefined;
+}

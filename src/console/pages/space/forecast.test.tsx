@@ -1,0 +1,30 @@
+/** @jsxImportSource #console */
+import { expect, test } from "bun:test";
+import type { Html } from "../../html";
+import { Forecast, FullIn } from "./forecast";
+
+const mib = 1024 ** 2;
+const started = { databaseBytes: 100 * mib, quotaBytes: 1_010 * mib };
+const growing = { ...started, growthBytesPerDay: 2_400 * mib, growthSpanMs: 600_000 };
+const words = ({ text }: Html) => text.replaceAll(/<[^>]*>/g, "");
+
+test("what is not measured yet is not called steady, and a forecast names its span", () => {
+  expect(words(<FullIn sizes={started} />)).toBe("not known yet");
+  expect(words(<FullIn sizes={{ ...started, growthSpanMs: 60_000 }} />)).toMatch(
+    /^no growth in the last (1 min|60 s)$/,
+  );
+  expect(words(<FullIn sizes={growing} />)).toBe("9 h at the pace of the last 10 min why?");
+});
+
+test("the cure fits the cause", () => {
+  const cause = { prefix: "/registry/leases/", bytes: 100, newKeyBytes: 1 };
+  expect(words(<Forecast sizes={growing} cause={cause} auto={undefined} />)).toMatch(
+    /^Full in 9 h, mostly because of the history of \/registry\/leases\/.*compaction is off. Compact now/,
+  );
+  expect(
+    words(<Forecast sizes={growing} cause={cause} auto={{ mode: "periodic", periodMs: 86_400_000 }} />),
+  ).toContain("lower --auto-compaction-retention");
+  expect(words(<Forecast sizes={growing} cause={{ ...cause, newKeyBytes: 90 }} auto={undefined} />)).toMatch(
+    /new keys in .*raise --quota-backend-bytes/,
+  );
+});

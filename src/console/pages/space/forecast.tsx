@@ -1,0 +1,145 @@
+/** @jsxImportSource #console */
+/** When the database will be full, why, and what helps. */
+import { fromBinaryString } from "../../../bytes";
+import type { Cause, SpaceService } from "../../../service/space";
+import { fullIn } from "../../../service/status/growth";
+import type { MemberStatus } from "../../../service/status/member-status";
+import { Bytes } from "../../components/values";
+import type { Child, Html } from "../../html";
+import { address } from "../../query";
+import { bytesOf, countOf, spanOf, written } from "../../text";
+import { parameter } from "../keys/place";
+
+const hourMs = 3_600_000;
+
+type Sizes = Pick<
+  MemberStatus,
+  "databaseBytes" | "quotaBytes" | "diskFreeBytes" | "growthBytesPerDay" | "growthSpanMs"
+>;
+
+export function spaceHref(prefix: string): string {
+  return address("/ui/space", parameter("prefix", fromBinaryString(prefix)));
+}
+
+/** A forecast does not deserve more than one unit. */
+function roughly(ms: number): string {
+  if (ms < 2 * hourMs) return `${Math.max(1, Math.floor(ms / 60_000))} min`;
+  if (ms < 48 * hourMs) return `${Math.floor(ms / hourMs)} h`;
+  const days = Math.floor(ms / (24 * hourMs));
+  return days > 365 ? "more than a year" : `${days} d`;
+}
+
+/** The short form, behind the label "Full in". */
+export function FullIn({ sizes }: { readonly sizes: Sizes }): Html {
+  const full = fullIn(sizes);
+  const span = written(spanOf(sizes.growthSpanMs ?? 0));
+  const why = <a href="/ui/space">why?</a>;
+  if (full?.ms === 0) return <>full now {why}</>;
+  if (sizes.growthSpanMs === undefined) return <span class="muted">not known yet</span>;
+  if (sizes.growthBytesPerDay === undefined)
+    return <span class="muted">{`no growth in the last ${span}`}</span>;
+  if (full === undefined) return <span class="muted">no limit is known</span>;
+  return (
+    <>
+      {roughly(full.ms)} <span class="muted">{`at the pace of the last ${span}`}</span> {why}
+    </>
+  );
+}
+
+/** `cause` is that of the whole store. */
+export function Forecast({
+  sizes,
+  cause,
+  auto,
+}: {
+  readonly sizes: Sizes;
+  readonly cause: Cause | undefined;
+  readonly auto: SpaceService["autoCompaction"];
+}): Html {
+  const full = fullIn(sizes);
+  const { growthSpanMs, growthBytesPerDay } = sizes;
+  const span = written(spanOf(growthSpanMs ?? 0));
+  if (full?.ms === 0) {
+    return (
+      <Verdict head={full.limit === "disk" ? "The disk is full" : "The quota is used up"}>
+        <p>
+          Delete what you do not need, and then <a href="/ui/space/compact">compact</a>.
+        </p>
+      </Verdict>
+    );
+  }
+  if (growthSpanMs === undefined) {
+    return (
+      <Verdict head="Growth is not known yet">
+        <p class="muted">Measuring it takes a minute after a start or a compaction.</p>
+      </Verdict>
+    );
+  }
+  if (growthBytesPerDay === undefined) return <Verdict head={`No growth in the last ${span}`} />;
+  const pace = `It grows by ${written(bytesOf(Math.round(growthBytesPerDay / 24)))} an hour, measured over the last ${span}.`;
+  const when =
+    full === undefined ? "Growing" : `${full.limit === "disk" ? "Disk full" : "Full"} in ${roughly(full.ms)}`;
+  if (cause === undefined)
+    return (
+      <Verdict head={when}>
+        <p>{pace}</p>
+      </Verdict>
+    );
+  const isHistory = 2 * cause.newKeyBytes < cause.bytes;
+  const where = cause.prefix !== "" && (
+    <>
+      {isHistory ? " of " : " in "}
+      <a href={spaceHref(cause.prefix)}>
+        <Bytes of={fromBinaryString(cause.prefix)} />
+      </a>
+    </>
+  );
+  return (
+    <Verdict
+      head={
+        <>
+          {`${when}, mostly because of ${isHistory ? "the history" : "new keys"}`}
+          {where}
+        </>
+      }
+    >
+      <p>{pace}</p>
+      {!isHistory ? (
+        <p>
+          Compaction does not remove keys. Delete some, or{" "}
+          {full?.limit === "disk" ? (
+            "add disk space"
+          ) : (
+            <>
+              raise <code>--quota-backend-bytes</code>
+            </>
+          )}
+          .
+        </p>
+      ) : auto === undefined ? (
+        <p>
+          Automatic compaction is off. <a href="/ui/space/compact">Compact now</a>, and start the members with{" "}
+          <code>--auto-compaction-retention=1h</code>.
+        </p>
+      ) : (
+        <p>
+          {`Automatic compaction ${retentionOf(auto)}, so this growth ends there. If that is too late, `}
+          <a href="/ui/space/compact">compact now</a> and lower <code>--auto-compaction-retention</code>.
+        </p>
+      )}
+    </Verdict>
+  );
+}
+
+export function retentionOf(auto: NonNullable<SpaceService["autoCompaction"]>): string {
+  return `keeps ${auto.mode === "periodic" ? written(spanOf(auto.periodMs)) : `${countOf(auto.retainedRevisions)} revisions`}`;
+}
+
+function Verdict({ head, children }: { readonly head: Child; readonly children?: Child }): Html {
+  return (
+    <>
+      <p class="forecast-head">{head}</p>
+      {children}
+    </>
+  );
+}

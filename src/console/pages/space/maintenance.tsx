@@ -1,0 +1,291 @@
+/** @jsxImportSource #console */
+/** Compaction and defragmentation: their previews, their actions and their progress. */
+import { create } from "@bufbuild/protobuf";
+import { CompactionRequestSchema } from "../../../proto/gen/etcd/rpc_pb";
+import { Problem } from "../../../transport/http/problem";
+import { NoticeBox } from "../../components/boxes";
+import { Button, LinkButton } from "../../components/button";
+import { Field, Form, QueryForm, TextInput } from "../../components/form";
+import { Live } from "../../components/live";
+import { State } from "../../components/state";
+import { Amount, Commands, Fact, Facts, Time } from "../../components/values";
+import { WatchingClients } from "../../components/watchers";
+import type { Html } from "../../html";
+import type { Action, Page, PageRequest } from "../../page";
+import { address } from "../../query";
+import { bytesOf, countOf, plural, written } from "../../text";
+import { curlJson } from "../curl-json";
+import { curl, etcdctl } from "../keys/commands";
+import { revisionOfText } from "../keys/when";
+
+/** How long a page waits for a survey. After that its live cells bring the figures. */
+export const patienceMs = 30;
+const trail = [{ text: "Space", href: "/ui/space" }];
+/** The preview begins with the first of these before which there is history. */
+const suggestions = ["1 h ago", "5 min ago", "now"];
+
+export function Counting(): Html {
+  return (
+    <p class="counting">
+      <State tone="muted" icon="loader-circle">
+        Counting…
+      </State>{" "}
+      <span class="without-script">Reload this page in a second.</span>
+    </p>
+  );
+}
+
+/** What is being freed at the moment. */
+export function Progress({ request: { services, call, query } }: { readonly request: PageRequest }): Html {
+  const job = services.jobs.get(query.text("job") ?? "", call);
+  return (
+    <Live id="progress" as="div" class="space-progress" still>
+      {services.space.isCompacting ? (
+        <State tone="muted" icon="loader-circle">
+          Compaction is removing old versions. Their space is returned afterwards.
+        </State>
+      ) : job?.state === "running" ? (
+        <State
+          tone="muted"
+          icon="loader-circle"
+        >{`Defragmenting: ${written(bytesOf(job.done))} of ${written(bytesOf(job.total))} returned`}</State>
+      ) : job?.state === "done" ? (
+        <State tone="ok">{`Defragmented: ${written(bytesOf(job.done))} returned`}</State>
+      ) : (
+        job !== undefined && <NoticeBox tone="bad" title={`Defragmentation ended early: ${job.error}`} />
+      )}
+    </Live>
+  );
+}
+
+async function targetOf(request: PageRequest, text: string): Promise<number | Problem> {
+  const { revision: newest, compactedRevision } = request.services.store;
+  const revision = (await revisionOfText(request, text)) ?? newest;
+  if (revision instanceof Problem || revision > compactedRevision) return revision;
+  return new Problem("compacted", `History is compacted up to revision ${compactedRevision} already.`);
+}
+
+async function chosenTarget(request: PageRequest): Promise<{ text: string; target: number | Problem }> {
+  const given = request.query.text("to");
+  for (const text of given === undefined ? suggestions : []) {
+    const target = await targetOf(request, text);
+    if (typeof target === "number") return { text, target };
+  }
+  return { text: given ?? "now", target: await targetOf(request, given ?? "now") };
+}
+
+const compactPreview: Page = {
+  path: "/space/compact",
+  section: "space",
+  permission: "root",
+  async render(request) {
+    const { text, target } = await chosenTarget(request);
+    const problem = target instanceof Problem ? `${target.message} ${target.details.fix ?? ""}` : undefined;
+    return {
+      title: "Compact the history",
+      trail,
+      status: problem !== undefined && request.query.has("to") ? 422 : 200,
+      liveFrom:
+        typeof target === "number" ? address("/ui/space/compact/gain", { revision: target }) : undefined,
+      body: (
+        <div class="stack narrow-page">
+          <p>
+            Compaction removes older versions and deleted keys on all members. Current values stay. It cannot
+            be undone.
+          </p>
+          <QueryForm action="/space/compact">
+            <Field
+              label="Remove the history before"
+              for="to"
+              problem={problem}
+              help="A revision, a named moment, or a time in UTC: now, 1 h ago, 15:40."
+            >
+              <div class="row">
+                <TextInput id="to" name="to" value={text} width={22} invalid={problem !== undefined} />
+                <Button>Preview</Button>
+              </div>
+            </Field>
+          </QueryForm>
+          {typeof target === "number" && (await consequences(request, target))}
+        </div>
+      ),
+    };
+  },
+};
+
+/** The live cell of the preview. Its revision stays the same, while "5 min ago" would move. */
+const compactGain: Page = {
+  path: "/space/compact/gain",
+  section: "space",
+  permission: "root",
+  live: true,
+  render: async (request) => ({
+    title: "What a compaction frees",
+    trail,
+    body: await gain(request, request.query.number("revision") ?? request.services.store.revision),
+  }),
+};
+
+async function gain({ services: { space, store }, call }: PageRequest, revision: number): Promise<Html> {
+  if (revision <= store.compactedRevision)
+    return (
+      <Live id="gain" as="div" still>
+        This was compacted meanwhile.
+      </Live>
+    );
+  const found = (await space.glance("", revision, patienceMs, call))?.compactable;
+  return (
+    <Live id="gain" as="div" still>
+      {found === undefined ? (
+        <Counting />
+      ) : found.versions === 0 ? (
+        "nothing: no older version lies before that"
+      ) : (
+        <>
+          about <Amount of={bytesOf(found.bytes)} />
+          {`, in ${plural(found.versions, "version")}`}
+        </>
+      )}
+    </Live>
+  );
+}
+
+async function consequences(request: PageRequest, revision: number): Promise<Html> {
+  const { services, call, origin, nowMs } = request;
+  const [freed, behind] = await Promise.all([
+    gain(request, revision),
+    services.watchers.behind(revision, call),
+  ]);
+  const moments = services.moments.list(call).filter((moment) => moment.revision < revision && !moment.lost);
+  const reach = (oldest: number) => {
+    // Revision 1 is the empty store, which has no time.
+    const atMs = services.history.timeOf(BigInt(Math.max(2, oldest)), call);
+    return (
+      <>
+        {`revision ${oldest}`}
+        {atMs !== undefined && (
+          <>
+            , written <Time atMs={atMs} nowMs={nowMs} />
+          </>
+        )}
+      </>
+    );
+  };
+  return (
+    <>
+      <Facts class="list">
+        <Fact label="Frees">{freed}</Fact>
+        <Fact label="Undo reaches back to">{reach(Math.max(1, services.store.compactedRevision))}</Fact>
+        <Fact label="Afterwards only to">{reach(revision)}</Fact>
+        <Fact label="Watches that must start anew">
+          {behind.watches === 0 ? "none of those connected" : countOf(behind.watches)}
+        </Fact>
+      </Facts>
+      <WatchingClients found={behind} />
+      {moments.length > 0 && (
+        <NoticeBox
+          tone="warn"
+          title={`${plural(moments.length, "named moment is", "named moments are")} older`}
+        >
+          <p>{`The versions that ${moments.map(({ name }) => `“${name}”`).join(", ")} ${moments.length === 1 ? "needs" : "need"} are kept apart, so less is freed. If that takes more than ${written(bytesOf(services.moments.bytesMax))}, the largest moment is given up.`}</p>
+        </NoticeBox>
+      )}
+      <Form request={request} action="/space/compact">
+        <input type="hidden" name="revision" value={revision} />
+        <div class="actions">
+          <Button kind="danger">{`Compact at revision ${revision}`}</Button>
+          <LinkButton href="/ui/space" kind="quiet">
+            Cancel
+          </LinkButton>
+        </div>
+      </Form>
+      <Commands
+        of={[
+          curlJson(origin, "POST", "/maintenance/compact", { revision: String(revision) }),
+          etcdctl(origin, `compaction ${revision}`)!,
+        ]}
+      />
+    </>
+  );
+}
+
+const compact: Action = {
+  path: "/space/compact",
+  section: "space",
+  permission: "root",
+  async run({ form, services, call, origin }) {
+    const revision = form.text("revision") ?? "";
+    if (!/^[1-9]\d{0,14}$/.test(revision))
+      throw new Problem("bad-body", "The form names no revision.", { fix: "Open the preview again." });
+    await services.kv.compact(create(CompactionRequestSchema, { revision: BigInt(revision) }), call);
+    return {
+      kind: "done",
+      to: "/ui/space",
+      notice: { tone: "ok", text: `Compacted at revision ${revision}` },
+      command: etcdctl(origin, `compaction ${revision}`)!.text,
+    };
+  },
+};
+
+const defragmentPreview: Page = {
+  path: "/space/defragment",
+  section: "space",
+  permission: "root",
+  render(request) {
+    const { services, call, origin } = request;
+    const { databaseBytes, databaseBytesInUse } = services.space.own(call);
+    return {
+      title: "Defragment this member",
+      trail,
+      body: (
+        <div class="stack narrow-page">
+          <p>
+            This returns the free pages of the database to the file system. The member goes on serving, and no
+            key or version is removed. Each member also does it by itself after a compaction.
+          </p>
+          <Facts class="list">
+            <Fact label="Returns">
+              {databaseBytes === databaseBytesInUse ? (
+                <>
+                  nothing: <a href="/ui/space/compact">compaction</a> makes pages free
+                </>
+              ) : (
+                <Amount of={bytesOf(databaseBytes - databaseBytesInUse)} />
+              )}
+            </Fact>
+            <Fact label="File now">
+              <Amount of={bytesOf(databaseBytes)} />
+            </Fact>
+            <Fact label="Afterwards">
+              <Amount of={bytesOf(databaseBytesInUse)} />
+            </Fact>
+          </Facts>
+          <Form request={request} action="/space/defragment">
+            <div class="actions">
+              <Button kind="primary">Defragment</Button>
+              <LinkButton href="/ui/space" kind="quiet">
+                Cancel
+              </LinkButton>
+            </div>
+          </Form>
+          <Commands of={[curl(origin, "/maintenance/defragment", "-X POST"), etcdctl(origin, "defrag")!]} />
+        </div>
+      ),
+    };
+  },
+};
+
+const defragment: Action = {
+  path: "/space/defragment",
+  section: "space",
+  permission: "root",
+  run({ services: { jobs, maintenance }, call, origin }) {
+    const { id } = jobs.start("defragment", call, (job) =>
+      maintenance.defragment({}, job, job).then(() => ({})),
+    );
+    return { kind: "done", to: address("/ui/space", { job: id }), command: etcdctl(origin, "defrag")!.text };
+  },
+};
+
+export const maintenancePages: readonly Page[] = [compactPreview, compactGain, defragmentPreview];
+export const maintenanceActions: readonly Action[] = [compact, defragment];

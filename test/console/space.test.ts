@@ -1,0 +1,146 @@
+/** Space, moments, protected prefixes and the way back in Chromium, with and without scripts. */
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import type { Page } from "playwright-core";
+import { at, RestHarness } from "../rest/harness";
+import { until } from "../tools/until";
+import { accessFindings, TestBrowser } from "./browser";
+
+let browser: TestBrowser;
+beforeAll(async () => {
+  browser = await TestBrowser.launch();
+}, 120_000);
+afterAll(() => browser.close());
+
+describe.each([true, false])("with scripts: %p", (scripts) => {
+  let store: RestHarness;
+  let page: Page;
+  const hostile = "%3Cimg%20src=x%3E%FF%00/";
+  const put = (key: string, body: string) => store.ask("PUT", `/kv/${key}`, { body });
+  const main = () => page.locator("main");
+  const click = (role: "link" | "button", name: string | RegExp) =>
+    main().getByRole(role, { name, exact: true }).first().click();
+  const sees = (text: string | RegExp) => page.getByText(text).first().waitFor();
+  const open = (path: string) => page.goto(`${store.url}/ui${path}`);
+  const accessible = async () => expect(scripts ? await accessFindings(page) : []).toEqual([]);
+
+  beforeAll(async () => {
+    store = await RestHarness.start();
+    page = await browser.page([store.url], { scripts });
+    for (let n = 0; n < 60; n++) await put(`registry/pods/ns${n % 2}/web-${n}`, "p".repeat(2_000 + n));
+    for (let n = 0; n < 40; n++) await put("registry/leases/node", `beat ${n}`);
+    await put(`${hostile}key`, "<script>alert(1)</script>");
+  }, 60_000);
+  afterAll(async () => {
+    await page.context().close();
+    await store.stop();
+    expect(browser.incidents.found).toEqual([]);
+  });
+
+  test("Space shows the largest prefix, the largest key and the most changed one", async () => {
+    await open("/space");
+    await accessible();
+    expect(await page.locator("#most-changed tbody tr").allInnerTexts()).toEqual([
+      expect.stringMatching(/registry\/leases\/node\s+40\s+40/),
+    ]);
+    expect(await page.locator("#largest tbody th").first().innerText()).toBe("registry/pods/ns1/web-59");
+    await click("link", /^<img src=x>/);
+    await sees("keys of this level");
+    await click("link", "Space");
+    await click("link", "registry/");
+    await sees("Space of registry/");
+    expect(await main().locator("tbody tr").first().innerText()).toMatch(/^registry\/pods\/\s+99 %\s+60\s/);
+    await put("registry/new/key", "v");
+    if (!scripts) await page.reload();
+    await sees("registry/new/");
+  }, 60_000);
+
+  test("a moment is named, outlives a previewed compaction, and is deleted", async () => {
+    await open("/moments");
+    await page.fill("#name", "before <b>deploy</b> 42");
+    await page.fill("#until", "soon");
+    await click("button", "Name moment");
+    await sees("Write a date in the future");
+    await page.fill("#until", "2099-01-02");
+    await click("button", "Name moment");
+    await sees("is named “before <b>deploy</b> 42”");
+    await accessible();
+    await put("registry/leases/node", "after");
+
+    await open("/space");
+    await click("link", "Compact…");
+    await page.fill("#to", "yesterdy");
+    await click("button", "Preview");
+    await sees("This is no revision");
+    await page.fill("#to", "now");
+    await click("button", "Preview");
+    await sees("in 40 versions");
+    await sees("1 named moment is older");
+    await accessible();
+    await click("button", /^Compact at revision/);
+    await sees("Compacted at revision");
+    await until(
+      "the history is gone",
+      async () => at((await store.ask("GET", "/space")).json, "total", "historyBytes") === "0",
+    );
+    await click("link", "Defragment…");
+    await click("button", "Defragment");
+    await sees(/Defragment(ed|ing): /);
+
+    await open("/moments");
+    await click("link", "Compare with now");
+    await sees("leases/node");
+    await open("/moments");
+    await click("link", "before <b>deploy</b> 42");
+    await click("link", "registry/leases/node");
+    await sees("beat 39");
+    await click("link", "before <b>deploy</b> 42");
+    await click("link", "Next page");
+    await sees("registry/pods/ns1/web-9");
+    await page.getByText("Change when it ends").click();
+    await page.fill("#until", "2098-03-04");
+    await click("button", "Save");
+    await sees("is kept until 2098-03-04 00:00 UTC");
+    await accessible();
+    await click("link", "Delete…");
+    await sees("can never be read again");
+    await click("button", "Delete moment");
+    await sees("No moment has a name yet");
+  }, 90_000);
+
+  test("a prefix is protected, and then no longer", async () => {
+    const deletion = async () => (await store.ask("DELETE", "/keys?prefix=registry/new/")).status;
+    await open("/protected");
+    await page.fill("#prefix", "registry/");
+    await click("button", "Protect prefix");
+    await sees("keelson-confirm: registry/");
+    await accessible();
+    expect(await deletion()).toBe(409);
+    await click("button", "End protection");
+    await sees("No prefix is protected");
+    expect(await deletion()).toBe(200);
+  }, 60_000);
+
+  test("a value that was saved with a way back is kept, or rolled back", async () => {
+    await put("route", "first");
+    for (const [value, button, notice] of [
+      ["second", "Keep this value", "keeps its new value"],
+      ["third", "Roll back now", "rolled back at revision"],
+    ] as const) {
+      await open("/key/edit?k=route");
+      await main().locator("textarea").fill(value);
+      await click("button", "Review the change");
+      await page.getByLabel("With a way back").check();
+      await click("button", "Save the change");
+      await sees("This value is not confirmed yet");
+      await open("/rollbacks");
+      await click("link", "route");
+      await click("button", button);
+      await sees(notice);
+      expect([
+        (await store.ask("GET", "/kv/route")).text,
+        (await store.ask("GET", "/rollbacks")).json,
+      ]).toEqual(["second", { rollbacks: [] }]);
+    }
+    expect(await main().innerText()).toContain("127.0.0.1");
+  }, 60_000);
+});
