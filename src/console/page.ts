@@ -13,6 +13,7 @@ import type { AuditReader } from "../service/audit/audit-reader";
 import type { AuthService } from "../service/auth";
 import type { Rights, RightsService } from "../service/rights";
 import type { Clicks } from "./clicks";
+import type { MemberLogs } from "../service/status/recent-log";
 
 export type { Section };
 
@@ -23,6 +24,7 @@ export interface ConsoleServices extends ApiServices {
   readonly auth: AuthService;
   readonly rights: RightsService;
   readonly auditReader: AuditReader;
+  readonly logs: MemberLogs;
   readonly status: ClusterStatus;
 }
 

@@ -21,11 +21,13 @@ import { snapshotActions, snapshotPages } from "./pages/snapshots";
 import { chooseTheme } from "./theme";
 import { accessActions, accessPages } from "./pages/access/all";
 import { clearScript, script } from "./pages/script";
+import { doReplaceMember, replaceMember } from "./pages/replace";
 
 export const pages: readonly Page[] = [
   overview,
   members,
   ...membershipPages,
+  replaceMember,
   member,
   ...keyPages,
   rollbacksPage,
@@ -56,6 +58,7 @@ const session: readonly Action[] = ["/login", "/logout"].map((path) => ({
 export const actions: readonly Action[] = [
   chooseTheme,
   ...membershipActions,
+  doReplaceMember,
   ...session,
   ...accessActions,
   clearScript,

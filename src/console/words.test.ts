@@ -36,3 +36,15 @@ test("the command of a new member has certificates where the cluster has TLS", (
   );
   expect(secure).toEndWith("--peer-trusted-ca-file certs/n2/ca.crt");
 });
+
+test("the command works where it is run: no loopback of another machine, no listener on a name", () => {
+  const members = [{ id: "1", clientUrls: ["http://127.0.0.1:2379"], peerUrls: ["http://127.0.0.1:2380"] }];
+  const view = { self: "1", members } as unknown as ClusterView;
+  const on = (host: string) =>
+    joinCommand(view, "n2", "", { clientUrl: `http://${host}:1`, peerUrl: `http://${host}:2` });
+  expect(joinCommand(view, "n2", "")).toContain("--join http://ADDRESS_OF_THIS_MEMBER:2379");
+  expect(on("127.0.0.1")).toContain("--join http://127.0.0.1:2379");
+  expect(on("n2.example")).toContain(
+    "--listen-peer-urls http://0.0.0.0:2 --initial-advertise-peer-urls http://n2.example:2",
+  );
+});

@@ -84,19 +84,41 @@ export function clientUrlOf(view: ClusterView, fallback: string): string {
  * if other machines can reach it.
  */
 export function localPeerUrl({ peerUrls }: Pick<MemberView, "peerUrls">): string | undefined {
-  const isLocal = (url: string) => /^https?:\/\/(localhost|\[::1\]|127\.[\d.]+)(:|\/|$)/i.test(url);
-  return peerUrls.every(isLocal) ? peerUrls[0] : undefined;
+  return peerUrls.every(isLocalUrl) ? peerUrls[0] : undefined;
+}
+
+export function isLocalUrl(url: string): boolean {
+  return /^https?:\/\/(localhost|\[::1\]|127\.[\d.]+)(:|\/|$)/i.test(url);
+}
+
+/** A name that no member has. */
+export function freeName({ members }: ClusterView): string {
+  const taken = new Set(members.map(({ name }) => name));
+  let number = members.length + 1;
+  while (taken.has(`n${number}`)) number++;
+  return `n${number}`;
+}
+
+/** Where a member with these URLs listens. A listener cannot be bound to a host name. */
+export function listenUrls(urls: string): string {
+  return urls.replace(/\/\/(?!(?:localhost|ADDRESS|[\d.]+):)[\w.-]+(?=:)/g, "//0.0.0.0");
 }
 
 /** The URLs of a new member, as far as they are known. */
-interface NewPlace {
+export interface NewPlace {
+  readonly dataDirectory?: string;
   readonly clientUrl: string;
   readonly peerUrl: string;
 }
 
 /** The command that starts a new member which joins by itself. */
 export function joinCommand(view: ClusterView, name: string, fallback: string, place?: NewPlace): string {
-  const clusterUrl = clientUrlOf(view, fallback);
+  const ownUrl = clientUrlOf(view, fallback);
+  // On another machine, a loopback address would lead to that machine itself.
+  const isOutOfReach = isLocalUrl(ownUrl) && !isLocalUrl(place?.peerUrl ?? "");
+  const clusterUrl = isOutOfReach
+    ? ownUrl.replace(/\/\/(?:\[::1\]|[\w.]+)/, "//ADDRESS_OF_THIS_MEMBER")
+    : ownUrl;
   const [peerUrl = ""] = view.members.find(({ id }) => id === view.self)?.peerUrls ?? [];
   const { clientUrl, peerUrl: ownPeerUrl } = place ?? {
     clientUrl: `${isSecure(clusterUrl) ? "https" : "http"}://ADDRESS:2379`,
@@ -104,10 +126,10 @@ export function joinCommand(view: ClusterView, name: string, fallback: string, p
   };
   const [client, peer] = [shellQuoted(clientUrl), shellQuoted(ownPeerUrl)];
   return [
-    `keelson --name ${name} --data-dir ${name}.keelson`,
-    `--join ${clusterUrl}`,
-    `--listen-client-urls ${client} --advertise-client-urls ${client}`,
-    `--listen-peer-urls ${peer} --initial-advertise-peer-urls ${peer}`,
+    `keelson --name ${shellQuoted(name)} --data-dir ${shellQuoted(place?.dataDirectory ?? `${name}.keelson`)}`,
+    `--join ${shellQuoted(clusterUrl)}`,
+    `--listen-client-urls ${listenUrls(client)} --advertise-client-urls ${client}`,
+    `--listen-peer-urls ${listenUrls(peer)} --initial-advertise-peer-urls ${peer}`,
     ...certificateFlags(name, clientUrl, ownPeerUrl),
   ].join(" \\\n  ");
 }

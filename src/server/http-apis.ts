@@ -42,6 +42,7 @@ import { AuditReader } from "../service/audit/audit-reader";
 import type { AuthService } from "../service/auth";
 import { RightsService } from "../service/rights";
 import { exposureOf } from "./exposure";
+import { MemberLogs } from "../service/status/recent-log";
 
 export interface HttpApiBasics {
   readonly options: ServerOptions;
@@ -133,6 +134,7 @@ export function createHttpApis(parts: HttpApiParts) {
     services: {
       ...restServices,
       auth: parts.auth,
+      logs: new MemberLogs(member),
       rights: new RightsService(member),
       auditReader: new AuditReader(member, parts.audit, auditFileOf(options)),
     },

@@ -23,12 +23,14 @@ import { beginningIo, dialableUrls, openPeers } from "./peer-port";
 import { bindServerPorts, type ServerPorts } from "./ports";
 import { type ServerEnds, startMember } from "./start-member";
 import { openTls, type ServerTls } from "./tls";
+import { withRecentLines } from "../service/status/recent-log";
 
 /**
  * Starts a member on its data directory and serves clients once it is ready. Rejects when the directory is in
  * use or damaged, or when an address cannot be bound. Nothing is left running then.
  */
-export async function startServer(options: ServerOptions, log: Logger, ends: ServerEnds): Promise<Server> {
+export async function startServer(options: ServerOptions, output: Logger, ends: ServerEnds): Promise<Server> {
+  const log = withRecentLines(output, () => systemClock.wallMs());
   // Without syncs, acknowledged writes may be lost. Only tests use this.
   const disk = options.unsafeNoFsync ? wrapSyncs(systemDisk(), () => Promise.resolve()) : systemDisk();
   const lock = lockDirectories(options, disk);
@@ -36,7 +38,9 @@ export async function startServer(options: ServerOptions, log: Logger, ends: Ser
   try {
     const tls = openTls(options, log);
     ports = await bindServerPorts(options, log, tls);
-    return await startLocked(options, log, ends, lock, disk, ports, tls);
+    const server = await startLocked(options, log, ends, lock, disk, ports, tls);
+    log.answerFor(server.member);
+    return server;
   } catch (error) {
     await ports?.close();
     lock.release();

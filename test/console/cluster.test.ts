@@ -150,7 +150,7 @@ for (const scripts of [true, false]) {
     expect(await listed(first!)).toContainEqual(expect.objectContaining({ id, learner: false }));
 
     await page.goto(`${first!.clientUrl}/ui/members/${id}/lead`);
-    await page.getByRole("button", { name: `Let ${added.name} lead` }).click();
+    await page.getByRole("button", { name: `Make ${added.name} leader` }).click();
     await says(page, ".notice", `${added.name} leads`);
     await untilAnswered("it leads", async () =>
       (await listed(first!)).some((one) => one.id === id && one.leader),

@@ -283,7 +283,7 @@ test("the leader moves, and members leave until one remains, with everything tha
   const id = await idOf(first, "m4");
   await page.goto(`${first.clientUrl}/ui/members/${id}/lead`);
   await page.getByText("hands over to m4 and follows it. The quorum stays as it is.").waitFor();
-  await page.getByRole("button", { name: "Let m4 lead" }).click();
+  await page.getByRole("button", { name: "Make m4 leader" }).click();
   await page.locator(".notice").filter({ hasText: "m4 leads" }).waitFor();
   await untilAnswered("m4 leads", async () =>
     (await listed(first)).some((one) => one.id === id && one.leader),

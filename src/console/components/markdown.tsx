@@ -16,6 +16,7 @@ export function slugOf(heading: string): string {
 }
 
 export interface MarkdownText {
+  readonly source: string;
   /** The text of the first heading. */
   readonly title: string;
   /** The texts of all second-level headings. */
@@ -28,8 +29,9 @@ export interface MarkdownText {
  * because the whole manual would take a fifth of a member's start.
  */
 export function markdown(text: string): MarkdownText {
-  let parsed: Omit<MarkdownText, "title"> | undefined;
+  let parsed: Omit<MarkdownText, "title" | "source"> | undefined;
   return {
+    source: text,
     title: /^#+ +(.*)/m.exec(text)?.[1] ?? "",
     get headings() {
       return (parsed ??= parse(text)).headings;
@@ -40,7 +42,7 @@ export function markdown(text: string): MarkdownText {
   };
 }
 
-function parse(text: string): Omit<MarkdownText, "title"> {
+function parse(text: string): Omit<MarkdownText, "title" | "source"> {
   const tokens = marked.lexer(text);
   const first = tokens.find((token): token is Tokens.Heading => token.type === "heading");
   const headings = tokens.filter(

@@ -10,6 +10,40 @@ function element(name, properties, ...children) {
   return made;
 }
 
+/** The session of the console, if somebody has signed in there. */
+let session = {};
+
+const typedToken = () => document.getElementById("token").value.trim();
+
+/** Calls REST with the token that was typed, or else as whoever has signed in to the console. */
+function ask(target, init = {}) {
+  const headers = { ...init.headers };
+  if (typedToken() !== "") headers.authorization = `Bearer ${typedToken()}`;
+  else if (session.formToken !== undefined) headers["x-form-token"] = session.formToken;
+  return fetch("x-form-token" in headers ? `/ui${target}` : target, { ...init, headers });
+}
+
+/** The same request as a command. It names a variable in place of the token. */
+function curlOf({ target, init: { method, headers, body } }) {
+  const quoted = (text) => `'${text.replaceAll("'", "'\\''")}'`;
+  const words = ["curl", ...(method === "GET" ? [] : ["-X", method]), quoted(location.origin + target)];
+  if (typedToken() !== "" || session.kind === "admin") words.push('-H "Authorization: Bearer $TOKEN"');
+  else if (session.user) words.push("-u", quoted(session.user));
+  for (const [name, value] of Object.entries(headers)) words.push("-H", quoted(`${name}: ${value}`));
+  if (body !== undefined) words.push("--data-raw", quoted(body));
+  return words.join(" ");
+}
+
+/** Indents JSON. The text stays as it is if that would change anything else, such as a large number. */
+function formatted(text) {
+  try {
+    const value = JSON.parse(text);
+    return JSON.stringify(value) === text.trim() ? JSON.stringify(value, undefined, 2) : text;
+  } catch {
+    return text;
+  }
+}
+
 function encodePath(name, value, parameter) {
   const encoded = encodeURIComponent(value);
   return parameter["x-takes-slashes"] ? encoded.replaceAll("%2F", "/") : encoded;
@@ -19,8 +53,6 @@ function requestOf(method, path, fields, body) {
   let target = path;
   const query = new URLSearchParams();
   const headers = {};
-  const token = document.getElementById("token").value.trim();
-  if (token !== "") headers.authorization = `Bearer ${token}`;
   for (const { parameter, input } of fields) {
     const value = input.value;
     if (parameter.in === "path")
@@ -40,27 +72,42 @@ function requestOf(method, path, fields, body) {
 /** Shows a response while it arrives, because a stream may never end. */
 async function show(output, request, stop) {
   output.textContent = `${request.init.method} ${request.target}\n…`;
-  const response = await fetch(request.target, { ...request.init, signal: stop.signal });
+  const response = await ask(request.target, { ...request.init, signal: stop.signal });
   let text = `${response.status} ${response.statusText}\n`;
   for (const [name, value] of response.headers) text += `${name}: ${value}\n`;
   text += "\n";
   output.textContent = text;
   const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
+  let body = "";
   for (;;) {
     const piece = await reader?.read();
-    if (piece === undefined || piece.done) return;
-    text = (text + piece.value).slice(-200000);
-    output.textContent = text;
+    if (piece === undefined || piece.done) break;
+    body = (body + piece.value).slice(-200000);
+    output.textContent = text + body;
   }
+  if (response.headers.get("content-type")?.includes("json")) output.textContent = text + formatted(body);
+}
+
+/** A list where the parameter has few values, otherwise a text field. */
+function inputOf({ schema = {}, example = "", in: place }) {
+  const choices =
+    schema.type === "boolean" ? ["true", "false"] : (schema.enum ?? schema.anyOf?.map((one) => one.const));
+  if (choices === undefined || choices.includes(undefined)) {
+    return element("input", {
+      className: "input mono",
+      value: place === "path" ? example : "",
+      placeholder: example,
+    });
+  }
+  const options = (place === "path" ? choices : ["", ...choices]).map((value) =>
+    element("option", { value }, value || "not set"),
+  );
+  return element("select", { className: "input" }, ...options);
 }
 
 function parametersTable(parameters, fields) {
   const rows = parameters.map((parameter) => {
-    const input = element("input", {
-      className: "input mono",
-      value: parameter.in === "path" ? (parameter.example ?? "") : "",
-    });
-    input.placeholder = parameter.example ?? "";
+    const input = inputOf(parameter);
     input.setAttribute("aria-label", parameter.name);
     fields.push({ parameter, input });
     return element(
@@ -121,8 +168,20 @@ function operationCard(path, method, operation) {
         body.input,
       ),
     );
+  const curl = element("pre", { className: "curl", tabIndex: 0 });
+  const showCurl = () => (curl.textContent = curlOf(requestOf(verb, path, fields, body)));
+  content.addEventListener("input", showCurl);
+  showCurl();
+  const copy = element("button", { type: "button", className: "button" }, "Copy curl");
+  copy.addEventListener("click", () => {
+    getSelection().selectAllChildren(curl);
+    // Browsers offer navigator.clipboard only with https or on localhost.
+    document.execCommand("copy");
+  });
+  const link = element("a", { className: "button quiet", href: `#${operation.operationId}` }, "Link");
   content.append(
-    element("div", { className: "actions" }, send, end),
+    curl,
+    element("div", { className: "actions" }, send, end, copy, link),
     output,
     element(
       "details",
@@ -133,7 +192,7 @@ function operationCard(path, method, operation) {
   );
   const card = element(
     "details",
-    { className: "operation" },
+    { className: "operation", id: operation.operationId },
     element(
       "summary",
       {},
@@ -150,14 +209,20 @@ function operationCard(path, method, operation) {
 
 async function draw() {
   const place = document.getElementById("operations");
-  const token = document.getElementById("token").value.trim();
-  const response = await fetch(
-    "/api/v1/openapi.json",
-    token === "" ? {} : { headers: { authorization: `Bearer ${token}` } },
-  );
+  session = await (await fetch("/ui/api/session")).json();
+  if (session.formToken)
+    document.getElementById("token").placeholder = `signed in${session.user && ` as ${session.user}`}`;
+  const response = await ask("/api/v1/openapi.json");
   if (!response.ok) {
+    const { detail } = await response.json();
     place.replaceChildren(
-      element("p", {}, `The document could not be read (${response.status}). Type the admin token above.`),
+      element(
+        "p",
+        {},
+        `${detail} `,
+        element("a", { href: "/ui/" }, "Sign in to the console"),
+        ", or type a token above.",
+      ),
     );
     return;
   }
@@ -179,8 +244,21 @@ async function draw() {
       ),
     ),
   );
+  // The plain link would be refused, because it carries neither session nor token.
+  const file = URL.createObjectURL(new Blob([JSON.stringify(document_)], { type: "application/json" }));
+  if (typedToken() !== "" || session.formToken)
+    Object.assign(document.getElementById("document"), { href: file, download: "openapi.json" });
+  openLinked();
 }
 
+function openLinked() {
+  const card = document.getElementById(location.hash.slice(1));
+  if (!card?.matches(".operation")) return;
+  card.open = true;
+  card.scrollIntoView();
+}
+
+addEventListener("hashchange", openLinked);
 document.getElementById("token").addEventListener("change", draw);
 document.getElementById("find").addEventListener("input", (event) => {
   const wanted = event.target.value.toLowerCase();

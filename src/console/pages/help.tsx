@@ -1,6 +1,7 @@
 /** @jsxImportSource #console */
 /** The help pages: the manual, the keyboard shortcuts, and a link to the API explorer. */
 import accessText from "../../../web/docs/access.md" with { type: "text" };
+import alarmsText from "../../../web/docs/alarms.md" with { type: "text" };
 import clustersText from "../../../web/docs/clusters.md" with { type: "text" };
 import configurationText from "../../../web/docs/configuration.md" with { type: "text" };
 import doesNotStartText from "../../../web/docs/does-not-start.md" with { type: "text" };
@@ -24,6 +25,8 @@ import { LinkButton } from "../components/button";
 import { markdown, type MarkdownText, slugOf } from "../components/markdown";
 import type { Html } from "../html";
 import type { Page, PageContent } from "../page";
+import { entries } from "../navigation";
+import { HelpSearch } from "./help-search";
 
 /** The pages of the manual, in the order in which a new user should read them. */
 const topics: ReadonlyMap<string, { readonly text: MarkdownText; readonly about: string }> = new Map([
@@ -34,7 +37,7 @@ const topics: ReadonlyMap<string, { readonly text: MarkdownText; readonly about:
   ],
   [
     "access",
-    { text: markdown(accessText), about: "This machine alone, others with a token, proxies, browsers." },
+    { text: markdown(accessText), about: "Users and roles, the audit log, the admin token, proxies." },
   ],
   ["tls", { text: markdown(tlsText), about: "TLS for clients and between members, renewal, refusals." }],
   [
@@ -75,18 +78,14 @@ const topics: ReadonlyMap<string, { readonly text: MarkdownText; readonly about:
     "performance",
     { text: markdown(performanceText), about: "Figures beside etcd, and how they were measured." },
   ],
+  ["alarms", { text: markdown(alarmsText), about: "NOSPACE and CORRUPT: cause and cure." }],
   ["does-not-start", { text: markdown(doesNotStartText), about: "Messages, their causes and what to do." }],
 ]);
 
 const shortcuts: readonly { readonly keys: readonly string[]; readonly does: string }[] = [
   { keys: ["Ctrl", "K"], does: "Go to a page, a member, or a key that you type" },
   { keys: ["/"], does: "Search on this page" },
-  { keys: ["g", "o"], does: "Overview" },
-  { keys: ["g", "m"], does: "Members" },
-  { keys: ["g", "k"], does: "Keys" },
-  { keys: ["g", "s"], does: "Snapshots" },
-  { keys: ["g", "t"], does: "Metrics" },
-  { keys: ["g", "h"], does: "Help" },
+  ...entries.map(({ letter, text }) => ({ keys: ["g", letter], does: text })),
   { keys: ["j"], does: "Next row" },
   { keys: ["k"], does: "Row before" },
   { keys: ["Enter"], does: "Open the row" },
@@ -99,7 +98,10 @@ const help: Page = {
   path: "/help",
   section: "help",
   permission: "user",
-  render(): PageContent {
+  render({ query }): PageContent {
+    const find = query.text("find")?.trim() ?? "";
+    const search = <HelpSearch topics={topics} find={find} />;
+    if (find !== "") return { title: "Search", trail: [{ text: "Help", href: "/ui/help" }], body: search };
     return {
       title: "Help",
       actions: (
@@ -109,6 +111,7 @@ const help: Page = {
       ),
       body: (
         <>
+          {search}
           <ul class="topics">
             {[...topics].map(([name, { text, about }]) => (
               <li>

@@ -3,7 +3,7 @@
 import type { ClusterView, MemberView } from "../../service/status/cluster-status";
 import type { Setting } from "../../service/status/member-status";
 import { Problem } from "../../transport/http/problem";
-import { Empty, NoticeBox, Section } from "../components/boxes";
+import { Disclosure, Empty, NoticeBox, Section } from "../components/boxes";
 import { LinkButton } from "../components/button";
 import { Live } from "../components/live";
 import { State, Tag } from "../components/state";
@@ -11,9 +11,10 @@ import { type Column, Table } from "../components/table";
 import { Amount, Commands, Fact, Facts, Mono, shellQuoted, Time } from "../components/values";
 import type { Child, Html } from "../html";
 import type { Page, StoreAccess } from "../page";
-import { bytesOf, countOf, millisecondsOf, plural, spanOf, written } from "../text";
-import { certificateFlags, isFresh, lagOf, nameOf, plainText, roleOf } from "../words";
-import { Feed, followerOf, MemberStateWords, tripTo } from "./members";
+import { bytesOf, countOf, millisecondsOf, spanOf, written } from "../text";
+import { certificateFlags, isFresh, lagOf, listenUrls, nameOf, plainText, roleOf } from "../words";
+import { Feed, followerOf, isSilent, MemberStateWords, tripTo } from "./members";
+import type { LogLine } from "../../service/status/recent-log";
 
 /** Finds the member that the URL names. Throws a Problem when there is none. */
 export function memberOf(view: ClusterView, id: string | undefined): MemberView {
@@ -35,19 +36,37 @@ export const member: Page = {
     const { services, nowMs } = request;
     const view = services.status.view(request.call);
     const shown = memberOf(view, request.path["id"]);
+    const follower = followerOf(view, shown.id);
+    const isAskable = request.may.root && isFresh(shown);
+    const lines = isAskable ? await services.logs.of(BigInt(`0x${shown.id}`), request.call) : undefined;
+    // Settings are no live cell, and all members would be asked for them each second.
+    const showsSettings = request.may.root && shown.name !== "" && request.formToken !== "";
     return {
       title: nameOf(shown),
       trail: [{ text: "Members", href: "/ui/members" }],
-      actions: <Actions member={shown} view={view} />,
+      actions: (
+        <Live id="actions" class="actions" still>
+          <Actions member={shown} view={view} />
+        </Live>
+      ),
       body: (
         <>
           <Live id="head" as="div" still>
             <p class="row">
-              <MemberStateWords member={shown} />
+              <MemberStateWords member={shown} view={view} />
               <Tag>{roleOf(shown, view)}</Tag>
               {shown.id === view.self && <span class="muted">this page comes from it</span>}
             </p>
-            {!isFresh(shown) && shown.silentMs !== undefined && <Silence member={shown} nowMs={nowMs} />}
+            {isSilent(shown) && <Silence member={shown} nowMs={nowMs} />}
+            {shown.name === "" && (
+              <p class="muted">
+                {follower?.snapshot === undefined ? (
+                  "It was added, and has not been started yet."
+                ) : (
+                  <Feed follower={follower} />
+                )}
+              </p>
+            )}
           </Live>
           <Live id="start" as="div" still>
             {shown.name === "" && (
@@ -59,12 +78,30 @@ export const member: Page = {
               />
             )}
           </Live>
-          <div class="halves">
-            <Replication member={shown} view={view} nowMs={nowMs} />
-            <Machine member={shown} />
-          </div>
-          <Addresses member={shown} />
-          <Settings member={shown} settings={await settingsOf(request, view, shown)} />
+          <Live id="figures" as="div" still>
+            {shown.status !== undefined && (
+              <div class="halves">
+                <Replication member={shown} view={view} nowMs={nowMs} />
+                <Machine member={shown} />
+              </div>
+            )}
+          </Live>
+          <Live id="lines" as="div" still>
+            {lines !== undefined && (
+              <Section title="Last log lines">
+                <Table
+                  caption="Last log lines"
+                  class="access-table log-lines"
+                  columns={logColumns(nowMs)}
+                  rows={lines}
+                />
+              </Section>
+            )}
+          </Live>
+          <Live id="addresses" as="div" still>
+            <Addresses member={shown} />
+          </Live>
+          {showsSettings && <Settings member={shown} settings={await settingsOf(request, view, shown)} />}
         </>
       ),
     };
@@ -75,7 +112,9 @@ function Actions({ member: shown, view }: { readonly member: MemberView; readonl
   const path = `/ui/members/${shown.id}`;
   return (
     <>
-      {shown.learner ? (
+      {isSilent(shown) ? (
+        <LinkButton href={`${path}/replace`} kind="primary">{`Replace ${nameOf(shown)}`}</LinkButton>
+      ) : shown.learner ? (
         <LinkButton href={`${path}/promote`} kind="primary">
           {`Promote ${nameOf(shown)}`}
         </LinkButton>
@@ -90,7 +129,7 @@ function Actions({ member: shown, view }: { readonly member: MemberView; readonl
                 : undefined
           }
         >
-          {`Let ${nameOf(shown)} lead`}
+          {`Make ${nameOf(shown)} leader`}
         </LinkButton>
       )}
       <LinkButton
@@ -104,7 +143,6 @@ function Actions({ member: shown, view }: { readonly member: MemberView; readonl
 }
 
 function Silence({ member: shown, nowMs }: { readonly member: MemberView; readonly nowMs: number }): Html {
-  if (shown.name === "") return <p class="muted">It was added, and has not been started yet.</p>;
   return (
     <NoticeBox
       tone="bad"
@@ -112,7 +150,7 @@ function Silence({ member: shown, nowMs }: { readonly member: MemberView; readon
     >
       <p>
         What it has acknowledged is kept by the others, as long as a majority of them answers. Look whether
-        its process runs and its peer URL can be reached; when it is gone for good, remove it and add another.
+        its process runs and its peer URL can be reached; when it is gone for good, replace it.
       </p>
     </NoticeBox>
   );
@@ -157,8 +195,8 @@ function startCommand(
   return [
     `keelson --name ${shellQuoted(name)} --data-dir ${shellQuoted(`${name}.keelson`)}`,
     `--initial-cluster-state existing --initial-cluster ${shellQuoted(cluster)}`,
-    `--listen-peer-urls ${shellQuoted(peerUrls)} --initial-advertise-peer-urls ${shellQuoted(peerUrls)}`,
-    `--listen-client-urls ${shellQuoted(clientUrl)} --advertise-client-urls ${shellQuoted(clientUrl)}`,
+    `--listen-peer-urls ${shellQuoted(listenUrls(peerUrls))} --initial-advertise-peer-urls ${shellQuoted(peerUrls)}`,
+    `--listen-client-urls ${shellQuoted(listenUrls(clientUrl))} --advertise-client-urls ${shellQuoted(clientUrl)}`,
     ...certificateFlags(name, clientUrl, peerUrls),
   ].join(" \\\n  ");
 }
@@ -191,7 +229,7 @@ function Replication({
     </Fact>
   );
   return (
-    <Section title="Replication">
+    <Section title="Raft">
       <Facts class="list">
         {figure("term", "Term", status === undefined ? unknown : countOf(status.term))}
         {figure(
@@ -201,7 +239,7 @@ function Replication({
         )}
         {figure(
           "feed",
-          "Fed by the leader",
+          "Replication",
           shown.id === view.leader ? <span class="muted">leads itself</span> : <Feed follower={follower} />,
         )}
         {receiving !== undefined &&
@@ -212,19 +250,11 @@ function Replication({
           )}
         {figure(
           "match",
-          "Known to hold up to",
-          follower === undefined ? unknown : `entry ${countOf(follower.match)}`,
+          "Match index",
+          (shown.id === view.leader ? status?.lastIndex : follower?.match) ?? unknown,
         )}
-        {figure(
-          "applied",
-          "Applied up to",
-          status === undefined ? unknown : `entry ${countOf(status.applied)}`,
-        )}
-        {figure(
-          "commit",
-          "Committed up to",
-          status === undefined ? unknown : `entry ${countOf(status.commit)}`,
-        )}
+        {figure("applied", "Applied index", status === undefined ? unknown : status.applied)}
+        {figure("commit", "Commit index", status === undefined ? unknown : status.commit)}
         {figure(
           "log",
           "Log",
@@ -240,7 +270,13 @@ function Replication({
         {figure(
           "trip",
           "Round trip",
-          trip === undefined ? unknown : <Amount of={millisecondsOf(trip)} />,
+          shown.id === view.leader ? (
+            "–"
+          ) : trip === undefined ? (
+            unknown
+          ) : (
+            <Amount of={millisecondsOf(trip)} />
+          ),
           true,
         )}
         {figure(
@@ -314,6 +350,25 @@ function Machine({ member: shown }: { readonly member: MemberView }): Html {
   );
 }
 
+const logColumns = (nowMs: number): readonly Column<LogLine>[] => [
+  {
+    head: "Message",
+    names: true,
+    cell: ({ text, count }) => [plainText(text), " ", count > 1 && <Tag>{`${count} times`}</Tag>],
+  },
+  {
+    head: "Level",
+    bare: true,
+    cell: ({ level }) =>
+      level === "info" ? (
+        <span class="muted">info</span>
+      ) : (
+        <State tone={level === "warn" ? "warn" : "bad"}>{level}</State>
+      ),
+  },
+  { head: "Last", bare: true, numeric: true, cell: ({ atMs }) => <Time atMs={atMs} nowMs={nowMs} coarse /> },
+];
+
 function Addresses({ member: { id, peerUrls, clientUrls } }: { readonly member: MemberView }): Html {
   return (
     <Section title="Addresses">
@@ -366,7 +421,8 @@ async function settingsOf(
         ? []
         : [`${nameOf(answer.one)}: ${value}`];
     });
-    const personal = /^(?:name|data-dir|wal-dir|listen-|advertise-|initial-|join|log-|force-new|admin-token)/;
+    const personal =
+      /^(?:name|data-dir|wal-dir|listen-|advertise-|initial-|join|log-|audit-log$|(?:peer-)?(?:cert|key|trusted-ca)-file|force-new|admin-token)/;
     return {
       ...setting,
       differs: others.length === 0 || personal.test(setting.name) ? undefined : others.join(", "),
@@ -401,25 +457,35 @@ function Settings({
   readonly settings: readonly SettingRow[] | undefined;
 }): Html {
   const said = settings?.filter(({ from }) => from !== undefined) ?? [];
+  const isPlain = ({ from, differs }: SettingRow): boolean => from === undefined && differs === undefined;
   return (
     <Section
       title="Settings in force"
       id="settings"
       lead={
-        settings === undefined
-          ? undefined
-          : `${plural(said.length, "setting")} said, ${settings.length - said.length} by default.`
+        settings === undefined ? undefined : `${said.length} set, ${settings.length - said.length} default`
       }
     >
       {settings === undefined ? (
         <Empty title={`${nameOf(shown)} does not answer, so its settings are not known.`} />
       ) : (
-        <Table
-          caption="Settings in force"
-          class="settings"
-          columns={settingColumns(settings.some(({ differs }) => differs !== undefined))}
-          rows={[...said, ...settings.filter(({ from }) => from === undefined)]}
-        />
+        <div class="stack">
+          <Table
+            caption="Settings in force"
+            class="settings"
+            columns={settingColumns(settings.some(({ differs }) => differs !== undefined))}
+            rows={settings.filter((setting) => !isPlain(setting))}
+            empty="All are defaults."
+          />
+          <Disclosure summary="Defaults">
+            <Table
+              caption="Default settings"
+              class="settings"
+              columns={settingColumns(false)}
+              rows={settings.filter(isPlain)}
+            />
+          </Disclosure>
+        </div>
       )}
     </Section>
   );

@@ -8,11 +8,12 @@ import { Drawing } from "../components/drawing";
 import { Live } from "../components/live";
 import { State, Tag } from "../components/state";
 import { type Column, Table } from "../components/table";
-import { Amount, Commands, Meter } from "../components/values";
+import { Amount, Meter } from "../components/values";
 import type { Child, Html } from "../html";
 import type { Page } from "../page";
 import { bytesOf, countOf, millisecondsOf, plural } from "../text";
-import { isFresh, joinCommand, lagOf, memberState, nameOf, roleOf, silence } from "../words";
+import { isFresh, freeName, lagOf, memberState, nameOf, roleOf, silence } from "../words";
+import { JoinCommands } from "../components/join";
 
 export const unknown = <span class="unknown">–</span>;
 
@@ -25,6 +26,29 @@ export function followerOf(view: ClusterView, id: string): FollowerStatus | unde
   return leader !== undefined && isFresh(leader)
     ? leader.status?.followers.find((follower) => follower.id === id)
     : undefined;
+}
+
+/** Whether a member ran once, and does not answer now. */
+export function isSilent(member: MemberView): boolean {
+  return member.name !== "" && !isFresh(member) && member.silentMs !== undefined;
+}
+
+/** Replaces a silent member if there is one, because the leader refuses further members meanwhile. */
+export function GrowButton({ view }: { readonly view: ClusterView }): Html {
+  const silent = view.members.find(isSilent);
+  return (
+    <Live id="grow" class="actions" still>
+      {silent !== undefined && (
+        <LinkButton
+          href={`/ui/members/${silent.id}/replace`}
+          kind="primary"
+        >{`Replace ${nameOf(silent)}`}</LinkButton>
+      )}
+      <LinkButton href="/ui/members/add" kind={silent === undefined ? "primary" : "secondary"} icon="plus">
+        Add member
+      </LinkButton>
+    </Live>
+  );
 }
 
 const followerWords = {
@@ -50,7 +74,16 @@ export function Feed({ follower }: { readonly follower: FollowerStatus | undefin
 }
 
 /** The state of a member, and for how long it has not answered. */
-export function MemberStateWords({ member }: { readonly member: MemberView }): Html {
+export function MemberStateWords({
+  member,
+  view,
+}: {
+  readonly member: MemberView;
+  readonly view: ClusterView;
+}): Html {
+  // A new member answers only once it has its data. Until then the leader knows more.
+  if (!isFresh(member) && (followerOf(view, member.id)?.snapshot?.doneBytes ?? 0) > 0)
+    return <State tone="warn">Receiving snapshot</State>;
   const { tone, word } = memberState(member);
   return <State tone={tone}>{`${word}${silence(member)}`}</State>;
 }
@@ -71,11 +104,7 @@ export const members: Page = {
     const view = request.services.status.view(request.call);
     return {
       title: "Members",
-      actions: (
-        <LinkButton href="/ui/members/add" kind="primary" icon="plus">
-          Add member
-        </LinkButton>
-      ),
+      actions: <GrowButton view={view} />,
       body: (
         <>
           <div class="hero">
@@ -87,16 +116,19 @@ export const members: Page = {
             </Live>
           </div>
           <MembersTable view={view} columns={columnsOf(view)} />
-          {view.members.length > 1 && <RoundTrips view={view} />}
-          <Section
-            title="Join by one command"
-            lead="Run this on a further machine, with its own address. It adds itself without a vote, catches up, and gets its vote by itself."
-          >
-            <Commands
-              title=""
-              of={[{ tool: "shell", text: joinCommand(view, `n${view.members.length + 1}`, request.origin) }]}
-            />
-          </Section>
+          <Live id="trips" as="div" still>
+            {view.members.length > 1 && <RoundTrips view={view} />}
+          </Live>
+          {request.may.root && (
+            <Section
+              title="Join by one command"
+              lead="Run this on another machine, with its own address. It joins as a learner, catches up, and gets its vote by itself."
+            >
+              <Live id="join" as="div" still>
+                <JoinCommands view={view} request={request} names={[freeName(view)]} />
+              </Live>
+            </Section>
+          )}
         </>
       ),
     };
@@ -198,7 +230,7 @@ export function MembersTable({
       priority: 1,
       cell: (member) => (
         <Live id={`m-${member.id}-state`} still>
-          <MemberStateWords member={member} />
+          <MemberStateWords member={member} view={view} />
         </Live>
       ),
     },
@@ -209,13 +241,16 @@ export function MembersTable({
     },
   ];
   return (
-    <Table
-      caption="Members"
-      class="members"
-      columns={[...first, ...columns]}
-      rows={view.members}
-      rowHref={({ id }) => `/ui/members/${id}`}
-    />
+    // One cell, because members come and go. The cells inside only say which changes are highlighted.
+    <Live id="members" as="div" still>
+      <Table
+        caption="Members"
+        class="members"
+        columns={[...first, ...columns]}
+        rows={view.members}
+        rowHref={({ id }) => `/ui/members/${id}`}
+      />
+    </Live>
   );
 }
 
@@ -228,7 +263,7 @@ export const lagColumn: Column<MemberView> = {
 function columnsOf(view: ClusterView): readonly Column<MemberView>[] {
   return [
     {
-      head: "Fed by the leader",
+      head: "Replication",
       priority: 3,
       cell: (member) =>
         memberCell(
@@ -277,10 +312,13 @@ function columnsOf(view: ClusterView): readonly Column<MemberView>[] {
       head: "Actions",
       bare: true,
       headContent: <span class="unseen">Actions</span>,
-      cell: ({ id, learner }) => (
+      cell: (member) => (
         <span class="row-actions">
-          {learner && <a href={`/ui/members/${id}/promote`}>Promote</a>}
-          {view.members.length > 1 && <a href={`/ui/members/${id}/remove`}>Remove</a>}
+          {member.learner && <LinkButton href={`/ui/members/${member.id}/promote`}>Promote</LinkButton>}
+          {isSilent(member) && <LinkButton href={`/ui/members/${member.id}/replace`}>Replace</LinkButton>}
+          {view.members.length > 1 && (
+            <LinkButton href={`/ui/members/${member.id}/remove`}>Remove</LinkButton>
+          )}
         </span>
       ),
     },

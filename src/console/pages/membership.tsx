@@ -13,13 +13,15 @@ import { NoticeBox, Panel, Section } from "../components/boxes";
 import { Button, LinkButton } from "../components/button";
 import { Field, Form, QueryForm, TextInput } from "../components/form";
 import { QuorumChange } from "../components/quorum";
-import { type Command, Commands } from "../components/values";
+import { type Command, Commands, shellQuoted } from "../components/values";
 import type { Child, Html } from "../html";
 import type { Action, Page, PageContent, PageRequest, PostRequest } from "../page";
 import { address } from "../query";
 import { countOf, plural } from "../text";
-import { clientUrlOf, isFresh, joinCommand, nameOf } from "../words";
+import { clientUrlOf, freeName, isFresh, nameOf } from "../words";
 import { memberOf } from "./member";
+import { JoinCommands } from "../components/join";
+import { isSilent } from "./members";
 
 const trail = [{ text: "Members", href: "/ui/members" }];
 /**
@@ -28,7 +30,19 @@ const trail = [{ text: "Members", href: "/ui/members" }];
  */
 const readyEntriesMax = 5_000;
 
-function idOf({ id }: Pick<MemberView, "id">): bigint {
+/** An etcdctl command that begins with "member". */
+export function memberCommand({ services, call, origin }: PageRequest, rest: string): string {
+  return `etcdctl --endpoints ${shellQuoted(clientUrlOf(services.status.view(call), origin))} member ${rest}`;
+}
+
+function addCommand(request: PageRequest, name: string, urls: readonly string[], learner: boolean): string {
+  return memberCommand(
+    request,
+    `add ${name} --peer-urls ${shellQuoted(urls.join(","))}${learner ? " --learner" : ""}`,
+  );
+}
+
+export function idOf({ id }: Pick<MemberView, "id">): bigint {
   return BigInt(`0x${id}`);
 }
 
@@ -74,7 +88,7 @@ function Confirmed({
 }
 
 /** Parses URLs separated by line ends or commas. Also returns what is wrong with them. */
-function peerUrlsOf(text: string): {
+export function peerUrlsOf(text: string): {
   readonly urls: readonly string[];
   readonly problem: string | undefined;
 } {
@@ -106,24 +120,26 @@ const namePattern = /^[\w.-]{1,64}$/;
  * Defaults for the command that starts the new member: an unused name, and the host of its peer URL with port
  * 2379.
  */
-function placeOf(view: ClusterView, urls: readonly string[], name?: string, clientUrl?: string): Place {
-  const taken = new Set(view.members.map((member) => member.name));
-  let number = view.members.length + 1;
-  while (taken.has(`n${number}`)) number++;
+export function placeOf(
+  view: ClusterView,
+  urls: readonly string[],
+  name?: string,
+  clientUrl?: string,
+): Place {
   const [peerUrl] = urls;
   const { protocol, hostname } =
     peerUrl !== undefined && URL.canParse(peerUrl)
       ? new URL(peerUrl)
       : { protocol: "http:", hostname: "ADDRESS" };
   return {
-    name: name !== undefined && name !== "" ? name : `n${number}`,
+    name: name !== undefined && name !== "" ? name : freeName(view),
     clientUrl: clientUrl !== undefined && clientUrl !== "" ? clientUrl : `${protocol}//${hostname}:2379`,
   };
 }
 
 /** Checks name and client URL. Both may be empty. */
-function placeProblems(
-  view: ClusterView,
+export function placeProblems(
+  view: Pick<ClusterView, "members">,
   name: string,
   clientUrl: string,
 ): {
@@ -247,11 +263,11 @@ async function addContent(request: PageRequest): Promise<PageContent> {
               commands={[
                 {
                   tool: "curl",
-                  text: `curl ${request.origin}/api/v1/members --json '${JSON.stringify({ peerUrls: checked?.urls, learner: !voter })}'`,
+                  text: `curl ${request.origin}/api/v1/members --json ${shellQuoted(JSON.stringify({ peerUrls: urls, learner: !voter }))}`,
                 },
                 {
                   tool: "etcdctl",
-                  text: `etcdctl --endpoints ${clientUrlOf(view, request.origin)} member add ${place.name} --peer-urls ${url}${voter ? "" : " --learner"}`,
+                  text: addCommand(request, place.name, urls, !voter),
                 },
               ]}
             >
@@ -266,19 +282,11 @@ async function addContent(request: PageRequest): Promise<PageContent> {
           title="Or let it join by itself"
           lead="One command on its machine does all of this: it adds itself as a learner, catches up, and becomes a voter."
         >
-          <Commands
-            title=""
-            of={[
-              {
-                tool: "shell",
-                text: joinCommand(
-                  view,
-                  place.name,
-                  request.origin,
-                  ready ? { clientUrl: place.clientUrl, peerUrl: url } : undefined,
-                ),
-              },
-            ]}
+          <JoinCommands
+            view={view}
+            request={request}
+            names={[place.name]}
+            place={ready ? { clientUrl: place.clientUrl, peerUrl: url } : undefined}
           />
         </Section>
       </>
@@ -315,6 +323,7 @@ const doAddMember: Action = {
     return {
       kind: "done",
       to: address(`/ui/members/${id}`, { name: place.name, client: place.clientUrl }),
+      command: addCommand(request, place.name, urls, learner),
       notice: {
         tone: "ok",
         text: `${learner ? "A learner" : "A voter"} was added: ${id}`,
@@ -351,7 +360,7 @@ const promoteMember: Page = {
             { tool: "curl", text: `curl -X POST ${request.origin}/api/v1/members/${shown.id}/promote` },
             {
               tool: "etcdctl",
-              text: `etcdctl --endpoints ${clientUrlOf(view, request.origin)} member promote ${shown.id}`,
+              text: memberCommand(request, `promote ${shown.id}`),
             },
           ]}
           effect={
@@ -375,14 +384,16 @@ const doPromoteMember: Action = {
   path: "/members/:id/promote",
   section: "members",
   permission: "root",
-  async run({ services, path, call }) {
+  async run(request) {
+    const { services, path, call } = request;
     const shown = memberOf(services.status.view(call), path["id"]);
-    const request = create(MemberPromoteRequestSchema, { ID: idOf(shown) });
-    const { members } = await services.cluster.memberPromote(request, call);
+    const promotion = create(MemberPromoteRequestSchema, { ID: idOf(shown) });
+    const { members } = await services.cluster.memberPromote(promotion, call);
     return {
       kind: "done",
       to: `/ui/members/${shown.id}`,
       notice: { tone: "ok", text: `${nameOf(shown)} votes now. ${votersNow(members)}` },
+      command: memberCommand(request, `promote ${shown.id}`),
     };
   },
 };
@@ -408,7 +419,7 @@ async function removeContent(request: PageRequest, problem?: string): Promise<Pa
           { tool: "curl", text: `curl -X DELETE ${request.origin}/api/v1/members/${shown.id}` },
           {
             tool: "etcdctl",
-            text: `etcdctl --endpoints ${clientUrlOf(view, request.origin)} member remove ${shown.id}`,
+            text: memberCommand(request, `remove ${shown.id}`),
           },
         ]}
         effect={
@@ -466,6 +477,7 @@ const doRemoveMember: Action = {
     return {
       kind: "done",
       to: "/ui/members",
+      command: memberCommand(request, `remove ${shown.id}`),
       notice: { tone: "ok", text: `${name} was removed. ${votersNow(members)}` },
     };
   },
@@ -483,13 +495,13 @@ const moveLeader: Page = {
     const leaderUrl = leader?.clientUrls[0] ?? request.origin;
     const lag = shown.lagEntries ?? 0;
     return {
-      title: `Let ${name} lead`,
+      title: `Make ${name} leader`,
       trail: [...trail, { text: name, href: `/ui/members/${shown.id}` }],
       body: (
         <Confirmed
           request={request}
           action={`/members/${shown.id}/lead`}
-          verb={`Let ${name} lead`}
+          verb={`Make ${name} leader`}
           back={`/ui/members/${shown.id}`}
           commands={[
             { tool: "curl", text: `curl -X POST ${leaderUrl}/api/v1/members/${shown.id}/lead` },
@@ -537,7 +549,13 @@ const doMoveLeader: Action = {
   async run({ services, path, call }) {
     const shown = memberOf(services.status.view(call), path["id"]);
     await services.overview.moveLeader(idOf(shown), call);
+    // etcdctl looks for the leader among these.
+    const endpoints = services.status
+      .view(call)
+      .members.filter((one) => !one.learner && !isSilent(one))
+      .flatMap(({ clientUrls }) => clientUrls.slice(0, 1));
     return {
+      command: `etcdctl --endpoints ${shellQuoted(endpoints.join(","))} move-leader ${shown.id}`,
       kind: "done",
       to: `/ui/members/${shown.id}`,
       notice: { tone: "ok", text: `${nameOf(shown)} leads` },

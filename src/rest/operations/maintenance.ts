@@ -120,7 +120,7 @@ export const maintenanceOperations: readonly Operation[] = [
     method: "POST",
     path: "/maintenance/compact",
     tag: "maintenance",
-    summary: "Forget history",
+    summary: "Compact",
     description:
       "Everything before a revision, by default before the newest. The job ends when its rows are gone; whoever gives it " +
       "up ends only the waiting, because the members have agreed on it already.",
@@ -160,7 +160,7 @@ export const maintenanceOperations: readonly Operation[] = [
     method: "POST",
     path: "/maintenance/defragment",
     tag: "maintenance",
-    summary: "Give space back",
+    summary: "Defragment",
     description: "Returns free pages of this member's database to the file system, while it goes on serving.",
     rules: rulesOf(Maintenance.method.defragment),
     write: "local",
@@ -229,7 +229,7 @@ export const maintenanceOperations: readonly Operation[] = [
     method: "GET",
     path: "/jobs/{id}",
     tag: "maintenance",
-    summary: "How a job goes",
+    summary: "Job status",
     rules: { permission: "root", learner: "serve" },
     write: "no",
     pathParameters: { id: jobId },
@@ -247,7 +247,7 @@ export const maintenanceOperations: readonly Operation[] = [
     method: "DELETE",
     path: "/jobs/{id}",
     tag: "maintenance",
-    summary: "Give a job up",
+    summary: "Cancel a job",
     description:
       "It stops at its next step; what it did so far stays. A job that was past its last step ends as done.",
     rules: { permission: "root", learner: "serve" },
@@ -341,7 +341,7 @@ export const maintenanceOperations: readonly Operation[] = [
     method: "GET",
     path: "/snapshots/{name}",
     tag: "maintenance",
-    summary: "What a snapshot is",
+    summary: "Snapshot status",
     rules: rulesOf(Maintenance.method.snapshot),
     write: "no",
     pathParameters: { name: snapshotName },
@@ -358,6 +358,7 @@ export const maintenanceOperations: readonly Operation[] = [
     path: "/snapshots/{name}/content",
     tag: "maintenance",
     summary: "Download a snapshot",
+    audited: true,
     description:
       "From any member. Ends with the SHA-256 of what is before; `keelson snapshot status` checks it.",
     rules: rulesOf(Maintenance.method.snapshot),

@@ -1,0 +1,51 @@
+/** @jsxImportSource #console */
+/** The commands with which new members join by themselves. */
+import type { ClusterView } from "../../service/status/cluster-status";
+import type { Html } from "../html";
+import type { PageRequest } from "../page";
+import { clientUrlOf, isLocalUrl, joinCommand, localPeerUrl, type NewPlace } from "../words";
+import { NoticeBox } from "./boxes";
+import { Commands } from "./values";
+
+export function JoinCommands({
+  view,
+  request,
+  names,
+  place,
+}: {
+  readonly view: ClusterView;
+  readonly request: Pick<PageRequest, "origin" | "needsUser">;
+  readonly names: readonly string[];
+  readonly place?: NewPlace | undefined;
+}): Html {
+  const ownUrl = clientUrlOf(view, request.origin);
+  const local =
+    view.members.map(localPeerUrl).find((url) => url !== undefined) ??
+    (isLocalUrl(ownUrl) ? ownUrl : undefined);
+  const isElsewhere = place === undefined || !isLocalUrl(place.peerUrl);
+  const login = request.needsUser ? " \\\n  --join-user root --join-password-file root.password" : "";
+  return (
+    <>
+      {local !== undefined && isElsewhere && (
+        <NoticeBox tone="muted" title={`Other machines cannot join yet: ${local} is for this machine only`}>
+          <p>
+            First restart each member with its machine's address in <code>--listen-client-urls</code> and{" "}
+            <code>--listen-peer-urls</code>, and in the advertised URLs if you set those.{" "}
+            <a href="/ui/help/clusters">The manual</a> shows that, and how to try a cluster on one machine.
+          </p>
+        </NoticeBox>
+      )}
+      <Commands
+        title={
+          request.needsUser
+            ? "With the password of root in the file root.password, which can go afterwards"
+            : ""
+        }
+        of={names.map((name) => ({
+          tool: names.length > 1 ? name : "shell",
+          text: joinCommand(view, name, request.origin, place) + login,
+        }))}
+      />
+    </>
+  );
+}

@@ -1,0 +1,248 @@
+/** @jsxImportSource #console */
+/**
+ * Replaces a dead member on one page, from its removal until the new one votes. The URL has name and addresses of the
+ * new member, and the cluster says how far it is. So the page can be reloaded, or opened at another member.
+ */
+import { create } from "@bufbuild/protobuf";
+import { MemberListRequestSchema, MemberRemoveRequestSchema } from "../../proto/gen/etcd/rpc_pb";
+import type { ClusterView, MemberView } from "../../service/status/cluster-status";
+import { Problem } from "../../transport/http/problem";
+import { NoticeBox } from "../components/boxes";
+import { Button, LinkButton } from "../components/button";
+import { Form } from "../components/form";
+import { JoinCommands } from "../components/join";
+import { Live } from "../components/live";
+import { QuorumChange } from "../components/quorum";
+import { Step } from "../components/steps";
+import { TextField } from "../components/text-field";
+import type { Html } from "../html";
+import type { Action, Page, PageContent, PageRequest } from "../page";
+import { address, type Query } from "../query";
+import { plural } from "../text";
+import { isFresh, lagOf, nameOf, plainText } from "../words";
+import { memberOf } from "./member";
+import { Feed, followerOf, MemberStateWords } from "./members";
+import { idOf, memberCommand, peerUrlsOf, placeOf, placeProblems } from "./membership";
+
+const route = { path: "/members/:id/replace", section: "members", permission: "root" } as const;
+const trail = [{ text: "Members", href: "/ui/members" }];
+
+type Successor = Readonly<Record<"name" | "peer" | "client", string>>;
+type Problems = Partial<Record<keyof Successor | "confirm", string | undefined>>;
+
+function successorOf(given: Pick<Query, "text">): Successor {
+  const [name = "", peer = "", client = ""] = ["name", "peer", "client"].map((field) =>
+    given.text(field)?.trim(),
+  );
+  return { name, peer: peerUrlsOf(peer).urls.join(","), client: peerUrlsOf(client).urls.join(",") };
+}
+
+function problemsOf({ name, peer, client }: Successor, others: readonly MemberView[]): Problems {
+  const owner = memberAt(peer, others);
+  return {
+    name: name === "" ? "Give a name." : placeProblems({ members: others }, name, "").name,
+    peer: owner === undefined ? peerUrlsOf(peer).problem : `${nameOf(owner)} has this URL.`,
+    client: client === "" ? "Give the URL at which clients will reach it." : peerUrlsOf(client).problem,
+  };
+}
+
+function memberAt(urls: string, members: readonly MemberView[]): MemberView | undefined {
+  const hostOf = (url: string): string => URL.parse(url)?.host ?? url;
+  const wanted = new Set(urls.split(",").map(hostOf));
+  return members.find(({ peerUrls }) => peerUrls.some((url) => wanted.has(hostOf(url))));
+}
+
+async function beforeRemoval(
+  request: PageRequest,
+  old: MemberView,
+  next: Successor,
+  problems: Problems = {},
+): Promise<PageContent> {
+  const { services, call } = request;
+  const view = services.status.view(call);
+  const name = nameOf(old);
+  const preview = await services.overview.preview({ kind: "remove", id: idOf(old) }, call);
+  const isSelf = old.id === view.self;
+  const field = (label: string, id: keyof Successor) => (
+    <TextField
+      label={label}
+      name={id}
+      mono
+      required
+      width={id === "name" ? 10 : 26}
+      value={next[id]}
+      problem={problems[id]}
+    />
+  );
+  return {
+    title: `Replace ${name}`,
+    trail,
+    body: (
+      <div class="narrow-page">
+        <Step number={1} title={`Remove ${name}`}>
+          <Live id="old" as="p" still>
+            <MemberStateWords member={old} view={view} />
+          </Live>
+          {isFresh(old) && (
+            <NoticeBox
+              tone="warn"
+              title={
+                isSelf ? `This page comes from ${name}: open it at another member` : `${name} still answers`
+              }
+            >
+              <p>
+                If its data is sound, it is safer to add the new member first and remove this one afterwards.
+              </p>
+            </NoticeBox>
+          )}
+          <p class="muted">
+            It goes first, because a dead voter still counts for the quorum. Its id and data are never used
+            again.
+          </p>
+          <QuorumChange preview={preview} view={view} />
+          <Form request={request} action={`/members/${old.id}/replace`}>
+            <div class="form inline fields">
+              {[field("New name", "name"), field("New peer URL", "peer"), field("New client URL", "client")]}
+            </div>
+            <TextField
+              label={`Type ${name} to confirm`}
+              name="confirm"
+              mono
+              required
+              width={20}
+              problem={problems.confirm}
+            />
+            <Button
+              kind={preview.refusal === undefined ? "danger" : "secondary"}
+              reason={isSelf ? "Not at this member" : undefined}
+            >{`Remove ${name} and go on`}</Button>
+          </Form>
+        </Step>
+        <Step number={2} title="Start the new member" state="later" />
+        <Step number={3} title="Let it catch up" state="later" />
+      </div>
+    ),
+  };
+}
+
+function Progress({
+  request,
+  view,
+  next,
+}: {
+  readonly request: PageRequest;
+  readonly view: ClusterView;
+  readonly next: Successor;
+}): Html {
+  const oldId = request.path["id"]!;
+  const joined = memberAt(
+    next.peer,
+    view.members.filter(({ id }) => id !== oldId),
+  );
+  const runs = joined !== undefined && isFresh(joined);
+  const votes = runs && !joined.learner;
+  const voters = view.members.filter(({ learner }) => !learner);
+  // The old data may still lie there. With it, the process would start as the removed member.
+  const place = {
+    peerUrl: next.peer,
+    clientUrl: next.client,
+    dataDirectory: `${next.name}-${oldId.slice(0, 4)}.keelson`,
+  };
+  return (
+    <>
+      <Step number={1} title="Remove the old member" state="done" />
+      <Step number={2} title="Start the new member" state={runs ? "done" : "now"}>
+        {!runs && (
+          <>
+            <p class="muted">
+              Run this on its machine, with an empty data directory. Add the other flags that your members
+              have.
+            </p>
+            <JoinCommands view={view} request={request} names={[next.name]} place={place} />
+          </>
+        )}
+      </Step>
+      <Step
+        number={3}
+        title="Let it catch up"
+        state={votes ? "done" : joined === undefined ? "later" : "now"}
+      >
+        {joined === undefined && <p class="muted">It joins as a learner, and gets its vote by itself.</p>}
+        {joined !== undefined && !votes && (
+          <p>
+            Replication: <Feed follower={followerOf(view, joined.id)} />. Entries behind: {lagOf(joined)}
+          </p>
+        )}
+        {votes && (
+          <>
+            <p role="status">{`${nameOf(joined)} has caught up and votes. Of ${plural(voters.length, "voter")}, ${voters.filter(isFresh).length} answer.`}</p>
+            <p>
+              <LinkButton href="/ui/members" kind="primary">
+                Back to the members
+              </LinkButton>
+            </p>
+          </>
+        )}
+      </Step>
+    </>
+  );
+}
+
+export const replaceMember: Page = {
+  ...route,
+  live: true,
+  async render(request) {
+    const { services, query, path, call } = request;
+    const isListed = () => services.status.view(call).members.some(({ id }) => id === path["id"]);
+    // The leader has answered the removal, but this member may not have applied it yet.
+    if (query.has("peer") && isListed())
+      await services.cluster.memberList(create(MemberListRequestSchema, { linearizable: true }), call);
+    const view = services.status.view(call);
+    if (!query.has("peer") || isListed()) {
+      const old = memberOf(view, path["id"]);
+      const { name, clientUrl } = placeOf(view, old.peerUrls, old.name, old.clientUrls.join(","));
+      return beforeRemoval(request, old, { name, peer: old.peerUrls.join(","), client: clientUrl });
+    }
+    const next = successorOf(query);
+    const problem = Object.values(problemsOf(next, [])).find(Boolean);
+    if (problem !== undefined) throw new Problem("bad-parameter", problem);
+    return {
+      title: `Replace ${plainText(query.text("old") ?? next.name)}`,
+      trail,
+      body: (
+        <Live id="steps" as="div" still>
+          <Progress request={request} view={view} next={next} />
+        </Live>
+      ),
+    };
+  },
+};
+
+export const doReplaceMember: Action = {
+  ...route,
+  async run(request) {
+    const { services, form, path, call } = request;
+    const view = services.status.view(call);
+    const old = memberOf(view, path["id"]);
+    const name = nameOf(old);
+    const next = successorOf(form);
+    const problems = problemsOf(
+      next,
+      view.members.filter((member) => member !== old),
+    );
+    if (form.text("confirm")?.trim() !== name) problems.confirm = `This is not ${name}. Nothing was removed.`;
+    if (old.id === view.self || Object.values(problems).some(Boolean)) {
+      return {
+        kind: "page",
+        content: { ...(await beforeRemoval(request, old, next, problems)), status: 422 },
+      };
+    }
+    await services.cluster.memberRemove(create(MemberRemoveRequestSchema, { ID: idOf(old) }), call);
+    return {
+      kind: "done",
+      to: address(`/ui/members/${old.id}/replace`, { ...next, old: name }),
+      notice: { tone: "ok", text: `${name} was removed, to be replaced` },
+      command: `${memberCommand(request, `remove ${old.id}`)}\n# Then start ${next.name} on its machine with --join.`,
+    };
+  },
+};

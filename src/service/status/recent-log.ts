@@ -1,0 +1,59 @@
+/** The last lines of each member's log, for its page in the console. */
+import { type Static, Type } from "@sinclair/typebox";
+import type { Call } from "../../api/call";
+import { emptyBytes } from "../../bytes";
+import { messageOf } from "../../errors";
+import type { MemberId } from "../../ids";
+import type { LogFields, Logger } from "../../log";
+import type { Member } from "../../member/member";
+import { decodeJson, encodeJson, oneOf } from "../../member/requests/peer-json";
+import { checkRoot } from "../permissions";
+
+const method = "console-log";
+const linesMax = 8;
+const charactersMax = 300;
+const answerTimeoutMs = 1_500;
+
+const LineShape = Type.Object({
+  atMs: Type.Number(),
+  level: oneOf("info", "warn", "error"),
+  text: Type.String(),
+  count: Type.Integer(),
+});
+export type LogLine = Static<typeof LineShape>;
+
+/** Passes all lines on, and keeps the last ones: their message and error, because other fields may be large. */
+export function withRecentLines(
+  log: Logger,
+  wallMs: () => number,
+): Logger & { answerFor(member: Member): void } {
+  let lines: LogLine[] = [];
+  const keeping = (level: LogLine["level"]) => (message: string, fields?: LogFields) => {
+    log[level](message, fields);
+    const error = fields?.["error"];
+    const text = (error === undefined ? message : `${message}: ${messageOf(error)}`).slice(0, charactersMax);
+    const same = lines.find((line) => line.text === text);
+    const others = lines.filter((line) => line !== same).slice(0, linesMax - 1);
+    lines = [{ atMs: wallMs(), level, text, count: (same?.count ?? 0) + 1 }, ...others];
+  };
+  return {
+    debug: (message, fields) => log.debug(message, fields),
+    info: keeping("info"),
+    warn: keeping("warn"),
+    error: keeping("error"),
+    answerFor: (member) => member.calls.answer(method, () => Promise.resolve(encodeJson(lines))),
+  };
+}
+
+export class MemberLogs {
+  constructor(private readonly member: Member) {}
+
+  /** Newest first. Undefined if the member does not answer. */
+  of(id: MemberId, call: Call): Promise<readonly LogLine[] | undefined> {
+    checkRoot(this.member, call);
+    return this.member
+      .call(id, method, emptyBytes, answerTimeoutMs)
+      .then((body) => decodeJson(Type.Array(LineShape), body))
+      .catch(() => undefined);
+  }
+}
