@@ -53,6 +53,12 @@ export const commands = [
     run: async (words) => (await import("./snapshot/snapshot")).runSnapshot(words),
   },
   {
+    name: "migrate",
+    usage: "[options]",
+    summary: "move from etcd to Keelson, or back",
+    run: async (words) => (await import("./migrate/migrate")).runMigrate(words),
+  },
+  {
     name: "health",
     usage: "[url]",
     summary: "exit with 0 if the member is healthy",
