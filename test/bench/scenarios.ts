@@ -16,6 +16,7 @@ import type { Cluster } from "../tools/cluster";
 import type { Server } from "../tools/server";
 import { accessScenarios } from "./access-scenarios";
 import { clusterScenarios } from "./cluster-scenarios";
+import { migrationScenario } from "./migration-scenario";
 import { restScenarios } from "./rest-scenarios";
 import { type LoadResult, runBench, runH2load, targetOf } from "./load";
 
@@ -330,6 +331,7 @@ export const scenarios: readonly Scenario[] = [
     ],
     run: compactionCycles,
   },
+  migrationScenario,
   ...restScenarios,
   ...accessScenarios,
   ...clusterScenarios,
