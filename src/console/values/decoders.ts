@@ -7,6 +7,7 @@ import { countOf } from "../text";
 import { jsonLayout } from "./json-layout";
 import { messageOf } from "../../errors";
 import { isKubernetes, type Manager, readObject } from "./kubernetes/object";
+import { parsedBytesMax } from "./field-diff";
 
 /** The names of the views. */
 export const viewNames = ["kubernetes", "text", "json", "yaml", "hex", "base64", "gzip"] as const;
@@ -33,8 +34,6 @@ type Decoded =
     }
   | { readonly ok: false; readonly reason: string };
 
-/** Larger values are only shown as text, hex or base64. */
-const parsedBytesMax = 256 * 1024;
 /** At most this many bytes are shown in hex or base64. The whole value can be downloaded. */
 const writtenBytesMax = 12 * 1024;
 const inflatedBytesMax = 4 * 1024 * 1024;

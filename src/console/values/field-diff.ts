@@ -8,7 +8,8 @@ export interface FieldChange {
   readonly after: string | undefined;
 }
 
-const parsedBytesMax = 256 * 1024;
+/** Larger values are not parsed, and only shown as text, hex or base64. */
+export const parsedBytesMax = 256 * 1024;
 const depthMax = 64;
 
 export function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {

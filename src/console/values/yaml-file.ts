@@ -49,6 +49,7 @@ export function* yamlEntries(
       "Each entry has to be `key: value`. Put a value with a structure in quotes, or below `key: |`";
     const text = utf8Text(bytes);
     if (text === undefined || text.includes("\0")) throw refused("It is not UTF-8 text");
+    if (text.startsWith("%YAML ")) continue;
     if (text.length > entryCharactersMax) throw refused("The entry is larger than 8 MiB");
     const tokens = new Lexer().lex(text).filter((token) => !/^(?:#|\s*$)/.test(token));
     if (tokens.drop(entryTokensMax).next().done !== true) throw refused(notFlat);

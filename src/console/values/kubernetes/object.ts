@@ -1,7 +1,7 @@
 /** Objects of Kubernetes: built-in kinds are stored as protobuf, custom resources as JSON. */
 import { toBinaryString } from "../../../bytes";
 import { messageOf } from "../../../errors";
-import { isRecord, parsedJson } from "../field-diff";
+import { isRecord, parsedBytesMax, parsedJson } from "../field-diff";
 
 /** One entry of `managedFields`. */
 export interface Manager {
@@ -22,10 +22,13 @@ interface KubernetesObject {
 const managersMax = 50;
 const depthMax = 40;
 
+/** JSON counts only as the API server writes it: without spaces, and with these fields. */
 export function isKubernetes(value: Uint8Array): boolean {
-  return /^(?:k8s\0|k8s:enc:|\{"(?:apiVersion|kind)":"[^"]*",(?="(?:apiVersion|kind)":))/.test(
-    toBinaryString(value.subarray(0, 200)),
-  );
+  const start = toBinaryString(value.subarray(0, 16));
+  if (/^k8s(?:\0|:enc:)/.test(start)) return true;
+  if (value.length > parsedBytesMax || !/^\{"(?:apiVersion|kind)":"/.test(start)) return false;
+  const text = toBinaryString(value);
+  return ['"apiVersion":"', '"kind":"', '"metadata":{'].every((field) => text.includes(field));
 }
 
 /** Reads an object, or returns a sentence that says why the value is none. */

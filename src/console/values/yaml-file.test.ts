@@ -1,0 +1,60 @@
+import { expect, test } from "bun:test";
+import fc from "fast-check";
+import { readYamlImport, yamlStart } from "./import-file";
+import { yamlEntries, yamlEntry } from "./yaml-file";
+
+const read = async (file: string | Uint8Array): Promise<string[][]> =>
+  (await readYamlImport(Buffer.from(file))).keys.map(({ key, value }) =>
+    [key, value].map((bytes) => Buffer.from(bytes).toString()),
+  );
+
+test("any key and value come back to the byte", () => {
+  const unit = fc.constantFrom(
+    ..."a1 \t\n\n\r#:-|\"'\\é\0\u{85}\u{a0}\u{feff}",
+    "a\n",
+    "no",
+    "---",
+    "...",
+    "k".repeat(600),
+  );
+  const bytes = fc
+    .oneof(fc.uint8Array(), { weight: 5, arbitrary: fc.string({ unit, maxLength: 5 }) })
+    .map((one) => Buffer.from(one));
+  fc.assert(
+    fc.property(fc.array(fc.tuple(bytes, bytes)), (pairs) => {
+      const file = Buffer.from(`${pairs.map(([key, value]) => yamlEntry(key, value)).join("")}# end\n`);
+      expect([...yamlEntries(file)].map(({ key, value }) => [Buffer.from(key), Buffer.from(value)])).toEqual(
+        pairs,
+      );
+    }),
+    { seed: 1, numRuns: 500 },
+  );
+});
+
+test("values are taken as written, however the file was saved", async () => {
+  const text =
+    "%YAML 1.2\n---\n# about\nversion: 1.10\non: no # why\nempty:\n\ntext: |\n  one\n\n  two\n...\n";
+  for (const file of [
+    text,
+    `\u{feff}${text.replaceAll("\n", "\r\n")}`,
+    Buffer.from(`\u{feff}${text}`, "utf16le"),
+  ]) {
+    expect(await read(file)).toEqual([
+      ["version", "1.10"],
+      ["on", "no"],
+      ["empty", ""],
+      ["text", "one\n\ntwo\n"],
+    ]);
+  }
+});
+
+test.each(["b:\n  c: 1", "- b", "a: 2", 'b: "open', "b: *a", '"": 1', `b: ${"[".repeat(500)}`])(
+  "a fault is told with its line: %#",
+  async (line) => {
+    await expect(read(`a: 1\n${line}\n`)).rejects.toThrow("Line 2: ");
+  },
+);
+
+test("an export without its last line is doubted", async () => {
+  expect((await readYamlImport(Buffer.from(`${yamlStart} 7\na: b\n`))).doubt).toContain("cut off");
+});

@@ -1,0 +1,442 @@
+/** Search, comparison, watch, leases, locks and transactions: without scripts, and in Chromium where they move. */
+import { afterAll, beforeAll, expect, test } from "bun:test";
+import { dirname, join } from "node:path";
+import type { Page } from "playwright-core";
+import { hex16 } from "../../src/ids";
+import { Permission_Type as Permission } from "../../src/proto/gen/etcd/auth_pb";
+import { KV, Lease } from "../../src/proto/gen/etcd/rpc_pb";
+import { RestHarness } from "../rest/harness";
+import { Etcdctl } from "../tools/etcdctl";
+import { GrpcClient } from "../tools/grpc-client";
+import { ensureDebianProgram } from "../tools/install";
+import { scratchDir } from "../tools/server";
+import { until } from "../tools/until";
+import { enableUsers, passwordOf } from "../tools/users";
+import { accessFindings, TestBrowser } from "./browser";
+import { fillRegistry, pod } from "./registry";
+import { unescaped, type Visited, Visitor } from "./visitor";
+
+let server: RestHarness;
+let client: GrpcClient;
+let visitor: Visitor;
+let etcdctl: Etcdctl;
+let browser: TestBrowser;
+let page: Page;
+const folder = scratchDir("key-tools");
+
+beforeAll(async () => {
+  server = await RestHarness.start(["--bcrypt-cost=4"]);
+  client = new GrpcClient(server.url);
+  visitor = new Visitor(server.url);
+  etcdctl = await Etcdctl.for(server.url);
+  browser = await TestBrowser.launch();
+  page = await browser.page([server.url]);
+  await fillRegistry(client, 10_000);
+}, 120_000);
+afterAll(async () => {
+  await browser.close();
+  client.close();
+  await server.stop();
+});
+
+const coded = (key: string): string => Buffer.from(key).toString("base64url");
+const revision = (): number => server.server.member.revision;
+const grant = async (): Promise<bigint> => (await client.call(Lease.method.leaseGrant, { TTL: 600n })).ID;
+const remove = (key: string) => client.call(KV.method.deleteRange, { key: Buffer.from(key) });
+const compact = () => client.call(KV.method.compact, { revision: BigInt(revision()), physical: true });
+const link = ({ links }: Visited, part: string): string => links.find((href) => href.includes(part))!;
+const listed = ({ links }: Visited): string[] =>
+  links.filter((href) => href.startsWith("/ui/key?k=")).map((href) => decodeURIComponent(href.slice(10)));
+const send = (from: Visited, action: string, fields: Record<string, string> = {}) =>
+  visitor.submit(from.form(`/ui${action}`), fields);
+
+async function put(pairs: Record<string, string | Uint8Array>, lease = 0n): Promise<number> {
+  for (const [key, value] of Object.entries(pairs))
+    await client.call(KV.method.put, { key: Buffer.from(key), value: Buffer.from(value), lease });
+  return revision();
+}
+
+async function below(prefix: string): Promise<Record<string, string>> {
+  const { kvs } = await client.call(KV.method.range, {
+    key: Buffer.from(prefix),
+    rangeEnd: Buffer.from(`${prefix}~`),
+  });
+  return Object.fromEntries(
+    kvs.map(({ key, value }) => [
+      Buffer.from(key).toString().slice(prefix.length),
+      Buffer.from(value).toString(),
+    ]),
+  );
+}
+
+/** Runs one of the commands that a page shows. */
+async function runShown({ html }: Visited, at: number): Promise<string> {
+  const text = unescaped([...html.matchAll(/<pre tabindex="0"><code>(.*?)<\/code>/gs)][at]![1]!);
+  const shell = Bun.spawn(["bash", "-c", text], {
+    cwd: folder,
+    env: { PATH: `${dirname(etcdctl.path)}:${process.env["PATH"]}` },
+    stderr: "pipe",
+  });
+  return (await shell.stdout.text()) + (await shell.stderr.text());
+}
+
+test("a search takes words in any case and order, phrases, and values on request", async () => {
+  await put({ "s/Äpfel-Token": "1", "s/b": "a ledger token", "/registry/secrets/a/b": "ledger hunter2" });
+  const found = async (query: string) => listed(await visitor.finished(`/ui/keys?find=${query}`));
+  expect(await found("TOKEN+äpfel")).toEqual(["s/Äpfel-Token"]);
+  expect(await found("token&case")).toEqual([]);
+  expect(await found("token&values")).toEqual(["s/b", "s/Äpfel-Token"]);
+  expect(await found('"token+ledger"&values')).toEqual([]);
+  expect(await found(".*(")).toEqual([]);
+  const quoted = await visitor.finished("/ui/keys?find=ledger&values");
+  expect(quoted.html).toContain('<mark><bdi class="bytes">ledger');
+  expect(listed(quoted)).toHaveLength(2);
+  expect(quoted.html).not.toContain("hunter2");
+  expect(await runShown(await visitor.get("/ui/keys?find=token"), 0)).toBe("s/Äpfel-Token\n");
+});
+
+test("levels with one child are joined, and columns sort over all pages", async () => {
+  expect((await visitor.get("/ui/keys")).text).toMatch(/ \/registry\/ 10 001 [\d.]+ MiB/);
+  await put({ "z/large": "x".repeat(5_000) });
+  const first = await visitor.finished("/ui/keys?sort=size");
+  expect(listed(first)[0]).toBe("z/large");
+  expect(new Set([...listed(first), ...listed(await visitor.finished(link(first, "rank=")))]).size).toBe(200);
+  expect((await visitor.get("/ui/keys?prefix=/registry/&sort=keys")).text).toMatch(
+    /pods\/ 3 000 .* events\/ 2 800/,
+  );
+});
+
+test("actions beside a search take its hits and nothing else", async () => {
+  await put({ "act/old-1": "1", "act/old-2": "2", "act/kept": "3" });
+  const hits = await visitor.finished("/ui/keys?find=act/old");
+  const file = await visitor.get(link(await visitor.get(link(hits, "/export")), "format=yaml"));
+  expect(Bun.YAML.parse(file.html)).toEqual({ "act/old-1": "1", "act/old-2": "2" });
+  expect((await send(hits, "/keys/selected", { do: "delete", k64: coded("act/old-1") })).title).toBe(
+    "Delete act/old-1?",
+  );
+  expect((await send(hits, "/keys/selected", { do: "delete" })).text).toContain("Nothing is selected");
+  const stale = await visitor.get(link(hits, "/delete"));
+  expect(stale.html).not.toContain("all=true");
+  await put({ "act/old-2": "newer" });
+  expect((await send(stale, "/keys/delete")).status).toBe(409);
+  const preview = await visitor.get(link(hits, "/delete"));
+  await put({ "act/old-3": "unseen" });
+  await send(preview, "/keys/delete");
+  expect(await below("act/")).toEqual({ kept: "3", "old-3": "unseen" });
+});
+
+test("a protected prefix has to be typed, for its range and for hits in it", async () => {
+  await server.ask("PUT", "/protected/safe/");
+  for (const query of ["prefix=safe/", "find=safe/a"]) {
+    await put({ "safe/a": "1" });
+    const refused = await send(await visitor.get(`/ui/keys/delete?${query}`), "/keys/delete", {
+      "protected-0": "save/",
+    });
+    expect([refused.status, await below("safe/")]).toEqual([422, { a: "1" }]);
+    await send(refused, "/keys/delete", { "protected-0": "safe/" });
+    expect(await below("safe/")).toEqual({});
+  }
+  await put({ "safe/a": "1", "safe-too": "1" });
+  await runShown(await visitor.get(`/ui/keys/delete?prefix64=${coded("safe/")}&k64=${coded("safe-too")}`), 0);
+  expect(await below("safe")).toEqual({});
+});
+
+test("a rename is one revision, keeps leases, and refuses names that chase each other", async () => {
+  const rename = async (prefix: string, to: string) =>
+    send(await visitor.get(`/ui/keys/rename?prefix=${prefix}`), "/keys/rename/preview", { to });
+  const lease = await grant();
+  const before = await put({ "/registry/serviceaccounts/leased": "1", "n/a": "1", "n/n/a": "2" }, lease);
+  expect((await rename("n/", "n/n/")).status).toBe(422);
+  expect((await send(await rename("/registry/serviceaccounts/", "moved/"), "/keys/write")).text).toContain(
+    "501 keys renamed",
+  );
+  expect([revision(), await below("/registry/serviceaccounts/")]).toEqual([before + 1, {}]);
+  expect((await visitor.get("/ui/key?k=moved/leased")).text).toContain(hex16(lease));
+  const one = await visitor.get(link(await visitor.get("/ui/key?k=n/a"), "/rename"));
+  await put({ "n/ab": "3" });
+  await runShown(await send(one, "/keys/rename/preview", { to: "n/c" }), 0);
+  expect(await below("n/")).toEqual({ ab: "3", c: "1", "n/a": "2" });
+});
+
+test("a slip stays in its field, a copied revision is read, and steps go to changes of the prefix", async () => {
+  for (const [path, name] of [
+    ["/ui/keys", "at"],
+    ["/ui/watch", "since"],
+    ["/ui/keys/compare", "from"],
+  ] as const) {
+    const shown = await visitor.get(`${path}?prefix=s/&${name}=teatime`);
+    expect(shown.html).toContain(`id="${name}-problem"`);
+    expect(Object.fromEntries(shown.form(path).fields)).toMatchObject({ prefix: "s/", [name]: "teatime" });
+  }
+  expect((await visitor.get("/ui/keys?at=0\u{202f}050")).text).toContain("Revision 50 ");
+  const at = await put({ "step/a": "1" });
+  expect((await visitor.get("/ui/keys?prefix=step/&rev=50&step=after")).text).toContain(`Revision ${at} `);
+});
+
+test("undo takes a part or all in one revision, and never overwrites what it has not shown", async () => {
+  const lease = await grant();
+  await put({ "u/leased": "1" }, lease);
+  const from = await put({ "u/json": '{"a":1,"b":2}', "u/gone": "1", "u/same": "1", "u/busy": "1" });
+  await put({ "u/json": '{"a":1,"b":3}', "u/new": "1", "u/same": "1", "u/busy": "2" });
+  await remove("u/gone");
+  await client.call(Lease.method.leaseRevoke, { ID: lease });
+  const compared = await visitor.finished(`/ui/keys/compare?prefix=u/&from=${from}`);
+  expect(compared.text).toMatch(/Created 1 Changed 2 Deleted 2 .* u\/json changed b 2 3/);
+  expect(await runShown(compared, 0)).toContain("> u/new");
+  expect((await send(compared, "/keys/undo", { undo: "selected", k64: coded("u/new") })).title).toBe(
+    "Undo changes to 1 key?",
+  );
+  const stale = await send(compared, "/keys/undo", { undo: "all" });
+  const before = await put({ "u/busy": "3" });
+  expect([(await send(stale, "/keys/write")).status, revision()]).toEqual([409, before]);
+  const preview = await send(compared, "/keys/undo", { undo: "all" });
+  expect(preview.text).toMatch(/Left alone: 1 key written again .* 1 key whose lease has ended/);
+  await send(preview, "/keys/write");
+  expect([revision(), await below("u/")]).toEqual([
+    before + 1,
+    { json: '{"a":1,"b":2}', gone: "1", same: "1", busy: "3" },
+  ]);
+});
+
+test("history names the writer, and its command begins at its oldest row", async () => {
+  const first = await put({ "/registry/pods/shop/web": pod("web", "web:1") });
+  await put({ "/registry/pods/shop/web": pod("web", "web:2") });
+  const { text } = await visitor.get("/ui/key/history?k=/registry/pods/shop/web");
+  expect(text).toMatch(/\d\d:\d\d:\d\d UTC 127\.0\.0\.1/);
+  expect(text).toContain('spec.containers[0].image "web:1" "web:2"');
+  expect(text).toContain(`watch --rev=${first} `);
+  const object = (await visitor.get("/ui/key?k=/registry/pods/shop/web")).text;
+  expect(object).toMatch(/kind : Pod .* kubectl-edit Update .*UTC spec\.containers\[name=app\]\.image/);
+  expect(object).not.toContain("generateName");
+});
+
+test("a large deletion is watched page by page, and undone from a moment after compaction", async () => {
+  const [from, before] = [revision(), await below("/registry/events/")];
+  expect((await server.ask("PUT", "/moments/before")).status).toBe(201);
+  await server.ask("DELETE", "/keys?prefix=/registry/events/");
+  const events = await visitor.get(`/ui/watch?since=${from}`);
+  const more = await visitor.get(link(events, "until="));
+  expect(new Set([...events.links, ...more.links].filter((href) => href.includes("/history"))).size).toBe(
+    100,
+  );
+  await compact();
+  expect((await visitor.get(`/ui/watch?after=${from}`)).text).toContain("were compacted");
+  const preview = await send(await visitor.finished("/ui/keys/compare?from=before"), "/keys/undo", {
+    undo: "all",
+  });
+  expect(preview.text).toContain("in batches");
+  const job = await send(preview, "/keys/write");
+  await until("the job ends", async () => (await visitor.get(job.url)).text.includes("Keys written 2 800"));
+  expect(await below("/registry/events/")).toEqual(before);
+});
+
+test("a version from before the compaction is still compared and restored", async () => {
+  await put({ "s/b": "newer" });
+  await send(
+    await visitor.get(link(await visitor.get("/ui/key/history?k=s/b"), "/key/restore")),
+    "/key/save",
+  );
+  expect(await below("s/b")).toEqual({ "": "a ledger token" });
+});
+
+test("the command of the import page imports an export", async () => {
+  ensureDebianProgram("jq", "jq");
+  await put({ "i/a": 'a "b"\\\n', "i/b": Uint8Array.of(0, 255) });
+  const before = await below("i/");
+  await Bun.write(
+    join(folder, "keys.ndjson"),
+    (await visitor.get("/ui/keys/export?prefix=i/&format=ndjson")).bytes,
+  );
+  await server.ask("DELETE", "/keys?prefix=i/");
+  await runShown(await visitor.get("/ui/keys/import"), 0);
+  expect(await below("i/")).toEqual(before);
+});
+
+test("a transaction is tried without writing, and its button and commands do the same", async () => {
+  const value = 'it\'s "new"\nhere';
+  const typed = {
+    "if-0-kind": "version",
+    "if-0-key": "t/a b",
+    "if-0-value": "none",
+    "success-0-key": "t/a b",
+    "success-0-value": value,
+  };
+  const longer = await send(await visitor.get("/ui/txn"), "/txn", { ...typed, add: "failure" });
+  const slip = await send(longer, "/txn", { "failure-0-kind": "delete prefix", "failure-0-key": "t/" });
+  expect([slip.status, slip.html.includes('id="if-0-value-problem"')]).toEqual([422, true]);
+  const before = revision();
+  const tried = await send(slip, "/txn", { "if-0-value": "0" });
+  expect(tried.text).toMatch(/“Then” would run.* Holds .* Creates the key/);
+  expect(revision()).toBe(before);
+  for (const run of [() => send(tried, "/txn/run"), () => runShown(tried, 0), () => runShown(tried, 1)]) {
+    await run();
+    expect(await below("t/")).toEqual({ "a b": value });
+    expect((await send(slip, "/txn", { "if-0-value": "0" })).text).toMatch(
+      /“Else” would run.* Fails : it is 1 .* Deletes 1 key/,
+    );
+    await run();
+    expect(await below("t/")).toEqual({});
+  }
+  const twice = await send(slip, "/txn", {
+    "if-0-value": "0",
+    "success-1-kind": "put",
+    "success-1-key": "t/a b",
+  });
+  expect(twice.text).toContain("cannot put a key twice");
+});
+
+test("the queue of a real lock is live, and revoking its holder passes it on", async () => {
+  await page.goto(`${server.url}/ui/locks`);
+  const holder = etcdctl.start(["lock", "--ttl=600", "deploy"]);
+  await holder.until((text) => text.includes("deploy/"));
+  const fence = revision();
+  const waiter = etcdctl.start(["lock", "--ttl=600", "deploy"]);
+  const leader = etcdctl.start(["elect", "scheduler", "node-1"]);
+  try {
+    await page.waitForSelector("text=Waiter 1");
+    await page.waitForSelector("tr:has-text('Leader'):has-text('node-1')");
+    expect(await page.textContent("tr:has-text('Holder') .numeric")).toBe(String(fence));
+    expect(await accessFindings(page)).toEqual([]);
+    await page.click("tr:has-text('Holder') >> text=Revoke");
+    await page.click("button:has-text('Revoke lease')");
+    await waiter.until((text) => text.includes("deploy/"));
+  } finally {
+    await Promise.all([holder, waiter, leader].map((one) => one.interrupt()));
+  }
+}, 60_000);
+
+test("a granted lease counts down", async () => {
+  const slip = await send(await visitor.get("/ui/leases/new"), "/leases/new", { ttl: "soon" });
+  expect(slip.status).toBe(422);
+  await page.goto(server.url + (await send(slip, "/leases/new", { ttl: "600" })).url);
+  const left = await page.textContent(".countdown");
+  await until("it counts", async () => (await page.textContent(".countdown")) !== left);
+}, 60_000);
+
+test("key and list follow the store, but wait while something is ticked", async () => {
+  await put({ "live/a": "first" });
+  await page.mouse.move(0, 0);
+  await page.goto(`${server.url}/ui/key?k=live/a`);
+  await put({ "live/a": "second" });
+  await page.waitForSelector(".content >> text=second");
+  await page.goto(`${server.url}/ui/keys?prefix=live/`);
+  await put({ "live/b": "1" });
+  await page.getByLabel("Select live/b").check();
+  await remove("live/a");
+  await page.waitForSelector("text=changed since");
+  expect(await page.locator("tbody tr").count()).toBe(2);
+  await page.getByLabel("Select live/b").uncheck();
+  await page.mouse.move(0, 0);
+  await page.getByLabel("Select live/a").waitFor({ state: "detached" });
+}, 60_000);
+
+test("the watch filters, shows differences, and loses nothing in a pause", async () => {
+  await page.goto(`${server.url}/ui/watch?prefix=w/&only=put`);
+  await put({ "w/a": '{"n":1}', other: "1" });
+  await page.waitForSelector("tbody >> text=created");
+  await page.click("#pause");
+  await put({ "w/a": '{"n":2}' });
+  await remove("w/a");
+  await put({ "w/b": "x" });
+  await page.waitForSelector("text=Paused, 2 new");
+  expect(await page.locator("tbody tr").count()).toBe(1);
+  await page.click("#pause");
+  await page.waitForSelector("tbody >> text=w/b");
+  expect(await page.locator("tbody ins").allTextContents()).toEqual(["x", "2", '{"n":1}']);
+}, 60_000);
+
+test("a value saved with a way back can be rolled back from its page", async () => {
+  const preview = await send(await visitor.get("/ui/key/edit?k=w/b"), "/key/preview", { value: "risky" });
+  await page.goto(server.url + (await send(preview, "/key/save", { "way-back": "on" })).url);
+  expect((await send(preview, "/key/save", { "way-back": "on" })).status).toBe(409);
+  await page.click("text=Roll back now");
+  expect(await below("w/")).toEqual({ b: "x" });
+}, 60_000);
+
+test("hostile keys stay text, axe finds nothing serious, and nothing scrolls sideways", async () => {
+  const [from, lease] = [revision(), await grant()];
+  const evil = `evil<img src=x>\u{202e}\0${"w".repeat(300)}`;
+  await put({ [`${evil}/${lease.toString(16)}`]: evil, "/registry/pods/shop/web": pod(evil, evil) }, lease);
+  const paths = [
+    "keys?find=evil&values",
+    `watch?since=${from}`,
+    `keys/compare?from=${from}`,
+    "leases",
+    `leases/${hex16(lease)}`,
+    "locks",
+    "txn",
+    "key?k=/registry/pods/shop/web",
+    "key/history?k=/registry/pods/shop/web",
+  ];
+  for (const path of paths) {
+    expect((await visitor.finished(`/ui/${path}`)).html).not.toMatch(/<img|[\u202e\0]/);
+    for (const [colorScheme, width] of [
+      ["light", 1_440],
+      ["dark", 390],
+    ] as const) {
+      await page.emulateMedia({ colorScheme });
+      await page.setViewportSize({ width, height: 900 });
+      expect((await page.goto(`${server.url}/ui/${path}`))!.status()).toBe(200);
+      expect(await accessFindings(page)).toEqual([]);
+      expect([path, await page.evaluate("document.documentElement.scrollWidth - innerWidth")]).toEqual([
+        path,
+        0,
+      ]);
+    }
+  }
+  expect(browser.incidents.found).toEqual([]);
+}, 120_000);
+
+test("users see and are offered only what their roles permit", async () => {
+  const [from, lease] = [revision(), await grant()];
+  await put({ "mine/needle": "1" });
+  await put({ [`private/needle/${lease.toString(16)}`]: "1" }, lease);
+  await enableUsers(client, { reader: [Permission.READ, "mine/"], writer: [Permission.READWRITE, "mine/"] });
+  const signIn = async (user: string): Promise<void> => {
+    visitor = new Visitor(server.url);
+    await send(await visitor.get("/ui/login"), "/login", { user, token: passwordOf(user) });
+  };
+  const lists = [
+    "keys?find=needle",
+    "palette?find=needle&scan",
+    `watch?since=${from}`,
+    "keys/export?find=needle&format=yaml",
+    "leases",
+    "locks",
+    "live?page=/ui/locks&once",
+  ];
+  for (const user of ["root", "reader"]) {
+    await signIn(user);
+    for (const path of lists) {
+      const { status, html } = await visitor.finished(`/ui/${path}`);
+      expect([user, path, status, html.includes("private/")]).toEqual([user, path, 200, user === "root"]);
+    }
+  }
+  expect(listed(await visitor.finished("/ui/keys"))).toEqual(["mine/needle"]);
+  for (const path of [
+    "keys?prefix=private/",
+    "keys/compare",
+    `leases/${hex16(lease)}`,
+    "key/edit?k=mine/needle",
+  ]) {
+    expect([path, (await visitor.get(`/ui/${path}`)).status]).toEqual([path, 403]);
+  }
+  for (const path of ["keys?prefix=mine/", "key?k=mine/needle", "keys/compare?prefix=mine/"]) {
+    expect((await visitor.get(`/ui/${path}`)).text).not.toMatch(/\b(?:Delete|Rename|Edit|Undo|Import)\b/);
+  }
+  await signIn("writer");
+  const form = await visitor.get("/ui/keys/copy?prefix=mine/");
+  expect((await send(form, "/keys/copy/preview", { to: "private/" })).status).toBe(422);
+  const job = await send(await send(form, "/keys/copy/preview", { to: "mine/copy/" }), "/keys/write");
+  expect(job.status).toBe(200);
+  await signIn("root");
+  const tried = await send(await visitor.get("/ui/txn"), "/txn", {
+    "success-0-kind": "get",
+    "success-0-key": "s/b",
+  });
+  const result = await send(tried, "/txn/run");
+  expect(result.text).toContain("a ledger token");
+  await signIn("reader");
+  expect((await visitor.get(result.url)).text).not.toContain("a ledger token");
+  expect((await visitor.get(job.url)).status).toBe(403);
+}, 60_000);
