@@ -200,13 +200,7 @@ export function Strip({
               )}
             </span>
           </div>
-          <button
-            class="button quiet search-button"
-            type="button"
-            id="open-palette"
-            aria-label="Search"
-            hidden
-          >
+          <button class="button quiet search-button" type="button" id="open-palette" title="Search" hidden>
             <Icon name="search" />
             <span>Search</span>
             <kbd>Ctrl K</kbd>

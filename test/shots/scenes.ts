@@ -10,6 +10,7 @@ import { scratchDir } from "../tools/server";
 import { backups } from "./backups";
 import type { Camera } from "./camera";
 import { space } from "./space";
+import { data } from "./data-scene";
 
 const coded = (key: string): string => Buffer.from(key).toString("base64url");
 const utf8 = (text: string): Uint8Array => Buffer.from(text);
@@ -575,6 +576,7 @@ export const scenes: Readonly<Record<string, (camera: Camera) => Promise<void>>>
   three,
   one,
   hostile,
+  data,
   hurt,
   alarmed,
   denied,

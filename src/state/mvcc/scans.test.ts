@@ -84,7 +84,7 @@ test.each([
     own
       .filter(({ revision, value = "" }) => revision > before && revision <= at && value.length > 2)
       .map(({ revision, key }) => ({ rank: -revision, key }))
-      .reverse(),
+      .toReversed(),
   );
 
   const { last, next } = ended(new Neighbours(bounds, before));

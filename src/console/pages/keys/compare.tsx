@@ -34,7 +34,7 @@ import {
 import { planWrites } from "./plan";
 import { mayAll, maySome } from "./rights";
 import { targetsOf, tooManyKeys } from "./selection";
-import { type Differences, differencesOf, keyAt, type Side, sideOf, type Sides } from "./sides";
+import { type Differences, differencesOf, keyAt, oldOf, type Side, sideOf, type Sides } from "./sides";
 import { getKey } from "./store";
 import { orThrow, revisionOfText } from "./when";
 import { planContent } from "./write";
@@ -74,7 +74,7 @@ export const comparePage: Page = {
       wide: true,
       status: sides === undefined ? 422 : 200,
       actions: (
-        <LinkButton href={address("/ui/snapshots", parameter("prefix", prefix))} icon="archive">
+        <LinkButton href={address("/ui/restore", parameter("prefix", prefix))} icon="archive">
           Compare with a snapshot
         </LinkButton>
       ),
@@ -159,7 +159,7 @@ async function listOf(request: PageRequest, sides: Sides, { items, next }: Diffe
   const rows = [];
   for (const item of items) {
     const key = fromBinaryString(item.key);
-    const [old, now] = [await keyAt(request, before, key), await keyAt(request, after, key)];
+    const [old, now] = [await oldOf(request, before, item), await keyAt(request, after, key)];
     rows.push({ key, kind: item.kind, difference: await brief(key, old?.value, now?.value) });
   }
   const mayUndo = maySome(request.may, "write", prefix);
@@ -243,10 +243,10 @@ export const previewUndo: Action = {
     let [newer, expired] = [0, 0];
     async function* wanted(): AsyncGenerator<Write> {
       const pace = pacer();
-      for (const key of all?.items.values().map((item) => fromBinaryString(item.key)) ??
-        targetsOf(form).keys) {
+      for (const item of all?.items ?? targetsOf(form).keys.map((key) => ({ key: toBinaryString(key) }))) {
+        const key = fromBinaryString(item.key);
         await pace();
-        const old = await keyAt(request, before, key);
+        const old = await oldOf(request, before, item);
         const base = (await keyAt(request, after, key))?.modRevision ?? 0n;
         const lease = old?.lease ?? 0n;
         if (((await getKey(request, key)).kv?.modRevision ?? 0n) !== base) newer++;

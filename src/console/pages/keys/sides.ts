@@ -12,6 +12,7 @@ import { keysOf } from "./stream";
 import { revisionOfText } from "./when";
 
 const momentPageKeys = 500;
+const heldBytesMax = 64 * 1024 ** 2;
 
 export interface Side {
   readonly revision: number;
@@ -25,9 +26,16 @@ export interface Sides {
   readonly after: Side;
 }
 
+interface Difference {
+  readonly key: string;
+  readonly kind: ChangeKind;
+  /** The key on the first side, if it was read anyway. Single keys of a moment are slow to read. */
+  readonly old?: KeyValue | undefined;
+}
+
 export interface Differences extends Progress {
   readonly counts: Readonly<Record<ChangeKind, number>>;
-  readonly items: readonly { readonly key: string; readonly kind: ChangeKind }[];
+  readonly items: readonly Difference[];
   readonly next: { readonly key: string } | undefined;
 }
 
@@ -55,6 +63,15 @@ export async function keyAt(
 ): Promise<KeyValue | undefined> {
   if (moment === undefined) return (await getKey(request, key, revision)).kv;
   return (await request.services.moments.range(moment, { ...oneKey(key), limit: 1 }, request.call)).kvs[0];
+}
+
+/** A key on the first side, without reading what its difference already tells. */
+export async function oldOf(
+  request: PageRequest,
+  before: Side,
+  { key, kind, old }: Partial<Difference> & { readonly key: string },
+): Promise<KeyValue | undefined> {
+  return kind === "created" ? undefined : (old ?? keyAt(request, before, fromBinaryString(key)));
 }
 
 async function* keysAt(
@@ -104,7 +121,8 @@ async function merged(
   rowsMax: number,
 ): Promise<Differences> {
   const counts = { created: 0, changed: 0, deleted: 0 };
-  const items: { key: string; kind: ChangeKind }[] = [];
+  const items: Difference[] = [];
+  let heldBytes = 0;
   const [olds, news] = [keysAt(request, before, prefix), keysAt(request, after, prefix)];
   const pace = pacer();
   try {
@@ -115,7 +133,10 @@ async function merged(
         const kind = order < 0 ? "deleted" : order > 0 ? "created" : "changed";
         const key = toBinaryString((order < 0 ? old : now)!.key);
         counts[kind]++;
-        if (key >= start && items.length <= rowsMax) items.push({ key, kind });
+        if (key >= start && items.length <= rowsMax) {
+          const holds = order <= 0 && (heldBytes += old!.value.length) <= heldBytesMax;
+          items.push({ key, kind, old: holds ? old : undefined });
+        }
       }
       if (order <= 0) old = (await olds.next()).value;
       if (order >= 0) now = (await news.next()).value;
