@@ -1,0 +1,155 @@
+/** The store of three real members is replaced while they are written to, lag, lose their leader and crash. */
+import { afterAll, beforeAll, expect, test } from "bun:test";
+import { existsSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { type Cluster, type ClusterMember, startCluster } from "../tools/cluster";
+import { RestoreClient } from "../tools/restores";
+import { until, untilAnswered } from "../tools/until";
+
+let cluster: Cluster;
+const apiOf = ({ clientUrl }: ClusterMember) => new RestoreClient(clientUrl);
+const keysOnly = { withUsers: false };
+const old = { "app/a": "old", "app/b": "old" };
+const megabyte = "x".repeat(1_000_000);
+
+beforeAll(async () => {
+  cluster = await startCluster({ size: 3, kind: "keelson", flags: ["--snapshot-catchup-entries=5"] });
+  const api = apiOf(cluster.members[0]!);
+  for (let at = 0; at < 6; at++) await api.put({ [`large/${at}`]: megabyte });
+  await api.ok("POST", "/leases", { id: "5", ttl: 3 });
+  await api.put({ ...old, "leased?lease=5": "1" });
+  await api.run("/snapshots");
+  await api.send("DELETE", "/leases/5");
+}, 60_000);
+afterAll(() => cluster.kill());
+
+function filesOf({ dataDir }: ClusterMember, ending = ""): string[] {
+  const folder = join(dataDir, "restores");
+  return existsSync(folder) ? readdirSync(folder).filter((name) => name.endsWith(ending)) : [];
+}
+const generationOf = ({ dataDir }: ClusterMember) =>
+  Math.max(...readdirSync(dataDir).map((name) => Number(/^state-(\d+)$/.exec(name)?.[1] ?? 0)));
+
+async function expectEverywhere(values: Record<string, string>): Promise<void> {
+  for (const member of cluster.running) {
+    await untilAnswered(`${member.name} serves`, () => apiOf(member).values("app/").then(Boolean));
+    expect(await apiOf(member).values("app/")).toEqual(values);
+  }
+  await untilAnswered("all hashes are equal", async () =>
+    Boolean((await apiOf(cluster.running[0]!).run("/maintenance/hashes"))["equal"]),
+  );
+}
+
+/** Changes a key, and opens the snapshot on a follower. */
+async function prepared() {
+  const leader = await cluster.leader();
+  const [coordinator, other] = cluster.running.filter((member) => member !== leader) as [
+    ClusterMember,
+    ClusterMember,
+  ];
+  const api = apiOf(coordinator);
+  await api.put({ "app/a": "new" });
+  return { leader, coordinator, other, api, restore: `${await api.open()}/restore` };
+}
+
+test("one step: each acknowledged write is before or behind it, watchers are told, and there is a way back", async () => {
+  const { leader, other, api, restore } = await prepared();
+  await other.kill();
+  const watch = (await cluster.etcdctl([leader])).start(["watch", "--prefix", "w/"]);
+  const acknowledged = new Map<string, number>();
+  const stop = new AbortController();
+  const writer = (async () => {
+    for (let at = 0; !stop.signal.aborted; at++, await Bun.sleep(20)) {
+      acknowledged.set(`w/${at}`, Number((await apiOf(leader).ok("PUT", `/kv/w/${at}`, "v"))["revision"]));
+    }
+  })();
+  await watch.until((output) => output.includes("PUT"));
+  await api.run(restore, keysOnly);
+  expect(await api.values("leased")).toEqual({ leased: "1" });
+  const count = acknowledged.size;
+  await until("writes go on", () => acknowledged.size > count + 2);
+  stop.abort();
+  await writer;
+  expect((await watch.done).stderr).toContain("required revision has been compacted");
+
+  const { id, revision, revisionBefore } = (await api.restores())[0]!;
+  const written = (fits: (at: number) => boolean) =>
+    Object.fromEntries([...acknowledged].filter(([, at]) => fits(at)).map(([key]) => [key, "v"]));
+  expect(await api.values("w/")).toEqual(written((at) => at > Number(revisionBefore)));
+  await other.start();
+  await expectEverywhere(old);
+  await until("the restored lease expires", async () => (await api.send("GET", "/kv/leased")).status === 404);
+
+  await apiOf(other).run(`${await apiOf(other).open({ before: id })}/restore`, keysOnly);
+  await expectEverywhere({ ...old, "app/a": "new" });
+  expect(await api.values("w/")).toEqual(written((at) => at < Number(revision)));
+}, 120_000);
+
+test("all are killed while they apply it, and lose or damage staged files: all end up restored", async () => {
+  const { leader, other, api, restore } = await prepared();
+  const generation = generationOf(leader);
+  await api.ok("POST", restore, keysOnly);
+  await until("the entry is being applied", () => generationOf(leader) > generation);
+  await cluster.kill();
+  for (const name of filesOf(leader, ".db")) rmSync(join(leader.dataDir, "restores", name));
+  for (const name of filesOf(other, ".db"))
+    writeFileSync(join(other.dataDir, "restores", name), "damage", { flag: "r+" });
+  await Promise.all(cluster.members.map((member) => member.start()));
+  await expectEverywhere(old);
+}, 120_000);
+
+test.each(["leader", "coordinator"] as const)(
+  "the %s is killed while the file is handed out: all agree with what is told",
+  async (role) => {
+    const { api, restore, ...members } = await prepared();
+    const [files, restores] = [filesOf(members.other), (await api.restores()).length];
+    const job = api.run(restore, keysOnly).then(() => "replaced", String);
+    await until("the file is being fetched", () =>
+      filesOf(members.other).some((name) => !files.includes(name)),
+    );
+    await members[role].kill();
+    await members[role].start();
+    const told = await job;
+    await untilAnswered("it has caught up", () => api.values("app/").then(Boolean));
+    const isReplaced = (await api.restores()).length > restores;
+    if (role === "leader") expect(told).toMatch(isReplaced ? /^replaced$/ : /the store was not replaced$/);
+    await expectEverywhere(isReplaced ? old : { ...old, "app/a": "new" });
+  },
+  120_000,
+);
+
+test("after confirming, a new member still follows the log; the files go when no log needs them", async () => {
+  const leader = await cluster.leader();
+  const api = apiOf(leader);
+  const values = await api.values("app/");
+  for (const { id } of await api.restores()) await api.ok("POST", `/restores/${id}/confirm`);
+  await until("old states are gone", () =>
+    cluster.members.every((member) => filesOf(member, ".before").length === 0),
+  );
+  const joiner = await cluster.newMember();
+  await joiner.start(
+    {
+      begin: [
+        "--name",
+        joiner.name,
+        "--initial-advertise-peer-urls",
+        joiner.peerUrl,
+        "--join",
+        leader.clientUrl,
+      ],
+    },
+    60_000,
+  );
+  await expectEverywhere(values);
+  expect(joiner.server!.log()).toContain("replaced the store with a snapshot");
+  // Enough for a checkpoint, after which the logs are cut.
+  for (let at = 0; at < 70; at++) await api.put({ "large/0": megabyte });
+  await until(
+    "all files are gone",
+    () => cluster.members.every((member) => filesOf(member).length === 0),
+    90_000,
+  );
+  await joiner.kill();
+  await joiner.start({ begin: [] });
+  await expectEverywhere(values);
+}, 180_000);

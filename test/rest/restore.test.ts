@@ -1,0 +1,127 @@
+/** Looking into snapshots and restoring from them, on one member. `faults/restore.test.ts` has clusters. */
+import { afterAll, beforeAll, expect, test } from "bun:test";
+import { readdirSync, readFileSync } from "node:fs";
+import { connect } from "node:net";
+import { join } from "node:path";
+import { makeSnapshot } from "../../src/command/snapshot/test-support";
+import { etcdFixture } from "../fixtures/etcd/fixtures";
+import { RestoreClient } from "../tools/restores";
+import { scratchDir, type Server, startKeelson } from "../tools/server";
+import { until } from "../tools/until";
+
+let server: Server;
+let api: RestoreClient;
+beforeAll(async () => {
+  server = await startKeelson({ flags: ["--unsafe-no-fsync"] });
+  api = new RestoreClient(server.url);
+}, 60_000);
+afterAll(() => server.stop());
+
+const counts = (same: number, changed: number, deleted: number, added: number) => ({
+  same,
+  changed,
+  deleted,
+  added,
+});
+const failureOf = (work: Promise<unknown>) => work.then(() => "it worked", String);
+
+test("a prefix is compared exactly, follows the store through a compaction, and is copied back", async () => {
+  const old = { "a/changed": "1", "a/deep/x": "1", "a/deep/y": "", "a/raced": "1", "a/same": "1" };
+  await api.put({ ...old, b: "1", "%FF%FF/%00": "bytes" });
+  await api.run("/snapshots");
+  const preview = await api.open();
+  expect(await api.ok("GET", `${preview}/keys`)).toMatchObject({ counts: counts(7, 0, 0, 0) });
+  for (const key of ["a/deep/x", "a/deep/y", "%FF%FF/%00"]) await api.ok("DELETE", `/kv/${key}`);
+  await api.put({ "a/changed": "2", "a/added": "2", "a/same": "1", b: "2" });
+  await api.run("/maintenance/compact");
+  const seen = await api.ok("GET", `${preview}/keys?prefix=a/&delimiter=/&differing&limit=2`);
+  expect(seen).toMatchObject({
+    counts: counts(2, 1, 2, 1),
+    rows: [{ key: "a/added" }, { key: "a/changed" }],
+    next: "a/deep/x",
+  });
+  expect(
+    (await api.ok("GET", `${preview}/keys?prefix=a/&delimiter=/&differing&from=a/deep/x`))["rows"],
+  ).toEqual([{ prefix: "a/deep/", counts: counts(0, 0, 2, 0) }]);
+  expect(await (await api.send("GET", `${preview}/value?key=b`)).text()).toBe("1");
+
+  await api.put({ "a/raced": "later" });
+  const order = { prefix: "a/", revision: seen["revision"] };
+  expect(await api.run(`${preview}/copy`, order)).toMatchObject({
+    written: 3,
+    deleted: 0,
+    firstConflicts: ["a/raced"],
+  });
+  expect(await api.values("a/")).toEqual({ ...old, "a/added": "2", "a/raced": "later" });
+  expect(await api.run(`${preview}/copy`, { prefix: "a/", deleteAdded: true })).toMatchObject({
+    written: 1,
+    deleted: 1,
+  });
+  expect([await api.values("a/"), await api.values("b")]).toEqual([old, { b: "2" }]);
+  expect(await api.run(`${preview}/copy`, { prefix64: "__8" })).toMatchObject({ written: 1 });
+  expect(await failureOf(api.run(`${preview}/copy`, { key: "never" }))).toContain("does not have this key");
+});
+
+test("a prefix comes back with its leases, but without the locks of holders that are gone", async () => {
+  for (const id of ["a1", "a2"]) await api.ok("POST", "/leases", { id, ttl: 600 });
+  await api.put({ "lock/alive?lease=a1": "1", "lock/dead?lease=a2": "1" });
+  await api.run("/snapshots");
+  await api.ok("DELETE", "/kv/lock/alive");
+  await api.ok("DELETE", "/leases/a2");
+  const preview = await api.open();
+  expect(await api.run(`${preview}/copy`, { prefix: "lock/" })).toMatchObject({ written: 1, expired: 1 });
+  await api.run(`${preview}/copy`, { key: "lock/dead" });
+  await api.ok("DELETE", "/leases/a1");
+  expect(await api.values("lock/")).toEqual({ "lock/dead": "1" });
+});
+
+test("a wrong, cut, altered or interrupted upload says so and leaves nothing", async () => {
+  const files = () => readdirSync(join(server.dataDir, "previews")).length;
+  const before = files();
+  const whole = readFileSync(etcdFixture("3.5.36/plain").snapshot);
+  for (const [bytes, said] of [
+    [Buffer.alloc(5_000_000, "text"), "my.db is no snapshot of Keelson or etcd"],
+    [whole.subarray(0, -9), "was it cut?"],
+    [Buffer.from(whole).fill("x", 9_000, 9_010), "my.db was altered"],
+  ] as const) {
+    expect(await failureOf(api.open(new Blob([bytes])))).toContain(said);
+  }
+  expect(files()).toBe(before);
+  const socket = connect(server.port, "127.0.0.1");
+  socket.write(
+    "POST /api/v1/preview-uploads HTTP/1.1\r\nHost: localhost\r\nContent-Length: 99999\r\n\r\nbegun",
+  );
+  await until("the upload begins", () => files() > before);
+  socket.destroy();
+  await until("it is removed", () => files() === before);
+});
+
+test("a snapshot of an earlier release replaces the store; a repeated write is still applied once", async () => {
+  const once = new RestoreClient(server.url, { "idempotency-key": "once" });
+  await once.put({ paid: "1" });
+  const preview = await api.open(Bun.file(await makeSnapshot(scratchDir("older"))));
+  await api.run(`${preview}/restore`, { withUsers: false });
+  await once.put({ paid: "1" });
+  expect(await api.values("")).toEqual({ k: "v" });
+  expect(await failureOf(api.run(`${preview}/copy`, { prefix: "", revision: "5" }))).toContain(
+    "compare again",
+  );
+});
+
+test("a snapshot of etcd brings its users only when asked, and only root may look into it", async () => {
+  const { snapshot, expected } = etcdFixture("3.6.16/auth");
+  const preview = await api.open(Bun.file(snapshot));
+  expect(await api.ok("GET", preview)).toMatchObject({
+    holds: { keys: expected.count, users: 2, authEnabled: true },
+  });
+  await api.run(`${preview}/restore`, { withUsers: false });
+  expect(await api.ok("GET", `${preview}/keys`)).toMatchObject({ counts: counts(expected.count, 0, 0, 0) });
+  await api.ok("POST", `${preview}/restore`, { withUsers: true });
+  await until("authentication is on", async () => (await api.send("GET", "/restores")).status === 401);
+  for (const [name, password] of Object.entries(expected.auth.passwords)) {
+    const user = new RestoreClient(server.url, {
+      authorization: `Basic ${Buffer.from(`${name}:${password}`).toBase64()}`,
+    });
+    expect((await user.send("GET", `${preview}/keys`)).status).toBe(name === "root" ? 200 : 403);
+  }
+});
