@@ -44,7 +44,7 @@ test("a wiped cluster comes back from its bucket at a chosen moment", async () =
     await follow("Replace the");
     await page.locator("#confirmation").fill("replace");
     await press("Replace the store");
-    await page.getByText("Confirm it, or go back").waitFor();
+    await page.getByRole("button", { name: "Open the state from before" }).waitFor();
   };
   const expectEverywhere = async (content: string) => {
     for (const member of cluster.members)
