@@ -73,8 +73,13 @@ test("every command of the manual is understood", () => {
   expect(lines.length).toBeGreaterThan(12);
   const folder = scratchDir("manual");
   writeFileSync(join(folder, "keelson.yaml"), manualBlock("configuration file"));
+  writeFileSync(join(folder, "s3-credentials"), manualBlock("S3 credentials"));
   const refused = lines.flatMap(({ page, words }) => {
-    const here = words.map((word) => word.replace("/etc/keelson.yaml", join(folder, "keelson.yaml")));
+    const here = words.map((word) =>
+      word
+        .replace("/etc/keelson.yaml", join(folder, "keelson.yaml"))
+        .replace(/^s3-credentials$/, join(folder, "s3-credentials")),
+    );
     const command = parseCommandLine(here, {});
     const problem =
       command.kind === "refused"

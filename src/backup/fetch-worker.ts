@@ -1,9 +1,12 @@
 /** Runs `fetchSnapshot` for a server. */
+import { statfsSync } from "node:fs";
+import { dirname } from "node:path";
 import type { S3Settings } from "../server-options";
 import { answerJobs } from "../storage/jobs/job-thread";
 import { fetchSnapshot } from "./fetch";
 import type { RestorePlan } from "./restore-plan";
 import { openStore } from "./stores/open-store";
+import { requireRoom } from "./stores/room";
 
 export interface FetchJob {
   readonly destination: string;
@@ -15,6 +18,7 @@ export interface FetchJob {
 answerJobs<FetchJob>(({ destination, s3, plan, path }, tell, unwanted) =>
   fetchSnapshot(openStore(destination, s3), plan, path, (done, total) => {
     if (Atomics.load(unwanted, 0) === 1) throw new Error("given up");
+    requireRoom(dirname(path), statfsSync(dirname(path)));
     tell(done, total);
   }),
 );

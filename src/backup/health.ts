@@ -1,5 +1,6 @@
 /** Whether backups are as recent as they should be. Every member can tell, from its replicated state. */
 import { parseDurationMs } from "../duration";
+import { messageOf } from "../errors";
 import type { BackupSchedule } from "../server-options";
 import { type Progress, type Records, storedProgress, storedSchedule } from "./records";
 import { parseTiming } from "./timing";
@@ -44,8 +45,26 @@ function overdueAtMs({ when, maxAge }: BackupSchedule, newestAtMs: number): numb
   return Math.max(next(next(newestAtMs)), newestAtMs + maxAgeMsMin);
 }
 
-/** Empty without a schedule. */
+/** Empty without a schedule. Never throws, although the records may come from any restored file. */
 export function healthByDestination(records: Records, nowMs: number): DestinationHealth[] {
+  try {
+    return readHealth(records, nowMs);
+  } catch (error) {
+    const problem = `the schedule cannot be read; set it again: ${messageOf(error)}`;
+    return [
+      {
+        destination: "unknown",
+        series: undefined,
+        newest: undefined,
+        dueAtMs: nowMs,
+        overdue: true,
+        problem,
+      },
+    ];
+  }
+}
+
+function readHealth(records: Records, nowMs: number): DestinationHealth[] {
   const stored = storedSchedule(records);
   if (stored?.schedule === undefined) return [];
   const { schedule, setAtMs } = stored;

@@ -134,9 +134,15 @@ function planIn(
   return timeMs === Infinity && segments.at(-1)?.revision === 0 ? { backup, segments, point } : undefined;
 }
 
-function whyNot(contents: Contents, { name, revision, timeMs = 0 }: RestorePoint): string {
+export function pointText({ name, revision, timeMs }: RestorePoint): string {
+  if (revision !== undefined) return `revision ${revision}`;
+  return timeMs === undefined ? (name ?? "newest state") : new Date(timeMs).toISOString();
+}
+
+function whyNot(contents: Contents, point: RestorePoint): string {
+  const { name } = point;
   if (name !== undefined) return `has no backup ${name}; keelson snapshot list shows what is there`;
-  const wanted = revision === undefined ? new Date(timeMs).toISOString() : `revision ${revision}`;
+  const wanted = pointText(point);
   const spans = spansOf(contents)
     .slice(0, 3)
     .map(
@@ -145,7 +151,7 @@ function whyNot(contents: Contents, { name, revision, timeMs = 0 }: RestorePoint
     );
   return spans.length === 0
     ? `cannot restore ${wanted}: it has no archived log; choose one of its backups`
-    : `cannot restore ${wanted}: its archived log reaches ${spans.join(", and ")}`;
+    : `cannot restore ${wanted}: its archived log reaches ${spans.join(", and ")}; name no point to get the newest state`;
 }
 
 function described(revision: Revision, atMs: number): string {

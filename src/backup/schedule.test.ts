@@ -81,3 +81,11 @@ test("a moment needs a zone and a day that exists", () => {
   for (const text of ["2030-01-02T03:04", "2030-02-30T03:04Z", "2030-13-01T03:04Z", "yesterday"])
     expect(() => parseMoment(text)).toThrow("is not a time");
 });
+
+test("a stored schedule that this release cannot read raises the alarm", () => {
+  const value = JSON.stringify({
+    schedule: { when: "@fortnightly", to: ["/b"], maxAge: "auto" },
+    setAtMs: 0,
+  });
+  expect(backupHealth({ get: (kind, name) => ({ kind, name, version: 1, value }) }, 0)?.overdue).toBe(true);
+});

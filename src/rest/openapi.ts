@@ -245,7 +245,8 @@ function shapeOf({ $id, ...schema }: TSchema, schemas: Schemas): Json {
     // A schema can contain itself. The empty entry stops the recursion.
     if (known === undefined) schemas[$id] = {};
     if (known === undefined || Object.keys(known).length > 0) {
-      const shape = shapeOf(schema as TSchema, schemas);
+      // The clone has no symbols, by which TypeBox marks an optional use of the same schema.
+      const shape = structuredClone(shapeOf(schema as TSchema, schemas));
       assert(known === undefined || isDeepStrictEqual(known, shape), () => `two schemas are called ${$id}`);
       schemas[$id] = shape;
     }

@@ -1,8 +1,9 @@
 /** Backups in a folder. Nothing here blocks, because the folder may be on a network that hangs. */
 import { createReadStream } from "node:fs";
-import { mkdir, open, readdir, rename, rm } from "node:fs/promises";
+import { mkdir, open, readdir, rename, rm, statfs } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { BackupError } from "../backup-error";
+import { requireRoom } from "./room";
 import type { Chunks, Store } from "./store";
 
 const chunkBytes = 512 * 1024;
@@ -78,6 +79,7 @@ async function writeSynced(path: string, chunks: Chunks): Promise<void> {
   let unsyncedBytes = 0;
   for await (const chunk of chunks) {
     for (let at = 0; at < chunk.length;) at += (await file.write(chunk, at, chunk.length - at)).bytesWritten;
+    requireRoom(dirname(path), await statfs(path));
     unsyncedBytes += chunk.length;
     if (unsyncedBytes < syncBytes) continue;
     await file.datasync();

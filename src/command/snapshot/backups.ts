@@ -1,6 +1,6 @@
 /** The subcommands of `keelson snapshot` that read scheduled backups from a folder or a bucket. */
 import { existsSync, statSync } from "node:fs";
-import { dirname } from "node:path";
+import { dirname, join } from "node:path";
 import { type Command, Option } from "commander";
 import { BackupError } from "../../backup/backup-error";
 import { fromWorkingDirectory, isUrl } from "../../backup/destination";
@@ -81,7 +81,9 @@ function parsed(flags: string, description: string, parse: (text: string) => num
 
 /** Whether `restore` is to read a destination, and not one file. */
 export function isDestination(source: string, { backup, toRevision, toTime, series }: BackupFlags): boolean {
-  return isUrl(source) || isFolder(source) || (backup ?? toRevision ?? toTime ?? series) !== undefined;
+  // The reader of files says what to do with a data directory of etcd.
+  const mayHoldBackups = isFolder(source) && !isFolder(join(source, "member"));
+  return isUrl(source) || mayHoldBackups || (backup ?? toRevision ?? toTime ?? series) !== undefined;
 }
 
 function isFolder(path: string): boolean {

@@ -5,12 +5,15 @@ import { listingJson, timeText } from "../../backup/json";
 import { BadSchedule, keepDefault } from "../../backup/schedule";
 import { Maintenance } from "../../proto/gen/etcd/rpc_pb";
 import type { DestinationStatus } from "../../service/backups/backups";
+import type { ApiServices } from "../../service/services";
 import { json } from "../../transport/http/answer";
 import { Problem } from "../../transport/http/problem";
-import { operation, type Operation } from "../operation";
-import { textParameter } from "../parameters";
+import { operation, type Operation, type RestRequest } from "../operation";
+import { decimal, textParameter, word } from "../parameters";
 import { Decimal, HexId, named } from "../schemas";
+import { timeParameter } from "../times";
 import { accepted, acceptedAnswer } from "./maintenance";
+import { opening, openingAnswer } from "./restore";
 
 const Time = Type.String({ format: "date-time" });
 const optionalText = (description: string) => Type.Optional(Type.String({ description }));
@@ -98,6 +101,18 @@ const scheduleAnswer = {
 } as const;
 const after = ["setBackupSchedule"];
 const exampleFolder = "/tmp/keelson-backups";
+const destinationParameter = textParameter(
+  "A folder or s3://bucket/prefix; by default the schedule's first.",
+  { example: exampleFolder },
+);
+
+async function destinationOf(
+  request: RestRequest<unknown, { destination: Uint8Array }, unknown>,
+  backups: ApiServices["backups"],
+): Promise<string> {
+  const given = Buffer.from(request.query.destination ?? []).toString();
+  return given || ((await backups.schedule(request.call())) ?? noSchedule("not-found")).to[0]!;
+}
 
 export const backupOperations: readonly Operation[] = [
   operation({
@@ -124,18 +139,12 @@ export const backupOperations: readonly Operation[] = [
     path: "/backups",
     summary: "List the backups at a destination",
     write: "no",
-    query: {
-      destination: textParameter("A folder or s3://bucket/prefix; by default the schedule's first.", {
-        example: exampleFolder,
-      }),
-    },
+    query: { destination: destinationParameter },
     answers: { 200: { description: "Newest first.", content: [{ kind: "json", schema: ListShape }] } },
     problems: ["bad-parameter", "bad-request", "not-found"],
     examples: [{ summary: "Backups", target: "/backups", status: 200, after }],
     async handle(request, { backups }) {
-      const destination =
-        Buffer.from(request.query.destination ?? []).toString() ||
-        ((await backups.schedule(request.call())) ?? noSchedule("not-found")).to[0]!;
+      const destination = await destinationOf(request, backups);
       return json(200, listingJson(destination, await backups.list(destination, request.call())));
     },
   }),
@@ -153,6 +162,47 @@ export const backupOperations: readonly Operation[] = [
     async handle(request, { backups, jobs }) {
       if ((await backups.schedule(request.call())) === undefined) noSchedule("conflict");
       return accepted(jobs.start("backup", request.call(), (job) => backups.backUp(job)));
+    },
+  }),
+  operation({
+    ...shared,
+    id: "openBackup",
+    method: "POST",
+    path: "/backups/previews",
+    summary: "Open a backup, a revision or a moment",
+    description: "By default the newest state. This changes nothing; /previews restores from it.",
+    write: "local",
+    query: {
+      destination: destinationParameter,
+      name: word(
+        "This backup, without the log after it.",
+        "^[0-9a-fTZ-]{32}$",
+        "20300102T030405Z-1a2b3c4d-5e6f70",
+      ),
+      revision: decimal("The store at this revision.", 1n),
+      time: { ...timeParameter, description: "The store at this moment (RFC 3339)." },
+      series: word("Whose backups, if those of several clusters are there.", "^[0-9a-f]{8}$", "1a2b3c4d"),
+    },
+    answers: { 202: openingAnswer },
+    problems: ["bad-parameter", "bad-request", "not-found", "conflict"],
+    examples: [
+      {
+        summary: "The newest backup",
+        target: "/backups/previews?name={name}",
+        status: 202,
+        after: [...after, "takeBackup"],
+        given: { name: { operation: "listBackups", at: ["backups", 0, "name"] } },
+      },
+    ],
+    async handle(request, { backups, previews }) {
+      const { name, revision, time: timeMs, series } = request.query;
+      const point = { name, revision: revision === undefined ? undefined : Number(revision), timeMs, series };
+      const { label, fetch } = await backups.find(
+        await destinationOf(request, backups),
+        point,
+        request.call(),
+      );
+      return opening(previews.open(label, fetch, request.call()));
     },
   }),
   operation({

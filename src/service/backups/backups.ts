@@ -5,7 +5,7 @@ import { BackupError } from "../../backup/backup-error";
 import type { Destinations, Listing } from "../../backup/destinations";
 import { type DestinationHealth, healthByDestination } from "../../backup/health";
 import { scheduleRecord, type StoredSchedule, storedSchedule } from "../../backup/records";
-import type { RestorePlan, RestorePoint } from "../../backup/restore-plan";
+import { pointText, type RestorePoint } from "../../backup/restore-plan";
 import { BadSchedule, checkSchedule, type ScheduleInput } from "../../backup/schedule";
 import { GrpcCode, isRefusal, messageOf, refuse, StoreError } from "../../errors";
 import type { Revision } from "../../ids";
@@ -34,6 +34,11 @@ export interface BackupStatus {
   /** Changes with the schedule. */
   readonly version: number;
   readonly destinations: readonly DestinationStatus[];
+}
+
+interface FoundPoint {
+  readonly label: string;
+  readonly fetch: (path: string, job: JobContext) => Promise<Revision>;
 }
 
 export class Backups {
@@ -171,22 +176,24 @@ export class Backups {
     return this.#using((destinations) => destinations.list(destination));
   }
 
-  /** Refuses a point that cannot be restored. The newest entries are archived first. */
-  async plan(destination: string, point: RestorePoint, _call: Call): Promise<RestorePlan> {
+  /**
+   * Refuses a point that cannot be restored. Otherwise returns what a preview needs: a label, and the work that
+   * writes a snapshot file of the point. The newest entries are archived first.
+   */
+  async find(destination: string, point: RestorePoint, _call: Call): Promise<FoundPoint> {
     if (point.name === undefined && this.#stored?.schedule?.to.includes(destination) === true)
       await askLeader(this.parts.member, "archive").catch(() => {});
-    return this.#using((destinations) => destinations.plan(destination, point));
-  }
-
-  /** Writes a snapshot file of the planned point. */
-  fetch(destination: string, plan: RestorePlan, path: string, job: JobContext): Promise<Revision> {
-    return this.#using((destinations) =>
-      destinations.fetch(
-        { destination, plan, path },
-        (done, total) => job.progress(done, total),
-        (listener) => job.onCancel(listener),
-      ),
-    );
+    const plan = await this.#using((destinations) => destinations.plan(destination, point));
+    const destinations = await this.#loadDestinations();
+    return {
+      label: `${destination}, ${pointText(point)}`,
+      fetch: (path, job) =>
+        destinations.fetch(
+          { destination, plan, path },
+          (done, total) => job.progress(done, total),
+          (listener) => job.onCancel(listener),
+        ),
+    };
   }
 
   /** Archives the rest of the log before the member stops. */

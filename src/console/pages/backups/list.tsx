@@ -69,7 +69,7 @@ async function contentOf(request: PageRequest, from: string, refused?: Refused):
                 id="from"
                 name="from"
                 value={from}
-                width={44}
+                width={34}
                 invalid={problem !== undefined}
                 mono
                 required
@@ -219,14 +219,8 @@ export const openPoint: Action = {
       (field) => form.text(field)?.trim() || undefined,
     );
     try {
-      const plan = await services.backups.plan(from, { ...pointOf(point), name, series }, call);
-      const label = `${from}, ${name ?? (point.replace(/^\d+$/, "revision $&") || "newest state")}`;
-      const { id } = services.previews.open(
-        label,
-        (path, job) => services.backups.fetch(from, plan, path, job),
-        call,
-      );
-      return { kind: "done", to: `/ui/restore/${id}` };
+      const { label, fetch } = await services.backups.find(from, { ...pointOf(point), name, series }, call);
+      return { kind: "done", to: `/ui/restore/${services.previews.open(label, fetch, call).id}` };
     } catch (error) {
       if (!(error instanceof StoreError || error instanceof BackupError)) throw error;
       return {

@@ -56,7 +56,7 @@ function formOf(
     body: (
       <Form request={request} action="/backups/schedule">
         <input type="hidden" name="version" value={version} />
-        {field("when", "When", "A duration such as 6h, or a cron expression in UTC such as 30 2 * * *.")}
+        {field("when", "When", "Cron in UTC, such as 30 2 * * *, or a duration such as 6h.")}
         {field(
           "to",
           "Destinations",

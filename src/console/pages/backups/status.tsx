@@ -115,7 +115,7 @@ function DestinationFacts({ of, nowMs }: { readonly of: DestinationStatus; reado
         {newest !== undefined && (
           <Fact
             label="Newest good backup"
-            help={`Revision ${newest.revision}, ${written(bytesOf(newest.bytes))}, read back and verified`}
+            help={`Revision ${newest.revision}, ${written(bytesOf(newest.bytes))}, verified`}
           >
             <Time atMs={newest.takenAtMs} nowMs={nowMs} />
           </Fact>
