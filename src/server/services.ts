@@ -1,10 +1,5 @@
 /** Creates the services, which carry out the calls. All APIs of a member share them. */
 import { readFileSync } from "node:fs";
-import type { Call } from "../api/call";
-import type { Caller } from "../api/caller";
-import type { WatchedRange } from "../watch/stream";
-import { refuse } from "../errors";
-import { type WatchCreateRequest, WatchCreateRequestSchema } from "../proto/gen/etcd/rpc_pb";
 import type { JwtFiles, ServerOptions } from "../server-options";
 import { type Logger, silentLogger } from "../log";
 import { Member } from "../member/member";
@@ -19,16 +14,13 @@ import { LeaseService } from "../service/lease";
 import { LockService } from "../service/lock";
 import { MaintenanceService } from "../service/maintenance";
 import { MoveService } from "../service/move";
-import { refusalOfRead } from "../service/permissions";
 import { WatchService } from "../service/watch";
 import { HealthService } from "../service/grpc-health";
 import { bindMethods } from "../api/methods";
 import { ReflectionService } from "../service/reflection";
 import { type Audit, noAudit } from "../api/audit";
-import { described, withAudit } from "../service/audit/audited-rpcs";
-
-/** A watch without a key begins at the first one. */
-const firstKey = Uint8Array.of(0);
+import { withAudit } from "../service/audit/audited-rpcs";
+import { watchBackendOf } from "../service/watch-backend";
 
 /** Creates the services, and the method table that gRPC and the gateway use. */
 export function createServices(
@@ -49,30 +41,7 @@ export function createServices(
     tokenTtlMs: options.tokenTtlMs,
     jwt: options.jwt === undefined ? undefined : jwtOptions(options.jwt),
   });
-  const watching = {
-    hub: member.hub,
-    monotonicMs: () => member.monotonicMs(),
-    get stopping() {
-      return member.stopping;
-    },
-    onStop: (listener: () => void) => member.onStop(listener),
-    refusal: ({ key, rangeEnd }: WatchCreateRequest, call: Pick<Call, "caller" | "remote">) => {
-      const refusal = refusalOfRead(member, call, key.length === 0 ? firstKey : key, rangeEnd);
-      if (refusal === undefined) return undefined;
-      const error = refuse(refusal);
-      const detail = described(WatchCreateRequestSchema, { key, rangeEnd });
-      audit.record(call, { action: "Watch/Watch", detail, error });
-      return error;
-    },
-    onAuthChange: (listener: () => void) =>
-      member.onAuthChange((result) => {
-        if (result?.kind !== "login") listener();
-      }),
-    refusalNow: (range: WatchedRange, caller: Caller) => {
-      const refusal = member.state.auth.refusalOf(access.withNewestLogin(caller), range, "read");
-      return refusal === undefined || caller.kind === "member" ? undefined : refuse(refusal);
-    },
-  };
+  const watching = watchBackendOf(member, audit);
   const programs = {
     range: kv.range.bind(kv),
     deleteRange: kv.deleteRange.bind(kv),

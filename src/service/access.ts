@@ -168,11 +168,6 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
     };
   }
 
-  /** The same caller as if it had just logged in, to check permissions alone. */
-  withNewestLogin(caller: Caller): Caller {
-    return caller.user === "" ? caller : this.userOf(caller.user);
-  }
-
   /** The root user, as which the holder of the admin token acts. */
   get root(): Caller {
     return { kind: "admin", user: "root", authRevision: this.#member.state.auth.revision };

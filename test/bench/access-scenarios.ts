@@ -1,6 +1,7 @@
 /** What TLS and users cost, and what strangers can do to the puts of a good client. */
 import { join } from "node:path";
 import { create, toBinary } from "@bufbuild/protobuf";
+import { startProbe } from "../../src/command/bench/probe";
 import { methodPaths } from "../../src/command/bench/requests";
 import { Permission_Type as Type } from "../../src/proto/gen/etcd/auth_pb";
 import { Auth, KV, PutRequestSchema } from "../../src/proto/gen/etcd/rpc_pb";
@@ -10,7 +11,7 @@ import { frame, GrpcClient } from "../tools/grpc-client";
 import { ensureH2load } from "../tools/install";
 import { freePorts, scratchDir, type Server } from "../tools/server";
 import { enableUsers, loggedIn } from "../tools/users";
-import { processCpuMs, runProcess, saturatedShare } from "./load";
+import { processCpuMs, runProcess, saturatedShare, targetOf } from "./load";
 import type { Bench, Measure, Outcome, Scenario } from "./scenarios";
 
 const key = Buffer.from("bench/000000000000000000");
@@ -52,7 +53,9 @@ class Subject {
     const subject = new Subject(bench, await bench.start(flags, port), tlsPort);
     try {
       await subject.client.call(KV.method.put, { key, value });
-      return { measures: await work(subject), stallMs: 0, failures: subject.failures };
+      const probe = await startProbe(targetOf(subject.server));
+      const measures = await work(subject);
+      return { measures, stallMs: (await probe.stop()).longestStallMs, failures: subject.failures };
     } finally {
       subject.client.close();
     }

@@ -6,8 +6,9 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { statSync } from "node:fs";
 import { join } from "node:path";
 import { Etcdctl, type CommandResult } from "../tools/etcdctl";
-import { TestAuthority } from "../../src/transport/tls/testing";
-import { freePorts, scratchDir, startEtcd, startKeelson, type Server } from "../tools/server";
+import { startSecuredPair } from "../tools/secured";
+import { passwordOf } from "../tools/users";
+import { scratchDir, startEtcd, startKeelson, type Server } from "../tools/server";
 
 const calibrating = process.env["KEELSON_TEST_SUBJECT"] === "etcd";
 let reference: Server;
@@ -15,23 +16,22 @@ let subject: Server;
 let theirs: Etcdctl;
 let ours: Etcdctl;
 
-/** Starts both servers. With TLS, ours serves both schemes, and etcdctl uses certificates. */
+/** Starts both servers. With TLS, authentication is on, and etcdctl uses certificates and --user. */
 async function start(secure: boolean): Promise<void> {
-  const authority = new TestAuthority(scratchDir("etcdctl"));
-  const { certFile, keyFile } = authority.issue("own");
-  const [port = 0] = await freePorts(1);
-  const url = `http://127.0.0.1:${port}`;
-  const flags = [
-    `--cert-file=${certFile}`,
-    `--key-file=${keyFile}`,
-    `--trusted-ca-file=${authority.caFile}`,
-    `--listen-client-urls=${url},${url.replace("http", "https")}`,
-    `--advertise-client-urls=${url}`,
-  ];
-  [reference, subject] = await Promise.all([startEtcd(), startKeelson(secure ? { port, flags } : {})]);
-  theirs = await Etcdctl.for(reference.url);
-  const own = [`--cacert=${authority.caFile}`, `--cert=${certFile}`, `--key=${keyFile}`];
-  ours = await Etcdctl.for(subject.url, secure ? own : []);
+  const flags: string[] = [];
+  if (secure) {
+    const pair = await startSecuredPair();
+    const { caFile, certFile, keyFile } = pair.files;
+    [reference, subject] = [pair.reference.server, pair.subject.server];
+    flags.push(
+      `--cacert=${caFile}`,
+      `--cert=${certFile}`,
+      `--key=${keyFile}`,
+      `--user=root:${passwordOf("root")}`,
+    );
+  } else [reference, subject] = await Promise.all([startEtcd(), startKeelson()]);
+  theirs = await Etcdctl.for(reference.url, flags);
+  ours = await Etcdctl.for(subject.url, flags);
 }
 
 /** Hides what two clusters never share. */
@@ -110,6 +110,15 @@ describe.each(["plain text", "TLS"])("over %s, etcdctl says the same of Keelson 
     await same(["del", "d/", "--prefix"]);
     await same(["get", "d/", "--prefix", "-w", "json"]);
   }, 30_000);
+
+  test("user, role and auth", async () => {
+    const commands = `role add r; role add r; role grant-permission r --prefix read fruit/; role grant-permission r write a c;
+      role get r; role list; user add u:p; user add n --no-password; user grant-role u r; user get u --detail; user list;
+      --user=u:p get fruit/apple; --user=u:p get zebra; --user=u:p user list; --user=u:wrong get zebra;
+      user passwd u --interactive=false; --user=u:p get fruit/apple; --user=u:q get fruit/apple;
+      role revoke-permission r a c; user revoke-role u r; role delete r; user delete u; user delete root; auth status`;
+    for (const command of commands.split(/;\s+/)) await same(command.split(" "), "q\n");
+  }, 60_000);
 
   test("txn: both branches, every compare", async () => {
     await same(["put", "t", "1"]);

@@ -14,6 +14,7 @@ import {
   toJsonString,
 } from "@bufbuild/protobuf";
 import { methods } from "../../src/api/methods";
+import { prefixRangeEnd } from "../../src/bytes";
 import { Permission_Type as Type } from "../../src/proto/gen/etcd/auth_pb";
 import { Election } from "../../src/proto/gen/etcd/election_pb";
 import { Lock } from "../../src/proto/gen/etcd/lock_pb";
@@ -219,6 +220,7 @@ const questions: readonly Question[] = [
   unary(Lock.method.lock, { name: bytes("z/lock"), lease: 103n }),
   unary(Election.method.leader, { name: bytes("b/election") }),
   unary(Election.method.leader, { name: bytes("z/election") }),
+  // CVE-2026-33413: leases, compaction and the calls from here on once had no check in etcd.
   unary(Maintenance.method.alarm, {}),
   unary(Maintenance.method.alarm, { action: AlarmAction.DEACTIVATE }),
   unary(Maintenance.method.status, {}),
@@ -353,6 +355,59 @@ describe.skipIf(!isReference)("[E17] as a real etcd, for", () => {
       expect(different).toEqual([]);
     },
     120_000,
+  );
+
+  test.each(["root", ...Object.keys(users)])(
+    "%s over REST, and in the permission tester",
+    async (caller) => {
+      await restore();
+      const headers = { authorization: `Basic ${btoa(`${caller}:${password}`)}` };
+      const page = (path: string, init: RequestInit = {}) =>
+        fetch(servers[1]!.url + path, {
+          ...init,
+          headers: { ...headers, "content-type": "application/json" },
+        });
+      const different: string[] = [];
+      const compare = async (question: Question, ...ours: readonly boolean[]) => {
+        const { code } = (await question.ask(clients[0]!, metadataOf(caller, 0))) as Status;
+        if (ours.some((isPermitted) => isPermitted !== (code === 0)))
+          different.push(`${question.name}: ${code}, ${ours.join()}`);
+      };
+      const rest = async (method: string, path: string, body?: unknown) => {
+        const { status } = await page(`/api/v1${path}`, { method, body: JSON.stringify(body) ?? null });
+        expect([path, status]).toEqual([path, expect.toBeOneOf([200, 201, 204, 403, 404])]);
+        return status !== 403;
+      };
+      const tester = async (query: string) =>
+        (await (await page(`/ui/users/test?user=${caller}&${query}`)).text()).includes("? Yes, by");
+      for (const key of ["a1", "b", "b1", "k", "z1"]) {
+        const [one, prefix] = [
+          { key: bytes(key) },
+          { key: bytes(key), rangeEnd: prefixRangeEnd(bytes(key)) },
+        ];
+        await compare(
+          unary(KV.method.range, one),
+          await rest("GET", `/kv/${key}`),
+          await rest("GET", `/history/${key}`),
+          await tester(`key=${key}`),
+        );
+        await compare(
+          unary(KV.method.range, prefix),
+          await rest("GET", `/keys?prefix=${key}`),
+          await tester(`scope=prefix&key=${key}`),
+        );
+        await compare(
+          unary(KV.method.put, one),
+          await rest("PUT", `/kv/${key}`, 1),
+          await rest("POST", "/txn", { else: [{ put: { key, value: "" } }] }),
+          await tester(`access=write&key=${key}`),
+        );
+        await compare(unary(KV.method.deleteRange, one), await rest("DELETE", `/kv/${key}`));
+        await compare(unary(KV.method.deleteRange, prefix), await rest("DELETE", `/keys?prefix=${key}`));
+      }
+      expect(different).toEqual([]);
+    },
+    60_000,
   );
 
   test.each([["nobody"], ["stranger"], ["owner"]] as const)(

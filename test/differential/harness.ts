@@ -4,7 +4,7 @@
  */
 import { fromBinary, toBinary, toJsonString, type DescMessage, type MessageShape } from "@bufbuild/protobuf";
 import { KV, Lease, Watch, type WatchResponse } from "../../src/proto/gen/etcd/rpc_pb";
-import { frame, GrpcClient, methodPath, type StreamCall } from "../tools/grpc-client";
+import { frame, GrpcClient, type Identity, methodPath, type StreamCall } from "../tools/grpc-client";
 import { canonical, withoutLeaseTimes } from "./canonical";
 import { futureStream, Generator, watchStreams, type Seen } from "./generator";
 import { knownDifferences, type Difference } from "./known-differences";
@@ -219,8 +219,11 @@ class Side {
     typeof Lease.method.leaseKeepAlive.output
   >;
 
-  constructor(readonly url: string) {
-    this.client = new GrpcClient(url);
+  constructor(
+    readonly url: string,
+    identity?: Identity,
+  ) {
+    this.client = new GrpcClient(url, identity);
     this.keepAlive = this.client.stream(Lease.method.leaseKeepAlive);
   }
 
@@ -248,6 +251,7 @@ class Side {
 interface Pair {
   readonly referenceUrl: string;
   readonly subjectUrl: string;
+  readonly identities?: readonly [reference: Identity, subject: Identity];
 }
 
 export interface Mismatch {
@@ -471,9 +475,15 @@ async function httpAnswer(
   path: string,
   body: string | undefined,
 ): Promise<HttpAnswer> {
+  const { tls = {}, token } = side.client.identity;
   const answer = await fetch(side.url + path, {
     method: verb,
-    ...(body === undefined ? {} : { body, headers: { "content-type": "application/json" } }),
+    ...(body === undefined ? {} : { body }),
+    headers: {
+      ...(body !== undefined && { "content-type": "application/json" }),
+      ...(token !== undefined && { authorization: token }),
+    },
+    tls,
     signal: AbortSignal.timeout(answerTimeoutMs),
   });
   const received = await answer.text();
@@ -503,7 +513,10 @@ export async function runSteps(
   source: { readonly requests: number } | { readonly steps: readonly Step[] },
   alsoAfter: (mismatch: Mismatch) => boolean = () => false,
 ): Promise<RunResult> {
-  const run = new Run(new Side(pair.referenceUrl), new Side(pair.subjectUrl));
+  const run = new Run(
+    new Side(pair.referenceUrl, pair.identities?.[0]),
+    new Side(pair.subjectUrl, pair.identities?.[1]),
+  );
   const generator = new Generator(seed, run.seen);
   const steps: Step[] = [];
   const total = "steps" in source ? source.steps.length : source.requests;

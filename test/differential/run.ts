@@ -3,23 +3,47 @@
  *   bun test/differential/run.ts --seeds 20 --requests 10000 [--first-seed 1] [--shrink-seconds 60] [--survey]
  * Each seed gets two fresh servers. Prints one line per seed and, at a mismatch, the shortest story found.
  */
+import { readFileSync } from "node:fs";
 import { parseArgs } from "node:util";
 import { ensureEtcd } from "../tools/etcd";
+import { startSecuredPair } from "../tools/secured";
 import { startEtcd, startKeelson } from "../tools/server";
 import { describeMismatch, differences, runSteps, type Mismatch, type RunResult } from "./harness";
 import { describeStep, type Step } from "./steps";
 
-/** One run against two fresh servers. */
+async function plainPair() {
+  const servers = await Promise.all([startEtcd(), startKeelson()]);
+  return { servers, pair: { referenceUrl: servers[0].url, subjectUrl: servers[1].url } };
+}
+
+async function securedPair() {
+  const { reference, subject, files } = await startSecuredPair();
+  const tls = {
+    ca: readFileSync(files.caFile),
+    cert: readFileSync(files.certFile),
+    key: readFileSync(files.keyFile),
+  };
+  const identities = [
+    { tls, token: reference.token },
+    { tls, token: subject.token },
+  ] as const;
+  return {
+    servers: [reference.server, subject.server],
+    pair: { referenceUrl: reference.url, subjectUrl: subject.url, identities },
+  };
+}
+
+/** One run against two fresh servers. Every third seed runs over mutual TLS, with authentication on. */
 async function runFresh(
   seed: number,
   source: { readonly requests: number } | { readonly steps: readonly Step[] },
   alsoAfter?: (mismatch: Mismatch) => boolean,
 ): Promise<RunResult> {
-  const [reference, subject] = await Promise.all([startEtcd(), startKeelson()]);
+  const { servers, pair } = await (seed % 3 === 0 ? securedPair() : plainPair());
   try {
-    return await runSteps({ referenceUrl: reference.url, subjectUrl: subject.url }, seed, source, alsoAfter);
+    return await runSteps(pair, seed, source, alsoAfter);
   } finally {
-    await Promise.all([reference.kill(), subject.kill()]);
+    await Promise.all(servers.map((server) => server.kill()));
   }
 }
 

@@ -10,13 +10,24 @@ export class UsersModel {
   revision = 1n;
   /** The users, each with its roles. */
   readonly #users = new Map<string, Set<string>>();
-  /** The roles, and whether each permits to write. */
+  /** The roles, and whether each permits to read and write. */
   readonly #roles = new Map<string, boolean>();
+  /** The revisions at which guest's role gave it the keys. Members that are behind are judged by these. */
+  readonly #permittedAt = new Set<bigint>();
+
+  guestMayRead({ enabled, revision }: { readonly enabled: boolean; readonly revision: bigint }): boolean {
+    return !enabled || this.#permittedAt.has(revision);
+  }
+
+  #changed(): void {
+    this.revision++;
+    if (this.#users.get("guest")?.has("guest") === true && this.#roles.get("guest") === true)
+      this.#permittedAt.add(this.revision);
+  }
 
   /** Whether guest may write now, with a login of now. */
   get guestMayWrite(): boolean {
-    if (!this.enabled) return true;
-    return this.#users.get("guest")?.has("guest") === true && this.#roles.get("guest") === true;
+    return this.guestMayRead(this);
   }
 
   /** Why a command must be refused, whatever it does to the keys. */
@@ -40,7 +51,7 @@ export class UsersModel {
         this.enabled = true;
         return undefined;
       case "disable":
-        if (this.enabled) this.revision++;
+        if (this.enabled) this.#changed();
         this.enabled = false;
         return undefined;
       case "userAdd":
@@ -76,7 +87,7 @@ export class UsersModel {
       default:
         throw new Error(`the model knows no ${change.case}`);
     }
-    this.revision++;
+    this.#changed();
     return undefined;
   }
 }

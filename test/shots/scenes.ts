@@ -11,6 +11,7 @@ import { backups } from "./backups";
 import type { Camera } from "./camera";
 import { space } from "./space";
 import { data } from "./data-scene";
+import { access } from "./access";
 
 const coded = (key: string): string => Buffer.from(key).toString("base64url");
 const utf8 = (text: string): Uint8Array => Buffer.from(text);
@@ -580,6 +581,7 @@ export const scenes: Readonly<Record<string, (camera: Camera) => Promise<void>>>
   hurt,
   alarmed,
   denied,
+  access,
   huge,
   space,
   backups,

@@ -9,7 +9,7 @@ import {
 import type { LeaseService } from "../../src/service/lease";
 import type { WatchService } from "../../src/service/watch";
 import { type Answer, type Call } from "../../src/api/call";
-import { nobody } from "../../src/api/caller";
+import { type Caller, thisMember } from "../../src/api/caller";
 import { EncodedMessage } from "../../src/proto/encoded-message";
 import { fieldsOf } from "./replies";
 
@@ -50,6 +50,8 @@ export class WatchClient {
   constructor(
     service: WatchService,
     options: {
+      /** By default somebody who may watch everything. */
+      readonly caller?: Caller;
       readonly capacity: number;
       readonly received: (message: EncodedMessage) => void;
       readonly full: () => void;
@@ -59,7 +61,7 @@ export class WatchClient {
     this.#capacity = options.capacity;
     this.#room = options.capacity;
     const call: Call = {
-      caller: nobody,
+      caller: options.caller ?? thisMember,
       canceled: false,
       onCancel: (listener) => {
         this.#cancelled = listener;

@@ -18,6 +18,7 @@ import type { VirtualClock } from "./clock";
 import { SimulatedDatabases } from "./databases";
 import { SimulatedDisk } from "./disk";
 import type { Links } from "./links";
+import { watchBackendOf } from "../../src/service/watch-backend";
 
 /** The services that clients call in one life. */
 interface Services {
@@ -162,14 +163,7 @@ export class SimulatedHost {
     this.services = {
       kv: new KvService(member, this.options.kv),
       lease: new LeaseService(member),
-      watch: new WatchService({
-        hub: member.hub,
-        monotonicMs: () => member.monotonicMs(),
-        get stopping() {
-          return member.stopping;
-        },
-        onStop: (listener) => member.onStop(listener),
-      }),
+      watch: new WatchService(watchBackendOf(member)),
       cluster: new ClusterService(member),
       maintenance: new MaintenanceService(member),
     };

@@ -355,6 +355,17 @@ export const plantedBugs: readonly PlantedBug[] = [
     ],
   },
   {
+    name: "watch-outlives-its-permission",
+    what: "a watch is judged when it begins, and no more when roles change",
+    patches: [
+      {
+        file: "src/service/watch.ts",
+        find: "backend.onAuthChange?.(() => this.#endForbidden());",
+        replace: "",
+      },
+    ],
+  },
+  {
     name: "stale-auth-revision",
     what: "a write of a login from before the latest change of users is taken",
     patches: [

@@ -1,5 +1,5 @@
 /**
- * Turns authentication on and off, and gives a user a role and takes it away, while this user writes. The model
+ * Turns authentication on and off, and gives a user a role and takes it away, while this user writes and watches. The model
  * (`../model/users-model.ts`) knows which writes have to be refused.
  */
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
@@ -9,7 +9,7 @@ import { isRefusal, StoreError } from "../../src/errors";
 import { usersLevel } from "../../src/feature-level";
 import type { Member } from "../../src/member/member";
 import { Permission_Type as Type } from "../../src/proto/gen/etcd/auth_pb";
-import { PutRequestSchema } from "../../src/proto/gen/etcd/rpc_pb";
+import { PutRequestSchema, WatchRequestSchema } from "../../src/proto/gen/etcd/rpc_pb";
 import { AuthChangeSchema } from "../../src/proto/gen/keelson/command_pb";
 import type { Rng } from "../../src/rng";
 import type { VirtualClock } from "./clock";
@@ -17,6 +17,8 @@ import type { SimulatedHost } from "./host";
 import type { Noted, Recorder } from "./recorder";
 import type { Truth } from "./truth";
 import { claim } from "./violation";
+import { WatchClient } from "./client-streams";
+import { read } from "./watchers";
 
 type Change = NonNullable<MessageInitShape<typeof AuthChangeSchema>["change"]>;
 
@@ -33,7 +35,7 @@ const preparations: readonly Change[] = [
     case: "roleGrantPermission",
     value: {
       name: "guest",
-      perm: { permType: Type.WRITE, key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) },
+      perm: { permType: Type.READWRITE, key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) },
     },
   },
 ];
@@ -65,10 +67,16 @@ export function loggedIn({ state }: Member, user: string): Caller {
 
 export class Users {
   readonly #context: UsersContext;
+  readonly #watched = new WeakSet<Member>();
   #prepared = 0;
   #written = 0;
   #stopped = false;
-  readonly counts = { changes: 0, "writes of guest": 0, "refused writes of guest": 0 };
+  readonly counts = {
+    changes: 0,
+    "writes of guest": 0,
+    "refused writes of guest": 0,
+    "ended watches of guest": 0,
+  };
 
   constructor(context: UsersContext) {
     this.#context = context;
@@ -83,6 +91,7 @@ export class Users {
       host?.enter(host.life, () => {
         const { member } = host;
         if (member === undefined || member.state.featureLevel < usersLevel) return;
+        this.#watch(host, member);
         const done = rng.below(3) === 0 ? this.#change(member) : this.#write(host, member);
         done.catch(fail);
       });
@@ -92,6 +101,29 @@ export class Users {
 
   stop(): void {
     this.#stopped = true;
+  }
+
+  /** Lets guest watch all keys at this member, unless it does already. */
+  #watch({ services, name }: SimulatedHost, member: Member): void {
+    if (services === undefined || this.#watched.has(member)) return;
+    this.#watched.add(member);
+    const client: WatchClient = new WatchClient(services.watch, {
+      caller: loggedIn(member, "guest"),
+      capacity: Infinity,
+      full() {},
+      ended() {},
+      received: (message) => {
+        const { created, canceled, events } = read(message);
+        const mayRead = this.#context.truth.users.guestMayRead(member.state.auth);
+        claim(events.length === 0 || mayRead, () => `${name} sent events to guest, who may not read them`);
+        if (!canceled) return;
+        if (!created) this.counts["ended watches of guest"]++;
+        this.#watched.delete(member);
+        client.close();
+      },
+    });
+    const value = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
+    client.ask(create(WatchRequestSchema, { requestUnion: { case: "createRequest", value } }));
   }
 
   async #change(member: Member): Promise<void> {

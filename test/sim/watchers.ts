@@ -103,7 +103,7 @@ function eventsOfPiece(bytes: Uint8Array): readonly ReceivedEvent[] | undefined 
 /**
  * Decodes a message that consists of several pieces. Only the first one contains other fields than events.
  */
-function read(message: EncodedMessage): ReceivedMessage {
+export function read(message: EncodedMessage): ReceivedMessage {
   let received = readMessages.get(message);
   if (received !== undefined) return received;
   const { chunks } = message;

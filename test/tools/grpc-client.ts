@@ -85,6 +85,12 @@ interface RawReply {
   readonly reset: number | undefined;
 }
 
+/** What a client shows with every call. */
+export interface Identity {
+  readonly tls?: Readonly<Record<"ca" | "cert" | "key", Buffer>>;
+  readonly token?: string;
+}
+
 /** A gRPC client with one HTTP/2 connection. */
 export class GrpcClient {
   readonly #session: ClientHttp2Session;
@@ -94,9 +100,12 @@ export class GrpcClient {
   #lastTaken: number | undefined;
   #reason: string | undefined;
 
-  constructor(readonly url: string) {
+  constructor(
+    readonly url: string,
+    readonly identity: Identity = {},
+  ) {
     // In megabytes. The limit is high because a test may send many large requests at the same time.
-    this.#session = connect(url, { maxSessionMemory: 1000 });
+    this.#session = connect(url, { maxSessionMemory: 1000, ...identity.tls });
     this.#session.on("error", (error) => {
       this.#broken = true;
       this.#reason ??= String(error);
@@ -145,6 +154,7 @@ export class GrpcClient {
         ":path": path,
         "content-type": "application/grpc",
         te: "trailers",
+        ...(this.identity.token !== undefined && { token: this.identity.token }),
         ...more,
       });
     } catch (error) {

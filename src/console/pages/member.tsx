@@ -15,6 +15,8 @@ import { bytesOf, countOf, millisecondsOf, spanOf, written } from "../text";
 import { certificateFlags, isFresh, lagOf, listenUrls, nameOf, plainText, roleOf } from "../words";
 import { Feed, followerOf, isSilent, MemberStateWords, tripTo } from "./members";
 import type { LogLine } from "../../service/status/recent-log";
+import { memberPlots } from "../components/member-plots";
+import { slowRequestsOf } from "./activity";
 
 /** Finds the member that the URL names. Throws a Problem when there is none. */
 export function memberOf(view: ClusterView, id: string | undefined): MemberView {
@@ -78,6 +80,8 @@ export const member: Page = {
               />
             )}
           </Live>
+          {shown.status !== undefined && (await memberPlots(request, view, shown.id))}
+          {isFresh(shown) && (await slowRequestsOf(request, shown.id))}
           <Live id="figures" as="div" still>
             {shown.status !== undefined && (
               <div class="halves">

@@ -34,7 +34,13 @@ export function isSilent(member: MemberView): boolean {
 }
 
 /** Replaces a silent member if there is one, because the leader refuses further members meanwhile. */
-export function GrowButton({ view }: { readonly view: ClusterView }): Html {
+export function GrowButton({
+  view,
+  isMain = true,
+}: {
+  readonly view: ClusterView;
+  readonly isMain?: boolean;
+}): Html {
   const silent = view.members.find(isSilent);
   return (
     <Live id="grow" class="actions" still>
@@ -44,7 +50,11 @@ export function GrowButton({ view }: { readonly view: ClusterView }): Html {
           kind="primary"
         >{`Replace ${nameOf(silent)}`}</LinkButton>
       )}
-      <LinkButton href="/ui/members/add" kind={silent === undefined ? "primary" : "secondary"} icon="plus">
+      <LinkButton
+        href="/ui/members/add"
+        kind={silent === undefined && isMain ? "primary" : "secondary"}
+        icon="plus"
+      >
         Add member
       </LinkButton>
     </Live>

@@ -3,7 +3,6 @@
 import type { ClusterView, MemberView } from "../../service/status/cluster-status";
 import type { Posture } from "../../service/status/member-status";
 import { Empty, NoticeBox, Section } from "../components/boxes";
-import { LinkButton } from "../components/button";
 import { Drawing } from "../components/drawing";
 import { Icon } from "../components/icon";
 import { Live } from "../components/live";
@@ -14,9 +13,10 @@ import { Amount, Commands, Fact, Facts, Meter, Mono, Time } from "../components/
 import type { Child, Html } from "../html";
 import type { Page, PageRequest } from "../page";
 import { bytesOf, countOf, millisecondsOf, plural, spanOf, written } from "../text";
-import { joinCommand, localPeerUrl, nameOf, nameOfId, plainText } from "../words";
+import { nameOf, nameOfId, plainText } from "../words";
 import { FullIn } from "./space/forecast";
-import { lagColumn, memberCell, MembersTable, unknown } from "./members";
+import { GrowButton, lagColumn, memberCell, MembersTable, unknown } from "./members";
+import { JoinCommands } from "../components/join";
 
 /** When clocks differ by more than this, times in logs are hard to compare, so the page warns. */
 const skewWarningMs = 500;
@@ -33,15 +33,7 @@ export const overview: Page = {
     const self = view.members.find(({ id }) => id === view.self);
     return {
       title: "Overview",
-      actions: (
-        <LinkButton
-          href="/ui/members/add"
-          icon="plus"
-          kind={view.members.length === 1 ? "primary" : "secondary"}
-        >
-          Add member
-        </LinkButton>
-      ),
+      actions: <GrowButton view={view} isMain={view.members.length === 1} />,
       body: (
         <>
           <div class="hero">
@@ -61,7 +53,7 @@ export const overview: Page = {
             </Section>
             <Events view={view} nowMs={request.nowMs} />
           </div>
-          {view.members.length === 1 && <AddTwo view={view} request={request} />}
+          {view.members.length === 1 && request.may.root && <AddTwo view={view} request={request} />}
           <Section title="Members">
             <MembersTable view={view} columns={memberColumns} />
           </Section>
@@ -136,7 +128,7 @@ function Alarms({ view, origin }: { readonly view: ClusterView; readonly origin:
           >
             <p>
               Puts are refused, reads and deletes go on. Delete keys or compact, give the space back, then
-              disarm.
+              disarm. <a href="/ui/help/alarms#nospace">More in the manual</a>
             </p>
             <Commands
               title="The cure, step by step"
@@ -153,7 +145,7 @@ function Alarms({ view, origin }: { readonly view: ClusterView; readonly origin:
           <NoticeBox tone="bad" title={`Alarm CORRUPT: ${nameOfId(view, member)} differs from the others`}>
             <p>
               Every write is refused. Compare the members&#39; hashes, remove the one that differs, add it
-              anew with empty data, then disarm.
+              anew with empty data, then disarm. <a href="/ui/help/alarms#corrupt">More in the manual</a>
             </p>
             <Commands
               title="The cure, step by step"
@@ -171,20 +163,12 @@ function Alarms({ view, origin }: { readonly view: ClusterView; readonly origin:
 }
 
 function AddTwo({ view, request }: { readonly view: ClusterView; readonly request: PageRequest }): Html {
-  const self = view.members.find(({ id }) => id === view.self);
-  const local = self && localPeerUrl(self);
   return (
     <Section
       title="Add two members"
       lead="With three members the cluster can lose any one of them. Run this on two further machines, with their own addresses; each joins without a vote, catches up, and gets its vote by itself."
     >
-      {local !== undefined && (
-        <p>Other machines cannot join yet: this member&#39;s peer URL, {local}, is for this machine only.</p>
-      )}
-      <Commands
-        title=""
-        of={["n2", "n3"].map((name) => ({ tool: name, text: joinCommand(view, name, request.origin) }))}
-      />
+      <JoinCommands view={view} request={request} names={["n2", "n3"]} />
     </Section>
   );
 }

@@ -1,0 +1,23 @@
+import { expect, test } from "bun:test";
+import { parseCommandLine } from "../command/parse";
+import { exposureOf } from "./exposure";
+
+const plain = "--listen-client-urls=http://10.0.0.1:2379";
+const tls = "--listen-client-urls=https://10.0.0.1:2379 --cert-file=c --key-file=k";
+const peers = "--listen-peer-urls=https://10.0.0.1:2380";
+
+test.each([
+  ["--name=a", false, []],
+  [plain, false, ["all keys", "plain text"]],
+  [plain, true, ["plain text"]],
+  [tls, false, ["all keys"]],
+  [tls, true, []],
+  [`${tls} --trusted-ca-file=a`, false, []],
+  [`${peers} --peer-auto-tls`, true, ["act as a member"]],
+  [`${peers} --peer-cert-file=c --peer-key-file=k --peer-trusted-ca-file=a`, false, []],
+])("%s, users %p", (flags, hasUsers, risks) => {
+  const command = parseCommandLine(flags.split(" "), {});
+  if (command.kind !== "server") throw new Error(JSON.stringify(command));
+  const risk = exposureOf(command.options, hasUsers)?.risk ?? "";
+  expect([...(risk.match(/all keys|plain text|act as a member/g) ?? [])]).toEqual([...risks]);
+});

@@ -1,0 +1,41 @@
+/** What watches need of a member, with the checks of who may watch what. */
+import { type Audit, noAudit } from "../api/audit";
+import { refuse } from "../errors";
+import type { Member } from "../member/member";
+import { WatchCreateRequestSchema } from "../proto/gen/etcd/rpc_pb";
+import { described } from "./audit/audited-rpcs";
+import type { WatchBackend } from "./backend";
+import { refusalOfRead } from "./permissions";
+
+/** A watch without a key begins at the first one. */
+const firstKey = Uint8Array.of(0);
+
+export function watchBackendOf(member: Member, audit: Audit = noAudit): WatchBackend {
+  return {
+    hub: member.hub,
+    monotonicMs: () => member.monotonicMs(),
+    get stopping() {
+      return member.stopping;
+    },
+    onStop: (listener) => member.onStop(listener),
+    refusal({ key, rangeEnd }, call) {
+      const refusal = refusalOfRead(member, call, key.length === 0 ? firstKey : key, rangeEnd);
+      if (refusal === undefined) return undefined;
+      const error = refuse(refusal);
+      const detail = described(WatchCreateRequestSchema, { key, rangeEnd });
+      audit.record(call, { action: "Watch/Watch", detail, error });
+      return error;
+    },
+    onAuthChange: (listener) =>
+      member.onAuthChange((result) => {
+        if (result?.kind !== "login") listener();
+      }),
+    refusalNow(range, caller) {
+      const { auth } = member.state;
+      // Only the permission counts here, as if the user had just logged in.
+      const identity = caller.user === "" ? caller : { user: caller.user, authRevision: auth.revision };
+      const refusal = auth.refusalOf(identity, range, "read");
+      return refusal === undefined || caller.kind === "member" ? undefined : refuse(refusal);
+    },
+  };
+}

@@ -1,0 +1,150 @@
+/**
+ * The command of kubeadm's static pod, with certificates as kubeadm makes them, and the calls with which it grows a
+ * cluster to three members. Keelson and a real etcd get the same; only ports and folders are those of the test.
+ */
+import { expect, test } from "bun:test";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { create, type DescMethodUnary, type MessageInitShape, type MessageShape } from "@bufbuild/protobuf";
+import { callMember } from "../../src/client/grpc-call";
+import { messageOf, refusals } from "../../src/errors";
+import { Auth, Cluster, Maintenance } from "../../src/proto/gen/etcd/rpc_pb";
+import { ensureEtcd } from "../tools/etcd";
+import { ensureDebianProgram, runToEnd } from "../tools/install";
+import { freePorts, keelsonCommand, scratchDir, Server, type ServerKind } from "../tools/server";
+import { untilAnswered } from "../tools/until";
+
+const pki = scratchDir("kubeadm");
+const nodes = ["cp-1", "cp-2", "cp-3"];
+const checker = "kube-etcd-healthcheck-client";
+const tls = {
+  caFile: join(pki, "ca.crt"),
+  certFile: join(pki, "client.crt"),
+  keyFile: join(pki, "client.key"),
+};
+
+/** RSA with 2,048 bits, and the key in the form of PKCS #1. */
+function issue(file: string, name: string, ...extensions: readonly string[]): void {
+  const openssl = ensureDebianProgram("openssl", "openssl");
+  const path = join(pki, file);
+  const isAuthority = file === "ca";
+  const all = [
+    `basicConstraints=critical,CA:${isAuthority}`,
+    `keyUsage=critical,digitalSignature,keyEncipherment${isAuthority ? ",keyCertSign" : ""}`,
+    ...extensions,
+  ];
+  runToEnd([openssl, "genrsa", "-traditional", "-out", `${path}.key`, "2048"]);
+  const issuer = isAuthority ? "" : ` -CA ${pki}/ca.crt -CAkey ${pki}/ca.key`;
+  const request = `req -x509 -config /dev/null -days 365 -subj /CN=${name} -key ${path}.key -out ${path}.crt${issuer}`;
+  runToEnd([openssl, ...request.split(" "), ...all.flatMap((one) => ["-addext", one])]);
+}
+
+function call<Method extends DescMethodUnary>(
+  url: string,
+  method: Method,
+  request?: MessageInitShape<Method["input"]>,
+) {
+  return callMember(url, method, create(method.input, request) as MessageShape<Method["input"]>, 10_000, tls);
+}
+
+/** kubeadm repeats a change until the cluster is ready for it. */
+async function repeated<Answer>(ask: () => Promise<Answer>): Promise<Answer> {
+  const temporary = new Set<string>([refusals.unhealthy.text, refusals.learnerNotReady.text]);
+  for (;;) {
+    try {
+      return await ask();
+    } catch (error) {
+      if (!temporary.has(messageOf(error))) throw error;
+      await Bun.sleep(200);
+    }
+  }
+}
+
+/** Returns the client URL of the first member, and all answers without ids and ports. */
+async function grow(kind: ServerKind, servers: Server[]) {
+  const program = kind === "etcd" ? [(await ensureEtcd()).etcd] : keelsonCommand();
+  const answers: unknown[] = [];
+  const urls: string[] = [];
+  const initial: string[] = [];
+  for (const name of nodes) {
+    const [clientPort, peerPort, metricsPort = 0] = await freePorts(3);
+    const [client, peer] = [`https://127.0.0.1:${clientPort}`, `https://127.0.0.1:${peerPort}`];
+    const [first] = urls;
+    const learner = { peerURLs: [peer], isLearner: true };
+    const added = first && (await repeated(() => call(first, Cluster.method.memberAdd, learner))).member!;
+    const promote = () => call(first!, Cluster.method.memberPromote, { ID: added ? added.ID : 0n });
+    if (added) {
+      expect(added).toMatchObject({ ...learner, name: "" });
+      answers.push(
+        await call(first, Cluster.method.memberAdd, learner).catch(messageOf),
+        await promote().catch(messageOf),
+      );
+    }
+    urls.push(client);
+    initial.push(`${name}=${peer}`);
+    const data = join(pki, `${kind}-${name}`);
+    const flags = `--advertise-client-urls=${client} --cert-file=${pki}/${name}-server.crt --client-cert-auth=true
+      --data-dir=${data} --feature-gates=InitialCorruptCheck=true --initial-advertise-peer-urls=${peer}
+      --initial-cluster=${initial.join(",")} ${added ? "--initial-cluster-state=existing" : ""}
+      --key-file=${pki}/${name}-server.key --listen-client-urls=${client} --listen-metrics-urls=http://127.0.0.1:${metricsPort}
+      --listen-peer-urls=${peer} --name=${name} --peer-cert-file=${pki}/${name}-peer.crt --peer-client-cert-auth=true
+      --peer-key-file=${pki}/${name}-peer.key --peer-trusted-ca-file=${pki}/ca.crt --snapshot-count=10000
+      --trusted-ca-file=${pki}/ca.crt --watch-progress-notify-interval=5s`;
+    const server = new Server(
+      kind,
+      [...program, ...flags.split(/\s+/)],
+      metricsPort,
+      data,
+      `${data}.log`,
+      {},
+    );
+    servers.push(server);
+    await server.ready(60_000, "serving");
+    if (added) await repeated(promote);
+    await untilAnswered("the readiness probe passes", async () => (await fetch(`${server.url}/readyz`)).ok);
+    const statuses = await Promise.all(urls.map((url) => call(url, Maintenance.method.status)));
+    answers.push(
+      statuses.map(({ version, isLearner, errors, leader }) => [
+        version.slice(0, 3),
+        isLearner,
+        errors,
+        leader !== 0n,
+      ]),
+    );
+  }
+  const { members } = await call(urls[0]!, Cluster.method.memberList, { linearizable: true });
+  expect(members.map(({ name, peerURLs }) => `${name}=${peerURLs.join()}`).sort()).toEqual(initial);
+  expect(members.flatMap(({ clientURLs }) => clientURLs).sort()).toEqual(urls.toSorted());
+  return { url: urls[0]!, answers };
+}
+
+test("kubeadm grows three members and is answered as by etcd; its certificate is a user for REST and console", async () => {
+  issue("ca", "etcd-ca", "subjectAltName=DNS:etcd-ca");
+  issue("client", checker, "extendedKeyUsage=clientAuth");
+  for (const node of nodes) {
+    const names = `subjectAltName=DNS:${node},DNS:localhost,IP:127.0.0.1,IP:::1`;
+    for (const use of ["server", "peer"])
+      issue(`${node}-${use}`, node, "extendedKeyUsage=serverAuth,clientAuth", names);
+  }
+  const servers: Server[] = [];
+  try {
+    const [theirs, { url, answers }] = await Promise.all([grow("etcd", servers), grow("keelson", servers)]);
+    expect(answers).toEqual(theirs.answers);
+
+    for (const name of ["root", checker])
+      await call(url, Auth.method.userAdd, { name, options: { noPassword: true } });
+    await call(url, Auth.method.userGrantRole, { user: "root", role: "root" });
+    await call(url, Auth.method.authEnable);
+    const status = async (file: string, path: string, headers = {}) => {
+      const read = (name: string) => readFileSync(join(pki, name));
+      const shown = { ca: read("ca.crt"), cert: read(`${file}.crt`), key: read(`${file}.key`) };
+      return (await fetch(url + path, { tls: shown, headers, redirect: "manual" })).status;
+    };
+    const paths = ["/api/v1/kv/a", "/api/v1/status", "/ui/account", "/ui/users"];
+    expect(await Promise.all(paths.map((path) => status("client", path)))).toEqual([403, 200, 200, 403]);
+    expect(await Promise.all(paths.map((path) => status("cp-1-peer", path)))).toEqual([401, 401, 303, 303]);
+    expect(await status("client", "/api/v1/status", { "x-forwarded-for": "10.0.0.9" })).toBe(401);
+  } finally {
+    await Promise.all(servers.map((server) => server.kill()));
+  }
+}, 240_000);

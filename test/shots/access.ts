@@ -1,0 +1,62 @@
+/** Users, roles and the audit log, and a member that is replaced. */
+import { follow, send, signIn } from "../console/signing-in";
+import { listed, startCluster } from "../tools/cluster";
+import { passwordOf } from "../tools/users";
+import type { Camera } from "./camera";
+
+export async function access(camera: Camera): Promise<void> {
+  const cluster = await startCluster({ size: 3, kind: "keelson" });
+  const origin = cluster.members[0]!.clientUrl;
+  const page = await camera.browser.page([origin]);
+  try {
+    const { id } = (await listed(cluster.members[0]!)).find(({ name }) => name === "m2")!;
+    const ctl = await cluster.etcdctl();
+    for (const command of [
+      "role add viewer",
+      "role grant-permission viewer --prefix read /registry/",
+      "role grant-permission viewer readwrite config/flags",
+      `user add alice:${passwordOf("alice")}`,
+      "user grant-role alice viewer",
+      "user add kube-apiserver --no-password",
+    ]) {
+      await ctl.ok(command.split(" "));
+    }
+    await camera.visit(page, origin, { "access-users-off": "/ui/users" });
+    await page.goto(`${origin}/ui/users/enable`);
+    await camera.take("access-wizard", page);
+    await page.getByLabel("Every client").check();
+    await send(page, "Turn on authentication", {
+      "Password for the new user root": passwordOf("root"),
+      "Repeat it": passwordOf("root"),
+    });
+    await ctl.run([`--user=alice:${passwordOf("alice")}`, "put", "/registry/secrets/x", "1"]);
+    await camera.visit(page, origin, {
+      "access-add": "/ui/users/add",
+      "access-alice": "/ui/user?name=alice",
+      "access-roles": "/ui/roles",
+      "access-viewer": "/ui/role?name=viewer",
+      "access-tester": "/ui/users/test?user=alice&key=/registry/secrets/x",
+      "access-audit": "/ui/audit",
+      "access-script": "/ui/script",
+      "access-help": "/ui/help?find=certificate",
+      "access-explorer": "/docs#getKey",
+      "access-m2": `/ui/members/${id}`,
+    });
+    await cluster.members[2]!.kill();
+    await cluster.leader();
+    await page.goto(`${origin}/ui/members`);
+    await page.getByText("Replace m3").waitFor();
+    await camera.take("access-members", page);
+    await follow(page, "Replace m3");
+    await camera.take("access-replace", page);
+    await send(page, "Remove m3 and go on", { "Type m3 to confirm": "m3" });
+    await camera.take("access-replace-start", page);
+    await signIn(page, origin, "alice", "wrong");
+    await camera.take("access-sign-in", page);
+    await signIn(page, origin, "alice");
+    await camera.visit(page, origin, { "access-account": "/ui/account", "access-refused": "/ui/users" });
+  } finally {
+    await page.context().close();
+    await cluster.kill();
+  }
+}
