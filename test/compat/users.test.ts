@@ -375,7 +375,7 @@ describe.skipIf(!isReference)("[E17] as a real etcd, for", () => {
       };
       const rest = async (method: string, path: string, body?: unknown) => {
         const { status } = await page(`/api/v1${path}`, { method, body: JSON.stringify(body) ?? null });
-        expect([path, status]).toEqual([path, expect.toBeOneOf([200, 201, 204, 403, 404])]);
+        expect(status, path).toBeOneOf([200, 201, 204, 403, 404]);
         return status !== 403;
       };
       const tester = async (query: string) =>
