@@ -58,7 +58,7 @@ export const knownDifferences: Readonly<Record<string, Difference>> = {
 };
 
 function expand(line: string): string[] {
-  const found = /(?<!\$)\{([^{}"]*,[^{}"]*)\}/.exec(line);
+  const found = /(?<!\$)\{(?! )([^{}"]*,[^{}"]*)\}/.exec(line);
   return found === null
     ? [line]
     : found[1]!.split(",").flatMap((word) => expand(line.replace(found[0], () => word)));
