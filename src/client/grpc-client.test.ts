@@ -13,39 +13,61 @@ afterEach(() => {
 });
 
 const key = Buffer.from("k");
-const response = (name: string, fields: object) => Buffer.from(frame(encodeMessage(`etcdserverpb.${name}Response`, fields)));
+const response = (name: string, fields: object) =>
+  Buffer.from(frame(encodeMessage(`etcdserverpb.${name}Response`, fields)));
 
-async function clientOf(handle: (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => void, options: Partial<ClientOptions> = {}) {
+async function clientOf(
+  handle: (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => void,
+  options: Partial<ClientOptions> = {},
+) {
   const server = createServer().on("stream", (stream: ServerHttp2Stream, headers) => {
     stream.on("error", () => {}).resume();
     stream.respond({ ":status": 200 }, { waitForTrailers: true });
     handle(stream, headers);
   });
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  const client = new GrpcClient({ endpoints: [`http://127.0.0.1:${(server.address() as AddressInfo).port}`], waitsForServer: true, ...options });
-  closers.push(() => client.close(), () => server.close());
+  const client = new GrpcClient({
+    endpoints: [`http://127.0.0.1:${(server.address() as AddressInfo).port}`],
+    waitsForServer: true,
+    ...options,
+  });
+  closers.push(
+    () => client.close(),
+    () => server.close(),
+  );
   return client;
 }
 
 function finish(stream: ServerHttp2Stream, bytes: Buffer, { code, text } = { code: 0, text: "" }): void {
-  stream.once("wantTrailers", () => stream.sendTrailers({ "grpc-status": code, "grpc-message": text })).end(bytes);
+  stream
+    .once("wantTrailers", () => stream.sendTrailers({ "grpc-status": code, "grpc-message": text }))
+    .end(bytes);
 }
 
 test("after a lost connection a read is repeated, and a write is not", async () => {
   let calls = 0;
-  const client = await clientOf((stream) => (++calls < 3 ? stream.session!.destroy() : finish(stream, response("Range", { count: 7n }))));
-  await expect(client.call("put", { key })).rejects.toMatchObject({ definite: false, message: expect.stringContaining("may still take effect") });
+  const client = await clientOf((stream) =>
+    ++calls < 3 ? stream.session!.destroy() : finish(stream, response("Range", { count: 7n })),
+  );
+  await expect(client.call("put", { key })).rejects.toMatchObject({
+    definite: false,
+    message: expect.stringContaining("may still take effect"),
+  });
   expect(calls).toBe(1);
   expect((await client.call("range", { key })).count).toBe(7n);
 });
 
 test("a token that has expired is replaced", async () => {
   let logins = 0;
-  const client = await clientOf((stream, headers) => {
-    if (headers[":path"]!.endsWith("Authenticate")) finish(stream, response("Authenticate", { token: `t${++logins}` }));
-    else if (headers["token"] === "t2") finish(stream, response("Put", {}));
-    else finish(stream, Buffer.alloc(0), refusals.invalidAuthToken);
-  }, { login: { name: "a", password: "b" } });
+  const client = await clientOf(
+    (stream, headers) => {
+      if (headers[":path"]!.endsWith("Authenticate"))
+        finish(stream, response("Authenticate", { token: `t${++logins}` }));
+      else if (headers["token"] === "t2") finish(stream, response("Put", {}));
+      else finish(stream, Buffer.alloc(0), refusals.invalidAuthToken);
+    },
+    { login: { name: "a", password: "b" } },
+  );
   await client.call("put", { key });
   expect(logins).toBe(2);
 });

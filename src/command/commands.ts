@@ -56,7 +56,10 @@ export const commands = [
     name: "migrate",
     usage: "[options]",
     summary: "move from etcd to Keelson, or back",
-    run: async (words) => (await import("./migrate/migrate")).runMigrate(words),
+    run: async (words) =>
+      words.some((word) => word.startsWith("--target-version"))
+        ? runEtcdutl("migrate", ...words)
+        : (await import("./migrate/migrate")).runMigrate(words),
   },
   {
     name: "health",

@@ -5,6 +5,7 @@ import { fetchMember } from "../client/direct-fetch";
 import type { ClientTls } from "../client/tls";
 import { parseClientEndpoints } from "./client-endpoints";
 import { type ClientTlsFlags, clientTlsFlags, ClientTlsSettings } from "./client-tls";
+import { variableOf } from "./connection-flags";
 import { boolean } from "./flag-types";
 import { isUnspecified } from "../server-options";
 import type { Endpoint, ServerOptions } from "../server-options";
@@ -21,7 +22,8 @@ const help = `Usage: keelson health [url]
 Asks members whether they are healthy. The exit code is 0 when all are, 1 when one is not, 2 for bad input.
 
 Without a URL it is the member that runs on this machine: its own flags, variables and configuration file say
-where it serves, and which certificate it accepts.
+where it serves, and which certificate it accepts. Outside a member's container, KEELSON_ENDPOINTS and
+ETCDCTL_ENDPOINTS count first.
 
   --endpoints <list>
       the members to ask, separated by commas, such as 10.0.0.1:2379
@@ -29,6 +31,10 @@ ${clientTlsFlags.map(([flags, description]) => `  ${flags}\n      ${description}
       json prints one object for each member, in a list
   --help
       print this help
+
+Examples:
+  keelson health
+  keelson health --endpoints 10.0.0.1,10.0.0.2 -w json
 `;
 
 export interface HealthIo {
@@ -66,7 +72,10 @@ export async function runHealth(
     }
     json = asked.json;
     const settings = new ClientTlsSettings(asked.tls, environment);
-    const { endpoints: named } = asked;
+    // In a member's container the variable may list the whole cluster, whose health is not that member's.
+    const isOwn = () => asked.serverFlags.length > 0 || io.findRunningServer() !== undefined;
+    const variable = variableOf("endpoints", environment);
+    const named = asked.endpoints ?? (variable === undefined || isOwn() ? undefined : variable);
     if (named === undefined) {
       const options = ownOptions(asked.serverFlags, environment, io);
       endpoints = [endpointOf(options)];

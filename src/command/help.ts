@@ -2,27 +2,16 @@
 import { commands } from "./commands";
 import { flagGroups, flagNames, flagOf, type FlagGroup, type FlagName } from "./flags";
 import { goneNames, oldNames } from "./old-names";
+import { describedNames, wrap } from "./terminal/wrap";
 
 const lineWidth = 100;
 const indent = "      ";
-
-function wrap(paragraph: string): string {
-  const lines: string[] = [];
-  let line = "";
-  for (const word of paragraph.split(" ")) {
-    if (line !== "" && indent.length + line.length + 1 + word.length > lineWidth) {
-      lines.push(indent + line);
-      line = word;
-    } else line = line === "" ? word : `${line} ${word}`;
-  }
-  return [...lines, indent + line].join("\n");
-}
 
 function describe(name: FlagName): string {
   const { type, fallback, description } = flagOf(name);
   const head = type.placeholder === "" ? `  --${name}` : `  --${name} <${type.placeholder}>`;
   const shownDefault = fallback === undefined || fallback === "" ? "" : ` (default ${fallback})`;
-  return `${head}\n${wrap(description + shownDefault)}`;
+  return [head, ...wrap(description + shownDefault, lineWidth - indent.length)].join(`\n${indent}`);
 }
 
 const usages = [
@@ -84,27 +73,42 @@ for something that is not there: "keelson help compatibility" lists them.`);
   return `${parts.join("\n\n")}\n`;
 }
 
-const cell = (content: string): string => content.replaceAll("|", "\\|");
+function nameLines(names: readonly string[]): string[] {
+  return wrap(names.map((name) => `--${name}`).join(" "), 78).map((line) => `  ${line}`);
+}
 
-/** A Markdown table with every flag of etcd and its effect here. */
+/** Every flag of etcd, by what becomes of it here. Flags with the same reason stand together. */
 export function compatibilityListing(): string {
-  const rows = ["| flag | default | here |", "| --- | --- | --- |"];
-  for (const name of flagNames) {
-    const { fallback, status, description } = flagOf(name);
-    const treatment =
-      status.kind === "implemented"
-        ? description
-        : status.kind === "ignored"
-          ? `accepted without effect: ${status.reason}`
-          : `refused when it asks for it: ${status.reason}`;
-    rows.push(`| ${name} | ${cell(fallback ?? "")} | ${cell(treatment)} |`);
-  }
-  for (const [name, old] of oldNames) {
-    rows.push(`| ${name} | | old name of ${"flag" in old ? old.flag : `feature gate ${old.gate}`} |`);
-  }
-  for (const [name, { asks, reason }] of goneNames) {
-    const treatment = asks === undefined ? "accepted without effect" : "refused when it asks for it";
-    rows.push(`| ${name} | | ${treatment}: ${reason} |`);
-  }
-  return `${rows.join("\n")}\n`;
+  const all = [
+    ...flagNames.map((name) => ({ name, reason: "", ...flagOf(name).status })),
+    ...[...goneNames].map(([name, { asks, reason }]) => ({
+      name,
+      reason,
+      kind: asks === undefined ? "ignored" : "refused",
+    })),
+  ];
+  const group = (wanted: string) =>
+    [
+      ...Map.groupBy(
+        all.filter(({ kind }) => kind === wanted),
+        ({ reason }) => reason,
+      ),
+    ].flatMap(([reason, flags]) => [
+      ...nameLines(flags.map(({ name }) => name)),
+      ...(reason === "" ? [] : wrap(reason, 80 - indent.length).map((line) => indent + line)),
+    ]);
+  const renamed = [...oldNames].map(
+    ([name, old]) => [`--${name}`, "flag" in old ? `--${old.flag}` : `feature gate ${old.gate}`] as const,
+  );
+  return [
+    'These work; "keelson help server" describes them:',
+    ...group("implemented"),
+    "\nThese are accepted, and have no effect:",
+    ...group("ignored"),
+    "\nThese are refused when their value asks for something:",
+    ...group("refused"),
+    "\nThese are old names:",
+    ...describedNames(renamed),
+    "",
+  ].join("\n");
 }

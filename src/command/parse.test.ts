@@ -822,7 +822,8 @@ describe("the table of flags", () => {
     const help = serverHelp();
     const listing = compatibilityListing();
     for (const name of flagNames) {
-      expect(listing).toContain(`| ${name} |`);
+      const group = ["implemented", "ignored", "refused"].indexOf(flagOf(name).status.kind);
+      expect(listing.split("\n\n")[group]!.split(/\s/)).toContain(`--${name}`);
       expect(new RegExp(`^  --${name}\\b(?!-)`, "m").test(help)).toBe(
         flagOf(name).status.kind === "implemented",
       );

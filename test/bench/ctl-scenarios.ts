@@ -15,10 +15,17 @@ async function timed(server: Server, ...words: readonly string[]) {
   for await (const chunk of child.stdout) bytes += chunk.length;
   if ((await child.exited) !== 0) throw new Error(`${words.join(" ")} failed`);
   const { cpuTime, maxRSS } = child.resourceUsage()!;
-  return { ms: performance.now() - startMs, cpuMs: Number(cpuTime.total) / 1000, megabytes: maxRSS / 1e6, bytes };
+  return {
+    ms: performance.now() - startMs,
+    cpuMs: Number(cpuTime.total) / 1000,
+    megabytes: maxRSS / 1e6,
+    bytes,
+  };
 }
 
-const median = (values: readonly number[]) => ({ value: values.toSorted((a, b) => a - b)[values.length >> 1]! });
+const median = (values: readonly number[]) => ({
+  value: values.toSorted((a, b) => a - b)[values.length >> 1]!,
+});
 
 export const ctlScenarios: readonly Scenario[] = [
   {
@@ -33,7 +40,10 @@ export const ctlScenarios: readonly Scenario[] = [
       const runs = [];
       for (let left = bench.quick ? 21 : 101; left > 0; left--) runs.push(await timed(server, "get", "a"));
       return {
-        measures: { "ctl-get": median(runs.map(({ ms }) => ms)), "ctl-get-cpu": median(runs.map(({ cpuMs }) => cpuMs)) },
+        measures: {
+          "ctl-get": median(runs.map(({ ms }) => ms)),
+          "ctl-get-cpu": median(runs.map(({ cpuMs }) => cpuMs)),
+        },
         stallMs: 0,
         failures: runs.every(({ bytes }) => bytes === 4) ? [] : ["get did not print the key"],
       };
@@ -43,16 +53,33 @@ export const ctlScenarios: readonly Scenario[] = [
     name: "ctl-list",
     heavy: true,
     rows: [
-      { key: "ctl-list", title: "ctl get --prefix of a million keys", unit: "ms", better: "lower", ratioGoal: 1.5 },
-      { key: "ctl-list-memory", title: "ctl get --prefix, memory of the command", unit: "MB", better: "lower", ownGoal: 200 },
+      {
+        key: "ctl-list",
+        title: "ctl get --prefix of a million keys",
+        unit: "ms",
+        better: "lower",
+        ratioGoal: 1.5,
+      },
+      {
+        key: "ctl-list-memory",
+        title: "ctl get --prefix, memory of the command",
+        unit: "MB",
+        better: "lower",
+        ownGoal: 200,
+      },
     ],
     async run(bench) {
       const server = await bench.start();
       const keys = bench.quick ? 100_000 : 1_000_000;
       const value = Buffer.alloc(256, "v");
       const client = new GrpcClient({ endpoints: [server.url] });
-      const put = (number: number) => ({ request: { case: "requestPut" as const, value: { key: Buffer.from(`k/${1e7 + number}`), value } } });
-      for (let first = 0; first < keys; first += keysPerWrite) await client.call("txn", { success: Array.from({ length: keysPerWrite }, (_, at) => put(first + at)) });
+      const put = (number: number) => ({
+        request: { case: "requestPut" as const, value: { key: Buffer.from(`k/${1e7 + number}`), value } },
+      });
+      for (let first = 0; first < keys; first += keysPerWrite)
+        await client.call("txn", {
+          success: Array.from({ length: keysPerWrite }, (_, at) => put(first + at)),
+        });
       client.close();
       const { ms, megabytes, bytes } = await timed(server, "get", "k/", "--prefix", "--command-timeout=5m");
       return {

@@ -17,6 +17,7 @@ import type { Server } from "../tools/server";
 import { accessScenarios } from "./access-scenarios";
 import { clusterScenarios } from "./cluster-scenarios";
 import { migrationScenario } from "./migration-scenario";
+import { ctlScenarios } from "./ctl-scenarios";
 import { restScenarios } from "./rest-scenarios";
 import { type LoadResult, runBench, runH2load, targetOf } from "./load";
 
@@ -333,6 +334,7 @@ export const scenarios: readonly Scenario[] = [
   },
   migrationScenario,
   ...restScenarios,
+  ...ctlScenarios,
   ...accessScenarios,
   ...clusterScenarios,
 ];

@@ -18,47 +18,91 @@ async function transcript(endpoints: string, script: string): Promise<string> {
 describe.each(["keelson", "etcd"])("on %s", (kind) => {
   let server: Server;
   const run = (script: string) => transcript(server.url, script);
-  beforeAll(async () => void (server = await (kind === "etcd" ? startEtcd() : startKeelson({ executable }))), 60_000);
+  beforeAll(
+    async () => void (server = await (kind === "etcd" ? startEtcd() : startKeelson({ executable }))),
+    60_000,
+  );
   afterAll(() => server.kill());
 
   test("history, diff and restore see deletions, bytes and compaction", async () => {
-    await run(String.raw`q put p/a $'x\ny'; q put p/b $'\xff'; q del p/a; q put p/a $'x\nz'; q put p/c ''; q del p/b`);
-    expect(await run("k history p/a | cut -d, -f1,2,5; k history p/b | cut -d, -f5; k history nothing")).toBe('5, PUT, "x\\nz"\n4, DELETE, \n2, PUT, "x\\ny"\n \n "\\xff"\n');
+    await run(
+      String.raw`q put p/a $'x\ny'; q put p/b $'\xff'; q del p/a; q put p/a $'x\nz'; q put p/c ''; q del p/b`,
+    );
+    expect(await run("k history p/a | cut -d, -f1,2,5; k history p/b | cut -d, -f5; k history nothing")).toBe(
+      '5, PUT, "x\\nz"\n4, DELETE, \n2, PUT, "x\\ny"\n \n "\\xff"\n',
+    );
     const { versions } = JSON.parse(await run("k history p/a --limit 1 -w json"));
     expect(versions).toMatchObject([{ revision: 5, value: btoa("x\nz") }]);
     expect("time" in versions[0]).toBe(kind === "keelson");
-    expect(await run("k diff --rev 3 p/")).toBe("changed p/a\n x\n-y\n+z\ndeleted p/b\n binary, 1 bytes before, 0 after; --hex shows them\nadded p/c\n+\n");
-    expect(JSON.parse(await run("k diff --rev 1..3 '' -w json"))).toMatchObject({ from: 1, to: 3, changes: [{ type: "added" }, { after: { value: "/w==" } }] });
-    expect(await run("k restore p/b --rev 3; k restore p/b --rev 3; k get p/b --hex --print-value-only")).toBe('Restored "p/b" as revision 8\n"p/b" is unchanged\n\\xff\n');
-    expect(await run("k restore p/a --rev 4; k restore p/a; k restore p/a --rev 2 -w table; k diff p/")).toMatch(/did not exist.*\nexit 1\n.*\nexit 128\n.*\nexit 4\n.*\nexit 128\n$/);
-    expect(await run("q compaction 6 --physical; k history p/a | cut -d, -f1; k diff --rev 2 p/ -w json")).toMatch(/^5\nError: .*compacted\nexit 1\n$/);
+    expect(await run("k diff --rev 3 p/")).toBe(
+      "changed p/a\n x\n-y\n+z\ndeleted p/b\n binary, 1 bytes before, 0 after; --hex shows them\nadded p/c\n+\n",
+    );
+    expect(JSON.parse(await run("k diff --rev 1..3 '' -w json"))).toMatchObject({
+      from: 1,
+      to: 3,
+      changes: [{ type: "added" }, { after: { value: "/w==" } }],
+    });
+    expect(
+      await run("k restore p/b --rev 3; k restore p/b --rev 3; k get p/b --hex --print-value-only"),
+    ).toBe('Restored "p/b" as revision 8\n"p/b" is unchanged\n\\xff\n');
+    expect(
+      await run("k restore p/a --rev 4; k restore p/a; k restore p/a --rev 2 -w table; k diff p/"),
+    ).toMatch(/did not exist.*\nexit 1\n.*\nexit 128\n.*\nexit 4\n.*\nexit 128\n$/);
+    expect(
+      await run("q compaction 6 --physical; k history p/a | cut -d, -f1; k diff --rev 2 p/ -w json"),
+    ).toMatch(/^5\nError: .*compacted\nexit 1\n$/);
   }, 60_000);
 
   test("edit keeps the lease, adds no newline, and never overwrites somebody else", async () => {
     const lease = await run("id=$(k lease grant 600 | cut -d' ' -f2); q put e old --lease $id; echo -n $id");
-    expect(await run(`EDITOR='echo new >' q edit e; EDITOR=true k edit e; k get e; k lease timetolive ${lease} --keys; ls`)).toMatch(/^"e" is unchanged\ne\nnew\nlease .*\[e\]\)\n$/);
+    expect(
+      await run(
+        `EDITOR='echo new >' q edit e; EDITOR=true k edit e; k get e; k lease timetolive ${lease} --keys; ls`,
+      ),
+    ).toMatch(/^"e" is unchanged\ne\nnew\nlease .*\[e\]\)\n$/);
     expect(await run("EDITOR=false k edit e; ls")).toMatch(/ended with 1; nothing was written\nexit 1\n$/);
-    expect(await run("EDITOR='keelson ctl put e theirs; echo mine >' k edit e; cat keelson-edit-*/e; k get e")).toMatch(/somebody else .* your text is in .*\nexit 1\nmine\ne\ntheirs\n$/);
+    expect(
+      await run("EDITOR='keelson ctl put e theirs; echo mine >' k edit e; cat keelson-edit-*/e; k get e"),
+    ).toMatch(/somebody else .* your text is in .*\nexit 1\nmine\ne\ntheirs\n$/);
   }, 60_000);
 
   test("rename moves keys and prefixes, and replaces nothing unasked", async () => {
-    expect(await run("q put r 1; q put s 2; k rename r s; q rename r s --overwrite; k rename r t; k get r t")).toMatch(/"s" exists already.*\nexit 1\n.*no key "r"\nexit 1\ns\n1\n$/);
-    await run("for n in 1 2 3; do { echo; seq -f \"put from/$n%g $(printf %0900d 1)\" 100; echo; echo; } | q txn; done");
+    expect(
+      await run("q put r 1; q put s 2; k rename r s; q rename r s --overwrite; k rename r t; k get r t"),
+    ).toMatch(/"s" exists already.*\nexit 1\n.*no key "r"\nexit 1\ns\n1\n$/);
+    await run(
+      'for n in 1 2 3; do { echo; seq -f "put from/$n%g $(printf %0900d 1)" 100; echo; echo; } | q txn; done',
+    );
     const before = await run("k get from/ --prefix");
-    expect(await run("k rename --prefix from/ from/x/; k rename --prefix from/ to/; k get from/ --prefix")).toMatch(/exit 128\nRenamed 300 keys at revision \d+\n$/);
+    expect(
+      await run("k rename --prefix from/ from/x/; k rename --prefix from/ to/; k get from/ --prefix"),
+    ).toMatch(/exit 128\nRenamed 300 keys at revision \d+\n$/);
     expect(await run("k get to/ --prefix")).toBe(before.replaceAll("from/", "to/"));
     expect(await run("k diff --rev 6 to/ --keys-only | grep -c ^added")).toBe("300\n");
   }, 60_000);
 
   test("a closed pipe is no error, a full disk is one, and a slow reader gets everything", async () => {
     await run("head -c 1000000 /dev/zero | q put large");
-    expect(await run("set -o pipefail; keelson ctl get large | head -n 1; echo $?; k get large | { sleep 0.2; wc -c; }; keelson ctl get large >/dev/full; echo $?")).toBe("large\n0\n1000007\nError: the output cannot be written (ENOSPC)\n6\n");
+    expect(
+      await run(
+        "set -o pipefail; keelson ctl get large | head -n 1; echo $?; k get large | { sleep 0.2; wc -c; }; keelson ctl get large >/dev/full; echo $?",
+      ),
+    ).toBe("large\n0\n1000007\nError: the output cannot be written (ENOSPC)\n6\n");
   }, 60_000);
 
   test("-w json gives JSON where etcdctl prints text, and elect runs a command", async () => {
-    const lines = await run("for c in version defrag 'snapshot save f' 'get a --count-only' 'compaction 7'; do k $c -w json; done");
-    expect(lines.trim().split("\n").map((line) => typeof JSON.parse(line))).toEqual(Array(5).fill("object"));
-    expect(await run("k elect v me -- keelson ctl get v/ --prefix --print-value-only; k get v/ --prefix")).toBe("me\n");
+    const lines = await run(
+      "for c in version defrag 'snapshot save f' 'get a --count-only' 'compaction 7'; do k $c -w json; done",
+    );
+    expect(
+      lines
+        .trim()
+        .split("\n")
+        .map((line) => typeof JSON.parse(line)),
+    ).toEqual(Array(5).fill("object"));
+    expect(
+      await run("k elect v me -- keelson ctl get v/ --prefix --print-value-only; k get v/ --prefix"),
+    ).toBe("me\n");
   }, 60_000);
 });
 
@@ -70,14 +114,35 @@ test("each failure is one line with endpoint and cause", async () => {
   const pair = ({ certFile, keyFile } = own) => `--cert ${certFile} --key ${keyFile}`;
   const stranger = strangers.issue("stranger");
   const socket = `unix://${authority.directory}/socket`;
-  const server = await startKeelson({ executable, port, flags: [`--listen-client-urls=http://127.0.0.1:${port},https://127.0.0.1:${secure},${socket}`, `--cert-file=${own.certFile}`, `--key-file=${own.keyFile}`, `--trusted-ca-file=${authority.caFile}`, "--client-cert-auth", "--bcrypt-cost=4"] });
+  const server = await startKeelson({
+    executable,
+    port,
+    flags: [
+      `--listen-client-urls=http://127.0.0.1:${port},https://127.0.0.1:${secure},${socket}`,
+      `--cert-file=${own.certFile}`,
+      `--key-file=${own.keyFile}`,
+      `--trusted-ca-file=${authority.caFile}`,
+      "--client-cert-auth",
+      "--bcrypt-cost=4",
+    ],
+  });
   using web = Bun.serve({ hostname: "127.0.0.1", port: 0, fetch: () => new Response("hello") });
   using silent = Bun.listen({ hostname: "127.0.0.1", port: 0, socket: { data() {} } });
   const trust = `--cacert ${authority.caFile}`;
   const tls = `https://127.0.0.1:${secure}`;
   await transcript(server.url, `chmod 600 ${own.keyFile} ${stranger.keyFile}; k put a 1`);
-  expect(await transcript(`127.0.0.1:${secure}`, `k get a ${trust} ${pair()}; k get a --insecure-skip-tls-verify ${pair()}; k get a --endpoints ${socket}`)).toBe("a\n1\n".repeat(3));
-  expect(await transcript(`127.0.0.1:${closed},127.0.0.1:${silent.port},${server.url}`, "k put a 2 --dial-timeout 1m")).toBe(`OK\nWarning: http://127.0.0.1:${closed}: nobody listens there; ${server.url} answered\n`);
+  expect(
+    await transcript(
+      `127.0.0.1:${secure}`,
+      `k get a ${trust} ${pair()}; k get a --insecure-skip-tls-verify ${pair()}; k get a --endpoints ${socket}`,
+    ),
+  ).toBe("a\n1\n".repeat(3));
+  expect(
+    await transcript(
+      `127.0.0.1:${closed},127.0.0.1:${silent.port},${server.url}`,
+      "k put a 2 --dial-timeout 1m",
+    ),
+  ).toBe(`OK\nWarning: http://127.0.0.1:${closed}: nobody listens there; ${server.url} answered\n`);
   await transcript(server.url, "k user add root:a; k user add ada:b; k auth enable");
   const cases = [
     [`http://127.0.0.1:${closed}`, "", "nobody listens there", 1],
@@ -94,10 +159,14 @@ test("each failure is one line with endpoint and cause", async () => {
     [server.url, "--user ada:wrong", "check the name and the password", 2],
     [server.url, "--user ada:b", "ada has no role", 1],
   ] as const;
-  const unexpected = await Promise.all(cases.map(async ([endpoint, flags, cause, code]) => {
-    const said = await transcript(endpoint, `k get a --command-timeout 3s ${flags}`);
-    return new RegExp(`^Error: .*${endpoint}: .*${cause}.*\nexit ${code}\n$`).test(said) ? [] : [`${cause}? ${said}`];
-  }));
+  const unexpected = await Promise.all(
+    cases.map(async ([endpoint, flags, cause, code]) => {
+      const said = await transcript(endpoint, `k get a --command-timeout 3s ${flags}`);
+      return new RegExp(`^Error: .*${endpoint}: .*${cause}.*\nexit ${code}\n$`).test(said)
+        ? []
+        : [`${cause}? ${said}`];
+    }),
+  );
   await server.kill();
   expect(unexpected.flat()).toEqual([]);
 }, 120_000);
@@ -115,9 +184,16 @@ test("a watch and a lock outlive their member, and a member that hangs is notice
       export KEELSON_ENDPOINTS=${others[0]!.clientUrl}
       q put w 1; q put w 2; kill -CONT $watcher; q put w 3; has 3 seen; grep '[0-9]' seen
       kill $!; wait $!; echo "unlocked $?"; k get l/ --prefix; kill $watcher`;
-    expect(await transcript([first, ...others].map(({ clientUrl }) => clientUrl).join(), script)).toBe("Leadership transferred\n0\n1\n2\n3\nunlocked 0\n");
-    const client = new GrpcClient({ endpoints: [others[0]!.clientUrl], keepAlive: { intervalMs: 200, timeoutMs: 1000 } });
-    const stream = await client.stream("watch", { requestUnion: { case: "createRequest", value: { key: Buffer.from("w") } } });
+    expect(await transcript([first, ...others].map(({ clientUrl }) => clientUrl).join(), script)).toBe(
+      "Leadership transferred\n0\n1\n2\n3\nunlocked 0\n",
+    );
+    const client = new GrpcClient({
+      endpoints: [others[0]!.clientUrl],
+      keepAlive: { intervalMs: 200, timeoutMs: 1000 },
+    });
+    const stream = await client.stream("watch", {
+      requestUnion: { case: "createRequest", value: { key: Buffer.from("w") } },
+    });
     others[0]!.server!.signal("SIGSTOP");
     await expect(Array.fromAsync(stream)).rejects.toThrow("no longer answers");
   } finally {

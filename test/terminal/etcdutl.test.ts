@@ -56,6 +56,15 @@ test.each(["etcd", "keelson"])(
   60_000,
 );
 
+test("etcdutl's forms work under keelson too", async () => {
+  const { out } = await shell(
+    `keelson snapshot status ${files}/etcd.db -w table; keelson migrate --data-dir ${own} --target-version 3.6 -w json`,
+  );
+  expect(out).toBe(
+    `${(await shell(`etcdutl snapshot status ${files}/etcd.db -w table`)).out}{"changed":false}\n`,
+  );
+}, 60_000);
+
 test("a member starts with what etcdutl has restored, and keelson hashkv tells its hash before", async () => {
   const dataDir = join(scratchDir("restored"), "data");
   const { out } = await shell(

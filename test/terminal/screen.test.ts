@@ -7,9 +7,18 @@ import { scratchDir, type Server, startKeelson } from "../tools/server";
 import { programFolder, shell } from "./programs";
 
 const shells = {
-  bash: ["bash --norc", "PS1='> '; bind 'set show-all-if-ambiguous on'; source <(keelson completion bash); source <(etcdctl completion bash)"],
-  zsh: ["zsh -f", "PS1='> '; autoload compinit; compinit -uD; source <(keelson completion zsh); source <(etcdctl completion zsh)"],
-  fish: ["fish -N", "function fish_prompt; echo '> '; end; set fish_autosuggestion_enabled 0; keelson completion fish | source; etcdctl completion fish | source"],
+  bash: [
+    "bash --norc",
+    "PS1='> '; bind 'set show-all-if-ambiguous on'; source <(keelson completion bash); source <(etcdctl completion bash)",
+  ],
+  zsh: [
+    "zsh -f",
+    "PS1='> '; autoload compinit; compinit -uD; source <(keelson completion zsh); source <(etcdctl completion zsh)",
+  ],
+  fish: [
+    "fish -N",
+    "function fish_prompt; echo '> '; end; set fish_autosuggestion_enabled 0; keelson completion fish | source; etcdctl completion fish | source",
+  ],
 } as const;
 
 let server: Server;
@@ -20,21 +29,36 @@ const run = async (script: string) => (await shell(script, { KEELSON_ENDPOINTS: 
 beforeAll(async () => {
   for (const program of ["tmux", "zsh", "fish"]) ensureDebianProgram(program, program);
   server = await startKeelson({ executable: join(programFolder(), "keelson"), flags: ["--bcrypt-cost=4"] });
-  await run(String.raw`for key in app/colour app/size app/deep/x 'odd:a b$(echo c)!' $'raw\e[2J'; do etcdctl put "$key" found; done; printf '\e[2J\e(0\xff\a' | etcdctl put binary`);
-  [lease = "", member = ""] = (await run("etcdctl lease grant 600 | cut -d' ' -f2; etcdctl member list | cut -d, -f1")).split("\n");
+  await run(
+    String.raw`for key in app/colour app/size app/deep/x 'odd:a b$(echo c)!' $'raw\e[2J'; do etcdctl put "$key" found; done; printf '\e[2J\e(0\xff\a' | etcdctl put binary`,
+  );
+  [lease = "", member = ""] = (
+    await run("etcdctl lease grant 600 | cut -d' ' -f2; etcdctl member list | cut -d, -f1")
+  ).split("\n");
 }, 240_000);
 afterAll(() => server.kill());
 
 async function openTerminal(name: keyof typeof shells, columns: number) {
   const cwd = scratchDir("screen");
   writeFileSync(join(cwd, "backup.db"), "");
-  const env = { PATH: `${programFolder()}:${process.env["PATH"]}`, HOME: cwd, LANG: "C.UTF-8", SHELL: "/bin/sh", KEELSON_ENDPOINTS: server.url };
-  const tmux = (...words: string[]) => Bun.spawnSync(["tmux", "-S", join(cwd, ".tmux"), "-f", "/dev/null", ...words], { cwd, env }).stdout.toString();
+  const env = {
+    PATH: `${programFolder()}:${process.env["PATH"]}`,
+    HOME: cwd,
+    LANG: "C.UTF-8",
+    SHELL: "/bin/sh",
+    KEELSON_ENDPOINTS: server.url,
+  };
+  const tmux = (...words: string[]) =>
+    Bun.spawnSync(["tmux", "-S", join(cwd, ".tmux"), "-f", "/dev/null", ...words], {
+      cwd,
+      env,
+    }).stdout.toString();
   /** Types, and waits until the screen fits. */
   const type = async (keys: string, wanted: RegExp) => {
     tmux("send-keys", "-l", keys);
     const screen = () => tmux("capture-pane", "-p").trimEnd();
-    for (const endMs = performance.now() + 20_000; performance.now() < endMs; await Bun.sleep(20)) if (wanted.test(screen())) return;
+    for (const endMs = performance.now() + 20_000; performance.now() < endMs; await Bun.sleep(20))
+      if (wanted.test(screen())) return;
     expect(screen()).toMatch(wanted);
   };
   tmux("new-session", "-d", "-x", String(columns), "-y", "50", shells[name][0]);
@@ -51,42 +75,70 @@ async function openTerminal(name: keyof typeof shells, columns: number) {
   };
 }
 
-test.each((["bash", "zsh", "fish"] as const).flatMap((name) => [80, 200].map((columns) => [name, columns] as const)))("completion in %s at %d columns", async (name, columns) => {
-  using terminal = await openTerminal(name, columns);
-  await terminal.anew("keelson ct\tge\tap\t", /^> keelson ctl get app\/$/);
-  await terminal.type("\t", /colour +\S*deep\/ +\S*size/);
-  await terminal.anew("keelson ctl lease \t", name === "bash" ? /grant +keep-alive +list +revoke +timetolive/ : /grant .*make a lease/);
-  await terminal.anew("keelson ctl get odd:\t\r", /\nodd:a b\$\(echo c\)!\nfound\n>$/);
-  await terminal.anew("keelson ctl put a --lease=\t", new RegExp(`--lease=${lease}$`));
-  await terminal.anew("etcdctl member remove \t", new RegExp(`remove ${member}$`));
-  await terminal.anew("keelson snapshot rest\tback\t--bump\t", /^> keelson snapshot restore backup.db --bump-revision$/);
-  await terminal.anew("keelson --quota-b\t", /^> keelson --quota-backend-bytes$/);
-}, 120_000);
+test.each(
+  (["bash", "zsh", "fish"] as const).flatMap((name) => [80, 200].map((columns) => [name, columns] as const)),
+)(
+  "completion in %s at %d columns",
+  async (name, columns) => {
+    using terminal = await openTerminal(name, columns);
+    await terminal.anew("keelson ct\tge\tap\t", /^> keelson ctl get app\/$/);
+    await terminal.type("\t", /colour +\S*deep\/ +\S*size/);
+    await terminal.anew(
+      "keelson ctl lease \t",
+      name === "bash" ? /grant +keep-alive +list +revoke +timetolive/ : /grant .*make a lease/,
+    );
+    await terminal.anew("keelson ctl get odd:\t\r", /\nodd:a b\$\(echo c\)!\nfound\n>$/);
+    await terminal.anew("keelson ctl put a --lease=\t", new RegExp(`--lease=${lease}$`));
+    await terminal.anew("etcdctl member remove \t", new RegExp(`remove ${member}$`));
+    await terminal.anew(
+      "keelson snapshot rest\tback\t--bump\t",
+      /^> keelson snapshot restore backup.db --bump-revision$/,
+    );
+    await terminal.anew("keelson --quota-b\t", /^> keelson --quota-backend-bytes$/);
+  },
+  120_000,
+);
 
 test("completion offers no control characters, asks for no password, and narrows many keys down", async () => {
-  expect(await run("keelson __complete ctl get raw; keelson __complete ctl --user ada get a")).toBe(":4\n:4\n");
-  await run("for n in a b c; do { echo; seq -f \"put many/$n%g 1\" 120; echo; echo; } | etcdctl txn; done");
+  expect(await run("keelson __complete ctl get raw; keelson __complete ctl --user ada get a")).toBe(
+    ":4\n:4\n",
+  );
+  await run('for n in a b c; do { echo; seq -f "put many/$n%g 1" 120; echo; echo; } | etcdctl txn; done');
   expect(await run("keelson __complete ctl get many/")).toBe("many/a\nmany/b\nmany/c\n:6\n");
 }, 60_000);
 
-test.each([80, 200])("tables, colours, bytes and prompts at %d columns", async (columns) => {
-  using terminal = await openTerminal("bash", columns);
-  await terminal.anew("keelson ctl member list\r", columns === 80 ? /\nSTATUS {8}started\n.*>$/s : /\nID +STATUS +NAME.*\n\w+ +started +default.*\n>$/);
-  const escaped = /get binary\nbinary\n\\x1b\[2J\\x1b\(0\\xff\\x07\n>$/;
-  for (const [program, coloured] of [["keelson ctl", true], ["NO_COLOR=1 keelson ctl", false], ["etcdctl", false]] as const) {
-    await terminal.anew(`${program} get binary\r`, escaped);
-    expect(terminal.isColoured()).toBe(coloured);
-  }
-  await terminal.anew(`keelson ctl user add u${columns}\r`, /Password of \w+:$/);
-  await terminal.type("secrex\x7ft\r", /confirmation:$/);
-  await terminal.type("secret\r", /Password of \w+:\n.*confirmation:\nUser \w+ created\n>$/);
-  await terminal.anew("keelson ctl --user ada txn -i\r", /Password:$/);
-  await terminal.type("secret\r", /Password:\ncompares:$/);
-  await terminal.type("\rget app/size\r\r\r", /SUCCESS\n\napp\/size\nfound\n>$/);
-  // After the password, the keyboard belongs to the editor.
-  await terminal.anew(`EDITOR='echo ready; sleep 0.2; head -n 1 >' keelson ctl --user ada edit e${columns}\r`, /Password:$/);
-  await terminal.type("secret\r", /\nready$/);
-  await terminal.type("typed\r", /Saved .*\n>$/);
-  await terminal.anew("keelson ctl lock l; echo ended $?\r", /\nl\/\w+$/);
-  await terminal.type("\x03", /ended 0\n>$/);
-}, 120_000);
+test.each([80, 200])(
+  "tables, colours, bytes and prompts at %d columns",
+  async (columns) => {
+    using terminal = await openTerminal("bash", columns);
+    await terminal.anew(
+      "keelson ctl member list\r",
+      columns === 80 ? /\nSTATUS {8}started\n.*>$/s : /\nID +STATUS +NAME.*\n\w+ +started +default.*\n>$/,
+    );
+    const escaped = /get binary\nbinary\n\\x1b\[2J\\x1b\(0\\xff\\x07\n>$/;
+    for (const [program, coloured] of [
+      ["keelson ctl", true],
+      ["NO_COLOR=1 keelson ctl", false],
+      ["etcdctl", false],
+    ] as const) {
+      await terminal.anew(`${program} get binary\r`, escaped);
+      expect(terminal.isColoured()).toBe(coloured);
+    }
+    await terminal.anew(`keelson ctl user add u${columns}\r`, /Password of \w+:$/);
+    await terminal.type("secrex\x7ft\r", /confirmation:$/);
+    await terminal.type("secret\r", /Password of \w+:\n.*confirmation:\nUser \w+ created\n>$/);
+    await terminal.anew("keelson ctl --user ada txn -i\r", /Password:$/);
+    await terminal.type("secret\r", /Password:\ncompares:$/);
+    await terminal.type("\rget app/size\r\r\r", /SUCCESS\n\napp\/size\nfound\n>$/);
+    // After the password, the keyboard belongs to the editor.
+    await terminal.anew(
+      `EDITOR='echo ready; sleep 0.2; head -n 1 >' keelson ctl --user ada edit e${columns}\r`,
+      /Password:$/,
+    );
+    await terminal.type("secret\r", /\nready$/);
+    await terminal.type("typed\r", /Saved .*\n>$/);
+    await terminal.anew("keelson ctl lock l; echo ended $?\r", /\nl\/\w+$/);
+    await terminal.type("\x03", /ended 0\n>$/);
+  },
+  120_000,
+);

@@ -6,11 +6,16 @@ import { helpOf } from "./help";
 import { ctlTree } from "./tree";
 
 function pathsOf({ commands = {} }: Command): string[][] {
-  return [[], ...Object.entries(commands).flatMap(([name, below]) => pathsOf(below).map((path) => [name, ...path]))];
+  return [
+    [],
+    ...Object.entries(commands).flatMap(([name, below]) => pathsOf(below).map((path) => [name, ...path])),
+  ];
 }
 
 test("every shortened command of etcdctl means what it means there", () => {
-  const original = Object.keys(ctlTree.commands!).filter((name) => !["history", "diff", "restore", "edit", "rename"].includes(name));
+  const original = Object.keys(ctlTree.commands!).filter(
+    (name) => !["history", "diff", "restore", "edit", "rename"].includes(name),
+  );
   for (const name of original) {
     for (let length = 1; length <= name.length; length++) {
       const short = name.slice(0, length);
@@ -34,9 +39,17 @@ test("every help fits 80 columns, and has examples that are understood", () => {
 });
 
 test("endpoints from DNS: those with TLS first, and only those unless insecure ones are allowed", async () => {
-  const ports: Record<string, number> = { "_etcd-client-ssl-blue._tcp.store.test": 1, "_etcd-client-blue._tcp.store.test": 2 };
-  const found = (...flags: string[]) => discoverEndpoints(new CommandLine(ctlTree, ["-d", "store.test", ...flags]), async (name) => (name in ports ? [{ name: "a.store.test.", port: ports[name]! }] : []));
+  const ports: Record<string, number> = {
+    "_etcd-client-ssl-blue._tcp.store.test": 1,
+    "_etcd-client-blue._tcp.store.test": 2,
+  };
+  const found = (...flags: string[]) =>
+    discoverEndpoints(new CommandLine(ctlTree, ["-d", "store.test", ...flags]), async (name) =>
+      name in ports ? [{ name: "a.store.test.", port: ports[name]! }] : [],
+    );
   expect(await found("--discovery-srv-name=blue")).toBe("https://a.store.test:1,http://a.store.test:2");
-  expect(await found("--discovery-srv-name=blue", "--insecure-discovery=false")).toBe("https://a.store.test:1");
+  expect(await found("--discovery-srv-name=blue", "--insecure-discovery=false")).toBe(
+    "https://a.store.test:1",
+  );
   await expect(found()).rejects.toThrow("_etcd-client._tcp.store.test");
 });

@@ -4,6 +4,7 @@ import { type Command, CommanderError, Option } from "commander";
 import { messageOf } from "../../errors";
 import type { Progress } from "../../storage/snapshot-file";
 import { BadUsage } from "../bad-usage";
+import { humanBytes } from "../ctl/go-text";
 import { withoutPasswords } from "../passwords";
 
 export interface OutputFlags {
@@ -14,10 +15,14 @@ export interface OutputFlags {
 /** Time between two lines of progress where there is no terminal. Short work prints none. */
 const lineIntervalMs = 10_000;
 
-export function withOutputFlags(command: Command): Command {
+export function withOutputFlags(command: Command, moreForms: readonly string[] = []): Command {
   return command
     .exitOverride()
-    .addOption(new Option("-w, --write-out <form>", "text or json").choices(["text", "json"]).default("text"))
+    .addOption(
+      new Option("-w, --write-out <form>", "output format")
+        .choices(["text", "json", ...moreForms])
+        .default("text"),
+    )
     .option("--no-progress", "no progress bar");
 }
 
@@ -87,8 +92,9 @@ export function print({ writeOut }: OutputFlags, facts: object): void {
   const width = Math.max(...Object.keys(facts).map((name) => name.length));
   for (const [name, value] of Object.entries(facts)) {
     if (value === "" || value === undefined) continue;
+    const size = process.stdout.isTTY && name.endsWith("Bytes") ? ` (${humanBytes(Number(value))})` : "";
     process.stdout.write(
-      `${name.padEnd(width)}  ${Array.isArray(value) ? value.join(", ") : String(value)}\n`,
+      `${name.padEnd(width)}  ${Array.isArray(value) ? value.join(", ") : String(value)}${size}\n`,
     );
   }
 }

@@ -3,6 +3,7 @@ import { tmpdir } from "node:os";
 import { Command, CommanderError } from "commander";
 import { parseClientEndpoints } from "../client-endpoints";
 import { type ClientTlsFlags, clientTlsFlags, ClientTlsSettings } from "../client-tls";
+import { endpointDefault, variableOf } from "../connection-flags";
 import { BadValue } from "../flag-types";
 import { readTokenFile } from "../token-file";
 import { addBackupCommands, type BackupFlags, isDestination, restoreBackup } from "./backups";
@@ -13,7 +14,13 @@ import { restore } from "./restore";
 import { save } from "./save";
 import { verify } from "./verify";
 
-const endpointDefault = "127.0.0.1:2379";
+const examples: Readonly<Record<string, string>> = {
+  save: "backup.db --endpoints 10.0.0.1:2379",
+  status: "backup.db -w table",
+  verify: "backup.db",
+  restore: "backup.db --data-dir restored",
+};
+const formatsOfEtcdutl = ["simple", "table", "fields"];
 
 interface SaveFlags extends OutputFlags, ClientTlsFlags {
   readonly endpoint?: string;
@@ -42,7 +49,7 @@ export async function runSnapshot(argv: readonly string[]): Promise<number> {
     .description("take a snapshot of a running member and download it")
     .option(
       "--endpoints <list>",
-      `members to ask, the first that answers counts (default: ${endpointDefault})`,
+      `members to ask, the first that answers counts (KEELSON_ENDPOINTS, ETCDCTL_ENDPOINTS; default: ${endpointDefault})`,
     )
     .option("--endpoint <url>", "the same")
     .option("--token-file <path>", "file with the admin token, as of the server's --admin-token-file")
@@ -52,7 +59,7 @@ export async function runSnapshot(argv: readonly string[]): Promise<number> {
     .option("--keep", "leave a copy in the member's data directory, which needs room for it")
     .action(runSave);
   for (const [flags, description] of clientTlsFlags) saving.option(flags, description);
-  withOutputFlags(program.command("status <file>"))
+  withOutputFlags(program.command("status <file>"), formatsOfEtcdutl)
     .description("check all of a snapshot and say what it holds")
     .option(...skipHashCheck)
     .action(runStatus);
@@ -65,9 +72,18 @@ export async function runSnapshot(argv: readonly string[]): Promise<number> {
     .description("make the data directory of a member of a new cluster; run it once for each member")
     .requiredOption("--data-dir <directory>", "where the member's data will lie; must not exist or be empty")
     .option(...skipHashCheck)
+    .option("--initial-memory-map-size <bytes>", "of etcdutl; no effect")
     .action(runRestore);
   addMemberFlags(restoring);
   addBackupCommands(program, restoring);
+  for (const command of [program, ...program.commands]) {
+    const own = Object.entries(examples).filter(([name]) => command === program || name === command.name());
+    if (own.length > 0)
+      command.addHelpText(
+        "after",
+        ["\nExamples:", ...own.map((words) => `  keelson snapshot ${words.join(" ")}`)].join("\n"),
+      );
+  }
   return runProgram(program, argv);
 }
 
@@ -104,17 +120,24 @@ function authorizationOf(flags: SaveFlags): string | undefined {
 }
 
 function endpointsOf({ endpoint, endpoints }: SaveFlags, secure: boolean): readonly string[] {
+  const variable = endpoint === undefined ? variableOf("endpoints", process.env) : undefined;
   try {
-    return parseClientEndpoints(endpoints ?? endpoint ?? endpointDefault, secure);
+    return parseClientEndpoints(endpoints ?? endpoint ?? variable?.text ?? endpointDefault, secure);
   } catch (error) {
     if (!(error instanceof BadValue)) throw error;
-    const flag = endpoints === undefined ? "--endpoint" : "--endpoints";
+    const flag = endpoints === undefined ? (variable?.shownAs ?? "--endpoint") : "--endpoints";
     throw new CommanderError(2, "keelson.endpoint", `${flag}: ${error.message}`);
   }
 }
 
 async function runStatus(file: string, flags: FileFlags): Promise<void> {
-  print(flags, shown(await withProgress(flags, (report) => checkSnapshot(file, report, flags))));
+  const facts = await withProgress(flags, (report) => checkSnapshot(file, report, flags));
+  if (!formatsOfEtcdutl.includes(flags.writeOut)) return print(flags, shown(facts));
+  const [{ showStatus }, { printerFor }] = await Promise.all([
+    import("../utl/files"),
+    import("../utl/etcdutl"),
+  ]);
+  showStatus(printerFor(flags.writeOut), file, facts);
 }
 
 async function runVerify(file: string, flags: FileFlags & { readonly workDir: string }): Promise<void> {

@@ -3,7 +3,13 @@ import fc from "fast-check";
 import { quote, unquote } from "../ctl/go-text";
 import { bytesOf, harmless, textOf } from "./byte-text";
 
-const pieces = fc.oneof(fc.uint8Array(), fc.string({ unit: "binary" }).map((text) => Buffer.from(text)), fc.constantFrom("eda080", "edb280", "efbfbd", "efbbbf", "c29b", "f0908280").map((hex) => Buffer.from(hex, "hex")));
+const pieces = fc.oneof(
+  fc.uint8Array(),
+  fc.string({ unit: "binary" }).map((text) => Buffer.from(text)),
+  fc
+    .constantFrom("eda080", "edb280", "efbfbd", "efbbbf", "c29b", "f0908280")
+    .map((hex) => Buffer.from(hex, "hex")),
+);
 
 test("any bytes survive as text and in quotes, and none reaches a terminal as a control character", () => {
   const holds = fc.property(fc.array(pieces), (parts) => {

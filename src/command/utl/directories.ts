@@ -114,7 +114,9 @@ export async function migrate(printer: Printer): Promise<void> {
     });
   const current = storageVersionOf(path);
   if (current === target) return conclude(printer, "storage version up-to-date", { changed: false });
-  if (!(current === "3.5" && target === "3.6") && !line.isOn("force")) {
+  // These two write the same entries to their logs.
+  const isSafe = [current, target].every((version) => version === "3.5" || version === "3.6");
+  if (!isSafe && !line.isOn("force")) {
     throw new Error(
       `etcd ${target} may not understand this data of ${current} or its log; --force sets the version anyway`,
     );

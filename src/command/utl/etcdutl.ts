@@ -1,5 +1,5 @@
 /** The program under the name etcdutl, and its commands under `keelson`. They work on files, without a server. */
-import { type Command, flag } from "../ctl/grammar";
+import { type Command, CommandLine, flag } from "../ctl/grammar";
 import { Printer } from "../ctl/printer";
 import { commonCommands, runProgram, writeOutFlag } from "../ctl/program";
 
@@ -70,6 +70,10 @@ export const utlTree: Command<Printer> = {
     ...commonCommands("etcdutl"),
   },
 };
+
+export function printerFor(format: string): Printer {
+  return new Printer(new CommandLine(utlTree, ["--write-out", format]), false);
+}
 
 /** Returns the exit code. */
 export function runEtcdutl(words: readonly string[], name = "keelson"): Promise<number> {

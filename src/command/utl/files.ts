@@ -63,9 +63,11 @@ function statusOf(path: string, facts: SnapshotFacts) {
 
 export async function status(printer: Printer): Promise<void> {
   const [path] = printer.exactly(1, "snapshot status requires exactly one argument");
-  const json = await withProgress((report) =>
-    statusOf(path, checkSnapshot(path, report, readOptionsOf(path))),
-  );
+  showStatus(printer, path, await withProgress((report) => checkSnapshot(path, report, readOptionsOf(path))));
+}
+
+export function showStatus(printer: Printer, path: string, facts: SnapshotFacts): void {
+  const json = statusOf(path, facts);
   const { hash, revision, totalKey, totalSize, version } = json;
   printer.show({
     json,

@@ -18,7 +18,7 @@ const endOfString = 256;
  * A binary tree in an array, with two slots per node. A positive slot
  * refers to another node, a negative one is a symbol.
  */
-const tree: number[] = buildTree();
+let tree: readonly number[] = [];
 
 function buildTree(): number[] {
   const symbols = Array.from({ length: 257 }, (_, symbol) => ({
@@ -52,7 +52,8 @@ function buildTree(): number[] {
 /**
  * A table for decoding four bits at once. For each inner node of the tree and each value of four bits, it has
  * the next node and the symbol that is completed on the way, if any. There is at most one, because every code
- * has at least five bits. Built when it is first needed.
+ * has at least five bits. Each step is computed when it is first needed, because all would take a tenth of a short
+ * command's time. Until then it is 0. A step that really is 0 is just computed again.
  */
 let steps: Int32Array | undefined;
 /**
@@ -65,25 +66,24 @@ const noSymbol = 0x1ff;
 /** Marks steps that no valid string contains. */
 const broken = -1;
 
-function buildSteps(): Int32Array {
-  const built = new Int32Array((tree.length / 2) * 16).fill(broken);
-  for (let node = 0; node < tree.length; node += 2) {
-    for (let half = 0; half < 16; half++) {
-      let at = node;
-      let symbol = noSymbol;
-      for (let bit = 3; bit >= 0; bit--) {
-        const next = tree[at + ((half >> bit) & 1)]!;
-        if (next < 0) symbol = -1 - next;
-        at = Math.max(next, 0);
-      }
-      if (symbol !== endOfString) built[(node / 2) * 16 + half] = (at << 8) | symbol;
-    }
+function computeStep(index: number): number {
+  let at = (index >> 4) * 2;
+  let symbol = noSymbol;
+  for (let bit = 3; bit >= 0; bit--) {
+    const next = tree[at + ((index >> bit) & 1)]!;
+    if (next < 0) symbol = -1 - next;
+    at = Math.max(next, 0);
   }
+  return symbol === endOfString ? broken : (at << 8) | symbol;
+}
+
+function prepareSteps(): Int32Array {
+  tree = buildTree();
   for (let node = 0, bits = 0; bits < 8; bits++) {
     mayEnd.add(node);
     node = tree[node + 1]!;
   }
-  return built;
+  return new Int32Array((tree.length / 2) * 16);
 }
 
 let scratch = Buffer.alloc(1024);
@@ -93,7 +93,7 @@ let scratch = Buffer.alloc(1024);
  * one byte. Throws an Error when the code is invalid.
  */
 export function decodeHuffman(bytes: Uint8Array, start: number, end: number): string {
-  steps ??= buildSteps();
+  steps ??= prepareSteps();
   // The shortest code has five bits.
   const longest = Math.ceil(((end - start) * 8) / 5);
   if (scratch.length < longest) scratch = Buffer.alloc(2 * longest);
@@ -101,10 +101,12 @@ export function decodeHuffman(bytes: Uint8Array, start: number, end: number): st
   let node = 0;
   for (let i = start; i < end; i++) {
     const byte = bytes[i]!;
-    const high = steps[node * 8 + (byte >> 4)]!;
+    const highAt = node * 8 + (byte >> 4);
+    const high: number = (steps[highAt] ||= computeStep(highAt));
     if (high === broken) throw new Error("HPACK: end-of-string symbol inside a string");
     if ((high & noSymbol) !== noSymbol) scratch[length++] = high;
-    const low = steps[(high >> 9) * 16 + (byte & 15)]!;
+    const lowAt = (high >> 9) * 16 + (byte & 15);
+    const low: number = (steps[lowAt] ||= computeStep(lowAt));
     if (low === broken) throw new Error("HPACK: end-of-string symbol inside a string");
     if ((low & noSymbol) !== noSymbol) scratch[length++] = low;
     node = (low >> 9) * 2;
