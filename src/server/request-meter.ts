@@ -2,7 +2,7 @@
 import type { Method } from "../api/methods";
 import type { GrpcObserver, HttpObserver } from "../api/observer";
 import { GrpcCode, grpcCodeNames } from "../errors";
-import type { Histogram } from "../metrics/instruments";
+import { Histogram } from "../metrics/instruments";
 import type { MethodCounter, MethodKind, Sampler } from "../service/status/activity/sampler";
 import type { SlowCallLog } from "./slow-calls";
 
@@ -24,6 +24,16 @@ const waiting: ReadonlySet<string> = new Set(["Lock", "Campaign"]);
 /** Whoever watches the figures should not see mostly himself. */
 const uncounted: ReadonlySet<string> = new Set(["getActivity", "getOverview"]);
 const noSizes = { requestBytes: 0, answerBytes: 0 };
+
+/**
+ * From 0.1 ms to 13 s. Above 13 ms the buckets are narrow, because the verdict depends on them: with doubling
+ * ones, requests of 55 ms would have a p99 of 100 ms.
+ */
+export function latencyHistogram(): Histogram {
+  return new Histogram(
+    Float64Array.from({ length: 68 }, (_, at) => 0.0001 * 2 ** Math.min(at, 7 + (at - 7) / 6)),
+  );
+}
 
 export interface MeterParts {
   readonly sampler: Sampler;

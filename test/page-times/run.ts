@@ -4,6 +4,7 @@
  * a page, downloads apart, is above 100 ms.
  *
  * With `--open 50 [--pairs 7] [--seconds 5]`: what fifty open Overviews add to the processor time of a put.
+ * With `--sampling [--seconds 5]`: what the sampling of activity costs.
  */
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -14,6 +15,7 @@ import { repositoryDir } from "../tools/install";
 import type { Server } from "../tools/server";
 import { runBench } from "../bench/load";
 import { compareOpenPages } from "./open-pages";
+import { measureSampling } from "./sampling-cost";
 
 const goalMs = 100;
 const pauseMs = 50;
@@ -24,6 +26,7 @@ const { values } = parseArgs({
     loads: { type: "string", default: "20" },
     only: { type: "string" },
     open: { type: "string" },
+    sampling: { type: "boolean" },
     pairs: { type: "string", default: "7" },
     seconds: { type: "string", default: "5" },
   },
@@ -186,6 +189,8 @@ async function timePages(cluster: Cluster): Promise<boolean> {
   );
   return missed === 0;
 }
+
+if (values.sampling === true) process.exit((await measureSampling(Number(values.seconds))) ? 0 : 1);
 
 const parent = join(repositoryDir, ".cache");
 mkdirSync(parent, { recursive: true });

@@ -48,7 +48,11 @@ export function safe(text: string | Uint8Array): string {
 
 /** Cuts a line, which may have colours, at its end. */
 export function clipped(line: string, columns: number): string {
-  return Bun.stringWidth(line) <= columns ? line : Bun.sliceAnsi(line, 0, columns, "…");
+  let cut = line;
+  // A wide character at the end may reach over it.
+  for (let end = columns - 1; end >= 0 && Bun.stringWidth(cut) > columns; end--)
+    cut = `${Bun.sliceAnsi(line, 0, end)}…`;
+  return cut;
 }
 
 /** Cuts in the middle, because keys differ at both ends. */

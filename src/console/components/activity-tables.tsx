@@ -186,7 +186,10 @@ export const activityLists = {
   load: list<ActivityRow>(
     {
       title: "Heaviest load",
-      lead: () => "Busy is the part of one member's time that went into reading or applying.",
+      lead: ({ loads }) =>
+        loads.length === 0
+          ? quiet
+          : "Busy is the part of one member's time that went into reading or applying.",
       empty: quiet,
     },
     ({ loads }) => loads,
@@ -262,7 +265,9 @@ export const activityLists = {
     {
       title: "Slow watchers",
       lead: ({ counts }) =>
-        `${countOf(counts.slowWatchers)} of ${plural(counts.watchers, "watcher")} behind now.`,
+        counts.watchers === 0
+          ? "Nobody watches."
+          : `${countOf(counts.slowWatchers)} of ${plural(counts.watchers, "watcher")} behind now.`,
       empty: "No slow watcher to show.",
     },
     ({ slowWatchers }) => slowWatchers,

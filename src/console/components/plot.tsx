@@ -191,7 +191,7 @@ export function Plot(input: PlotInput): Html {
         </svg>
       </div>
       <p class="times" aria-hidden="true">
-        {[0, last / 2, last].map((point) => (
+        {[0, Math.round(last / 2), last].map((point) => (
           <span>{timeOf(span, point)}</span>
         ))}
       </p>

@@ -49,7 +49,7 @@ function Part({
           )}
         </header>
         {lead && <p class="lead">{lead(view)}</p>}
-        {table(view, firstRows)}
+        {(count(view) > 0 || lead === undefined) && table(view, firstRows)}
       </section>
     </Live>
   );

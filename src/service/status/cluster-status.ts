@@ -152,18 +152,22 @@ export class ClusterStatus {
 
   /** Returns what is known now, without asking other members. */
   view(call: Call): ClusterView {
+    return this.#view(call, this.#heard);
+  }
+
+  #view(call: Call, statuses: ReadonlyMap<MemberId, Heard>): ClusterView {
     const { state, id, leader, term, revision } = this.#member;
     const nowMs = this.#clock.monotonicMs();
     const self = hex16(id);
     const known = leader === 0n ? undefined : hex16(leader);
     const records = state.members().sort((a, b) => (a.name < b.name ? -1 : a.name > b.name ? 1 : 0));
     const ownCommit = this.#member.status().commit;
-    const led = leader === 0n ? undefined : this.#heard.get(leader);
+    const led = leader === 0n ? undefined : statuses.get(leader);
     const members = records.map((record): MemberView => {
       const own = record.ID === id;
       const heard = own
         ? { status: this.#own.read(), atMs: nowMs, skewMs: 0, commit: ownCommit }
-        : this.#heard.get(record.ID);
+        : statuses.get(record.ID);
       const silentSinceMs = this.#silentSince.get(record.ID);
       // The leader's commit index can only be compared with a status from the same moment, because new
       // entries are committed all the time.
@@ -258,7 +262,7 @@ export class ClusterStatus {
   /** Asks all members, and waits until each has answered or counts as silent. For callers who look only once. */
   async askedView(call: Call): Promise<ClusterView> {
     await Promise.all([this.#lookForSnapshots(), ...this.#others().map((id) => this.#ask(id))]);
-    return this.view(call);
+    return this.#view(call, new Map([...this.#heard].filter(([id]) => !this.#silentSince.has(id))));
   }
 
   /** Returns the facts of the machines of all members that tell them, by id. */

@@ -92,3 +92,13 @@ test("events are what changed, and each is told once for the cluster", () => {
     "n2 started",
   ]);
 });
+
+test("a minute of the day has the mean of rates, the highest latency and all marks", () => {
+  const [hour, day] = [new Series(), new Series("day")];
+  hour.add(600_000, { requestsPerSecond: 10, requestP99Ms: 9, marks: 1 });
+  hour.add(655_000, { requestsPerSecond: 30, requestP99Ms: 2, marks: 4 });
+  hour.add(660_000, { requestsPerSecond: 1_000 });
+  day.addFrom(hour, 10);
+  const names = ["requestsPerSecond", "requestP99Ms", "marks", "cpuPercent"] as const;
+  expect(names.flatMap((name) => day.column(name, 10, 10))).toEqual([20, 9, 5, null]);
+});

@@ -110,6 +110,8 @@ function findingsOf(name: string, pace: Pace, othersWait: boolean, sight: Sight)
       fix: "Every write and linearizable read needs one. Check the network between the members.",
     });
   }
+  // The others may be mere symptoms of the first.
+  found.splice(1);
   if (waits) {
     found.push({
       cause: "unknown",

@@ -205,8 +205,12 @@ export class Panel {
     const view = views[this.view]!;
     const rows = this.#rows();
     if (rows.length === 0) return [`  ${this.#filter === "" ? view.empty : "Nothing matches the filter."}`];
-    this.#pageRows = room - 1;
     const selected = Math.min(this.#selected, rows.length - 1);
+    const noted = view.fields.flatMap(({ head, noted: isNoted }, at) =>
+      isNoted ? `${head.toLowerCase()} ${rows[selected]![at]!.text}` : [],
+    );
+    const note = noted.length === 0 || room < 8 ? [] : ["", ...hanging("  ", noted.join(", "), screen)];
+    this.#pageRows = room - 1 - note.length;
     const first = Math.max(0, selected - this.#pageRows + 1);
     const columns = columnsOf(view).map((column, at) =>
       at === this.#sort?.at
@@ -218,7 +222,8 @@ export class Panel {
       `  ${head}`,
       ...body
         .map((line, at) => (at === selected ? screen.paint("inverse", `> ${line}`) : `  ${line}`))
-        .slice(first),
+        .slice(first, first + this.#pageRows),
+      ...note,
     ];
   }
 

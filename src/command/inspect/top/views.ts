@@ -18,6 +18,8 @@ export interface Cell {
 export interface Field extends Omit<Column<never>, "cell" | "style"> {
   /** The key that sorts by this column. */
   readonly sortKey?: string;
+  /** Also shown below the list, for the selected row. */
+  readonly noted?: boolean;
 }
 
 export interface View {
@@ -126,7 +128,10 @@ export const views: readonly View[] = [
     figure("FOUND", count, (row) => row.keysFound, { ...optional, sortKey: "K" }),
     figure("SIZE", bytes, (row) => row.requestBytes + row.responseBytes, { ...optional, sortKey: "B" }),
     ...stageNames.map((stage) =>
-      figure<Slow>(stage.toUpperCase(), milliseconds, (row) => row.stagesMs[stage], optional),
+      figure<Slow>(stage.toUpperCase(), milliseconds, (row) => row.stagesMs[stage], {
+        ...optional,
+        noted: true,
+      }),
     ),
     text("UTC", (row) => row.startedAt.slice(11, 19), optional),
     member,

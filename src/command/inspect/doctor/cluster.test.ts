@@ -1,0 +1,89 @@
+import { expect, test } from "bun:test";
+import type { OverviewJson } from "../../../rest/operations/overview";
+import { examineCluster } from "./cluster";
+
+const time = "2030-01-10T00:00:00Z";
+const ids = ["1", "2", "3"];
+const figures = {
+  version: "0.2.0",
+  settingsHash: "a",
+  uptimeSeconds: 1,
+  lagEntries: 0,
+  clockAheadMs: 0,
+  keys: 1,
+  databaseBytes: 100,
+  quotaBytes: 1_000,
+  diskFreeBytes: 2 ** 40,
+  requestsPerSecond: 0,
+  requestP99Ms: 1,
+  fsyncP99Ms: 1,
+  reaches: ids,
+  openWithoutTls: false,
+};
+const machine = {
+  openFiles: 50,
+  openFilesMax: 65_536,
+  autoCompaction: true,
+  syncs: true,
+  fsyncP99Ms: 1,
+  certificates: [{ file: "a.crt", expiresAt: "2031-01-01T00:00:00Z" }],
+};
+type Change = Partial<typeof figures & typeof machine & OverviewJson>;
+
+/** The problems of a sound cluster with a change to itself or to m2. */
+function problemsWith(change: Change): string {
+  const members = ids.map((id) => {
+    const own = id === "2" ? change : {};
+    return {
+      id,
+      name: `m${id}`,
+      learner: false,
+      peerUrls: [`http://m${id}:2380`],
+      clientUrls: [`http://m${id}:2379`],
+      figures: { ...figures, ...own },
+      machine: { ...machine, ...own },
+    };
+  });
+  const overview: OverviewJson = {
+    clusterId: "c",
+    memberId: "1",
+    time,
+    leader: "1",
+    term: "2",
+    revision: "9",
+    compactedRevision: null,
+    compactedAt: null,
+    verdict: { kind: "healthy", word: "", sentence: "", reasons: [] },
+    members,
+    alarms: [],
+    backupSchedule: null,
+    lastBackup: { takenAt: time, revision: "9", place: "here" },
+    ...change,
+  };
+  return examineCluster({ overview, problems: [] })
+    .flatMap(({ state, text }) => (state === "ok" ? [] : `${state}: ${text}`))
+    .join("\n");
+}
+
+test.each<[Change, string]>([
+  [{}, ""],
+  [{ fsyncP99Ms: 80 }, "warn: An fsync takes 80 ms on m2 (p99)."],
+  [{ syncs: false }, "fail: m2 does not sync: a power cut loses acknowledged writes."],
+  [{ clockAheadMs: -3_000 }, "warn: The clock of m1 is 3.0 s ahead of m2."],
+  [{ reaches: ["1"] }, "warn: m2 cannot reach m3 at http://m3:2380."],
+  [
+    { certificates: [{ file: "a.crt", expiresAt: "2030-01-08T00:00:00Z" }] },
+    "fail: a.crt of m2 expired 2 d ago.",
+  ],
+  [{ openWithoutTls: true }, "warn: Other machines reach m2 without TLS."],
+  [{ version: "0.3.0" }, "warn: 0.2.0 on m1, m3; 0.3.0 on m2."],
+  [{ openFiles: 60_000 }, "warn: m2 uses 60,000 of 65,536 file descriptors."],
+  [{ autoCompaction: false }, "warn: Automatic compaction is off on m2."],
+  [
+    { databaseBytes: 900 },
+    "warn: The database of m2 has 900 B, 90 % of its quota; the disk has 1.00 TiB free.",
+  ],
+  [{ alarms: [{ type: "nospace", member: "2" }] }, "fail: NOSPACE is raised for m2."],
+  [{ time: "2030-01-13T00:00:00Z" }, "warn: The newest is 3 d old, here."],
+  [{ time: "2030-01-13T00:00:00Z", backupSchedule: { overdue: false } }, ""],
+])("doctor finds %j", (change, text) => expect(problemsWith(change)).toBe(text));

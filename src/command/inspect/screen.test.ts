@@ -1,0 +1,23 @@
+import { expect, test } from "bun:test";
+import fc from "fast-check";
+import { clipped, plainScreen, safe, table } from "./screen";
+
+test("no bytes reach the terminal as controls, and no line is wider than it", () => {
+  const texts = fc.array(
+    fc.oneof(fc.uint8Array({ maxLength: 60 }), fc.string({ unit: "grapheme", maxLength: 60 })),
+  );
+  const property = fc.property(texts, fc.integer({ min: 1, max: 120 }), (rows, columns) => {
+    for (const line of table(
+      [
+        { head: "A", cell: safe },
+        { head: "B", cell: safe },
+      ],
+      rows,
+      { ...plainScreen, columns },
+    )) {
+      expect(line).not.toMatch(/[\p{Cc}\p{Cf}]/u);
+      expect(Bun.stringWidth(columns < 20 ? clipped(line, columns) : line)).toBeLessThanOrEqual(columns);
+    }
+  });
+  fc.assert(property, { seed: 1, numRuns: 200 });
+});

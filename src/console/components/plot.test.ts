@@ -1,0 +1,86 @@
+import { expect, test } from "bun:test";
+import sheet from "../../../web/plots.css" with { type: "text" };
+import { lastSpan, rangeNames, spanIn } from "../plot-span";
+import { Query } from "../query";
+import { Plot } from "./plot";
+
+const nowMs = 1_800_000_000_000;
+
+function drawn(spikeAt: number, whole = false): string {
+  const values = Array.from({ length: 60 }, (_, at) => (at === spikeAt ? 19_000 : 200));
+  return Plot({
+    id: "a",
+    title: "Raft",
+    about: "",
+    unit: "rate",
+    marks: [],
+    span: lastSpan("5m", nowMs),
+    whole,
+    lines: [{ name: "m1", colour: 1, values }],
+  }).text;
+}
+
+test("one spike is clipped and marked, unless it is the newest point or all is asked for", () => {
+  expect(drawn(10)).toMatch(/Clipped: up to 19 k\/s.*<span>200 \/s<.*plot-outlier/);
+  for (const text of [drawn(59), drawn(10, true)]) expect(text).not.toContain("plot-outlier");
+});
+
+test("no address makes a plot of too many or too few points", () => {
+  const now = nowMs / 1_000;
+  for (const query of [
+    ...rangeNames.map((name) => `range=${name}`),
+    "range=x",
+    "from=0&to=999999999999999",
+    `from=${now - 2}&to=${now - 1}`,
+    "from=5&to=9",
+    "to=x",
+  ]) {
+    const { from, to, together } = spanIn(new Query(query), "1h", nowMs).span;
+    expect((to + 1 - from) / together).toBeWithin(4, 181);
+  }
+});
+
+type Matrix = readonly (readonly number[])[];
+const times = (matrix: Matrix, vector: readonly number[]): number[] =>
+  matrix.map((row) => row.reduce((sum, factor, at) => sum + factor * vector[at]!, 0));
+/** Dichromacy in linear RGB, after Viénot, Brettel and Mollon (1999). */
+const eyes = {
+  deuteranopia: [
+    [0.2928, 0.7072, 0],
+    [0.2928, 0.7072, 0],
+    [-0.022, 0.022, 1],
+  ],
+  protanopia: [
+    [0.112, 0.888, 0],
+    [0.112, 0.888, 0],
+    [0.004, -0.004, 1],
+  ],
+};
+/** From linear RGB to XYZ, relative to white. */
+const toXyz = [
+  [0.4339, 0.376, 0.19],
+  [0.213, 0.715, 0.072],
+  [0.018, 0.109, 0.873],
+];
+
+function labOf(hex: string, eye: Matrix): number[] {
+  const linear = [...Buffer.from(hex, "hex")].map((byte) => ((byte / 255 + 0.055) / 1.055) ** 2.4);
+  const [x = 0, y = 0, z = 0] = times(toXyz, times(eye, linear)).map(Math.cbrt);
+  return [116 * y - 16, 500 * (x - y), 200 * (y - z)];
+}
+
+test.each(Object.entries(eyes))("the colours of members differ for %s, in both themes", (_name, eye) => {
+  const pairs = [...sheet.matchAll(/--member-\d: light-dark\(#(\w+), #(\w+)\)/g)];
+  expect(pairs).toHaveLength(7);
+  for (const theme of [1, 2]) {
+    const colours = pairs.map((pair) => labOf(pair[theme]!, eye));
+    const alike = colours.flatMap((one, a) =>
+      colours.slice(0, a).flatMap((other, b) => {
+        const distance = Math.hypot(...one.map((value, at) => value - other[at]!));
+        const differ = a < 3 ? distance >= 30 && Math.abs(one[0]! - other[0]!) >= 6 : distance >= 15;
+        return differ ? [] : [`${b + 1} and ${a + 1} in theme ${theme}: ${distance}`];
+      }),
+    );
+    expect(alike).toEqual([]);
+  }
+});

@@ -1,0 +1,116 @@
+import { expect, test } from "bun:test";
+import { nobody } from "../../../api/caller";
+import { stagesOf, Trace } from "../../../trace";
+import { groupOf, spanOfKeys } from "./key-span";
+import { ownReport } from "./own-report";
+import { Sampler } from "./sampler";
+import { windowsMs } from "./windows";
+
+const sizes = { requestBytes: 10, answerBytes: 20 };
+
+function sampling() {
+  let nowMs = 0;
+  let seed = 1;
+  const random = (): number => (seed = (seed * 48_271) % 2_147_483_647) / 2_147_483_647;
+  const sampler = new Sampler({
+    member: "1",
+    slowMs: 100,
+    random,
+    clock: { monotonicMs: () => nowMs, wallMs: () => nowMs },
+  });
+  const sources = {
+    sampler,
+    watchStreams: () => [],
+    grpcConnections: () => [],
+    connections: () => 0,
+    takeStallMs: () => 0,
+  };
+  return {
+    sampler,
+    request(
+      method: string,
+      key: string,
+      { remote = "10.0.0.1:4000", durationMs = 1, busyMs = 0.01 } = {},
+    ): void {
+      const trace = new Trace(nowMs);
+      trace.touches({ key: Buffer.from(key) });
+      trace.worked(undefined, busyMs, 1);
+      sampler.count(sampler.counter(method), { caller: nobody, remote, trace }, sizes, durationMs, undefined);
+    },
+    pass(ms = 1_000): void {
+      nowMs += ms;
+      sampler.tick();
+    },
+    report: (windowMs = 60_000) => ownReport(sources, windowMs, "1", 1),
+  };
+}
+
+test("in a flood few requests are looked at; methods are exact, and the hot key and the costly client are found", () => {
+  const { request, pass, report } = sampling();
+  for (let second = 0; second < 10; second++) {
+    for (let at = 0; at < 20_000; at++) {
+      request("Range", at % 4 === 0 ? "hot/key" : `cold/${second}-${at}`, { durationMs: 100 + at / 100 });
+      if (at === 7_777) request("Range", "large/value", { remote: "10.0.0.2:1", busyMs: 30 });
+    }
+    request("Put", "rare/key");
+    pass();
+  }
+  const { total, methods, keys, clients, counts, slowRequests } = report();
+  expect(total.samples).toBeLessThan(total.requests / 200);
+  expect(methods.map(({ requests }) => requests)).toEqual([200_010, 10]);
+  expect(keys[0]!.requests).toBeWithin(40_000, 60_000);
+  expect(keys.filter(({ requests }) => requests > 1).map(({ of }) => of.key)).toContain("hot/key");
+  expect(keys.filter(({ of, requests }) => of.key!.startsWith("cold/") && requests > 1)).toEqual([]);
+  expect(clients[1]).toMatchObject({ of: { client: "10.0.0.2" }, requests: 10, busyMs: 300 });
+  expect([counts.slowRequests, slowRequests.length]).toEqual([200_000, 30]);
+  expect(slowRequests[0]!.durationMs).toBeGreaterThan(300 / 1.25);
+});
+
+test("the first request after a flood is not taken for many", () => {
+  const { request, pass, report } = sampling();
+  for (let at = 0; at < 10_000; at++) request("Put", "flood");
+  pass();
+  request("Put", "single");
+  pass();
+  expect(report().keys.map(({ of, requests }) => [of.key, requests])).toEqual([
+    ["flood", 10_000],
+    ["single", 1],
+  ]);
+});
+
+test("each window has every request once, memory is bounded, and old requests are forgotten", () => {
+  const { sampler, request, pass, report } = sampling();
+  const stepMs = 5_000;
+  for (let step = 0; step < (26 * 3_600_000) / stepMs + 131; step++) {
+    request("Put", `${step}/a`, { remote: `${step}:1` });
+    pass(stepMs);
+  }
+  for (const windowMs of Object.values(windowsMs)) {
+    const { total, coveredMs } = report(windowMs);
+    expect(coveredMs).toBeWithin(windowMs, 1.5 * windowMs);
+    expect(total.requests).toBe(coveredMs / stepMs);
+  }
+  expect(sampler.periods.rows).toBeLessThan(10_000);
+  pass(2 * windowsMs["24h"]);
+  for (const windowMs of Object.values(windowsMs)) expect(report(windowMs).total.requests).toBe(0);
+});
+
+test.each([
+  ["/registry/pods/a/b", "", "/registry/pods/a/b", false, "/registry/pods/"],
+  ["/registry/pods/", "/registry/pods0", "/registry/pods/", true, "/registry/pods/"],
+  ["/registry/pods/a/b\0", "/registry/pods0", "/registry/pods/", true, "/registry/pods/"],
+  ["user:1", "user:5", "user:", true, "user:"],
+  ["\0", "\0", "", true, ""],
+  ["x".repeat(9_000), "", "x".repeat(200), true, ""],
+])("the keys of a request are named by what they share (%#)", (from, to, key, isPrefix, group) => {
+  expect(spanOfKeys({ key: Buffer.from(from), rangeEnd: Buffer.from(to) })).toEqual({ key, isPrefix });
+  expect(groupOf(key)).toBe(group);
+});
+
+test("stages add up, and a request that failed spent its time where it was", () => {
+  const trace = new Trace(1_000);
+  trace.proposed(1_001);
+  expect(stagesOf(trace, 7_000)).toEqual({ receive: 1, consensus: 6_999, queue: 0, execute: 0, respond: 0 });
+  trace.applied(1_100, 5);
+  expect(stagesOf(trace, 107)).toEqual({ receive: 1, consensus: 99, queue: 0, execute: 5, respond: 2 });
+});

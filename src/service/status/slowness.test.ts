@@ -1,0 +1,74 @@
+import { expect, test } from "bun:test";
+import type { Sight } from "./activity/sight";
+import { emptyRow } from "./activity/tally";
+import type { Pace } from "./slowness";
+import { judge } from "./verdict";
+
+const calm: Pace = {
+  requestP99Ms: 3,
+  fsyncP99Ms: 1,
+  stallMs: 0,
+  roundTripMs: 0.2,
+  cpuPercent: 10,
+  requestsPerSecond: 90_000,
+};
+const lister = { method: "Range", client: "10.0.0.7", user: "ann", key: "/registry/pods/", isPrefix: true };
+const heaviest = {
+  load: { ...emptyRow(lister), requests: 400, found: 400 * 30_000, busyMs: 6_000 },
+  coveredMs: 10_000,
+};
+
+function verdictOf(paces: readonly (Partial<Pace> | "silent")[], sight?: Sight, backupOverdue = false) {
+  const members = paces.map((pace, at) => ({
+    id: String(at + 1),
+    name: `n${at + 1}`,
+    learner: false,
+    leader: "1",
+    ...(pace === "silent"
+      ? { ageMs: undefined, silentMs: 5_000 }
+      : { ageMs: 0, silentMs: undefined, pace: { ...calm, ...pace } }),
+  }));
+  return judge({ self: "1", members, alarms: [], backupOverdue }, sight);
+}
+
+test.each<[Partial<Pace>, string]>([
+  [{ cpuPercent: 100, roundTripMs: 60 }, "Healthy: Can lose 1 of 3."],
+  [
+    { requestP99Ms: 373, fsyncP99Ms: 200, heaviest },
+    "Slow: One client (ann at 10.0.0.7) lists 30,000 keys of /registry/pods/ 40 times a second.",
+  ],
+  [{ requestP99Ms: 130, fsyncP99Ms: 70 }, "Slow: The disk of n2 takes 70 ms for an fsync (p99)."],
+  [{ stallMs: 1_200, fsyncP99Ms: 1_200 }, "Slow: n2 keeps stalling, for 1.2 s at a time."],
+  [{ requestP99Ms: 150, cpuPercent: 99 }, "Slow: n2 is out of processor time at 90,000 requests a second."],
+  [{ requestP99Ms: 170, roundTripMs: 80 }, "Slow: A round trip from n2 to the nearest member takes 80 ms."],
+  [{ requestP99Ms: 373 }, "Slow: Requests on n2 take 373 ms (p99)."],
+])("the verdict names the cause (%#)", (pace, text) => {
+  const { word, sentence } = verdictOf([{}, pace, {}]);
+  expect(`${word}: ${sentence}`).toBe(text);
+});
+
+test("who may not see the client and its keys is told neither", () => {
+  const verdict = verdictOf([{ requestP99Ms: 373, cpuPercent: 100, heaviest }], {
+    seesAll: false,
+    sees: () => false,
+  });
+  expect(verdict.sentence).toBe("One client lists 30,000 keys 40 times a second.");
+  expect(JSON.stringify(verdict)).not.toMatch(/registry|10\.0|ann/);
+});
+
+test("slowness comes after a lost member and before a risk, and hides neither", () => {
+  const overdue = "The scheduled backup is overdue.";
+  expect(verdictOf([{ requestP99Ms: 200 }, {}, "silent"])).toMatchObject({
+    kind: "degraded",
+    reasons: ["Requests on n1 take 200 ms (p99)."],
+  });
+  expect(verdictOf([{}, {}, {}], undefined, true)).toMatchObject({
+    kind: "at-risk",
+    sentence: overdue,
+    reasons: [],
+  });
+  expect(verdictOf([{ requestP99Ms: 200 }, {}, {}], undefined, true)).toMatchObject({
+    kind: "slow",
+    reasons: [expect.any(String), overdue],
+  });
+});
