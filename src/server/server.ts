@@ -7,7 +7,6 @@ import { replayed } from "../member/membership/publication";
 import { Member } from "../member/member";
 import type { Disk } from "../ports";
 import { systemClock } from "../member/system";
-import { doublingBounds, Histogram } from "../metrics/instruments";
 import { showFeatures } from "../metrics/features";
 import { consoleMeasures } from "../metrics/measures";
 import { createMetrics } from "../metrics/metrics";
@@ -21,6 +20,7 @@ import { type DirectoryLock, lockDirectory } from "../storage/lock";
 import { openClientApis, openMetricsPort, type Server } from "./client-apis";
 import { beginningIo, dialableUrls, openPeers } from "./peer-port";
 import { bindServerPorts, type ServerPorts } from "./ports";
+import { latencyHistogram } from "./request-meter";
 import { type ServerEnds, startMember } from "./start-member";
 import { openTls, type ServerTls } from "./tls";
 import { withRecentLines } from "../service/status/recent-log";
@@ -82,7 +82,7 @@ async function startLocked(
   const metrics = createMetrics({ extensive: options.metrics === "extensive" });
   const opened: { member?: Member } = {};
   /** Durations of the requests that read or write keys, through all APIs, in seconds. */
-  const requests = new Histogram(doublingBounds(0.0001, 17));
+  const requests = latencyHistogram();
   const { fatal } = ends;
   const peers = openPeers(options, log, fatal, metrics, () => opened.member, tls);
   const io = beginningIo(options, log, disk);

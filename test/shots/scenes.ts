@@ -8,6 +8,7 @@ import { Cluster, startCluster } from "../tools/cluster";
 import { GrpcClient } from "../tools/grpc-client";
 import { scratchDir } from "../tools/server";
 import { backups } from "./backups";
+import { busy } from "./busy";
 import type { Camera } from "./camera";
 import { space } from "./space";
 import { data } from "./data-scene";
@@ -565,7 +566,7 @@ export async function readme(camera: Camera): Promise<void> {
       await page.waitForSelector("text=Done");
       await Bun.sleep(75_000);
       await page.goto(`${origin}/ui/`);
-      await camera.picture("overview", page, 524, "light");
+      await camera.picture("overview", page, 900, "light");
     } finally {
       clearInterval(writing);
       await page.context().close();
@@ -583,6 +584,7 @@ export const scenes: Readonly<Record<string, (camera: Camera) => Promise<void>>>
   denied,
   access,
   huge,
+  busy,
   space,
   backups,
 };

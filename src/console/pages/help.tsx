@@ -4,6 +4,7 @@ import accessText from "../../../web/docs/access.md" with { type: "text" };
 import alarmsText from "../../../web/docs/alarms.md" with { type: "text" };
 import clustersText from "../../../web/docs/clusters.md" with { type: "text" };
 import configurationText from "../../../web/docs/configuration.md" with { type: "text" };
+import diagnosisText from "../../../web/docs/diagnosis.md" with { type: "text" };
 import doesNotStartText from "../../../web/docs/does-not-start.md" with { type: "text" };
 import etcdText from "../../../web/docs/etcd.md" with { type: "text" };
 import fullDisksText from "../../../web/docs/full-disks.md" with { type: "text" };
@@ -79,6 +80,7 @@ const topics: ReadonlyMap<string, { readonly text: MarkdownText; readonly about:
     { text: markdown(performanceText), about: "Figures beside etcd, and how they were measured." },
   ],
   ["alarms", { text: markdown(alarmsText), about: "NOSPACE and CORRUPT: cause and cure." }],
+  ["diagnosis", { text: markdown(diagnosisText), about: "Why it is slow; status, top, doctor and sql." }],
   ["does-not-start", { text: markdown(doesNotStartText), about: "Messages, their causes and what to do." }],
 ]);
 
