@@ -427,12 +427,10 @@ test("[#20650] a defragmentation, a compaction and a copy for a client do not di
   cluster.network.heal();
   const { housekeeping } = follower;
   const work: Promise<unknown>[] = [];
-  let copies = 0;
   cluster.until(() => {
     work.push(housekeeping.defragment());
     housekeeping.compact();
-    const path = `/data/copy-${copies++}`;
-    work.push(housekeeping.takeSnapshotFile(path).catch((error: unknown) => String(error)));
+    work.push(housekeeping.holdImage().then((image) => image.close(), String));
     return lines(node, installed) === 1;
   });
   cluster.until(() => follower.state.appliedIndex === leader.state.appliedIndex);

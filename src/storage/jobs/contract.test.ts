@@ -148,39 +148,13 @@ function registerJobsContract(name: string, make: () => Place): void {
       other.close();
     });
 
-    test("a copy is a file of its own, and the same as what an examination finds", async () => {
-      for (let i = 0; i < 20; i++) put(`k${i}`);
-      const told: [number, number][] = [];
-      const taken = await jobs.takeSnapshotFile(target(), (done, total) => told.push([done, total]));
-      expect(taken).toMatchObject({ path: target(), appliedIndex: 20, revision: 21 });
-      expect(told.at(-1)![0]).toBe(told.at(-1)![1]);
-      expect(await jobs.examineSnapshotFile(target())).toEqual(taken);
-      expect(place.disk.list(place.directory).filter((found) => found.startsWith("copy"))).toEqual([
-        "copy.db",
-      ]);
-    });
-
-    test("a file that is there is left alone, and a damaged one is told from a whole one", async () => {
+    test("a damaged file is told from a whole one", async () => {
       put("k");
       write(target(), Buffer.from("mine"));
-      expect(await failureOf(jobs.takeSnapshotFile(target()))).toBeInstanceOf(DatabaseJobError);
-      expect(place.disk.open(target(), "read").read(0, 10)).toEqual(new Uint8Array(Buffer.from("mine")));
       expect(await failureOf(jobs.examineSnapshotFile(target()))).toBeInstanceOf(DatabaseJobError);
       // Later jobs work after a failure.
       expect(await jobs.checkpoint()).toBe(1);
-      await jobs.takeSnapshotFile(join(place.directory, "other.db"));
-    });
-
-    test("who gives a copy up leaves nothing behind, and the next one is made", async () => {
-      for (let i = 0; i < 20; i++) put(`k${i}`);
-      let cancel = (): void => {};
-      const copy = jobs.takeSnapshotFile(target(), undefined, (listener) => {
-        cancel = listener;
-      });
-      cancel();
-      expect(String(await failureOf(copy))).toContain("gave it up");
-      expect((await jobs.takeSnapshotFile(join(place.directory, "next.db"))).appliedIndex).toBe(20);
-      expect(place.disk.list(place.directory)).not.toContain("copy.db");
+      await jobs.holdImage();
     });
 
     test("without room jobs are refused, change nothing, and are done once there is some", async () => {
@@ -188,22 +162,19 @@ function registerJobsContract(name: string, make: () => Place): void {
       state.flush();
       place.fill(true);
       expect(await failureOf(jobs.checkpoint())).toBeInstanceOf(DatabaseFullError);
-      expect(await failureOf(jobs.takeSnapshotFile(target()))).toBeInstanceOf(DatabaseFullError);
       expect(jobs.coveredIndex).toBe(0);
-      expect(place.disk.list(place.directory)).not.toContain("copy.db");
       place.fill(false);
       expect(await jobs.checkpoint()).toBe(20);
-      expect((await jobs.takeSnapshotFile(target())).appliedIndex).toBe(20);
+      expect((await jobs.holdImage()).appliedIndex).toBe(20);
     });
 
-    test("no image or copy is without what was applied before: one that waits for room itself is refused", async () => {
+    test("no image is without what was applied before: one that waits for room itself is refused", async () => {
       state.guardCommits({ isRefusal: () => true, mayTry: () => true, committed: () => {} });
       put("before");
       state.flush();
       place.fill(true);
       for (let i = 0; i < 1_000; i++) put(`k${i}`, "x".repeat(1_000));
       expect(await failureOf(jobs.holdImage())).toBeInstanceOf(DatabaseFullError);
-      expect(await failureOf(jobs.takeSnapshotFile(target()))).toBeInstanceOf(DatabaseFullError);
       expect(state.commitRefused).toBe(true);
       place.fill(false);
       while (!state.writeAgain());
@@ -216,10 +187,10 @@ function registerJobsContract(name: string, make: () => Place): void {
       for (let i = 0; i < 20; i++) put(`k${i}`);
       const image = await jobs.holdImage();
       await jobs.checkpoint();
-      const copy = failureOf(jobs.takeSnapshotFile(target()));
+      const digest = failureOf(image.digest());
       await jobs.close("it is over");
       const late = [image.read(0, 1), image.digest(), jobs.holdImage(), jobs.examineSnapshotFile(target())];
-      for (const failure of await Promise.all([copy, ...late.map(failureOf)])) {
+      for (const failure of await Promise.all([digest, ...late.map(failureOf)])) {
         expect(failure).toBeInstanceOf(DatabaseJobError);
         expect(String(failure)).toContain("it is over");
       }

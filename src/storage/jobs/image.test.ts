@@ -20,6 +20,7 @@ import { type Command, CommandSchema } from "../../proto/gen/keelson/command_pb"
 import { StateMachine } from "../../state/state-machine";
 import { openStateDatabase } from "../sqlite";
 import { DatabaseFullError, startDatabaseJobs } from "./jobs";
+import { beginSnapshot } from "./pinned-snapshot";
 
 let directory: string;
 let database: Database;
@@ -132,7 +133,9 @@ test("another program's look into the database leaves its WAL alone, whatever wa
   const image = await jobs.holdImage();
   await contentOf(image);
   image.close();
-  await jobs.takeSnapshotFile(join(directory, "copy.db"));
+  const snapshot = await beginSnapshot(join(directory, "state.db"), () => {}).ready;
+  await snapshot.writeFile(join(directory, "copy.db"));
+  snapshot.close();
   put("later");
   state.flush();
   const look = [ensureSqliteShell(), join(directory, "state.db"), "SELECT count(*) FROM revisions"];

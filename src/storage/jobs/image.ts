@@ -4,7 +4,7 @@
 import type { DatabaseImage, ReportProgress } from "../../ports";
 import type { HeldFile } from "./checkpoint-worker";
 import { DatabaseJobError, type JobThread } from "./job-thread";
-import type { ExaminedFile, PatientJob } from "./patient-worker";
+import type { PatientJob } from "./patient-worker";
 
 interface HeldImageParts {
   readonly held: HeldFile;
@@ -47,12 +47,6 @@ export class HeldImage implements DatabaseImage {
   async checkRows(): Promise<void> {
     if (this.#closedBecause !== undefined) throw new DatabaseJobError(this.#closedBecause);
     await this.#parts.checkRows();
-  }
-
-  /** Writes the image to a new file, checks the file and syncs it. */
-  copy(to: string, progress?: ReportProgress): Promise<ExaminedFile> {
-    const { worker, held } = this.#parts;
-    return worker.run({ kind: "copy", held, to }, progress);
   }
 
   close(reason = "the image was let go"): void {

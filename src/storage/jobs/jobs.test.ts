@@ -1,15 +1,15 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { SmallDisk } from "../../../test/faults/disks";
 import type { DatabaseJobs } from "../../ports";
 import { RangeRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import { CommandSchema } from "../../proto/gen/keelson/command_pb";
 import { StateMachine } from "../../state/state-machine";
 import { openStateDatabase } from "../sqlite";
 import { DatabaseFullError, startDatabaseJobs } from "./jobs";
+import { saveImage } from "./test-support";
 
 let directory: string;
 let path: string;
@@ -99,7 +99,7 @@ test("a snapshot file holds exactly the state of one entry, whatever is written 
   for (let i = 0; i < 500; i++) put(`k${i}`, `${i}`);
   const target = join(directory, "snapshot.db");
   const index = state.appliedIndex;
-  const taken = jobs.takeSnapshotFile(target);
+  const taken = saveImage(jobs, target);
   for (let i = 0; i < 500; i++) {
     put(`k${i}`, "later");
     if (i % 50 === 0) {
@@ -111,7 +111,6 @@ test("a snapshot file holds exactly the state of one entry, whatever is written 
   expect(file.appliedIndex).toBeGreaterThanOrEqual(index);
   expect(file.bytes % 512).toBe(0);
   expect(statSync(target).size).toBe(file.bytes);
-  expect(statSync(target).mode & 0o777).toBe(0o600);
   expect(existsSync(`${target}-wal`)).toBe(false);
   const copy = openStateDatabase(target);
   const restored = StateMachine.open(copy);
@@ -120,24 +119,10 @@ test("a snapshot file holds exactly the state of one entry, whatever is written 
   copy.close();
 });
 
-test("a copy says how far it is, and comes to its end", async () => {
-  for (let i = 0; i < 200; i++) put(`k${i}`, new Uint8Array(64 * 1024));
-  const told: [number, number][] = [];
-  const { bytes } = await jobs.takeSnapshotFile(join(directory, "snapshot.db"), (done, total) =>
-    told.push([done, total]),
-  );
-  // Progress is reported often, both while writing and while hashing.
-  expect(told.length).toBeGreaterThan(20);
-  expect(told.every(([, total]) => total === told[0]![1])).toBe(true);
-  expect(told.every(([done], at) => at === 0 || done >= told[at - 1]![0])).toBe(true);
-  expect(told.at(-1)![0]).toBe(told.at(-1)![1]);
-  expect(told.at(-1)![1]).toBeGreaterThanOrEqual(bytes);
-});
-
 test("a snapshot file is examined elsewhere: what it holds, and that it is whole", async () => {
   for (let i = 0; i < 50; i++) put(`k${i}`);
   const target = join(directory, "snapshot.db");
-  const taken = await jobs.takeSnapshotFile(target);
+  const taken = await saveImage(jobs, target);
   expect(await jobs.examineSnapshotFile(target)).toEqual(taken);
   expect([taken.appliedIndex, taken.appliedTerm]).toEqual([50, 1]);
   const bytes = new Uint8Array(await Bun.file(target).arrayBuffer());
@@ -168,48 +153,9 @@ test("a snapshot file has rows of every kind", async () => {
     .query<{ name: string }, []>("SELECT name FROM sqlite_master WHERE type = 'table'")
     .all();
   expect(tables.length).toBeGreaterThan(6);
-  const taken = await jobs.takeSnapshotFile(join(directory, "snapshot.db"));
+  const taken = await saveImage(jobs, join(directory, "snapshot.db"));
   expect(taken.revision).toBe(state.revision);
   expect(await checkedRows()).toBe("sound");
-});
-
-test("a target that exists is refused and left alone", async () => {
-  put("k");
-  const target = join(directory, "snapshot.db");
-  await Bun.write(target, "mine");
-  expect(await failureOf(jobs.takeSnapshotFile(target))).toContain("EEXIST");
-  expect(await Bun.file(target).text()).toBe("mine");
-  // Later jobs work after a failure.
-  expect(await jobs.checkpoint()).toBe(1);
-});
-
-test("a copy that would take the disk's reserve is refused before it begins", async () => {
-  put("k");
-  const demanding = startDatabaseJobs(path, state, Number.MAX_SAFE_INTEGER / 2);
-  const target = join(directory, "snapshot.db");
-  const failure = await demanding.takeSnapshotFile(target).catch((error: unknown) => error);
-  expect(failure).toBeInstanceOf(DatabaseFullError);
-  expect(existsSync(target)).toBe(false);
-  await demanding.close();
-});
-
-test("a copy that fills its disk all the same says so, and is removed", async () => {
-  for (let i = 0; i < 100; i++) put(`k${i}`, new Uint8Array(50_000));
-  const small = SmallDisk.mount(join(directory, "small"), 2);
-  // With a negative reserve the job starts although the disk has no space, as if it had been filled after the
-  // check.
-  const hopeful = startDatabaseJobs(path, state, -1e9);
-  try {
-    const failure = await hopeful
-      .takeSnapshotFile(join(small.path, "snapshot.db"))
-      .catch((error: unknown) => error);
-    expect(failure).toBeInstanceOf(DatabaseFullError);
-    expect(String(failure)).toContain("ENOSPC");
-    expect(readdirSync(small.path)).toEqual([]);
-  } finally {
-    await hopeful.close();
-    small.unmount();
-  }
 });
 
 test("who was started with little priority takes snapshots all the same, and asks for no more of it", async () => {
@@ -223,7 +169,7 @@ test("who was started with little priority takes snapshots all the same, and ask
     let least = 19;
     const niceOf = (thread) =>
       Number(readFileSync("/proc/self/task/" + thread + "/stat", "utf8").split(") ")[1].split(" ")[16]);
-    await jobs.takeSnapshotFile("${join(directory, "low.snapshot")}", () => {
+    await (await jobs.holdImage()).digest(() => {
       for (const thread of readdirSync("/proc/self/task")) least = Math.min(least, niceOf(thread));
     });
     await jobs.close();
@@ -233,13 +179,11 @@ test("who was started with little priority takes snapshots all the same, and ask
   expect([child.exitCode, child.stderr.toString(), child.stdout.toString().trim()]).toEqual([0, "", "15"]);
 });
 
-test("a copy that is being made does not hold up a close", async () => {
+test("an image that is being read does not hold up a close", async () => {
   const value = crypto.getRandomValues(new Uint8Array(64 * 1024));
   for (let i = 0; i < 1_000; i++) put(`k${i}`, value);
-  const target = join(directory, "snapshot.db");
-  const outcome = failureOf(jobs.takeSnapshotFile(target));
-  while (!existsSync(target)) await Bun.sleep(1);
-  const queued = failureOf(jobs.takeSnapshotFile(join(directory, "queued.db")));
+  const outcome = failureOf((await jobs.holdImage()).digest());
+  const queued = failureOf(jobs.holdImage());
   const checkpointed = jobs.checkpoint();
   await jobs.close();
   expect([await outcome, await queued]).toEqual(["the member stops", "the member stops"]);
@@ -254,8 +198,6 @@ test("the check agrees with the state about sound rows and names a changed one",
   expect(await checkedRows()).toBe("the database is damaged: row 7 does not match its checksum");
   database.run("DELETE FROM revisions WHERE sequence = 7");
   expect(await checkedRows()).toBe("the database is damaged: 19 rows were found where 20 were written");
-  expect(await failureOf(jobs.takeSnapshotFile(join(directory, "snapshot.db")))).toContain("damaged");
-  expect(existsSync(join(directory, "snapshot.db"))).toBe(false);
 });
 
 test("what cannot be opened now is tried again; after a checkpoint has failed none is", async () => {

@@ -1,5 +1,5 @@
 /**
- * Starts the work on database files that must not run on the event loop: checkpoints, images, copies and
+ * Starts the work on database files that must not run on the event loop: checkpoints, images and
  * checks.
  */
 import type { Database } from "bun:sqlite";
@@ -7,7 +7,7 @@ import { closeSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import type { LogIndex } from "../../ids";
 import { diskReserveBytes } from "../../limits";
-import type { DatabaseImage, DatabaseJobs, OnCancel, ReportProgress, SnapshotFile } from "../../ports";
+import type { DatabaseImage, DatabaseJobs, SnapshotFile } from "../../ports";
 import type { StateMachine } from "../../state/state-machine";
 import { systemDisk } from "../disk";
 import type { CheckpointJob, CheckpointOutcome, HeldFile } from "./checkpoint-worker";
@@ -24,7 +24,6 @@ const pageBytes = 4096;
  * which takes some milliseconds.
  */
 const walBytesMax = 32 * 1024 ** 2;
-const cancelReason = "whoever wanted the copy gave it up";
 /** How long a RESTART checkpoint waits for readers at most. */
 const restartTimeoutMs = 20;
 /**
@@ -34,7 +33,7 @@ const restartTimeoutMs = 20;
 const completeTimeoutMs = 10_000;
 
 /**
- * Starts the Worker for the database file at `path`, to which `state` writes. Copies leave `reserveBytes` of
+ * Starts the Worker for the database file at `path`, to which `state` writes. Images leave `reserveBytes` of
  * the disk free.
  */
 export function startDatabaseJobs(
@@ -51,7 +50,7 @@ class WorkerJobs implements DatabaseJobs {
   #opened: Promise<void> | undefined;
   readonly #disk = systemDisk();
   readonly #images = new Set<HeldImage>();
-  /** The Workers for images, copies and checks. */
+  /** The Workers for images and checks. */
   readonly #patient = new Set<JobThread<PatientJob>>();
   #imageId = 0;
   #covered: LogIndex = 0;
@@ -62,12 +61,8 @@ class WorkerJobs implements DatabaseJobs {
    * count.
    */
   #broken: unknown = undefined;
-  /**
-   * The last checkpoint and the last copy queued. Each kind runs one at a time, because each checks the free
-   * disk space, which the one before may use up.
-   */
+  /** The last checkpoint queued. They run one at a time. */
   #last: Promise<unknown> = Promise.resolve();
-  #lastCopy: Promise<unknown> = Promise.resolve();
 
   constructor(
     readonly path: string,
@@ -161,45 +156,6 @@ class WorkerJobs implements DatabaseJobs {
       }
       await Bun.sleep(restartTimeoutMs);
     }
-  }
-
-  takeSnapshotFile(path: string, progress?: ReportProgress, onCancel?: OnCancel): Promise<SnapshotFile> {
-    const given = Promise.withResolvers<never>();
-    let isWanted = true;
-    let image: HeldImage | undefined;
-    onCancel?.(() => {
-      isWanted = false;
-      image?.close(cancelReason);
-      given.reject(new DatabaseJobError(cancelReason));
-    });
-    const copy = this.#lastCopy.then(async () => {
-      this.#check();
-      if (!isWanted) throw new DatabaseJobError(cancelReason);
-      this.#refuseWithoutRoom(path);
-      image = await this.#hold(false);
-      try {
-        if (!isWanted) throw new DatabaseJobError(cancelReason);
-        return { path, ...(await image.copy(path, progress)) };
-      } finally {
-        image.close();
-      }
-    });
-    this.#lastCopy = copy.catch(() => {});
-    return Promise.race([copy, given.promise]);
-  }
-
-  /** Refuses a copy that would take the disk space that commits and the log need. */
-  #refuseWithoutRoom(path: string): void {
-    const folder = dirname(path);
-    const neededBytes = this.state.fileBytes + this.reserveBytes;
-    let freeBytes: number;
-    try {
-      freeBytes = this.#disk.freeBytes(folder);
-    } catch (error) {
-      throw new DatabaseJobError(String(error));
-    }
-    if (freeBytes >= neededBytes) return;
-    throw new DatabaseFullError(`${neededBytes} bytes have to be free in ${folder}, and ${freeBytes} are`);
   }
 
   examineSnapshotFile(path: string): Promise<SnapshotFile> {

@@ -1,9 +1,8 @@
 /**
- * The Worker for long jobs that are not urgent: reading an image of a database, copying it and checking it.
+ * The Worker for long jobs that are not urgent: reading an image of a database and checking it.
  */
 import { Database } from "bun:sqlite";
-import { closeSync, fdatasyncSync, fsyncSync, openSync, readSync, rmSync, writeSync } from "node:fs";
-import { dirname } from "node:path";
+import { readSync } from "node:fs";
 import type { ReportProgress, SnapshotFile } from "../../ports";
 import { rowChecksum, RowSum } from "../../row-sum";
 import type { HeldFile } from "./checkpoint-worker";
@@ -17,8 +16,6 @@ export type PatientJob =
   | { readonly kind: "read"; readonly held: HeldFile; readonly offset: number; readonly length: number }
   /** Computes the SHA-256 of an image. */
   | { readonly kind: "digest"; readonly held: HeldFile }
-  /** Writes an image to a file that needs no WAL, then checks and syncs it. */
-  | { readonly kind: "copy"; readonly held: HeldFile; readonly to: string }
   /** Checks a database file without a WAL, and returns what it contains. */
   | { readonly kind: "examine"; readonly file: string }
   /** Checks every row of a database that is in use. */
@@ -28,11 +25,6 @@ export type ExaminedFile = Omit<SnapshotFile, "path">;
 
 const pageBytes = 4096;
 const chunkBytes = 256 * 1024;
-/**
- * A copy is synced each time that this many bytes are written. A single sync at the end would delay the syncs
- * of the log for seconds.
- */
-const copySyncBytes = 4 * 1024 ** 2;
 
 /** `unwanted[0]` is 1 once the current job is cancelled. */
 let unwanted: Int32Array = new Int32Array(1);
@@ -89,57 +81,13 @@ function digest(held: HeldFile, tell: ReportProgress): Uint8Array {
   return new Uint8Array(hasher.digest());
 }
 
-/** The bytes of a copy are processed three times: written, checked row by row, and hashed. */
-const copyPasses = 3;
-/** Number of rows that are checked between two progress reports. */
-const rowsPerReport = 8_192;
-
-function copy(held: HeldFile, to: string, tell: ReportProgress): ExaminedFile {
-  const { bytes } = held.facts;
-  const inPass = (pass: number) => (done: number) =>
-    tell(pass * bytes + Math.min(done, bytes), copyPasses * bytes);
-  const target = openSync(to, "wx", 0o600);
-  try {
-    try {
-      eachPiece(held, (piece, offset) => {
-        for (let written = 0; written < piece.length;) {
-          written += writeSync(target, piece, written, piece.length - written, offset + written);
-        }
-        inPass(0)(offset + piece.length);
-        if ((offset + piece.length) % copySyncBytes === 0) fdatasyncSync(target);
-      });
-      fsyncSync(target);
-    } finally {
-      closeSync(target);
-    }
-    const examined = examine(to, (share) => inPass(1)(Math.floor(share * bytes)), inPass(2));
-    const directory = openSync(dirname(to), "r");
-    try {
-      fsyncSync(directory);
-    } finally {
-      closeSync(directory);
-    }
-    return examined;
-  } catch (error) {
-    rmSync(to, { force: true });
-    throw error;
-  }
-}
-
 /** Checks a database file without a WAL, and returns what it contains. */
-function examine(
-  path: string,
-  checked: (share: number) => void = () => {},
-  hashed: (bytes: number) => void = () => {},
-): ExaminedFile {
+function examine(path: string): ExaminedFile {
   const pace = new Pace(unwanted);
-  const content = hashFile(path, (_piece, bytes) => {
-    hashed(bytes);
-    pace.step();
-  });
+  const content = hashFile(path, () => pace.step());
   const database = new Database(path, { create: false, readonly: true });
   try {
-    const damage = damageOf(database, checked);
+    const damage = damageOf(database);
     if (damage.length > 0) throw new Error(`the copy is damaged: ${damage.join("; ")}`);
     const row = database
       .query<unknown, []>("SELECT applied_index, applied_term, revision FROM position")
@@ -158,15 +106,13 @@ function examine(
   }
 }
 
-function damageOf(database: Database, checked: (share: number) => void): readonly string[] {
+function damageOf(database: Database): readonly string[] {
   const pages = database.query<unknown, []>("PRAGMA integrity_check(10)").values() as [string][];
   const damage = pages.map(([text]) => text).filter((text) => text !== "ok");
   if (damage.length > 0) return damage;
   const rows = new RowCheck(database);
   const pace = new Pace(unwanted);
-  const total = Math.max(1, rows.position().rows.count);
   rows.read(() => {
-    if (rows.found.count % rowsPerReport === 0) checked(Math.min(1, rows.found.count / total));
     pace.step();
     return true;
   });
@@ -275,8 +221,6 @@ function perform(job: PatientJob, tell: ReportProgress): unknown {
       return read(job.held, job.offset, job.length);
     case "digest":
       return digest(job.held, tell);
-    case "copy":
-      return copy(job.held, job.to, tell);
     case "examine":
       return examine(job.file);
     case "check-rows":

@@ -1,0 +1,120 @@
+import { afterEach, beforeEach, expect, spyOn, test } from "bun:test";
+import { existsSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { SmallDisk } from "../../../test/faults/disks";
+import { until } from "../../../test/tools/until";
+import { StateMachine } from "../../state/state-machine";
+import { apply, compact, hashOf, put, remove } from "../../state/testing";
+import { DatabaseFullError } from "../../storage/jobs/job-thread";
+import { refuseWithoutRoom } from "../../storage/jobs/room";
+import { snapshotToDatabase } from "../../storage/snapshot-file";
+import { openStateDatabase } from "../../storage/sqlite";
+import { systemClock } from "../system";
+import { PinnedSnapshots } from "./pinned";
+
+let directory: string;
+let target: string;
+let state: StateMachine;
+let pinned: PinnedSnapshots;
+let fatal: unknown[];
+
+beforeEach(() => {
+  directory = mkdtempSync(join(tmpdir(), "keelson-pinned-"));
+  target = join(directory, "snapshot.db");
+  const path = join(directory, "state.db");
+  state = StateMachine.open(openStateDatabase(path));
+  fatal = [];
+  pinned = new PinnedSnapshots({
+    state,
+    clock: systemClock,
+    databasePath: () => path,
+    holding: () => false,
+    observer: undefined,
+    fatal: (error) => fatal.push(error),
+  });
+});
+afterEach(() => {
+  pinned.stop();
+  state.database.close();
+  rmSync(directory, { recursive: true });
+});
+
+function fill(megabytes: number): void {
+  for (let at = 0; at < 10 * megabytes; at++) put(state, `k${at % 30}`, "v".repeat(100_000));
+}
+const failureOf = (work: Promise<unknown>) =>
+  work.then(
+    () => undefined,
+    (error: unknown) => error,
+  );
+
+test("a snapshot has the state of its entry, whatever is written and compacted, and holds no transaction", async () => {
+  fill(10);
+  apply(state, { case: "leaseGrant", value: { ID: 5n, TTL: 60n } });
+  compact(state, 90);
+  state.compactionStep(40);
+  const [hash, { appliedIndex }] = [hashOf(state), state];
+  const snapshot = await pinned.pin();
+  await snapshot.read(0, 100_000);
+  remove(state, "k", "l");
+  apply(state, { case: "leaseRevoke", value: { id: 5n } });
+  compact(state, state.revision);
+  expect(state.compactionStep(1_000)).toMatchObject({ waiting: true, removed: 0 });
+  state.flush();
+  expect(state.database.query("PRAGMA wal_checkpoint(TRUNCATE)").values()).toEqual([[0, 0, 0]]);
+  const told: number[] = [];
+  await snapshot.writeFile(target, (done) => told.push(done));
+  expect(told.length).toBeGreaterThan(2);
+  expect([told.at(-1), statSync(target).size, statSync(target).mode & 0o777]).toEqual([
+    snapshot.bytes,
+    snapshot.bytes,
+    0o600,
+  ]);
+  expect(await snapshot.fileSha256()).toBe(Bun.SHA256.hash(await Bun.file(target).bytes(), "hex"));
+  expect(snapshotToDatabase(target, `${target}.back`, () => {})).toMatchObject({ appliedIndex, leases: 1 });
+  using back = openStateDatabase(`${target}.back`);
+  expect(hashOf(StateMachine.open(back))).toEqual(hash);
+  snapshot.close();
+  expect(state.compactionStep(1_000).waiting).toBe(false);
+}, 60_000);
+
+test("a file that exists is left alone, and one that fills its disk or meets damage is removed", async () => {
+  fill(5);
+  const snapshot = await pinned.pin();
+  await Bun.write(target, "mine");
+  expect(String(await failureOf(snapshot.writeFile(target)))).toContain("EEXIST");
+  expect(await Bun.file(target).text()).toBe("mine");
+  const small = SmallDisk.mount(join(directory, "small"), 2);
+  try {
+    // One byte would fit, but not beside the disk's reserve.
+    expect(() => refuseWithoutRoom(small.path, 1)).toThrow(DatabaseFullError);
+    expect(await failureOf(snapshot.writeFile(join(small.path, "a")))).toBeInstanceOf(DatabaseFullError);
+    state.database.run("UPDATE revisions SET sub = 1 WHERE sequence = 1");
+    expect(String(await failureOf(snapshot.writeFile(join(small.path, "a"))))).toContain("damaged");
+    expect(readdirSync(small.path)).toEqual([]);
+  } finally {
+    small.unmount();
+  }
+}, 60_000);
+
+test("giving up and stopping end the work at once, and leave neither file nor pin", async () => {
+  fill(40);
+  expect(String(await failureOf(pinned.pin((cancel) => cancel())))).toContain("given up");
+  const snapshot = await pinned.pin();
+  expect(String(await failureOf(snapshot.writeFile(target, () => pinned.stop())))).toContain(
+    "the member stops",
+  );
+  await until("the file is removed", () => !existsSync(target));
+  expect(state.openReads).toBe(0);
+}, 60_000);
+
+test("no snapshot lacks what was applied: a commit without room refuses it, a failed one ends the process", async () => {
+  Object.defineProperty(state, "commitRefused", { value: true });
+  expect(String(await failureOf(pinned.pin()))).toContain("no room for a snapshot");
+  expect(fatal).toEqual([]);
+  spyOn(state, "flush").mockImplementation(() => {
+    throw new Error("disk I/O error");
+  });
+  expect([await failureOf(pinned.pin())]).toEqual(fatal);
+});

@@ -1,0 +1,15 @@
+/** Help for tests of database jobs. */
+import { writeFileSync } from "node:fs";
+import type { DatabaseJobs, SnapshotFile } from "../../ports";
+
+/** Writes an image to a file, as a member does that receives it. */
+export async function saveImage(jobs: DatabaseJobs, path: string): Promise<SnapshotFile> {
+  const image = await jobs.holdImage();
+  try {
+    const { bytes, appliedIndex, appliedTerm, revision, members } = image;
+    writeFileSync(path, await image.read(0, bytes));
+    return { path, bytes, appliedIndex, appliedTerm, revision, members, digest: await image.digest() };
+  } finally {
+    image.close();
+  }
+}
