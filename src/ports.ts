@@ -237,12 +237,6 @@ export interface DatabaseJobs {
    */
   holdImage(behindAllowed?: boolean): Promise<DatabaseImage>;
   /**
-   * Copies the current database to a new file, checks the copy and syncs it. Rejects with a DatabaseFullError
-   * before it begins, when the copy would use the disk's reserve. When the caller cancels, it rejects at once
-   * and removes the file.
-   */
-  takeSnapshotFile(path: string, progress?: ReportProgress, onCancel?: OnCancel): Promise<SnapshotFile>;
-  /**
    * Checks the pages, rows and checksums of a received copy, without changing it. Rejects when it is damaged.
    */
   examineSnapshotFile(path: string): Promise<SnapshotFile>;

@@ -15,16 +15,7 @@ import { Commits } from "./commits";
 import { scratchName } from "./data-directory";
 import type { MemberOptions } from "./options";
 import type { SpaceGuard } from "./space/space-guard";
-import type {
-  CancelTimer,
-  Clock,
-  DatabaseImage,
-  DatabaseJobs,
-  OnCancel,
-  Ports,
-  ReportProgress,
-  SnapshotFile,
-} from "../ports";
+import type { CancelTimer, Clock, DatabaseImage, DatabaseJobs, Ports, SnapshotFile } from "../ports";
 
 /** What housekeeping needs from its member. */
 interface HousekeepingHost {
@@ -391,19 +382,6 @@ export class Housekeeping {
   #freeBytes(): number {
     const { totalBytes, inUseBytes } = this.#parts.member.state.sizes();
     return totalBytes - inUseBytes;
-  }
-
-  /**
-   * Writes a copy of the current database, see {@link DatabaseJobs.takeSnapshotFile}. Rejects with a
-   * StoreError if there is no disk space for it.
-   */
-  takeSnapshotFile(path: string, progress?: ReportProgress, onCancel?: OnCancel): Promise<SnapshotFile> {
-    return this.#withRefusals(async () => {
-      const startedAtMs = this.#clock.monotonicMs();
-      const file = await this.#jobs.takeSnapshotFile(path, progress, onCancel);
-      this.#parts.member.options.observer?.snapshotTaken(this.#clock.monotonicMs() - startedAtMs);
-      return file;
-    });
   }
 
   /**

@@ -531,9 +531,8 @@ describe("a whole member reaches the world only through its ports", () => {
     const world = new World();
     const member = world.start();
     world.clock.run(1_000);
-    const taken = () => member.housekeeping.takeSnapshotFile("/data/copy");
+    const taken = () => member.housekeeping.holdImage();
     expect(world.clock.settle(taken()).appliedIndex).toBe(member.state.appliedIndex);
-    expect(() => world.clock.settle(taken())).toThrow("EEXIST");
     expect(world.fatal).toEqual([]);
     spyOn(member.state, "flush").mockImplementation(() => {
       throw new Error("database or disk is full");

@@ -15,9 +15,10 @@ import { type Server, startEtcd, startKeelson } from "../tools/server";
 import { controlPlaneScenarios } from "./control-plane";
 import { againstBuild, compared, rowResult, type RowResult, shown, type Side, tableOf } from "./results";
 import { type Bench, type Outcome, type Row, type Scenario, scenarios as usualScenarios } from "./scenarios";
+import { snapshotScenarios } from "./snapshot-scenarios";
 import { messageOf } from "../../src/errors";
 
-const scenarios = [...usualScenarios, ...controlPlaneScenarios];
+const scenarios = [...usualScenarios, ...snapshotScenarios, ...controlPlaneScenarios];
 /** The rows of --profile control-plane. */
 const controlPlaneRows = [...controlPlaneScenarios.map(({ name }) => name), "lone3", "failover"].join(",");
 
@@ -56,7 +57,7 @@ function readArguments() {
 }
 
 function chosenScenarios(rows: string | undefined): readonly Scenario[] {
-  if (rows === undefined) return usualScenarios;
+  if (rows === undefined) return [...usualScenarios, ...snapshotScenarios];
   return rows.split(",").map((name) => {
     const found = scenarios.find((scenario) => scenario.name === name);
     if (found !== undefined) return found;

@@ -396,6 +396,10 @@ const bodies: readonly unknown[] = [
   { peerUrls: ["http://127.0.0.1:12380"] },
   { peerUrls: ["http://127.0.0.1:1"], learner: true, x: 1 },
   { waitSeconds: 0 },
+  { prefix: "" },
+  { prefix: "a", deleteAdded: true },
+  { withUsers: false },
+  { withUsers: true },
   { ttl: 1, lease: "5" },
   { lease: "5" },
   { key: "\ud800" },
@@ -408,6 +412,21 @@ const bodies: readonly unknown[] = [
 
 /** What would end the walk rather than be part of it: walked over as a question only. */
 const onlyAsked = new Set(["addMember", "removeMember"]);
+
+/** The id of an open preview. If there is none, opens one with the key of the examples. */
+async function openPreview(): Promise<string> {
+  const { previews } = (await store.ask("GET", "/previews")).json as {
+    previews: { id: string; state: string }[];
+  };
+  const found = previews.find(({ state }) => state === "open");
+  if (found !== undefined) return found.id;
+  await store.ask("PUT", "/kv/greeting", { body: "hello" });
+  await store.ask("POST", "/snapshots");
+  await ended();
+  const { json } = await store.ask("POST", "/previews");
+  await ended();
+  return at(json, "id");
+}
 
 test("a seeded walk sees no 5xx, no undeclared status and no undeclared shape", async () => {
   const requests = Number(process.env["KEELSON_REST_WALK"] ?? 20_000);
@@ -425,8 +444,8 @@ test("a seeded walk sees no 5xx, no undeclared status and no undeclared shape", 
     // Jobs and copies take their time; they are walked over less often.
     const slow = [
       "takeSnapshot",
-      "openPreview",
       "uploadPreview",
+      "deletePreview",
       "compact",
       "giveSpaceBack",
       "compareHashes",
@@ -448,6 +467,9 @@ test("a seeded walk sees no 5xx, no undeclared status and no undeclared shape", 
             : target.startsWith("/members/")
               ? [at((await store.ask("GET", "/members")).json, "members", 0, "id")]
               : [];
+        if (target.startsWith("/previews/")) there.push(await openPreview());
+        if (target.startsWith("/restores/"))
+          there.push(at((await store.ask("GET", "/restores")).json, "restores", 0, "id"));
         if (there.length > 0 && rng.below(2) === 0) value = there[rng.below(there.length)]!;
         const raw = rng.below(20) === 0 ? value.replace(/[^\x21-\x7e]|[#?]/g, "") : encodeURIComponent(value);
         target = target.replace(`{${parameter.name}}`, () => raw);
@@ -485,9 +507,15 @@ test("a seeded walk sees no 5xx, no undeclared status and no undeclared shape", 
     statuses.set(id, seen.add(answer.status));
     if (answer.status === 202) {
       await ended();
-      jobs.push(at(answer.json, "id"));
-      const job = await store.ask("GET", `/jobs/${at(answer.json, "id")}`);
-      expect([id, at(job.json, "state"), at(job.json, "error")]).toEqual([id, "done", "undefined"]);
+      // A preview names the job that opens it. What the walk uploads is no snapshot.
+      const isPreview = at(answer.json, "job") !== "undefined";
+      jobs.push(at(answer.json, isPreview ? "job" : "id"));
+      const job = await store.ask("GET", `/jobs/${jobs.at(-1)}`);
+      const end =
+        id === "uploadPreview"
+          ? ["failed", expect.stringMatching(/ is no (whole )?snapshot/)]
+          : ["done", "undefined"];
+      expect([id, at(job.json, "state"), at(job.json, "error")]).toEqual([id, ...end]);
       const name = at(job.json, "result", "name");
       if (id === "takeSnapshot" && name !== "undefined") snapshots.push(name);
     }

@@ -4,6 +4,7 @@ import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { makeSnapshot } from "../../src/command/snapshot/test-support";
 import { freePorts, keelsonCommand, scratchDir } from "../tools/server";
 import { at, RestHarness } from "./harness";
 
@@ -174,7 +175,7 @@ describe("keelson snapshot", () => {
     expect((await snapshotMeanwhile("save", file, "--endpoint", store.url)).code).toBe(1);
   });
 
-  test("a wrong, cut, altered or newer file is refused before anything is written", () => {
+  test("a wrong, cut, altered or newer file is refused before anything is written", async () => {
     const bytes = readFileSync(file);
     const bad: [name: string, content: Buffer, said: string][] = [
       ["empty", Buffer.alloc(0), "no whole snapshot"],
@@ -188,17 +189,19 @@ describe("keelson snapshot", () => {
       altered[place] = altered[place]! ^ 0x10;
       bad.push([`altered at ${place}`, altered, "altered"]);
     }
-    const newer = Buffer.from(bytes);
+    /** Replaces a text, and mends the digest. */
+    const forged = (whole: Buffer, from: string, to: string): Buffer => {
+      const database = Buffer.from(whole.subarray(0, -32));
+      database.write(to, database.lastIndexOf(from));
+      return Buffer.concat([database, createHash("sha256").update(database).digest()]);
+    };
+    bad.push(["newer", forged(bytes, '"format":1', '"format":2'), "newer Keelson"]);
+    const older = readFileSync(await makeSnapshot(scratchDir("older")));
+    const newer = Buffer.from(older);
     newer.writeUInt32BE(newer.readUInt32BE(60) + 1, 60);
-    bad.push(["newer", newer, "newer Keelson"]);
-    // Whoever alters a row and mends the digest is found out by the row's own checksum.
-    const forged = Buffer.from(bytes);
-    forged[forged.lastIndexOf("value 7")] = 0x56;
-    createHash("sha256")
-      .update(forged.subarray(0, -32))
-      .digest()
-      .copy(forged, forged.length - 32);
-    bad.push(["forged", forged, "damaged"]);
+    bad.push(["newer database", newer, "newer Keelson"]);
+    // In a file of the first release each row has a checksum of its own. etcd's format has only the digest.
+    bad.push(["forged", forged(older, "*\x01v", "*\x01V"), "damaged"]);
     const parent = join(folder, "bad");
     mkdirSync(parent);
     for (const [name, content, said] of bad) {

@@ -9,12 +9,12 @@
 import { Database } from "bun:sqlite";
 import { createHash } from "node:crypto";
 import { basename, dirname } from "node:path";
-import type { DatabaseJobs, DiskFile, SnapshotFile } from "../../src/ports";
+import type { DatabaseJobs, SnapshotFile } from "../../src/ports";
 import type { Rng } from "../../src/rng";
 import { StateMachine } from "../../src/state/state-machine";
 import { DatabaseFullError, DatabaseJobError } from "../../src/storage/jobs/jobs";
 import { adoptStateDatabase } from "../../src/storage/sqlite";
-import { PowerCutError, type SimulatedDisk } from "./disk";
+import { type SimulatedDisk } from "./disk";
 
 interface Entry {
   /** The content of the file when the database was opened. Empty for a new database. */
@@ -186,19 +186,6 @@ export class SimulatedDatabases {
         coveredIndex = flushed;
         return coveredIndex;
       },
-      async takeSnapshotFile(target, progress, onCancel) {
-        let givenUp: string | undefined;
-        onCancel?.(() => {
-          givenUp = "whoever wanted the copy gave it up";
-        });
-        const bytes = await wholeContent();
-        await pause();
-        check();
-        check(givenUp);
-        await writeFile(disk, target, bytes);
-        progress?.(bytes.length, bytes.length);
-        return describe(target, bytes);
-      },
       async examineSnapshotFile(source) {
         await pause();
         check();
@@ -249,27 +236,6 @@ export function refuseCommits(database: Database, isFull: () => boolean): void {
     };
     return statement;
   }) as typeof database.prepare;
-}
-
-async function writeFile(disk: SimulatedDisk, path: string, bytes: Uint8Array): Promise<void> {
-  let file: DiskFile;
-  try {
-    file = disk.open(path, "create");
-  } catch (error) {
-    if (error instanceof PowerCutError) throw error;
-    throw new DatabaseJobError(String(error));
-  }
-  try {
-    file.write(0, bytes);
-    await file.sync();
-  } catch (error) {
-    disk.remove(path);
-    if ((error as NodeJS.ErrnoException).code !== "ENOSPC") throw error;
-    throw new DatabaseFullError((error as Error).message);
-  } finally {
-    file.close();
-  }
-  disk.syncDirectory(dirname(path));
 }
 
 /** Returns the properties of a copy. Throws if it is damaged. */

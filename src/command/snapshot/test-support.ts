@@ -5,9 +5,10 @@ import { create } from "@bufbuild/protobuf";
 import { CommandSchema } from "../../proto/gen/keelson/command_pb";
 import { StateMachine } from "../../state/state-machine";
 import { startDatabaseJobs } from "../../storage/jobs/jobs";
+import { saveImage } from "../../storage/jobs/test-support";
 import { openStateDatabase } from "../../storage/sqlite";
 
-/** Creates a snapshot of a store with one key in this folder. Returns its path. */
+/** Creates a snapshot of a store with one key in this folder, as the first release saved it. Returns its path. */
 export async function makeSnapshot(folder: string): Promise<string> {
   const path = join(folder, "state.db");
   const file = join(folder, "made.db");
@@ -15,7 +16,7 @@ export async function makeSnapshot(folder: string): Promise<string> {
   const jobs = startDatabaseJobs(path, state);
   const value = { key: Buffer.from("k"), value: Buffer.from("v") };
   state.apply(1, 1, create(CommandSchema, { version: 1, operation: { case: "put", value } }));
-  appendFileSync(file, (await jobs.takeSnapshotFile(file)).digest);
+  appendFileSync(file, (await saveImage(jobs, file)).digest);
   await jobs.close();
   state.database.close();
   return file;

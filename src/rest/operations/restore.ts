@@ -270,7 +270,10 @@ export const restoreOperations: readonly Operation[] = [
     path: "/previews/{id}/value",
     summary: "Read a value in a snapshot",
     write: "no",
-    query: { key: textParameter("The key."), key64: base64Parameter("The same in base64url.") },
+    query: {
+      key: textParameter("The key.", { example: "greeting" }),
+      key64: base64Parameter("The same in base64url."),
+    },
     answers: {
       200: {
         description: "The value.",
