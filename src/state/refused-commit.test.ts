@@ -105,8 +105,12 @@ test("large rows end a step before there are many of them", () => {
   const disk = new FullDisk();
   const { state } = disk;
   disk.isFull = true;
-  for (let i = 0; i < 6; i++) put(state, keyOf(i), "x".repeat(600_000));
+  for (let i = 0; i < 6; i++) {
+    put(state, keyOf(i), "x".repeat(600_000));
+    while (state.writesAgain) state.writeAgain();
+  }
   expect(disk.rowsOf(() => state.flush())).toBeLessThanOrEqual(3);
+  expect(state.writesAgain).toBe(true);
   while (state.writesAgain) expect(disk.rowsOf(() => state.writeAgain())).toBeLessThanOrEqual(2);
   expect(state.range(all).count).toBe(6);
   disk.database.close();
