@@ -67,6 +67,8 @@ test("a wiped cluster comes back from its bucket at a chosen moment", async () =
   const moment = await momentBetween();
   await put(base, "b", "mistake");
   await untilArchived(base);
+  // An open page would reload by itself when its member returns.
+  await page.goto("about:blank");
 
   await cluster.kill();
   for (const { dataDir } of cluster.members) rmSync(dataDir, { recursive: true });
