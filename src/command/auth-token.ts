@@ -2,7 +2,7 @@
 import { accessSync, constants } from "node:fs";
 
 import type { JwtFiles } from "../server-options";
-import { parseDurationMs } from "./duration";
+import { parseDurationMs } from "../duration";
 import { BadValue, custom } from "./flag-types";
 
 const signMethods = /^(?:(?:RS|PS|ES|HS)(?:256|384|512)|EdDSA)$/;

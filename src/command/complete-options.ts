@@ -3,7 +3,7 @@ import { isIP } from "node:net";
 import { quotaBytesDefault } from "../limits";
 import { readBackupSettings } from "./backup-settings";
 import { BeginningProblems, readBeginning, readJoinLogin, readJoinTls } from "./beginning";
-import { formatDurationMs } from "./duration";
+import { formatDurationMs } from "../duration";
 import { withoutRepetition } from "./endpoint";
 import { isUnspecified } from "../server-options";
 import {

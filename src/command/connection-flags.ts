@@ -3,7 +3,7 @@ import type { ClientOptions, Login } from "../client/grpc-client";
 import { isSecure } from "../client/place";
 import { BadUsage, inPlace, type Setting } from "./bad-usage";
 import { parseClientEndpoints } from "./client-endpoints";
-import { parseDurationMs } from "./duration";
+import { parseDurationMs } from "../duration";
 import { boolean } from "./flag-types";
 
 type Variables = Readonly<Record<string, string | undefined>>;

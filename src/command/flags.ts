@@ -3,7 +3,7 @@
  * compatibility list all use it. Names and defaults are those of etcd 3.6.
  */
 import { isIP } from "node:net";
-import { parseDurationMs } from "./duration";
+import { parseDurationMs } from "../duration";
 import { keepDefault } from "../backup/schedule";
 import { authToken } from "./auth-token";
 import { cipherSuites } from "./cipher-suites";

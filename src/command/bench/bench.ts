@@ -4,7 +4,7 @@ import { constants } from "node:os";
 import { SingleBar } from "cli-progress";
 import { Argument, Command, CommanderError, InvalidArgumentError, Option } from "commander";
 
-import { parseDurationMs } from "../duration";
+import { parseDurationMs } from "../../duration";
 import { nearestName } from "../nearest";
 import type { Target } from "../../client/connect";
 import { readClientTls } from "../../client/tls";

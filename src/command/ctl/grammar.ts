@@ -2,7 +2,7 @@
  * Trees of commands, and how a command line is read against one. The rules are those of etcdctl: flags stand anywhere,
  * `--flag=false` is allowed, and a command may be shortened while only one fits.
  */
-import { parseDurationMs } from "../duration";
+import { parseDurationMs } from "../../duration";
 import { nearestName } from "../nearest";
 import { exit, Failure } from "./failure";
 import { parseInteger, quote } from "./go-text";

@@ -6,7 +6,7 @@ import { messageOf } from "../../errors";
 import type { OverviewJson } from "../../rest/operations/overview";
 import { BadUsage } from "../bad-usage";
 import { basicAuthorization, type ConnectionFlags, readConnection, variableOf } from "../connection-flags";
-import { parseDurationMs } from "../duration";
+import { parseDurationMs } from "../../duration";
 import { exitCodes, Failure } from "./program";
 import { milliseconds } from "./screen";
 

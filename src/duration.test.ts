@@ -1,7 +1,6 @@
 import { expect, test } from "bun:test";
 
 import { formatDurationMs, parseDurationMs } from "./duration";
-import { editDistance, nearestName } from "./nearest";
 
 test.each([
   ["0", 0],
@@ -30,15 +29,3 @@ test.each([0, 0.25, 100, 1500, 60_000, 5_400_000, 3_661_001, -1000])(
     expect(parseDurationMs(formatDurationMs(durationMs))).toBe(durationMs);
   },
 );
-
-test("the distance counts insertions, deletions, replacements and swaps", () => {
-  expect(editDistance("", "abc")).toBe(3);
-  expect(editDistance("election", "elction")).toBe(1);
-  expect(editDistance("name", "nmae")).toBe(1);
-  expect(editDistance("kitten", "sitting")).toBe(3);
-});
-
-test("what is too far away is no suggestion", () => {
-  expect(nearestName("zzzzzzzz", ["name", "data-dir"])).toBeUndefined();
-  expect(nearestName("data_dir", ["name", "data-dir"])).toBe("data-dir");
-});

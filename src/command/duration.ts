@@ -1,1 +1,0 @@
-export { formatDurationMs, parseDurationMs } from "../duration";
