@@ -123,6 +123,8 @@ export class Housekeeping {
   /** Callers that wait until all compacted rows are removed. */
   readonly #compactionWaiters: Waiter[] = [];
   #compactedRows = 0;
+  /** The ids of the named moments whose loss is logged. */
+  #lostMoments: readonly number[] = [];
   #vacuuming = false;
   /** True if a compaction requested the defragmentation. It then continues even if no caller waits for it. */
   #vacuumAfterCompaction = false;
@@ -310,12 +312,25 @@ export class Housekeeping {
         reportProgress(this.#compactionWaiters, this.#compactedRows, 0);
         if (!step.done) return this.#compactionStep(step.waiting ? pinnedPauseMs : nextPauseMs);
         this.#compacting = false;
+        this.#reportLostMoments();
         observer?.compactionEnded(this.#clock.monotonicMs() - this.#compactingSinceMs);
         for (const { resolve } of this.#compactionWaiters.splice(0)) resolve();
         this.#vacuumAfterCompaction = true;
         this.#vacuum();
       });
     });
+  }
+
+  #reportLostMoments(): void {
+    const { moments } = this.#parts.member.state;
+    const lost = moments.list().filter((moment) => moments.usageOf(moment).lost);
+    for (const { id, name } of lost) {
+      if (this.#lostMoments.includes(id)) continue;
+      this.#parts.report("warn", "a named moment was given up: moments need more than a tenth of the quota", {
+        moment: name,
+      });
+    }
+    this.#lostMoments = lost.map(({ id }) => id);
   }
 
   /**

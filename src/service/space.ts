@@ -59,6 +59,11 @@ export class SpaceService {
     return this.#member.options.autoCompaction;
   }
 
+  /** The history that stays when the database nears its quota. Undefined if nothing is compacted then. */
+  get quotaKeepMs(): number | undefined {
+    return this.#member.options.quotaCompactionKeepMs;
+  }
+
   /** True while this member removes compacted versions. */
   get isCompacting(): boolean {
     return this.#member.state.compactionPending;
@@ -154,7 +159,8 @@ export class SpaceService {
       if (findings === undefined) continue;
       const survey = { ...findings, revision, atMs, recentMs };
       // A single step costs less than the page that shows it.
-      const freshUntilMs = member.monotonicMs() + (steps === 1 ? 0 : reuseFactor * workedMs);
+      const freshUntilMs =
+        member.monotonicMs() + (steps === 1 ? 0 : Math.min(shownMsMax, reuseFactor * workedMs));
       remembered.done = { survey, stamp, freshUntilMs };
       return survey;
     }

@@ -60,18 +60,18 @@ export class BulkSettings {
   }
 
   /**
-   * The rows with a prefix, from the name `prefix + from` on. There are fewer than `rowsMax` when they are
+   * The rows with a prefix, from `prefix + from` to before `prefix + to`. There are fewer than `rowsMax` when they are
    * large, and none only at the end.
    */
-  page(prefix: string, from: string, rowsMax: number): Setting[] {
+  page(prefix: string, from: string, rowsMax: number, to?: string): Setting[] {
     this.#journal.readOthers();
-    return this.#page(prefix, from, rowsMax);
+    return this.#page(prefix, from, rowsMax, to);
   }
 
-  #page(prefix: string, from: string, rowsMax: number): Setting[] {
+  #page(prefix: string, from: string, rowsMax: number, to = lastCharacter): Setting[] {
     const rows: Setting[] = [];
     for (let next = prefix + from, bytes = 0; rows.length < rowsMax && bytes < pageBytes;) {
-      const row = this.#from.get(next, prefix + lastCharacter);
+      const row = this.#from.get(next, prefix + to);
       if (row === null) break;
       rows.push(checked(row));
       bytes += row.value.length;

@@ -98,3 +98,19 @@ test("a name is given once, and only to a revision that can be read", () => {
     "momentExists",
   ]);
 });
+
+test.each([10, 1_600, 4_700])(
+  "what is counted for a moment is what the file takes, with values of %d bytes",
+  (valueBytes) => {
+    const state = StateMachine.open(openStateDatabase(":memory:"));
+    const emptyBytes = state.sizes().inUseBytes;
+    for (let n = 0; n < 500; n++) put(state, `/registry/pods/${n}`, "v".repeat(valueBytes));
+    name(state, "m");
+    remove(state, "\0", "\0");
+    put(state, "later");
+    compactFully(state);
+    expect(
+      (state.sizes().inUseBytes - emptyBytes) / state.moments.usageOf(state.moments.list()[0]!).bytes,
+    ).toBeWithin(0.6, 1.01);
+  },
+);

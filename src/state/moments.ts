@@ -24,8 +24,9 @@ export const momentsMax = 32;
 
 const sliceKeys = 256;
 const sliceBytes = 1024 ** 2;
-/** What SQLite adds to a row and its index entry, about. */
-const rowOverheadBytes = 32;
+/** What SQLite adds to a row or an index entry, about. */
+const rowOverheadBytes = 20;
+const pageBytes = 4_096;
 
 export interface Moment {
   readonly name: string;
@@ -206,11 +207,7 @@ export class Moments {
     const prefix = rowsOf(moment.id);
     // Both sources are read only in part. The slice ends where the first of them ends.
     let end = high;
-    const found: [key: string, source: string | number][] = this.#settings.bulk
-      .page(prefix, hexOf(low), sliceKeys)
-      .map(({ name, value }) => [Buffer.from(name.slice(prefix.length), "hex").toString("latin1"), value]);
-    const lastKept = found.at(-1)?.[0];
-    if (lastKept !== undefined && (high === undefined || lastKept < high)) end = `${lastKept}\0`;
+    const found: [key: string, source: string | number][] = [];
     let visits = 0;
     index.walk(low, end, (key, entry) => {
       if (visits++ === sliceKeys) {
@@ -221,6 +218,16 @@ export class Moments {
       if (sequence > 0) found.push([key, sequence]);
       return true;
     });
+    for (const { name, value } of this.#settings.bulk.page(
+      prefix,
+      hexOf(low),
+      sliceKeys,
+      end && hexOf(end),
+    )) {
+      const key = Buffer.from(name.slice(prefix.length), "hex").toString("latin1");
+      found.push([key, value]);
+      end = `${key}\0`;
+    }
     const records: Uint8Array[] = [];
     let bytes = 0;
     for (const [key, source] of found.sort(([a], [b]) => (a < b ? -1 : 1))) {
@@ -244,7 +251,11 @@ function hexOf(key: string): string {
   return Buffer.from(key, "latin1").toString("hex");
 }
 
-/** The name is in the index too. */
+/** What a row takes of the database file. The name is in the index too, whose pages may be half empty. */
 function storedBytes(name: string, value: string): number {
-  return 2 * name.length + value.length + rowOverheadBytes;
+  const rowBytes = name.length + value.length + rowOverheadBytes;
+  const restBytes = (rowBytes % pageBytes) + (rowBytes < pageBytes ? 0 : pageBytes / 8);
+  // Only whole rows share a page.
+  const pages = Math.floor(rowBytes / pageBytes) + 1 / Math.max(1, Math.floor(pageBytes / restBytes));
+  return Math.ceil(pages * pageBytes) + 2 * (name.length + rowOverheadBytes);
 }

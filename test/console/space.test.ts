@@ -49,9 +49,11 @@ describe.each([true, false])("with scripts: %p", (scripts) => {
     await click("link", "registry/");
     await sees("Space of registry/");
     expect(await main().locator("tbody tr").first().innerText()).toMatch(/^registry\/pods\/\s+99 %\s+60\s/);
+    await main().getByRole("link", { name: "registry/pods/", exact: true }).focus();
     await put("registry/new/key", "v");
     if (!scripts) await page.reload();
     await sees("registry/new/");
+    expect(await main().locator("a:focus").allInnerTexts()).toEqual(scripts ? ["registry/pods/"] : []);
   }, 60_000);
 
   test("a moment is named, outlives a previewed compaction, and is deleted", async () => {
@@ -67,10 +69,11 @@ describe.each([true, false])("with scripts: %p", (scripts) => {
     await put("registry/leases/node", "after");
 
     await open("/space");
-    await click("link", "Compact…");
+    await click("link", "Compact");
     await page.fill("#to", "yesterdy");
-    await click("button", "Preview");
+    await click("button", /^Compact at revision/);
     await sees("This is no revision");
+    expect((await store.ask("GET", "/keys?revision=2")).status).toBe(200);
     await page.fill("#to", "now");
     await click("button", "Preview");
     await sees("in 40 versions");
@@ -82,7 +85,7 @@ describe.each([true, false])("with scripts: %p", (scripts) => {
       "the history is gone",
       async () => at((await store.ask("GET", "/space")).json, "total", "historyBytes") === "0",
     );
-    await click("link", "Defragment…");
+    await click("link", "Defragment");
     await click("button", "Defragment");
     await sees(/Defragment(ed|ing): /);
 
@@ -93,7 +96,7 @@ describe.each([true, false])("with scripts: %p", (scripts) => {
     await click("link", "before <b>deploy</b> 42");
     await click("link", "registry/leases/node");
     await sees("beat 39");
-    await click("link", "before <b>deploy</b> 42");
+    await click("link", /before <b>deploy/);
     await click("link", "Next page");
     await sees("registry/pods/ns1/web-9");
     await page.getByText("Change when it ends").click();
@@ -101,7 +104,7 @@ describe.each([true, false])("with scripts: %p", (scripts) => {
     await click("button", "Save");
     await sees("is kept until 2098-03-04 00:00 UTC");
     await accessible();
-    await click("link", "Delete…");
+    await click("link", "Delete");
     await sees("can never be read again");
     await click("button", "Delete moment");
     await sees("No moment has a name yet");

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { GrpcCode, refusals } from "../../src/errors";
 import { Permission_Type as Type } from "../../src/proto/gen/etcd/auth_pb";
 import { Auth, KV, Watch } from "../../src/proto/gen/etcd/rpc_pb";
+import { Visitor } from "../console/visitor";
 import { GrpcClient, refusal, statusOfReply } from "../tools/grpc-client";
 import { keelsonCommand, scratchDir } from "../tools/server";
 import { until } from "../tools/until";
@@ -215,5 +216,31 @@ test("a user is named as the writer, and reaches only her own keys", async () =>
     "GET /watchers/app/x",
   ]) {
     expect([line, (await alice(line)).status]).toEqual([line, 403]);
+  }
+}, 60_000);
+
+test("a moment that needs more than a tenth of the quota is given up, and everybody is told", async () => {
+  const store = await RestHarness.start(["--quota-backend-bytes=1000000"]);
+  try {
+    await store.ask("PUT", "/kv/large", { body: "v".repeat(100_000) });
+    await store.ask("PUT", "/moments/m");
+    await store.ask("PUT", "/kv/large", { body: "v" });
+    await store.ask("POST", "/maintenance/compact");
+    await until("the log says so", () =>
+      JSON.stringify(store.log.lines).includes("a named moment was given up"),
+    );
+    expect((await store.ask("GET", "/moments")).json).toMatchObject({
+      keptBytesMax: "100000",
+      moments: [{ lost: true, keptBytes: "0" }],
+    });
+    expect((await store.ask("GET", "/moments/m/keys")).json).toMatchObject({
+      status: 409,
+      detail: refusals.momentLost.text,
+    });
+    expect((await new Visitor(store.url).get("/ui/moment?name=m")).text).toContain(
+      "This moment was given up",
+    );
+  } finally {
+    await store.stop();
   }
 }, 60_000);

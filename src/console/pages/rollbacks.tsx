@@ -43,26 +43,28 @@ export function RollbackBanner({
       <Live id="rollback" as="div" still>
         {rollback !== undefined && (
           <NoticeBox tone="warn" title="This value is not confirmed yet">
-            <p>{`${outcome(rollback)} at ${new Date(rollback.untilMs).toISOString().slice(11, 19)} UTC, unless you keep this value. That happens even if you close this page.`}</p>
-            <div class="row">
-              <Button
-                kind="primary"
-                icon="check"
-                form="end-rollback"
-                name="keep"
-                value={String(rollback.revision)}
-              >
-                Keep this value
-              </Button>
-              <Button
-                icon="rotate-ccw"
-                form="end-rollback"
-                name="roll-back"
-                value={String(rollback.revision)}
-              >
-                Roll back now
-              </Button>
-            </div>
+            <p>{`${outcome(rollback)} at ${new Date(rollback.untilMs).toISOString().slice(11, 19)} UTC, unless this value is kept. That happens even if you close this page.`}</p>
+            {request.may.write(keyBytes) && (
+              <div class="row">
+                <Button
+                  kind="primary"
+                  icon="check"
+                  form="end-rollback"
+                  name="keep"
+                  value={String(rollback.revision)}
+                >
+                  Keep this value
+                </Button>
+                <Button
+                  icon="rotate-ccw"
+                  form="end-rollback"
+                  name="roll-back"
+                  value={String(rollback.revision)}
+                >
+                  Roll back now
+                </Button>
+              </div>
+            )}
           </NoticeBox>
         )}
       </Live>

@@ -71,8 +71,7 @@ export const spaceOperations: readonly Operation[] = [
     path: "/space",
     tag: "maintenance",
     summary: "What takes the space",
-    description:
-      "On this member, by prefix. In a large store the figures may be some seconds old: see revision.",
+    description: "On this member, by prefix. In a large store the figures may be a minute old: see revision.",
     rules: { permission: "root", learner: "serve" },
     write: "no",
     query: {

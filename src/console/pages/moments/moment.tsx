@@ -41,7 +41,7 @@ async function content(request: PageRequest, moment: MomentInfo, badUntil?: stri
     actions: (
       <>
         <LinkButton href={momentHref(moment, "/delete")} icon="trash-2">
-          Delete…
+          Delete
         </LinkButton>
         {!moment.lost && (
           <LinkButton href={compareHref(moment, prefix)} kind="primary" icon="git-compare">

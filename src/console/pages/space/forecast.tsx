@@ -51,10 +51,12 @@ export function Forecast({
   sizes,
   cause,
   auto,
+  quotaKeepMs,
 }: {
   readonly sizes: Sizes;
   readonly cause: Cause | undefined;
   readonly auto: SpaceService["autoCompaction"];
+  readonly quotaKeepMs?: number | undefined;
 }): Html {
   const full = fullIn(sizes);
   const { growthSpanMs, growthBytesPerDay } = sizes;
@@ -126,6 +128,9 @@ export function Forecast({
           {`Automatic compaction ${retentionOf(auto)}, so this growth ends there. If that is too late, `}
           <a href="/ui/space/compact">compact now</a> and lower <code>--auto-compaction-retention</code>.
         </p>
+      )}
+      {isHistory && full?.limit === "quota" && quotaKeepMs !== undefined && (
+        <p class="muted">{`If you do nothing, history older than ${written(spanOf(quotaKeepMs))} is compacted from 80 % of the quota on, which may be enough.`}</p>
       )}
     </Verdict>
   );

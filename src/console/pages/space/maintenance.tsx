@@ -5,13 +5,13 @@ import { CompactionRequestSchema } from "../../../proto/gen/etcd/rpc_pb";
 import { Problem } from "../../../transport/http/problem";
 import { NoticeBox } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
-import { Field, Form, QueryForm, TextInput } from "../../components/form";
+import { Field, Form, TextInput } from "../../components/form";
 import { Live } from "../../components/live";
 import { State } from "../../components/state";
 import { Amount, Commands, Fact, Facts, Time } from "../../components/values";
 import { WatchingClients } from "../../components/watchers";
 import type { Html } from "../../html";
-import type { Action, Page, PageRequest } from "../../page";
+import type { Action, Page, PageContent, PageRequest } from "../../page";
 import { address } from "../../query";
 import { bytesOf, countOf, plural, written } from "../../text";
 import { curlJson } from "../curl-json";
@@ -65,8 +65,10 @@ async function targetOf(request: PageRequest, text: string): Promise<number | Pr
   return new Problem("compacted", `History is compacted up to revision ${compactedRevision} already.`);
 }
 
-async function chosenTarget(request: PageRequest): Promise<{ text: string; target: number | Problem }> {
-  const given = request.query.text("to");
+async function chosenTarget(
+  request: PageRequest,
+  given: string | undefined,
+): Promise<{ text: string; target: number | Problem }> {
   for (const text of given === undefined ? suggestions : []) {
     const target = await targetOf(request, text);
     if (typeof target === "number") return { text, target };
@@ -78,40 +80,42 @@ const compactPreview: Page = {
   path: "/space/compact",
   section: "space",
   permission: "root",
-  async render(request) {
-    const { text, target } = await chosenTarget(request);
-    const problem = target instanceof Problem ? `${target.message} ${target.details.fix ?? ""}` : undefined;
-    return {
-      title: "Compact the history",
-      trail,
-      status: problem !== undefined && request.query.has("to") ? 422 : 200,
-      liveFrom:
-        typeof target === "number" ? address("/ui/space/compact/gain", { revision: target }) : undefined,
-      body: (
-        <div class="stack narrow-page">
-          <p>
-            Compaction removes older versions and deleted keys on all members. Current values stay. It cannot
-            be undone.
-          </p>
-          <QueryForm action="/space/compact">
-            <Field
-              label="Remove the history before"
-              for="to"
-              problem={problem}
-              help="A revision, a named moment, or a time in UTC: now, 1 h ago, 15:40."
-            >
-              <div class="row">
-                <TextInput id="to" name="to" value={text} width={22} invalid={problem !== undefined} />
-                <Button>Preview</Button>
-              </div>
-            </Field>
-          </QueryForm>
-          {typeof target === "number" && (await consequences(request, target))}
-        </div>
-      ),
-    };
-  },
+  render: (request) => preview(request, request.query.text("to")),
 };
+
+async function preview(request: PageRequest, given: string | undefined): Promise<PageContent> {
+  const { text, target } = await chosenTarget(request, given);
+  const problem = target instanceof Problem ? `${target.message} ${target.details.fix ?? ""}` : undefined;
+  return {
+    title: "Compact the history",
+    trail,
+    status: problem !== undefined && given !== undefined ? 422 : 200,
+    liveFrom:
+      typeof target === "number" ? address("/ui/space/compact/gain", { revision: target }) : undefined,
+    body: (
+      <Form request={request} action="/space/compact" class="bare stack narrow-page">
+        <p>
+          Compaction removes older versions and deleted keys on all members. Current values stay. It cannot be
+          undone.
+        </p>
+        <input type="hidden" name="previewed" value={text} />
+        <Field
+          label="Remove the history before"
+          for="to"
+          problem={problem}
+          help="A revision, a named moment, or a time in UTC: now, 1 h ago, 15:40."
+        >
+          <div class="row">
+            <TextInput id="to" name="to" value={text} width={22} invalid={problem !== undefined} />
+            <Button>Preview</Button>
+          </div>
+        </Field>
+
+        {typeof target === "number" && (await consequences(request, target))}
+      </Form>
+    ),
+  };
+}
 
 /** The live cell of the preview. Its revision stays the same, while "5 min ago" would move. */
 const compactGain: Page = {
@@ -178,7 +182,11 @@ async function consequences(request: PageRequest, revision: number): Promise<Htm
         <Fact label="Undo reaches back to">{reach(Math.max(1, services.store.compactedRevision))}</Fact>
         <Fact label="Afterwards only to">{reach(revision)}</Fact>
         <Fact label="Watches that must start anew">
-          {behind.watches === 0 ? "none of those connected" : countOf(behind.watches)}
+          {behind.watches === 0
+            ? behind.silent.length === 0
+              ? "none of those connected"
+              : "none known"
+            : countOf(behind.watches)}
         </Fact>
       </Facts>
       <WatchingClients found={behind} />
@@ -190,15 +198,18 @@ async function consequences(request: PageRequest, revision: number): Promise<Htm
           <p>{`The versions that ${moments.map(({ name }) => `“${name}”`).join(", ")} ${moments.length === 1 ? "needs" : "need"} are kept apart, so less is freed. If that takes more than ${written(bytesOf(services.moments.bytesMax))}, the largest moment is given up.`}</p>
         </NoticeBox>
       )}
-      <Form request={request} action="/space/compact">
-        <input type="hidden" name="revision" value={revision} />
-        <div class="actions">
-          <Button kind="danger">{`Compact at revision ${revision}`}</Button>
-          <LinkButton href="/ui/space" kind="quiet">
-            Cancel
-          </LinkButton>
-        </div>
-      </Form>
+
+      <div class="actions">
+        <Button
+          kind="danger"
+          name="revision"
+          value={String(revision)}
+        >{`Compact at revision ${revision}`}</Button>
+        <LinkButton href="/ui/space" kind="quiet">
+          Cancel
+        </LinkButton>
+      </div>
+
       <Commands
         of={[
           curlJson(origin, "POST", "/maintenance/compact", { revision: String(revision) }),
@@ -213,8 +224,13 @@ const compact: Action = {
   path: "/space/compact",
   section: "space",
   permission: "root",
-  async run({ form, services, call, origin }) {
-    const revision = form.text("revision") ?? "";
+  async run(request) {
+    const { form, services, call, origin } = request;
+    const revision = form.text("revision");
+    // Somebody who types another time and skips its preview must not lose the history that he wants to keep.
+    if (revision === undefined || form.text("to") !== form.text("previewed")) {
+      return { kind: "page", content: await preview(request, form.text("to")) };
+    }
     if (!/^[1-9]\d{0,14}$/.test(revision))
       throw new Problem("bad-body", "The form names no revision.", { fix: "Open the preview again." });
     await services.kv.compact(create(CompactionRequestSchema, { revision: BigInt(revision) }), call);

@@ -47,9 +47,9 @@ export const spacePage: Page = {
       actions:
         prefix === "" ? (
           <>
-            <LinkButton href="/ui/space/defragment">Defragment…</LinkButton>
+            <LinkButton href="/ui/space/defragment">Defragment</LinkButton>
             <LinkButton href="/ui/space/compact" kind="primary">
-              Compact…
+              Compact
             </LinkButton>
           </>
         ) : (
@@ -63,7 +63,12 @@ export const spacePage: Page = {
             <>
               <Progress request={request} />
               <Live id="forecast" as="div" class="forecast" still>
-                <Forecast sizes={space.own(call)} cause={survey?.cause} auto={space.autoCompaction} />
+                <Forecast
+                  sizes={space.own(call)}
+                  cause={survey?.cause}
+                  auto={space.autoCompaction}
+                  quotaKeepMs={space.quotaKeepMs}
+                />
               </Live>
             </>
           )}
@@ -97,6 +102,11 @@ function trailOf(prefix: string): { text: string; href: string }[] {
       href: spaceHref(prefix.slice(0, index + level.length)),
     })),
   ];
+}
+
+/** A link with an id keeps the focus when its table is updated. */
+function idOf(table: string, key: string): string {
+  return `${table}-${Bun.hash(key).toString(36)}`;
 }
 
 function Size({ of }: { readonly of: number }): Html {
@@ -134,7 +144,7 @@ function Totals({
         help={
           quotaBytes === undefined
             ? "no quota"
-            : `${percent || "< 1"} % of the quota, ${written(bytesOf(quotaBytes))}`
+            : `${percent || "< 1"} % of the ${written(bytesOf(quotaBytes))} quota`
         }
       >
         <Size of={databaseBytes} />
@@ -183,15 +193,15 @@ function Findings({
     figures.total,
   ];
   const rows = [...groups.toSorted((a, b) => figure(b) - figure(a)), ...(rest.versions > 0 ? [rest] : [])];
-  const name: Column<RankedKey> = {
+  const name = (table: string): Column<RankedKey> => ({
     head: "Key",
     names: true,
     cell: ({ key, exists }) => (
-      <a href={keyHref(fromBinaryString(key), exists ? "" : "/history")}>
+      <a id={idOf(table, key)} href={keyHref(fromBinaryString(key), exists ? "" : "/history")}>
         <Bytes of={fromBinaryString(key)} bytesMax={72} />
       </a>
     ),
-  };
+  });
   const history: Column<RankedKey> = {
     head: "History",
     numeric: true,
@@ -222,7 +232,7 @@ function Findings({
                 group === rest ? (
                   <span class="muted">{groups.length === 0 ? "keys of this level" : "all other keys"}</span>
                 ) : (
-                  <a href={spaceHref(group.prefix)}>
+                  <a id={idOf("prefix", group.prefix)} href={spaceHref(group.prefix)}>
                     <Bytes of={fromBinaryString(group.prefix)} bytesMax={60} />
                   </a>
                 ),
@@ -264,7 +274,7 @@ function Findings({
           rows={mostChanged}
           empty="No key has more than one version."
           columns={[
-            name,
+            name("changed"),
             { head: `Writes in ${span}`, numeric: true, cell: (key) => countOf(key.recentVersions) },
             stored,
             history,
@@ -278,7 +288,7 @@ function Findings({
           rows={largest}
           empty="All keys are deleted."
           columns={[
-            name,
+            name("largest"),
             { head: "Current", numeric: true, cell: (key) => <Size of={key.bytes} /> },
             stored,
             history,
