@@ -27,7 +27,7 @@ async function load(url) {
 function takeParts(page) {
   const selector = "[data-part], .page-head .actions";
   const [parts, newParts] = [all(selector), all(selector, page)];
-  if (parts.length !== newParts.length) return false;
+  if (parts.length !== newParts.length || parts[0].dataset.part !== newParts[0].dataset.part) return false;
   for (const [at, part] of parts.entries()) {
     const next = newParts[at];
     if (part.innerHTML === next.innerHTML) continue;
@@ -117,6 +117,7 @@ async function watch(list) {
       if (page && !more) return location.reload();
       if (more) {
         ({ revision } = more.dataset);
+        find("#watch-notice").replaceWith(find("#watch-notice", page));
         held = [...all("tbody tr:not(.empty-row)", more), ...held].slice(0, eventsMax);
       }
     }

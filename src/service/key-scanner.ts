@@ -94,16 +94,21 @@ export class KeyScanner {
   }
 
   /** The newest events of keys that the caller may read. */
-  async events(question: Question & EventOptions & { readonly after: Revision }, call: Call) {
-    const scan = new Events(
+  async events(
+    question: Question & EventOptions & { readonly after: Revision },
+    effortMs: number,
+    call: Call,
+  ) {
+    const fresh = new Events(
       question.bounds,
       question.after,
       question.at,
       this.#filter(question, call),
       question,
     );
-    await this.#run(scan, Infinity, call);
-    return scan.first.page();
+    // Open watches ask anew each second, and would push the searches out.
+    const scan = effortMs === Infinity ? fresh : this.#resumed(question, call, fresh);
+    return { ...(await this.#run(scan, effortMs, call)), ...scan.first.page() };
   }
 
   /** The nearest retained revision at which a range differs from `at`. If there is none, `at` itself. */

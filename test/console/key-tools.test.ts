@@ -115,11 +115,11 @@ test("actions beside a search take its hits and nothing else", async () => {
     "Delete act/old-1?",
   );
   expect((await send(hits, "/keys/selected", { do: "delete" })).text).toContain("Nothing is selected");
-  const stale = await visitor.get(link(hits, "/delete"));
+  const stale = await visitor.finished(link(hits, "/delete"));
   expect(stale.html).not.toContain("all=true");
   await put({ "act/old-2": "newer" });
   expect((await send(stale, "/keys/delete")).status).toBe(409);
-  const preview = await visitor.get(link(hits, "/delete"));
+  const preview = await visitor.finished(link(hits, "/delete"));
   await put({ "act/old-3": "unseen" });
   await send(preview, "/keys/delete");
   expect(await below("act/")).toEqual({ kept: "3", "old-3": "unseen" });
@@ -129,7 +129,7 @@ test("a protected prefix has to be typed, for its range and for hits in it", asy
   await server.ask("PUT", "/protected/safe/");
   for (const query of ["prefix=safe/", "find=safe/a"]) {
     await put({ "safe/a": "1" });
-    const refused = await send(await visitor.get(`/ui/keys/delete?${query}`), "/keys/delete", {
+    const refused = await send(await visitor.finished(`/ui/keys/delete?${query}`), "/keys/delete", {
       "protected-0": "save/",
     });
     expect([refused.status, await below("safe/")]).toEqual([422, { a: "1" }]);
@@ -181,7 +181,7 @@ test("undo takes a part or all in one revision, and never overwrites what it has
   await remove("u/gone");
   await client.call(Lease.method.leaseRevoke, { ID: lease });
   const compared = await visitor.finished(`/ui/keys/compare?prefix=u/&from=${from}`);
-  expect(compared.text).toMatch(/Created 1 Changed 2 Deleted 2 .* u\/json changed b 2 3/);
+  expect(compared.text).toMatch(/Created 1 Changed 2 Deleted 2 .* u\/json changed b 2 → 3/);
   expect(await runShown(compared, 0)).toContain("> u/new");
   expect((await send(compared, "/keys/undo", { undo: "selected", k64: coded("u/new") })).title).toBe(
     "Undo changes to 1 key?",
@@ -198,12 +198,61 @@ test("undo takes a part or all in one revision, and never overwrites what it has
   ]);
 });
 
+test("an undo that deletes many keys, or protected ones, asks as a deletion does", async () => {
+  const from = revision();
+  for (let at = 0; at < 11; at++) await put({ [`safe/${at}`]: "1" });
+  let shown = await send(await visitor.finished(`/ui/keys/compare?from=${from}`), "/keys/undo", {
+    undo: "all",
+  });
+  for (const [typed, prefix, left] of [
+    ["11", "", 11],
+    ["1", "safe/", 11],
+    ["11", "safe/", 0],
+  ] as const) {
+    shown = await send(shown, "/keys/write", { typed, "protected-0": prefix });
+    expect(Object.keys(await below("safe/"))).toHaveLength(left);
+  }
+});
+
+test("the palette finds members, actions, and a deleted key by its name", async () => {
+  const first = async (text: string): Promise<string> =>
+    JSON.parse((await visitor.get(`/ui/palette?find=${text}`)).html).places[0].href;
+  expect(await first("default")).toStartWith("/ui/members/");
+  expect([await first("grant"), await first("u/new")]).toEqual(["/ui/leases/new", "/ui/key/history?k=u/new"]);
+});
+
+test("transaction, rename, undo and watch work in Chromium without scripts", async () => {
+  const plain = await browser.page([server.url], { scripts: false });
+  const press = async (...names: string[]): Promise<void> => {
+    for (const name of names) await plain.getByRole("button", { name }).click();
+  };
+  await plain.goto(`${server.url}/ui/txn`);
+  await plain.fill("#success-0-key", "plain/a");
+  await plain.keyboard.press("Enter");
+  await press("Run the transaction");
+  const from = revision();
+  await plain.goto(`${server.url}/ui/keys?prefix=plain/`);
+  await plain.getByLabel("Select plain/a").check();
+  await press("Rename selected");
+  await plain.fill("#to", "plain/new-");
+  await press("Compare with", "Rename 1 key");
+  await plain.goto(`${server.url}/ui/keys/compare?prefix=plain/&from=${from}`);
+  await plain.getByLabel("Select plain/a").check();
+  await press("Undo selected", "Undo changes");
+  expect(await below("plain/")).toEqual({ a: "", "new-a": "" });
+  await plain.goto(`${server.url}/ui/watch?prefix=plain/`);
+  await remove("plain/a");
+  await plain.getByRole("link", { name: "Update" }).click();
+  expect(await plain.textContent("tbody .tag")).toBe("deleted");
+  await plain.context().close();
+}, 60_000);
+
 test("history names the writer, and its command begins at its oldest row", async () => {
   const first = await put({ "/registry/pods/shop/web": pod("web", "web:1") });
   await put({ "/registry/pods/shop/web": pod("web", "web:2") });
   const { text } = await visitor.get("/ui/key/history?k=/registry/pods/shop/web");
   expect(text).toMatch(/\d\d:\d\d:\d\d UTC 127\.0\.0\.1/);
-  expect(text).toContain('spec.containers[0].image "web:1" "web:2"');
+  expect(text).toContain('spec.containers[0].image "web:1" → "web:2"');
   expect(text).toContain(`watch --rev=${first} `);
   const object = (await visitor.get("/ui/key?k=/registry/pods/shop/web")).text;
   expect(object).toMatch(/kind : Pod .* kubectl-edit Update .*UTC spec\.containers\[name=app\]\.image/);
@@ -214,13 +263,13 @@ test("a large deletion is watched page by page, and undone from a moment after c
   const [from, before] = [revision(), await below("/registry/events/")];
   expect((await server.ask("PUT", "/moments/before")).status).toBe(201);
   await server.ask("DELETE", "/keys?prefix=/registry/events/");
-  const events = await visitor.get(`/ui/watch?since=${from}`);
-  const more = await visitor.get(link(events, "until="));
+  const events = await visitor.finished(`/ui/watch?since=${from}`);
+  const more = await visitor.finished(link(events, "until="));
   expect(new Set([...events.links, ...more.links].filter((href) => href.includes("/history"))).size).toBe(
     100,
   );
   await compact();
-  expect((await visitor.get(`/ui/watch?after=${from}`)).text).toContain("were compacted");
+  expect((await visitor.finished(`/ui/watch?after=${from}`)).text).toContain("were compacted");
   const preview = await send(await visitor.finished("/ui/keys/compare?from=before"), "/keys/undo", {
     undo: "all",
   });

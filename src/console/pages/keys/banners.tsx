@@ -9,6 +9,7 @@ import { Time } from "../../components/values";
 import type { Html } from "../../html";
 import type { PageRequest } from "../../page";
 import { address } from "../../query";
+import { kubernetesPart } from "./store";
 
 const writesOff = "This shows the past. Return to now to write.";
 
@@ -92,6 +93,19 @@ export function StaleNotice({ request }: { readonly request: PageRequest }): Htm
       </p>
       <p>
         <a href={request.target}>Reload</a> · <a href={address("/ui/")}>How the cluster is</a>
+      </p>
+    </NoticeBox>
+  );
+}
+
+/** Warns before keys of Kubernetes are written or deleted. */
+export function RegistryWarning({ keys }: { readonly keys: readonly Uint8Array[] }): Html {
+  if (keys.every((key) => kubernetesPart(key) === undefined)) return <></>;
+  return (
+    <NoticeBox tone="warn" title="Kubernetes keeps its own data below /registry/">
+      <p>
+        Its API server checks, converts and caches what it writes there. A change behind its back can break
+        objects or the whole cluster. Use kubectl, unless you repair by hand.
       </p>
     </NoticeBox>
   );

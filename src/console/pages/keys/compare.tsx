@@ -38,6 +38,7 @@ import { type Differences, differencesOf, keyAt, oldOf, type Side, sideOf, type 
 import { getKey } from "./store";
 import { orThrow, revisionOfText } from "./when";
 import { planContent } from "./write";
+import { protectedAmong } from "./confirmations";
 
 const rowsMax = 50;
 const usualStart = "15 min ago";
@@ -261,6 +262,7 @@ export const previewUndo: Action = {
       expired > 0 && `${plural(expired, "key")} whose lease has ended or is not yours to use`,
     ].filter(Boolean);
     const content = planContent(request, plan, {
+      guards: protectedAmong(request, prefix, plan.writes),
       verb: "Undo changes to",
       done: `${prefix.length === 0 ? "" : `below ${plainLine(prefix, 80)} `}set back to revision ${before.revision},`,
       to: prefixHref(prefix),

@@ -25,6 +25,7 @@ import {
   tooManyKeys,
 } from "./selection";
 import { planContent } from "./write";
+import { protectedAmong } from "./confirmations";
 
 const verbs = ["Copy", "Rename"] as const;
 type Verb = (typeof verbs)[number];
@@ -152,6 +153,7 @@ async function preview(request: PostRequest, verb: Verb): Promise<Outcome> {
   if (names.size < 2 * renamed)
     return refused("One of the new names is also an old one. Rename to a third prefix first.");
   const content = planContent(request, plan, {
+    guards: protectedAmong(request, prefix, plan.writes),
     verb,
     done: `${verb === "Copy" ? "copied" : "renamed"} from ${plainLine(prefix, 80) || "the top"} to ${plainLine(to, 80)}`,
     ...(verb === "Copy" ? {} : { to: isOneKey(selection) ? keyHref(to) : prefixHref(to) }),

@@ -8,30 +8,21 @@ import { Problem } from "../../../transport/http/problem";
 
 import { Empty, NoticeBox } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
-import { Field, Form, TextInput } from "../../components/form";
+import { Form } from "../../components/form";
 import { Amount, Bytes, Commands } from "../../components/values";
 import type { Html } from "../../html";
-import type { Action, Outcome, Page, PageContent, PageRequest, PostRequest } from "../../page";
+import type { Action, Outcome, Page, PageContent, PageRequest } from "../../page";
 import { bytesOf, countOf, plural } from "../../text";
 import { plainLine } from "../../values/visible";
-import { StaleNotice } from "./banners";
+import { RegistryWarning, StaleNotice } from "./banners";
 import { bytesParameter, commands, confirmOption, curl, curlKey, etcdctl } from "./commands";
 import { base64Url, keyHref, keyOf, prefixHref } from "./place";
-import {
-  countKeys,
-  deleteOp,
-  getKey,
-  guarded,
-  kubernetesPart,
-  prefixRange,
-  quietSince,
-  unchanged,
-} from "./store";
+import { countKeys, deleteOp, getKey, guarded, prefixRange, quietSince, unchanged } from "./store";
 import { confirming } from "../../../service/protection";
 import { pacer } from "../../pacer";
 import { Query } from "../../query";
 import type { Write } from "./batch";
-import { isConfirmed, ProtectedFields, protectedIn } from "./protected-fields";
+import { CountField, isCountTyped, isConfirmed, ProtectedFields, protectedIn } from "./confirmations";
 import { changesKey, changesSelection } from "./rights";
 import {
   hitsOf,
@@ -44,13 +35,12 @@ import {
   targetsOf,
 } from "./selection";
 import { carryOut } from "./write";
+import { effortMs, scanningContent, scanRevision } from "./following";
 
 /** At most this many keys can be deleted at once, because other requests wait for the deletion. */
 const deletedKeysMax = 100_000;
 
 const shownKeys = 10;
-/** To delete more keys than this, their number must be typed as a confirmation. */
-const typedAbove = 10;
 
 interface Plan {
   readonly targets: Targets;
@@ -65,10 +55,10 @@ interface Plan {
   readonly hits?: Selection;
 }
 
-async function planOfHits(request: PageRequest, hits: Selection, seen?: number): Promise<Plan> {
+async function planOfHits(request: PageRequest, hits: Selection, revision: number): Promise<Plan> {
   const { services, call } = request;
   const fresh = await services.browser.confirm(call);
-  const revision = seen ?? services.store.revision;
+
   const found = await hitsOf(request, hits, revision);
   const first = found.items.slice(0, shownKeys).map(({ key }) => ({
     key: fromBinaryString(key),
@@ -133,11 +123,7 @@ function backHref({ keys, prefixes }: Targets): string {
 }
 
 /** The preview of a deletion. `problem` says why an attempt failed. */
-function planContent(
-  request: PageRequest,
-  plan: Plan,
-  problem?: { text: string | undefined; moved: boolean },
-): PageContent {
+function planContent(request: PageRequest, plan: Plan, problem?: "moved" | "mistyped"): PageContent {
   const { targets, count, revision, first, fresh } = plan;
   const all = targets.prefixes.some((prefix) => prefix.length === 0);
   const what =
@@ -146,30 +132,20 @@ function planContent(
       : all
         ? "all keys"
         : plural(count, "key");
-  const registry = [...first.map(({ key }) => key), ...targets.prefixes].some(
-    (one) => kubernetesPart(one) !== undefined,
-  );
   const tooMany = count > deletedKeysMax;
   return {
     title: `Delete ${what}?`,
     trail: [{ text: "Keys", href: "/ui/keys" }],
-    ...(problem === undefined ? {} : { status: problem.moved ? 409 : 422 }),
+    ...(problem === undefined ? {} : { status: problem === "moved" ? 409 : 422 }),
     body: (
       <>
         {!fresh && <StaleNotice request={request} />}
-        {problem?.moved === true && (
+        {problem === "moved" && (
           <NoticeBox tone="warn" title="Nothing was deleted: something was written in between" role="alert">
-            <p>{problem.text}</p>
+            <p>Look again at what would go, and decide anew.</p>
           </NoticeBox>
         )}
-        {registry && (
-          <NoticeBox tone="warn" title="Kubernetes keeps its own data below /registry/">
-            <p>
-              Its API server does not expect keys to vanish behind its back. Use kubectl, unless you repair by
-              hand.
-            </p>
-          </NoticeBox>
-        )}
+        <RegistryWarning keys={[...first.map(({ key }) => key), ...targets.prefixes]} />
         {count === 0 ? (
           <Empty title="There is nothing to delete">
             <LinkButton href={backHref(targets)}>Back</LinkButton>
@@ -214,13 +190,7 @@ function planContent(
                 <li class="muted">{`and ${plural(count - first.length, "more key")}`}</li>
               )}
             </ul>
-            {!tooMany && (
-              <Confirm
-                request={request}
-                plan={plan}
-                problem={problem?.moved === false ? problem.text : undefined}
-              />
-            )}
+            {!tooMany && <Confirm request={request} plan={plan} />}
             <div class="section">{!tooMany && <Commands of={deleteCommands(request, plan)} />}</div>
           </>
         )}
@@ -229,15 +199,7 @@ function planContent(
   };
 }
 
-function Confirm({
-  request,
-  plan,
-  problem,
-}: {
-  readonly request: PageRequest;
-  readonly plan: Plan;
-  readonly problem: string | undefined;
-}): Html {
+function Confirm({ request, plan }: { readonly request: PageRequest; readonly plan: Plan }): Html {
   const { targets, revision, count, fresh } = plan;
   return (
     <Form request={request} action="/keys/delete" class="decide">
@@ -251,24 +213,7 @@ function Confirm({
       <input type="hidden" name="count" value={count} />
       {plan.hits !== undefined && <input type="hidden" name="hits" value={selectionQuery(plan.hits)} />}
       <ProtectedFields request={request} prefixes={plan.guards} />
-      {count > typedAbove && (
-        <Field
-          label="How many keys go?"
-          for="typed"
-          help={`Type ${count} to show that you mean it.`}
-          problem={problem}
-        >
-          <TextInput
-            id="typed"
-            name="typed"
-            value={(request as Partial<PostRequest>).form?.text("typed")}
-            width={12}
-            required
-            autocomplete="off"
-            invalid={problem !== undefined}
-          />
-        </Field>
-      )}
+      <CountField request={request} count={count} />
       <div class="actions">
         <Button kind="danger" icon="trash-2" reason={fresh ? undefined : "No leader answers."}>
           {`Delete ${plural(count, "key")}`}
@@ -310,7 +255,18 @@ export const deleteKeysPage: Page = {
   async render(request): Promise<PageContent> {
     const { query } = request;
     const selection = selectionOf(query);
-    if (selection.search !== undefined) return planContent(request, await planOfHits(request, selection));
+    if (selection.search !== undefined) {
+      await request.services.browser.confirm(request.call);
+      const revision = scanRevision(request);
+      const progress = await hitsOf(request, selection, revision, undefined, effortMs(request));
+      return progress.done
+        ? planContent(request, await planOfHits(request, selection, revision))
+        : scanningContent("Delete the hits?", {
+            progress,
+            revision,
+            href: `/ui/keys/delete?${selectionQuery(selection)}`,
+          });
+    }
     const { keys, prefixes } = query.has("prefix")
       ? { keys: [], prefixes: [selection.prefix] }
       : targetsOf(query);
@@ -353,20 +309,16 @@ export const deleteKeys: Action = {
     if (!/^\d{1,15}$/.test(revision) || !Number.isSafeInteger(count)) {
       throw new Problem("bad-body", "The form does not say what was seen.");
     }
-    const typed = (form.text("typed") ?? "").replace(/\s/g, "");
     const plan = await (hits === undefined
       ? planOf(request, targets)
       : planOfHits(request, hits, Number(revision)));
-    const isMistyped = count > typedAbove && typed !== String(count);
-    if (isMistyped || !isConfirmed(form, plan.guards)) {
-      const text = isMistyped ? `This is not ${count}: nothing was deleted.` : undefined;
-      return { kind: "page", content: planContent(request, plan, { text, moved: false }) };
+    if (!isCountTyped(form, count) || !isConfirmed(form, plan.guards)) {
+      return { kind: "page", content: planContent(request, plan, "mistyped") };
     }
     const moved = async (): Promise<Outcome> => {
-      const text = "Look again at what would go, and decide anew.";
       return {
         kind: "page",
-        content: planContent(request, await planOf(request, targets), { text, moved: true }),
+        content: planContent(request, await planOf(request, targets), "moved"),
       };
     };
 

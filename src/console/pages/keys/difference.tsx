@@ -46,6 +46,7 @@ function Fields({
               <Bytes of={Buffer.from(before)} bytesMax={200} />
             </del>
           )}
+          {before !== undefined && after !== undefined && <span class="muted">→</span>}
           {after !== undefined && (
             <ins>
               <Bytes of={Buffer.from(after)} bytesMax={200} />

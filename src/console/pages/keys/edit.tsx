@@ -19,7 +19,7 @@ import { countOf, plural } from "../../text";
 import { editableText, lineEndsOf, valueOfText } from "../../values/edited-text";
 import { diffOf } from "../../values/line-diff";
 import { fieldText, plainLine } from "../../values/visible";
-import { StaleNotice } from "./banners";
+import { RegistryWarning, StaleNotice } from "./banners";
 import { commands, curlKey, etcdctl } from "./commands";
 import { titleOf, trailOf } from "./key";
 import { base64Url, formBytes, keyHref, keyOf, parameter, queryBytes } from "./place";
@@ -43,18 +43,6 @@ interface Draft {
   /** The mod revision of the key when the form was opened. 0 if it did not exist. */
   readonly base: bigint;
   readonly keepLease: boolean;
-}
-
-function Registry({ keyBytes }: { readonly keyBytes: Uint8Array }): Html {
-  if (kubernetesPart(keyBytes) === undefined) return <></>;
-  return (
-    <NoticeBox tone="warn" title="Kubernetes keeps its own data here">
-      <p>
-        Its API server checks, converts and caches what it writes below /registry/. A value changed behind its
-        back can break objects or the whole cluster. Use kubectl, unless you repair by hand.
-      </p>
-    </NoticeBox>
-  );
 }
 
 export const editKey: Page = {
@@ -105,7 +93,7 @@ function editContent(
     body: (
       <>
         {!fresh && <StaleNotice request={request} />}
-        <Registry keyBytes={key} />
+        <RegistryWarning keys={[key]} />
         <p class="whole-key">
           <Bytes of={key} bytesMax={4_096} />
         </p>
@@ -359,7 +347,7 @@ async function previewContent(
     trail,
     body: (
       <>
-        <Registry keyBytes={draft.key} />
+        <RegistryWarning keys={[draft.key]} />
         <p class="whole-key">
           <Bytes of={draft.key} bytesMax={4_096} />
         </p>

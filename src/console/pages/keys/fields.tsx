@@ -46,7 +46,7 @@ export function SearchField({ search }: { readonly search: SearchText | undefine
         maxlength={200}
         spellcheck="false"
         value={fieldText(fromBinaryString(search?.text ?? ""))}
-        placeholder={'words, or "a phrase"'}
+        placeholder={'word "a phrase"'}
       />
     </Field>
   );

@@ -8,7 +8,7 @@ import { type Bounds, keyBounds, prefixBounds, type Progress } from "../../../se
 import { Live } from "../../components/live";
 import { Meter } from "../../components/values";
 import type { Html } from "../../html";
-import type { Page, PageRequest } from "../../page";
+import type { Page, PageContent, PageRequest } from "../../page";
 import { address } from "../../query";
 import { parameter, prefixOf, withParameters } from "./place";
 import { RollbackBanner } from "../rollbacks";
@@ -125,4 +125,16 @@ export function Scanning({
       </noscript>
     </span>
   );
+}
+
+/** Stands in for a page that can show nothing before its scan has ended. */
+export function scanningContent(title: string, scanning: Parameters<typeof Scanning>[0]): PageContent {
+  return {
+    title,
+    body: (
+      <p data-part="whole">
+        <Scanning {...scanning} />
+      </p>
+    ),
+  };
 }

@@ -300,7 +300,9 @@ async function valueOf(request: PageRequest, kv: KeyValue, past: { readonly rev?
         <nav class="tabs" aria-label="Views of the value">
           {viewNames
             .filter(
-              (name) => name !== "kubernetes" || natural === name || kubernetesPart(kv.key) !== undefined,
+              (name) =>
+                name === view ||
+                !(natural === "kubernetes" ? ["yaml", "gzip"] : ["kubernetes"]).includes(name),
             )
             .map((name) => (
               <a

@@ -106,12 +106,18 @@ export const keys: Page = {
           {!readsAll && <Permitted {...shown} />}
           <Head {...shown} />
           <div data-part>{list.lines.length === 0 ? <Nothing {...shown} /> : <Rows {...shown} />}</div>
+          <div class="actions key-links">
+            <LinkButton href="/ui/protected" kind="quiet" icon="shield-check">
+              Protected prefixes
+            </LinkButton>
+            <LinkButton href="/ui/rollbacks" kind="quiet" icon="rotate-ccw">
+              Pending rollbacks
+            </LinkButton>
+          </div>
           {same.length > 0 && (
-            <div class="decide">
-              <Disclosure summary="The same by command">
-                <Commands title="These keys" of={same} />
-              </Disclosure>
-            </div>
+            <Disclosure summary="The same by command">
+              <Commands title="These keys" of={same} />
+            </Disclosure>
           )}
         </div>
       ),
@@ -187,9 +193,6 @@ async function scanned(request: PageRequest, place: KeysPlace): Promise<List> {
 function Actions({ place, off }: { readonly place: KeysPlace; readonly off: string | undefined }): Html {
   return (
     <>
-      <LinkButton href="/ui/protected" kind="quiet" icon="shield-check">
-        Protected prefixes
-      </LinkButton>
       <LinkButton href="/ui/keys/import" icon="upload" reason={off}>
         Import
       </LinkButton>
@@ -217,6 +220,8 @@ const levelOptions = [
 
 const sortOptions = [
   { value: "", text: "By key" },
+  { value: "bytes", text: "Level by size" },
+  { value: "keys", text: "Level by count" },
   { value: "size", text: "Largest" },
   { value: "version", text: "Most written" },
   { value: "revision", text: "Last changed" },
@@ -242,7 +247,14 @@ function Filter({
         />
       </Field>
       <Field label="Order" for="sort">
-        <Select id="sort" name="sort" value={place.sort} options={sortOptions} />
+        <Select
+          id="sort"
+          name="sort"
+          value={place.sort}
+          options={sortOptions.filter(
+            ({ value }) => value === "" || value in sortFields || value === place.sort,
+          )}
+        />
       </Field>
       <WhenField
         request={request}

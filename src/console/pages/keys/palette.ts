@@ -1,6 +1,6 @@
 /** What the palette finds beyond the menu: members, actions and keys, as JSON. */
 import { fromBinaryString, toBinaryString } from "../../../bytes";
-import { prefixBounds } from "../../../service/key-scanner";
+import { keyBounds, prefixBounds } from "../../../service/key-scanner";
 import { patternsOf } from "../../../service/key-search";
 import { json } from "../../../transport/http/answer";
 import type { Page, PageRequest } from "../../page";
@@ -62,6 +62,15 @@ export const palettePlaces: Page = {
     );
     if (search === undefined) return json(200, { places });
     const typed = fromBinaryString(search.text);
+    const exact = scans.stamp(keyBounds(search.text), call);
+    if (request.may.read(typed) && exact.revision > 0) {
+      const isDeleted = exact.keys === 0;
+      places.unshift({
+        text: plainLine(typed),
+        href: keyHref(typed, isDeleted ? "/history" : ""),
+        note: isDeleted ? "Deleted key" : "Key",
+      });
+    }
     if (scans.stamp(prefixBounds(search.text), call).keys > 1)
       places.push({ text: `Keys below ${plainLine(typed)}`, href: prefixHref(typed), note: "Prefix" });
     const at = scanRevision(request);
@@ -70,7 +79,9 @@ export const palettePlaces: Page = {
       effortMs(request),
       call,
     );
-    for (const key of items.map((item) => fromBinaryString(item.key)))
+    for (const key of items
+      .filter((item) => item.key !== search.text)
+      .map((item) => fromBinaryString(item.key)))
       places.push({ text: plainLine(key), href: keyHref(key), note: "Key" });
     return json(200, {
       places,

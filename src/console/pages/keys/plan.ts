@@ -5,6 +5,7 @@ import type { ConsoleServices, StoreAccess } from "../../page";
 import type { Write } from "./batch";
 import { getKey } from "./store";
 import { pacer } from "../../pacer";
+import type { Html } from "../../html";
 
 const keptPlansMax = 256;
 const shownMax = 10;
@@ -88,7 +89,17 @@ export interface Work {
   readonly to?: string;
 }
 
-type KeptPlan = WritePlan & Work;
+/** What the preview of a plan says about it. */
+export interface About extends Omit<Work, "writes"> {
+  readonly verb: string;
+  readonly fresh: boolean;
+  readonly warning?: string | undefined;
+  readonly facts: Html;
+  /** The protected prefixes from which keys would go. */
+  readonly guards?: readonly string[];
+}
+
+type KeptPlan = WritePlan & About;
 
 interface Kept {
   readonly plan: KeptPlan;

@@ -99,14 +99,15 @@ export function selectionText({ prefix, search, ticked }: Selection): string {
   return `keys${below} with “${plainLine(fromBinaryString(search.text))}” in ${search.inValues ? "key or value" : "the key"}`;
 }
 
-/** Searches to the end. With the default of `rowsMax` this is the scan that the list has made already. */
+/** The hits at a revision. With the default of `rowsMax` the scan is remembered. */
 export function hitsOf(
   { services, call }: StoreAccess,
   { prefix, search }: Selection,
   at: number,
   rowsMax = 100,
+  effortMs = Infinity,
 ): Promise<Found> {
-  return services.browser.scans.search({ bounds: boundsOf(prefix), search, at, rowsMax }, Infinity, call);
+  return services.browser.scans.search({ bounds: boundsOf(prefix), search, at, rowsMax }, effortMs, call);
 }
 
 /** A search is counted at this revision, anything else as it is now. */

@@ -10,7 +10,7 @@ import type { Html } from "../../html";
 import type { Action, Outcome, Page, PageContent, PageRequest, PostRequest } from "../../page";
 import { plainLine } from "../../values/visible";
 import { StaleNotice } from "./banners";
-import { isConfirmed, ProtectedFields, protectedIn } from "./protected-fields";
+import { isConfirmed, ProtectedFields, protectedIn } from "./confirmations";
 import { kubernetesPart } from "./store";
 import {
   blankRow,
@@ -35,7 +35,7 @@ import {
 import { dryRun, Results } from "./txn-result";
 
 const words: Readonly<Record<Part, readonly [title: string, help: string]>> = {
-  if: ["If", "all of these hold. A key that does not exist has version 0."],
+  if: ["If", "all of these hold. A missing key has version 0."],
   success: ["Then", "do this, in one revision."],
   failure: ["Else", "do this."],
 };

@@ -18,7 +18,7 @@ import { StaleNotice } from "./banners";
 import { bytesParameter, commands, curl, etcdctl } from "./commands";
 import { briefDifferences } from "./difference";
 import { PrefixField, SearchChoices, SearchField, WhenField } from "./fields";
-import { boundsOf, Stamp, stampHref } from "./following";
+import { boundsOf, effortMs, scanningContent, scanRevision, Stamp, stampHref } from "./following";
 import {
   keyHref,
   parameter,
@@ -96,9 +96,14 @@ export const watchPage: Page = {
       </QueryForm>
     );
     if (since instanceof Problem) return { title: "Watch", wide: true, status: since.status, body: filter };
-    const until = Math.min(query.number("until") ?? Infinity, services.store.revision);
+    const until = Math.min(query.number("until") ?? Infinity, scanRevision(request));
     const after = since ?? until;
     const isLive = !query.has("until");
+    const found = await eventsOf(request, after, until);
+    if (!found.done) {
+      const span = { after, until: query.number("until"), ...parameter("start", queryBytes(query, "start")) };
+      return scanningContent("Watch", { progress: found, revision: until, href: withParameters(href, span) });
+    }
     const first = since === undefined ? undefined : after + 1;
     const same = commands(
       curl(
@@ -133,7 +138,7 @@ export const watchPage: Page = {
       ),
       body: (
         <>
-          {!fresh && <StaleNotice request={request} />}
+          <div id="watch-notice">{!fresh && <StaleNotice request={request} />}</div>
           {filter}
           <p class="muted progress list-state">
             <span>{`Events after revision ${after}, newest first`}</span>
@@ -145,8 +150,12 @@ export const watchPage: Page = {
             )}
             <Stamp request={request} bounds={bounds} />
           </p>
-          <div id="events" data-url={href} data-revision={Math.max(after, until)}>
-            <EventTable request={request} rows={await rowsOf(request, after, until)} />
+          <div
+            id="events"
+            data-url={withParameters(href, { poll: true })}
+            data-revision={Math.max(after, until)}
+          >
+            <EventTable request={request} rows={await rowsOf(request, after, found)} />
           </div>
           <div class="section">
             <Commands
@@ -160,16 +169,29 @@ export const watchPage: Page = {
   },
 };
 
-async function rowsOf(request: PageRequest, asked: number, until: number): Promise<Row[]> {
+async function eventsOf(request: PageRequest, asked: number, until: number) {
   const { query, services, call } = request;
-  const { bounds, search, only, href } = watchedOf(query);
+  const { bounds, search, only } = watchedOf(query);
   const after = Math.max(asked, services.store.compactedRevision);
   const start = queryBytes(query, "start");
   const from = start && { rank: -until, key: toBinaryString(start) };
-  const { items, next } = await services.browser.scans.events(
-    { bounds, search, only, after, at: until, from, rowsMax },
-    call,
-  );
+  const question = { bounds, search, only, after, at: until, from, rowsMax };
+  return {
+    after,
+    ...(await services.browser.scans.events(
+      question,
+      query.has("poll") ? Infinity : effortMs(request),
+      call,
+    )),
+  };
+}
+
+async function rowsOf(
+  request: PageRequest,
+  asked: number,
+  { after, items, next }: Awaited<ReturnType<typeof eventsOf>>,
+): Promise<Row[]> {
+  const { href } = watchedOf(request.query);
   const brief = briefDifferences();
   const rows: Row[] = [];
   for (const item of items) {

@@ -8,15 +8,16 @@ import { Button, LinkButton } from "../../components/button";
 import { Form } from "../../components/form";
 import { Tag } from "../../components/state";
 import { Amount, Bytes, Commands, Fact, Facts } from "../../components/values";
-import type { Html } from "../../html";
+
 import type { Action, Outcome, PageContent, PageRequest } from "../../page";
 import { bytesOf, countOf, plural } from "../../text";
 import { plainLine } from "../../values/visible";
-import { StaleNotice } from "./banners";
+import { RegistryWarning, StaleNotice } from "./banners";
 import { BatchWriter, singleWrites, sizeOf, txnOf, type Write } from "./batch";
 import { curlTxn, etcdctl } from "./commands";
-import { plansOf, type Work, type WritePlan } from "./plan";
+import { type About, plansOf, type Work, type WritePlan } from "./plan";
 import { kubernetesPart } from "./store";
+import { CountField, isConfirmed, isCountTyped, ProtectedFields } from "./confirmations";
 
 const commandWritesMax = 50;
 const commandBytesMax = 16 * 1024;
@@ -74,16 +75,7 @@ function isOneStep({ services, call }: PageRequest, { writes, to }: Work): boole
   return to !== undefined && services.browser.fitsOneStep(operations, sizeOfAll(writes), call);
 }
 
-export function planContent(
-  request: PageRequest,
-  plan: WritePlan,
-  about: Omit<Work, "writes"> & {
-    readonly verb: string;
-    readonly fresh: boolean;
-    readonly warning?: string | undefined;
-    readonly facts: Html;
-  },
-): PageContent {
+export function planContent(request: PageRequest, plan: WritePlan, about: About): PageContent {
   const { created, changed, deleted, same, skipped, first, writes, bytes, revision } = plan;
   const work = { ...plan, ...about };
   const button = `${about.verb} ${plural(writes.length, "key")}`;
@@ -97,6 +89,7 @@ export function planContent(
       <>
         {!about.fresh && <StaleNotice request={request} />}
         {about.warning !== undefined && <NoticeBox tone="warn" title={about.warning} />}
+        <RegistryWarning keys={singleWrites(writes.slice(0, 100)).map(({ key }) => key)} />
         <Facts class="key-facts">
           {about.facts}
           <Fact label="New keys">{countOf(created)}</Fact>
@@ -141,8 +134,14 @@ export function planContent(
             </p>
             <Form request={request} action="/keys/write" class="decide">
               <input type="hidden" name="plan" value={plansOf(request.services).keep(work, request.nowMs)} />
+              <ProtectedFields request={request} prefixes={about.guards ?? []} />
+              <CountField request={request} count={deleted} />
               <div class="actions">
-                <Button kind="primary" reason={about.fresh ? undefined : "No leader answers."}>
+                {" "}
+                <Button
+                  kind={deleted > 0 ? "danger" : "primary"}
+                  reason={about.fresh ? undefined : "No leader answers."}
+                >
                   {button}
                 </Button>
                 <LinkButton href="/ui/keys" kind="quiet">
@@ -164,8 +163,13 @@ export const writeKeys: Action = {
   path: "/keys/write",
   section: "keys",
   permission: "write",
-  run: (request) =>
-    carryOut(request, plansOf(request.services).take(request.form.text("plan"), request.nowMs)),
+  run(request) {
+    const { services, form, nowMs } = request;
+    const plan = plansOf(services).take(form.text("plan"), nowMs);
+    if (isCountTyped(form, plan.deleted) && isConfirmed(form, plan.guards ?? []))
+      return carryOut(request, plan);
+    return { kind: "page", content: { ...planContent(request, plan, plan), status: 422 } };
+  },
 };
 
 export async function carryOut(request: PageRequest, work: Work): Promise<Outcome> {

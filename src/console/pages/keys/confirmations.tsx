@@ -1,12 +1,13 @@
 /** @jsxImportSource #console */
-/** A deletion within a protected prefix is confirmed by typing that prefix. */
-import { fromBinaryString } from "../../../bytes";
+/** What has to be typed before keys are deleted: their number if they are many, and each protected prefix. */
+import { fromBinaryString, toBinaryString } from "../../../bytes";
 import { Field, TextInput } from "../../components/form";
 import type { Form } from "../../form";
 import type { Html } from "../../html";
 import type { PageRequest, PostRequest } from "../../page";
 import { plainLine } from "../../values/visible";
-import type { Range } from "./store";
+import type { Write } from "./batch";
+import { prefixRange, type Range } from "./store";
 
 const wordOf = (prefix: string): string => plainLine(fromBinaryString(prefix)).trim() || "all keys";
 
@@ -15,6 +16,16 @@ export function protectedIn({ services, call }: PageRequest, ranges: readonly Ra
   return [
     ...new Set(ranges.flatMap(({ key, rangeEnd }) => services.protection.covering(key, rangeEnd, call))),
   ];
+}
+
+/** The store would let these deletions pass, since each names one key. The console asks all the same. */
+export function protectedAmong(request: PageRequest, prefix: Uint8Array, writes: readonly Write[]): string[] {
+  return protectedIn(request, [prefixRange(prefix)]).filter((guard) =>
+    writes.some(
+      ({ key, value, source }) =>
+        (value === undefined || source !== undefined) && toBinaryString(source?.key ?? key).startsWith(guard),
+    ),
+  );
 }
 
 export function isConfirmed(form: Form, prefixes: readonly string[]): boolean {
@@ -53,4 +64,41 @@ export function ProtectedFields({
     );
   });
   return <>{fields}</>;
+}
+
+/** To delete more keys than this, their number must be typed. */
+const typedAbove = 10;
+
+export function isCountTyped(form: Form, count: number): boolean {
+  return count <= typedAbove || form.text("typed")?.replace(/\s/g, "") === String(count);
+}
+
+export function CountField({
+  request,
+  count,
+}: {
+  readonly request: PageRequest | PostRequest;
+  readonly count: number;
+}): Html {
+  if (count <= typedAbove) return <></>;
+  const typed = "form" in request ? request.form.text("typed") : undefined;
+  const isWrong = "form" in request && typed !== undefined && !isCountTyped(request.form, count);
+  return (
+    <Field
+      label="How many keys go?"
+      for="typed"
+      help={`Type ${count} to show that you mean it.`}
+      problem={isWrong ? `This is not ${count}: nothing was deleted.` : undefined}
+    >
+      <TextInput
+        id="typed"
+        name="typed"
+        value={typed}
+        width={12}
+        required
+        autocomplete="off"
+        invalid={isWrong}
+      />
+    </Field>
+  );
 }
