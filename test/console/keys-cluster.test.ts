@@ -44,6 +44,12 @@ test("keys are written and read on leader and followers alike", async () => {
   }
 }, 30_000);
 
+test("every member shows the time that the leader gives a lease", async () => {
+  await (await cluster.etcdctl()).ok(["lease", "grant", "600"]);
+  for (const { clientUrl } of cluster.members)
+    expect((await new Visitor(clientUrl).get("/ui/leases")).text).toMatch(/ 9 min \d+ s /);
+}, 30_000);
+
 test("a snapshot taken on another member is downloaded, checked and restored by the commands shown", async () => {
   const [first, second] = cluster.members;
   const visitor = new Visitor(first!.clientUrl);
@@ -107,6 +113,13 @@ test("without a leader reading goes on, with the age of what is shown, and writi
     expect([path, (await visitor.get(path)).status]).toEqual([path, 200]);
     expect([path, performance.now() - startedAt < 2_500]).toEqual([path, true]);
   }
+  for (const path of ["/ui/watch", "/ui/leases", "/ui/locks", "/ui/keys/compare", "/ui/keys?find=m1"]) {
+    expect((await visitor.finished(path)).text).toContain("No leader answers");
+  }
+  const tried = await visitor.submit((await visitor.get("/ui/txn")).form("/ui/txn"), {
+    "success-0-key": "kept",
+  });
+  expect(tried.form("/ui/txn").fields).toContainEqual(["success-0-key", "kept"]);
   const preview = await visitor.submit(edit.form("/ui/key/preview"), { value: "other" });
   expect(preview.status).toBe(200);
   const failed = await visitor.submit(preview.form("/ui/key/save"));

@@ -11,6 +11,7 @@ import fullDisksText from "../../../web/docs/full-disks.md" with { type: "text" 
 import guaranteesText from "../../../web/docs/guarantees.md" with { type: "text" };
 import importExportText from "../../../web/docs/import-export.md" with { type: "text" };
 import installText from "../../../web/docs/install.md" with { type: "text" };
+import keysText from "../../../web/docs/keys.md" with { type: "text" };
 import limitsText from "../../../web/docs/limits.md" with { type: "text" };
 import performanceText from "../../../web/docs/performance.md" with { type: "text" };
 import restText from "../../../web/docs/rest.md" with { type: "text" };
@@ -51,6 +52,7 @@ const topics: ReadonlyMap<string, { readonly text: MarkdownText; readonly about:
     "rest",
     { text: markdown(restText), about: "A tour with curl: keys, history, watches, locks, transactions." },
   ],
+  ["keys", { text: markdown(keysText), about: "Search, compare, undo, watch, leases, locks, Kubernetes." }],
   [
     "safeguards",
     { text: markdown(safeguardsText), about: "Who changed a key, protected prefixes, moments, a way back." },
@@ -85,7 +87,8 @@ const topics: ReadonlyMap<string, { readonly text: MarkdownText; readonly about:
 ]);
 
 const shortcuts: readonly { readonly keys: readonly string[]; readonly does: string }[] = [
-  { keys: ["Ctrl", "K"], does: "Go to a page, a member, or a key that you type" },
+  { keys: ["Ctrl", "K"], does: "Find a key, member, page or action" },
+  { keys: ["Ctrl", "Enter"], does: "Send the form: review, then save" },
   { keys: ["/"], does: "Search on this page" },
   ...entries.map(({ letter, text }) => ({ keys: ["g", letter], does: text })),
   { keys: ["j"], does: "Next row" },
