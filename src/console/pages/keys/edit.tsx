@@ -29,7 +29,7 @@ import { isRefusal } from "../../../errors";
 import { PutRequestSchema } from "../../../proto/gen/etcd/rpc_pb";
 import { Watchers } from "../../components/watchers";
 import { changesKey, writesSome } from "./rights";
-import { scriptOf } from "./write";
+import { scriptOf, wayBackScript } from "./write";
 
 /** Enough for a value of 1 MiB in base64, or as text in which every byte is escaped. */
 const formBytesMax = 8 * 1024 * 1024;
@@ -466,14 +466,16 @@ export const saveValue: Action = {
       return { kind: "page", content: await conflictContent(request, draft, kv) };
     }
 
+    const write = { ...draft, lease: ignoreLease ? before.kv!.lease : 0n };
+    const hasWayBack = request.form.text("way-back") !== undefined;
     return {
       kind: "done",
       to: keyHref(draft.key),
-      command: scriptOf(request.origin, [{ ...draft, lease: ignoreLease ? before.kv!.lease : 0n }]),
+      command: hasWayBack ? wayBackScript(request.origin, write) : scriptOf(request.origin, [write]),
       notice: {
         tone: "ok",
         text: `${draft.base === 0n ? "Created" : "Saved"} at revision ${revision}: ${plainLine(draft.key, 120)}`,
-        body: <Commands title={valueInFile} of={putCommands(request, draft, before.kv)} />,
+        body: <Commands title={valueInFile} of={hasWayBack ? [] : putCommands(request, draft, before.kv)} />,
       },
     };
   },

@@ -52,9 +52,9 @@ export function excerptOf(value: Uint8Array, patterns: readonly RegExp[]): Html 
   while (end < match.end + contextBytes && (value[end] ?? 0) >= 0x20) end++;
   // A string of protobuf has its length before it, and the tag behind it may look like a letter.
   const isProtobuf = toBinaryString(value.subarray(0, 4)) === "k8s\0";
-  for (let at = match.start; isProtobuf && at >= start; at--) {
+  for (let at = match.start; at >= start; at--) {
     const stringEnd = at + (value[at - 1] ?? 0);
-    if (stringEnd >= match.end && stringEnd <= end) [start, end] = [at, stringEnd];
+    if (isProtobuf && stringEnd >= match.end && stringEnd <= end) [start, end] = [at, stringEnd];
   }
   while (start < match.start && (value[start]! & 0xc0) === 0x80) start++;
   while (end > match.end && ((value[end] ?? 0) & 0xc0) === 0x80) end--;

@@ -18,6 +18,7 @@ import { curlTxn, etcdctl } from "./commands";
 import { type About, plansOf, type Work, type WritePlan } from "./plan";
 import { kubernetesPart } from "./store";
 import { CountField, isConfirmed, isCountTyped, ProtectedFields } from "./confirmations";
+import { curlJson } from "../curl-json";
 
 const commandWritesMax = 50;
 const commandBytesMax = 16 * 1024;
@@ -32,7 +33,7 @@ function fitsCommand(writes: readonly Write[]): boolean {
 
 const sizeOfAll = (writes: readonly Write[]): number => writes.reduce((sum, write) => sum + sizeOf(write), 0);
 
-function operationJson({ key, value, lease }: Write): object {
+function operationJson({ key, value, lease }: Write): { readonly put?: object; readonly delete?: object } {
   if (value === undefined) return { delete: byteField("key", key) };
   return {
     put: {
@@ -56,6 +57,12 @@ export function scriptOf(origin: string, writes: readonly Write[]): string {
     return (command ?? curlTxn(origin, { then: [operationJson(write)] })).text;
   };
   return singleWrites(writes).map(lineOf).join("\n");
+}
+
+export function wayBackScript(origin: string, write: Write): string {
+  return fitsCommand([write])
+    ? curlJson(origin, "POST", "/rollbacks", operationJson(write).put!).text
+    : scriptOf(origin, [write]);
 }
 
 function guardedJson(writes: readonly Write[]): object {
