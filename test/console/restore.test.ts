@@ -1,0 +1,123 @@
+/** Restoring in a browser: the whole store, a prefix and a key. `backups.test.ts` begins with a schedule. */
+import { afterAll, beforeAll, expect, test } from "bun:test";
+import { join } from "node:path";
+import type { Page } from "playwright-core";
+import { type Cluster, startCluster } from "../tools/cluster";
+import { RestoreClient } from "../tools/restores";
+import { scratchDir } from "../tools/server";
+import { until } from "../tools/until";
+import { accessFindings, TestBrowser } from "./browser";
+
+const old = { "app/<b>a": "old", "app/b": "old", "app/db/url": "old" };
+const [small, large] = ["small.db", "large.db"].map((name) => join(scratchDir("upload"), name)) as [
+  string,
+  string,
+];
+let cluster: Cluster;
+let browser: TestBrowser;
+let api: RestoreClient;
+
+beforeAll(async () => {
+  [cluster, browser] = await Promise.all([startCluster({ size: 3, kind: "keelson" }), TestBrowser.launch()]);
+  api = new RestoreClient(cluster.members[1]!.clientUrl);
+  await api.put(old);
+  await Bun.write(
+    small,
+    await api.send("GET", `/snapshots/${String((await api.run("/snapshots"))["name"])}/content`),
+  );
+  await Bun.write(large, Buffer.alloc(40_000_000, "text"));
+}, 120_000);
+afterAll(async () => {
+  await browser.close();
+  await cluster.kill();
+});
+
+async function newPage(scripts: boolean) {
+  const page = await browser.page([api.url], { scripts });
+  page.setDefaultTimeout(60_000);
+  await page.goto(`${api.url}/ui/restore`);
+  const click = (role: "link" | "button") => (name: string) =>
+    page.locator("main").getByRole(role, { name, exact: true }).first().click();
+  return { page, follow: click("link"), press: click("button") };
+}
+
+const countsOn = (page: Page) => page.locator(".key-facts dd").allTextContents();
+
+test("an uploaded snapshot replaces the store of all members; the state from before can be read until that is confirmed", async () => {
+  await api.put({ "app/b": "new", "app/added": "new" });
+  const { page, follow, press } = await newPage(true);
+  // Larger than a form may be.
+  await page.getByLabel("Snapshot file").setInputFiles(large);
+  await press("Upload and open");
+  await page.getByText("large.db is no snapshot of Keelson or etcd").waitFor();
+  await follow("Choose a snapshot");
+  await page.getByLabel("Snapshot file").setInputFiles(small);
+  await press("Upload and open");
+  await page.getByRole("heading", { name: "What it holds" }).waitFor();
+  expect(await countsOn(page)).toEqual(["1", "0", "1", "2"]);
+  expect(await accessFindings(page)).toEqual([]);
+
+  await follow("Replace the whole store");
+  await page.getByLabel("to go on").fill("yes");
+  await press("Replace the store");
+  await page.getByText("Nothing has changed").waitFor();
+  expect(await api.restores()).toEqual([]);
+  await page.getByLabel("to go on").fill("replace");
+  await press("Replace the store");
+  await page.getByText("The store was replaced").waitFor();
+  expect(await accessFindings(page)).toEqual([]);
+  for (const { clientUrl } of cluster.members)
+    expect(await new RestoreClient(clientUrl).values("")).toEqual(old);
+
+  await press("Open the state from before");
+  await follow("app/");
+  await follow("app/added");
+  await press("Copy this key back");
+  await page.getByText("1 key written").waitFor();
+  expect(await api.values("")).toEqual({ ...old, "app/added": "new" });
+  await follow("Restore");
+  await follow("Confirm the restore");
+  await press("Delete the state from before");
+  await page.getByRole("heading", { name: "A file" }).waitFor();
+  expect(await api.restores()).toMatchObject([{ confirmed: true, source: "small.db" }]);
+  expect(browser.incidents.found).toEqual([]);
+  await page.context().close();
+}, 180_000);
+
+test.each(["kept", "uploaded"])(
+  "without scripts, a prefix is compared with a snapshot that is %s, and copied back",
+  async (source) => {
+    await api.put({ "app/<b>a": "new", "app/added": "new", other: "new" });
+    await api.ok("DELETE", "/kv/app/db/url");
+    const { page, follow, press } = await newPage(false);
+    const jobEnds = async (): Promise<void> => {
+      await page.waitForURL(/progress/);
+      await until(
+        "the job ends",
+        () => page.reload().then(() => page.locator('.job:not([data-state="running"])').isVisible()),
+        60_000,
+      );
+    };
+    await page.goto(`${api.url}/ui/restore?prefix=app/`);
+    if (source === "uploaded") await page.getByLabel("Snapshot file").setInputFiles(small);
+    await press(source === "kept" ? "Open the snapshot" : "Upload and open");
+    await jobEnds();
+    await follow("Show what it holds");
+    await follow("Copy this prefix back");
+    await page.getByLabel("Also delete the 1 key added since").check();
+    expect(await page.locator("tbody th").allTextContents()).toEqual(["app/<b>a", "app/added", "app/db/url"]);
+    await press("Copy the keys back");
+    await jobEnds();
+    await page.getByText("2 keys written, 1 key deleted").waitFor();
+    expect(await api.values("")).toEqual({ ...old, other: "new" });
+    await page.context().close();
+  },
+  120_000,
+);
+
+test("a streamed upload needs the form token of its session", async () => {
+  const headers = { "keelson-form": "form-token=guess", origin: api.url };
+  expect((await fetch(`${api.url}/ui/restore/upload`, { method: "POST", headers, body: "x" })).status).toBe(
+    403,
+  );
+});
