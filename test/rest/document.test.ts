@@ -100,7 +100,7 @@ function complaintsOf(name: string, schema: object, value: unknown): string | un
 /** A name under which bytes stand both as text and in base64url, or neither way where one has to be. */
 function doubled(value: unknown): string | undefined {
   if (typeof value !== "object" || value === null) return undefined;
-  const names = Object.keys(value);
+  const names = Array.isArray(value) ? [] : Object.keys(value);
   if ("createRevision" in value && !("key" in value || "key64" in value)) return "key";
   const twice = names.find((name) => names.includes(`${name}64`));
   return (
@@ -446,6 +446,7 @@ test("a seeded walk sees no 5xx, no undeclared status and no undeclared shape", 
       "takeSnapshot",
       "uploadPreview",
       "deletePreview",
+      "openPreview",
       "compact",
       "giveSpaceBack",
       "compareHashes",

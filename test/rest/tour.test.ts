@@ -115,6 +115,7 @@ test("the second terminal saw the changes, once each", async () => {
 });
 
 test("the restored data directory serves the keys", async () => {
+  expect(manualBlock("start restored")).toBe("keelson --data-dir restored\n");
   restored = await startKeelson({ dataDir: join(folder, "restored") });
   const read = await fetch(`${restored.url}/api/v1/kv/greeting`);
   expect(await read.text()).toBe("hello again");

@@ -8,6 +8,7 @@ import { Cluster, startCluster } from "../tools/cluster";
 import { GrpcClient } from "../tools/grpc-client";
 import { scratchDir } from "../tools/server";
 import { backups } from "./backups";
+import { restore } from "./restore";
 import { busy } from "./busy";
 import type { Camera } from "./camera";
 import { space } from "./space";
@@ -587,4 +588,5 @@ export const scenes: Readonly<Record<string, (camera: Camera) => Promise<void>>>
   busy,
   space,
   backups,
+  restore,
 };
