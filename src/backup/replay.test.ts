@@ -100,3 +100,30 @@ test("a backlog is split into segments, and what lies outside the archive is ref
   await expect(restored(cluster, { revision: 15 })).rejects.toThrow("breaks off at revision 6");
   await expect(restored(cluster, {})).rejects.toThrow("a file of its archived log is missing");
 });
+
+test("writes are judged by the users and the auth revision of the backup", async () => {
+  const cluster = new TestCluster();
+  const runner = cluster.elect(archiving);
+  for (const change of [
+    { case: "userAdd", value: { name: "root", options: { noPassword: true } } },
+    { case: "userAdd", value: { name: "guest", options: { noPassword: true } } },
+    { case: "userGrantRole", value: { user: "root", role: "root" } },
+  ] as const) {
+    cluster.apply({ operation: { case: "auth", value: { change } } });
+  }
+  cluster.apply({ operation: { case: "auth", value: { change: { case: "enable", value: {} } } } });
+  await runner.tick();
+  const { revision } = cluster.state.auth;
+  for (const [user, authRevision] of [
+    ["guest", revision],
+    ["root", revision - 1n],
+    ["root", revision],
+  ] as const)
+    cluster.apply({
+      user,
+      authRevision,
+      operation: { case: "put", value: { key: Buffer.from(user + authRevision) } },
+    });
+  await runner.tick();
+  expect(await restored(cluster, {})).toEqual({ ...contentOf(cluster.state), revision: 2 });
+});
