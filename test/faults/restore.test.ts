@@ -1,6 +1,6 @@
 /** The store of three real members is replaced while they are written to, lag, lose their leader and crash. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
-import { existsSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Cluster, type ClusterMember, startCluster } from "../tools/cluster";
 import { RestoreClient } from "../tools/restores";
@@ -118,7 +118,7 @@ test.each(["leader", "coordinator"] as const)(
   120_000,
 );
 
-test("after confirming, a new member still follows the log; the files go when no log needs them", async () => {
+test("after confirming, a new member still follows the log", async () => {
   const leader = await cluster.leader();
   const api = apiOf(leader);
   const values = await api.values("app/");
@@ -142,14 +142,35 @@ test("after confirming, a new member still follows the log; the files go when no
   );
   await expectEverywhere(values);
   expect(joiner.server!.log()).toContain("replaced the store with a snapshot");
+}, 180_000);
+
+test("a member that cannot apply it waits, until the leader's database comes; then no log needs the files", async () => {
+  const { leader, other, api, restore } = await prepared();
+  await other.kill();
+  const id = String((await api.run(restore, keysOnly))["restore"]);
+  await api.ok("POST", `/restores/${id}/confirm`);
+  // A folder in the place of the file that it would fetch.
+  mkdirSync(join(other.dataDir, "restores", `${id}.part`, "in-the-way"), { recursive: true });
+  const before = other.server!.log().length;
+  const server = await other.launch();
+  await until("it waits", () => server.log().slice(before).includes("could not apply a restore yet"));
+  server.signal("SIGSTOP");
   // Enough for a checkpoint, after which the logs are cut.
-  for (let at = 0; at < 70; at++) await api.put({ "large/0": megabyte });
+  const segments = () => readdirSync(join(leader.dataDir, "log")).toSorted();
+  const [oldest] = segments();
+  // These fill the log, but not the database.
+  const filler = { else: [{ put: { key: "never", value: megabyte } }] };
+  for (let at = 0; at < 70; at++) await apiOf(leader).ok("POST", "/txn", filler);
+  await until("the leader's log is cut", () => !segments().includes(oldest!));
+  expect(filesOf(leader)).toContain(`${id}.db`);
+  server.signal("SIGCONT");
   await until(
     "all files are gone",
     () => cluster.members.every((member) => filesOf(member).length === 0),
-    90_000,
+    150_000,
   );
-  await joiner.kill();
-  await joiner.start({ begin: [] });
-  await expectEverywhere(values);
-}, 180_000);
+  expect(server.log().slice(before)).toContain("installed the leader's snapshot");
+  await leader.kill();
+  await leader.start();
+  await expectEverywhere(old);
+}, 240_000);

@@ -41,6 +41,7 @@ interface Saved extends SnapshotFacts {
 interface Job {
   readonly id: string;
   readonly state: string;
+  readonly progress?: { readonly done: number; readonly total: number };
   readonly error?: string;
   readonly result?: { readonly name: string; readonly member: string; readonly bytes: string };
 }
@@ -58,9 +59,15 @@ export async function save(options: SaveOptions, progress: Progress): Promise<Sa
   const begun = await beginAtFirst(options);
   const { rest } = begun;
   let { job } = begun;
+  // The bytes are gone through three times: hashed by the member, downloaded, and checked.
+  const third =
+    (pass: number): Progress =>
+    (done, total) =>
+      progress(Math.ceil((pass * total + done) / 3), total);
   while (job.state === "running") {
     await Bun.sleep(pollMs);
     job = await pollJob(rest, job.id);
+    if (job.progress?.total) third(0)(job.progress.done, job.progress.total);
   }
   if (job.result === undefined) throw new Error(`the snapshot could not be taken: ${job.error ?? job.state}`);
   const { name, member, bytes } = job.result;
@@ -72,8 +79,8 @@ export async function save(options: SaveOptions, progress: Progress): Promise<Sa
   };
   for (const signal of endingSignals) process.on(signal, interrupted);
   try {
-    await download(rest, `/snapshots/${name}/content`, partial, Number(bytes), progress);
-    const facts = checkSnapshot(partial, () => {});
+    await download(rest, `/snapshots/${name}/content`, partial, Number(bytes), third(1));
+    const facts = checkSnapshot(partial, third(2));
     renameSync(partial, options.file);
     // Makes the file's name durable, because the member's own copy is deleted next.
     systemDisk().syncDirectory(folder);

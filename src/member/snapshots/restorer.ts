@@ -19,6 +19,8 @@ interface RestorerParts {
   readonly checkpoint: () => Promise<void>;
   /** Replaces the state, and moves the old one to `aside`. */
   readonly become: (loaded: LoadingState, path: string, aside: string) => Promise<void>;
+  /** Has the loop offer the entry again. */
+  readonly wake: () => void;
   readonly report: (level: "info" | "warn", message: string, fields?: Record<string, unknown>) => void;
   readonly fatal: (error: unknown) => void;
 }
@@ -31,7 +33,7 @@ export class Restorer {
   attempt: Promise<void> | undefined;
   readonly #parts: RestorerParts;
   readonly #stop = new AbortController();
-  #notBeforeMs = 0;
+  #pausing = false;
   #retryMs = firstRetryMs;
 
   constructor(parts: RestorerParts) {
@@ -40,13 +42,16 @@ export class Restorer {
 
   /** Called in each turn of the loop until the entry is applied. */
   apply(entry: RestoreEntry): void {
-    if (this.attempt !== undefined || this.#parts.ports.clock.monotonicMs() < this.#notBeforeMs) return;
+    if (this.attempt !== undefined || this.#pausing) return;
     this.attempt = this.#try(entry)
       .catch((error: unknown) => {
         // A restart finds out which generation counts.
         if (!this.#stop.signal.aborted) this.#parts.fatal(error);
       })
-      .finally(() => (this.attempt = undefined));
+      .finally(() => {
+        this.attempt = undefined;
+        this.#parts.wake();
+      });
   }
 
   async #try(entry: RestoreEntry): Promise<void> {
@@ -64,7 +69,11 @@ export class Restorer {
         ...fields,
         error: String(error),
       });
-      this.#notBeforeMs = clock.monotonicMs() + this.#retryMs;
+      this.#pausing = true;
+      clock.after(this.#retryMs, () => {
+        this.#pausing = false;
+        this.#parts.wake();
+      });
       this.#retryMs = Math.min(retryMsMax, 2 * this.#retryMs);
       return discardGeneration(dataDirectory, next, disk).catch(() => {});
     }

@@ -106,6 +106,7 @@ export class Snapshots {
       databasePath: () => this.#databasePath,
       checkpoint: async () => (await member.housekeeping.holdImage()).close(),
       become: (loaded, path, aside) => this.#becomeRestored(loaded, path, aside),
+      wake: () => loop.wake(),
       report,
       fatal: parts.fatal,
     });

@@ -130,6 +130,21 @@ test("every table is known to the export, and comes back row for row", () => {
   expect(back.timeOf(3)).toBe(10_000);
 });
 
+test("a file with format 1 of the own bucket is read for ever", () => {
+  // Written once from `richState`. Never write it anew.
+  const fixture = join(import.meta.dir, "../../../test/fixtures/own-bucket-1.db.gz");
+  const file = newPath();
+  writeFileSync(file, Bun.gunzipSync(readFileSync(fixture)));
+  const back = restored(file);
+  expect([
+    back.appliedIndex,
+    back.timeOf(3),
+    back.newestKeptMs,
+    back.records.get("note", "a")?.value,
+  ]).toEqual([9, 10_000, 15_000, "ü"]);
+  expect(hashOf(back)).toEqual(hashOf(richState()));
+});
+
 /** A copy of a snapshot in whose own bucket a text is replaced. */
 function edited(file: string, from: string, to: string): string {
   const reader = new BoltReader(file);
