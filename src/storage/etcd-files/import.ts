@@ -68,7 +68,12 @@ export function describeEtcdDatabase(
 }
 
 /** Fills an empty state database with history, leases, users and roles. Members and alarms are left out. */
-export function importEtcdDatabase(source: EtcdDatabase, database: Database, progress: Progress): Contents {
+export function importEtcdDatabase(
+  source: EtcdDatabase,
+  database: Database,
+  progress: Progress,
+  { withOwnBucket = true } = {},
+): Contents {
   const { journal, store, leases, auth, cluster } = new Generation(database);
   const { position } = journal;
   journal.write(0);
@@ -92,7 +97,7 @@ export function importEtcdDatabase(source: EtcdDatabase, database: Database, pro
   // The member finishes a compaction that etcd had only begun.
   position.sweptRevision = source.sweptRevision;
   const own = ownFacts(source.bolt, written);
-  if (own !== undefined) restoreOwnBucket(source.bolt, own, journal, cluster.settings);
+  if (own !== undefined && withOwnBucket) restoreOwnBucket(source.bolt, own, journal, cluster.settings);
   position.appliedIndex = contents.appliedIndex;
   journal.commit();
   return contents;

@@ -14,6 +14,8 @@ export const recordTypes = { owner: 1, entry: 2, state: 3, checksum: 4, snapshot
 const segmentPattern = /^([0-9a-f]{16})-([0-9a-f]{16})\.wal$/;
 const lengthBytes = 8;
 const sectorBytes = 512;
+/** etcd gives a new segment this size. */
+const segmentBytes = 64_000_000;
 
 /** What to do when only etcd can tell what its log means. */
 export const askEtcd =
@@ -52,6 +54,16 @@ export function* recordsOf(segments: readonly Segment[]): Generator<LogRecord, v
       throw new BadSnapshot(`the segment before ${path} is missing`);
     const bytes = readFileSync(path);
     const damaged = (at: number) => new BadSnapshot(`${path} is damaged at byte ${at}; ${askEtcd}`);
+    // The last segment has zeros behind its records, or has grown beyond them. Else a copy has lost its end.
+    if (
+      position === segments.length - 1 &&
+      bytes.length < segmentBytes &&
+      !isZero(bytes.subarray(-sectorBytes))
+    ) {
+      throw new BadSnapshot(
+        `${path} was cut, and may lack acknowledged writes; copy it again, or ${askEtcd}`,
+      );
+    }
     for (let at = 0; at + lengthBytes <= bytes.length;) {
       const start = at + lengthBytes;
       const length = bytes.readUIntLE(at, 6) + bytes[at + 6]! * 2 ** 48;

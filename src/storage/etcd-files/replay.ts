@@ -38,8 +38,10 @@ const bcryptCost = 10;
 /** Makes a new state database of a directory's database and log. The caller syncs it, or removes it after an error. */
 export function directoryToDatabase(directory: EtcdDirectory, to: string, progress: Progress): Contents {
   using database = openUnfinishedDatabase(to);
-  const contents = importEtcdDatabase(directory.database, database, progress);
-  if (directory.unapplied.length === 0) return contents;
+  const isComplete = directory.unapplied.length === 0;
+  // Keelson's own settings, such as protected prefixes, would refuse entries that etcd has accepted.
+  const contents = importEtcdDatabase(directory.database, database, progress, { withOwnBucket: isComplete });
+  if (isComplete) return contents;
   const state = StateMachine.open(database);
   const replay = new Replay(state, directory.path, directory.database.appliedIndexLags);
   for (const { memberID, alarm } of directory.database.alarms()) {
