@@ -201,7 +201,7 @@ function isInForeground(): boolean {
     .split(") ")
     .at(-1)!
     .split(" ");
-  return group === foregroundGroup;
+  return group === foregroundGroup || foregroundGroup === "-1";
 }
 
 async function release(flags: Flags): Promise<void> {

@@ -5,7 +5,6 @@ import { hex16 } from "../../ids";
 import { createMember, hasUnfinishedLog, type MemberPlaces } from "../../member/first-state";
 import { foundCluster, type InitialMember } from "../../member/membership/bootstrap";
 import { unfinishedName } from "../../member/snapshots/generations";
-import { StateMachine } from "../../state/state-machine";
 import { systemDisk } from "../../storage/disk";
 import { lockDirectory, lockFileName } from "../../storage/lock";
 import {
@@ -16,7 +15,6 @@ import {
   type Progress,
   type ReadOptions,
 } from "../../storage/snapshot-file";
-import { openStateDatabase } from "../../storage/sqlite";
 import { logExists } from "../../storage/wal/open-log";
 
 /**
@@ -40,8 +38,6 @@ export interface NewMember extends MemberPlaces {
 
 interface RestoreOptions extends NewMember, ReadOptions {
   readonly file: string;
-  /** Applies more entries to the snapshot's database, before it becomes that of the new cluster. */
-  readonly advance?: ((databasePath: string) => void | Promise<void>) | undefined;
 }
 
 export interface Restored {
@@ -71,15 +67,7 @@ interface Origin {
 export async function restore(options: RestoreOptions, progress: Progress): Promise<Restored> {
   requireEmpty(options);
   const file = checkDigest(options.file, half(progress, 0), options);
-  return makeDataDirectory(options, async (path) => {
-    const facts = convertSnapshot(options.file, file, path, half(progress, 1));
-    if (options.advance === undefined) return facts;
-    await options.advance(path);
-    using database = openStateDatabase(path);
-    // Members that were advanced to different entries must not form one cluster.
-    const reached = `${file.sha256} ${StateMachine.appliedIndexOf(database)}`;
-    return { ...facts, sha256: Bun.SHA256.hash(reached, "hex") };
-  });
+  return makeDataDirectory(options, (path) => convertSnapshot(options.file, file, path, half(progress, 1)));
 }
 
 /**

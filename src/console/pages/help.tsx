@@ -13,6 +13,7 @@ import importExportText from "../../../web/docs/import-export.md" with { type: "
 import installText from "../../../web/docs/install.md" with { type: "text" };
 import keysText from "../../../web/docs/keys.md" with { type: "text" };
 import limitsText from "../../../web/docs/limits.md" with { type: "text" };
+import movingText from "../../../web/docs/moving.md" with { type: "text" };
 import performanceText from "../../../web/docs/performance.md" with { type: "text" };
 import restText from "../../../web/docs/rest.md" with { type: "text" };
 import safeguardsText from "../../../web/docs/safeguards.md" with { type: "text" };
@@ -47,7 +48,8 @@ const topics: ReadonlyMap<string, { readonly text: MarkdownText; readonly about:
     { text: markdown(clustersText), about: "From one member to three, a dead one, a lost majority." },
   ],
   ["service", { text: markdown(serviceText), about: "systemd, Kubernetes static pods, logs, monitoring." }],
-  ["etcd", { text: markdown(etcdText), about: "What is the same, what is missing, how to bring the keys." }],
+  ["etcd", { text: markdown(etcdText), about: "What is the same, what is missing." }],
+  ["moving", { text: markdown(movingText), about: "From etcd and back: in place, running, stopped." }],
   [
     "rest",
     { text: markdown(restText), about: "A tour with curl: keys, history, watches, locks, transactions." },

@@ -235,6 +235,8 @@ const kindByCode: Readonly<Record<GrpcCode, ProblemKind>> = {
 
 /** Advice for the refusals to which that of their kind does not apply. */
 const fixOfRefusal: Partial<Record<RefusalName, string>> = {
+  movingIn:
+    "Write to the source until keelson migrate is done. If that is lost, use keelson migrate --release.",
   olderMembers: "Finish the upgrade, and start or remove the members that are away.",
   momentExists: "Choose another name, or delete that moment first.",
   momentNotFound: "Look at the list of moments: it may have ended.",

@@ -1,0 +1,157 @@
+/** Keelson in the place of a stopped etcd. */
+import { expect, setDefaultTimeout, test } from "bun:test";
+import { readdirSync } from "node:fs";
+import { join } from "node:path";
+import { etcdFixture } from "../../fixtures/etcd/fixtures";
+import { type Cluster, type ClusterMember, startCluster } from "../../tools/cluster";
+import { ensureEtcd } from "../../tools/etcd";
+import { runToEnd } from "../../tools/install";
+import { scratchDir, startEtcd, startKeelson } from "../../tools/server";
+import { until } from "../../tools/until";
+import { bytes, hashOf, put, Stage, valuesOf } from "./support";
+
+setDefaultTimeout(120_000);
+
+const filesOf = (folder: string) => runToEnd(["find", folder, "-printf", "%p %s %T@ %C@\n"]);
+
+/** Three members that are not started. */
+async function plannedCluster(stage: Stage): Promise<Cluster> {
+  const cluster = await stage.own(startCluster({ size: 0 }));
+  cluster.founders = [await cluster.newMember(), await cluster.newMember(), await cluster.newMember()];
+  return cluster;
+}
+
+function placeFlags({ dataDir, name, peerUrl, cluster }: ClusterMember): string[] {
+  const members = cluster.founders.map((member) => `${member.name}=${member.peerUrl}`).join();
+  return [
+    "--data-dir",
+    dataDir,
+    "--name",
+    name,
+    "--initial-advertise-peer-urls",
+    peerUrl,
+    "--initial-cluster",
+    members,
+  ];
+}
+
+test("a single member goes on where a killed etcd ended, and notices when etcd has run again", async () => {
+  await using stage = new Stage();
+  const flags = ["--wal-dir", join(scratchDir("moving"), "wal")];
+  const etcd = await stage.own(startEtcd({ flags: [...flags, "--backend-batch-interval=1h"] }));
+  const options = { dataDir: etcd.dataDir, flags };
+  const source = stage.client(etcd.url);
+  expect(await stage.own(startKeelson(options)).catch(String)).toContain("an etcd is running");
+  // More than one segment of the log.
+  for (let at = 0; at < 66; at++) await put(source, "large", String(at).padEnd(1_000_000));
+  const { header } = await put(source, "last");
+  const hash = await hashOf(source);
+  await etcd.kill();
+  expect(readdirSync(flags[1]!).filter((name) => name.endsWith(".wal"))).toHaveLength(2);
+  const files = filesOf(join(etcd.dataDir, "member"));
+
+  const keelson = await stage.own(startKeelson(options));
+  const target = stage.client(keelson.url);
+  expect(await hashOf(target)).toEqual(hash);
+  const next = (await put(target, "next")).header!;
+  expect(next).toMatchObject({
+    clusterId: header!.clusterId,
+    memberId: header!.memberId,
+    revision: header!.revision + 1n,
+  });
+  expect(next.raftTerm).toBeGreaterThan(header!.raftTerm);
+  await keelson.kill();
+  const again = await stage.own(startKeelson(options));
+  expect(Object.keys(await valuesOf(stage.client(again.url)))).toEqual(["large", "last", "next"]);
+  await again.kill();
+  expect(filesOf(join(etcd.dataDir, "member"))).toBe(files);
+
+  const back = await stage.own(startEtcd(options));
+  expect(await hashOf(stage.client(back.url))).toEqual(hash);
+  await back.stop();
+  expect(await stage.own(startKeelson(options)).catch(String)).toContain(
+    "has changed since Keelson took it over",
+  );
+});
+
+test("members that etcdutl restored from one snapshot go on as a cluster; one from another stays out", async () => {
+  await using stage = new Stage();
+  const { snapshot, expected } = etcdFixture("3.5.36/plain");
+  const cluster = await plannedCluster(stage);
+  const { etcdutl } = await ensureEtcd();
+  for (const member of cluster.members) {
+    runToEnd([
+      etcdutl,
+      "snapshot",
+      "restore",
+      member.position < 2 ? snapshot : etcdFixture("3.5.36/auth").snapshot,
+      ...placeFlags(member),
+    ]);
+    await member.launch();
+  }
+  const [first, second, stranger] = cluster.members.map(({ server }) => server!);
+  for (const server of [first!, second!]) {
+    await server.ready(60_000);
+    expect((await hashOf(stage.client(server.url))).hash).toBe(expected.hashkv.hash);
+  }
+  await put(stage.client(first!.url), "new");
+  expect(await valuesOf(stage.client(second!.url))).toMatchObject({ new: "v" });
+  await until("it is refused", () => /cluster ID mismatch|another cluster/.test(stranger!.log()));
+});
+
+test("a killed cluster comes over from the directories of a majority, and not from fewer", async () => {
+  await using stage = new Stage();
+  const etcd = await stage.own(
+    startCluster({ size: 3, kind: "etcd", flags: ["--backend-batch-interval=1h", "--snapshot-count=40"] }),
+  );
+  const leader = await etcd.leader();
+  const [behind, follower] = etcd.members.filter((member) => member !== leader);
+  const source = stage.client(leader.clientUrl);
+  for (let at = 0; at < 100; at++) {
+    if (at === 50) await behind!.kill();
+    await put(source, `key ${at}`);
+  }
+  const hash = await hashOf(source);
+  await etcd.kill();
+
+  expect(await stage.own(startKeelson({ dataDir: leader.dataDir })).catch(String)).toContain(
+    "keelson migrate --from-data-dir",
+  );
+  const cluster = await plannedCluster(stage);
+  const from = (...members: ClusterMember[]) =>
+    members.flatMap(({ dataDir }) => ["--from-data-dir", dataDir]);
+  const inPlace = ["--data-dir", behind!.dataDir];
+  expect(await stage.migrate(...from(behind!, behind!), ...inPlace).refusal()).toContain("majority");
+  expect(await stage.migrate(...from(behind!), ...inPlace, "--allow-minority").result()).toMatchObject({
+    from: behind!.dataDir,
+  });
+  for (const member of cluster.members) {
+    expect(await stage.migrate(...from(behind!, follower!), ...placeFlags(member)).result()).toMatchObject({
+      from: follower!.dataDir,
+      keys: 100,
+    });
+    await member.launch();
+  }
+  await cluster.ready(60_000);
+  for (const { clientUrl } of cluster.members) expect(await hashOf(stage.client(clientUrl))).toEqual(hash);
+  const alone = await stage.own(startKeelson({ dataDir: leader.dataDir, flags: ["--force-new-cluster"] }));
+  expect(await hashOf(stage.client(alone.url))).toEqual(hash);
+});
+
+test("what only Keelson forbids does not undo a write that etcd has acknowledged", async () => {
+  await using stage = new Stage();
+  const keelson = await stage.own(startKeelson());
+  await put(stage.client(keelson.url), "vault/a");
+  expect((await fetch(`${keelson.url}/api/v1/protected/vault/`, { method: "PUT" })).ok).toBe(true);
+  const [file, dataDir] = [`${keelson.dataDir}.db`, `${keelson.dataDir}.etcd`];
+  const { etcdctl, etcdutl } = await ensureEtcd();
+  runToEnd([etcdctl, "--endpoints", keelson.url, "snapshot", "save", file]);
+  runToEnd([etcdutl, "snapshot", "restore", file, "--data-dir", dataDir]);
+  const etcd = await stage.own(startEtcd({ dataDir, flags: ["--backend-batch-interval=1h"] }));
+  await stage.client(etcd.url).call("deleteRange", { key: bytes("vault/"), rangeEnd: bytes("vault0") });
+  await etcd.kill();
+  expect(await stage.migrate("--from-data-dir", dataDir, "--data-dir", dataDir).result()).toMatchObject({
+    keys: 0,
+    revision: 3,
+  });
+});

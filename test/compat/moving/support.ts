@@ -1,0 +1,96 @@
+/** What the tests of moves share. */
+import { GrpcClient, type Login } from "../../../src/client/grpc-client";
+import { allKeys } from "../../../src/command/migrate/store";
+import { keelsonCommand, type Server } from "../../tools/server";
+import { until } from "../../tools/until";
+
+export const bytes = (text: string) => Buffer.from(text);
+
+/** Ends the servers, clients and commands of a test. */
+export class Stage extends AsyncDisposableStack {
+  async own<Killable extends Pick<Server, "kill"> | { kill(): Promise<void> }>(
+    starting: Promise<Killable>,
+  ): Promise<Killable> {
+    return this.adopt(await starting, async (started) => void (await started.kill()));
+  }
+
+  client(endpoints: string, login?: Login): GrpcClient {
+    return this.adopt(new GrpcClient({ endpoints: endpoints.split(","), login }), (client) => client.close());
+  }
+
+  /** Starts `keelson migrate`. */
+  migrate(...words: string[]) {
+    return this.start([...keelsonCommand(), "migrate", "-w", "json", ...words]);
+  }
+
+  start(command: string[], cwd = process.cwd()) {
+    const child = this.adopt(Bun.spawn(command, { cwd, stdin: "pipe", stderr: "pipe" }), (started) =>
+      started.kill("SIGKILL"),
+    );
+    let said = "";
+    const done = (async () => {
+      for await (const piece of child.stderr) said += Buffer.from(piece).toString();
+      return { out: await child.stdout.text(), code: await child.exited };
+    })();
+    const ended = async (wanted: number) => {
+      const { code, out } = await done;
+      if (code !== wanted) throw new Error(`${command.join(" ")} ended with ${code}: ${out}${said}`);
+      return out;
+    };
+    return {
+      child,
+      async says(text: string) {
+        await until(text, () => said.includes(text) || child.exitCode !== null, 60_000);
+        if (!said.includes(text)) throw new Error(`it ended without "${text}": ${said}`);
+      },
+      output: () => ended(0),
+      result: async (): Promise<unknown> => JSON.parse(await ended(0)),
+      /** The last line of a run that fails. */
+      refusal: () => ended(1).then(() => said.trimEnd().split("\n").at(-1)),
+    };
+  }
+}
+
+export function put(client: GrpcClient, key: string, value = "v", lease = 0n) {
+  return client.call("put", { key: bytes(key), value: bytes(value), lease });
+}
+
+export async function valuesOf(client: GrpcClient): Promise<Record<string, string>> {
+  const { kvs } = await client.call("range", allKeys);
+  return Object.fromEntries(
+    kvs.map(({ key, value }) => [Buffer.from(key).toString("latin1"), Buffer.from(value).toString()]),
+  );
+}
+
+export async function hashOf(client: GrpcClient) {
+  // Catches up first, also where reads are refused.
+  await client.call("alarm", {});
+  const { hash, compactRevision, header } = await client.call("hashKV", {});
+  return { hash, compactRevision, revision: header!.revision };
+}
+
+/** Four clients that put and delete until the store refuses. `acknowledged` is what must exist of their keys. */
+export function startWriters(client: GrpcClient, prefix: string) {
+  const acknowledged: Record<string, string> = {};
+  let writes = 0;
+  const write = async (writer: number): Promise<never> => {
+    for (let round = 0; ; round++, writes++) {
+      const key = `${prefix}${writer}/${round}`;
+      await put(client, key, `value ${round}`);
+      acknowledged[key] = `value ${round}`;
+      if (round % 3 === 0) {
+        await client.call("deleteRange", { key: bytes(key) });
+        delete acknowledged[key];
+      }
+      await Bun.sleep(10);
+    }
+  };
+  return {
+    acknowledged,
+    refusals: Promise.all([0, 1, 2, 3].map((writer) => write(writer).catch(String))),
+    more(count: number) {
+      const goal = writes + count;
+      return until("more writes", () => writes >= goal);
+    },
+  };
+}
