@@ -72,9 +72,9 @@ async function follow() {
   let waitMs = 0;
   let updatedAt = 0;
   for (let standing; (standing = find("#standing")); await pause(200)) {
-    const [revision, keys] = stamp();
+    // A restored store may have an older stamp.
     const moved =
-      revision > Number(standing.dataset.revision) || keys !== Number(standing.dataset.stamp.split(" ")[1]);
+      stamp()[0] > Number(standing.dataset.revision) || stamp().join(" ") !== standing.dataset.stamp;
     standing.classList.toggle("is-behind", moved);
     const sinceMs = performance.now() - updatedAt;
     if (!moved && sinceMs > 3_000) waitMs = 0;

@@ -149,8 +149,12 @@ export class KeyScanner {
     const refusal = this.#refusal(bounds, call);
     if (refusal === undefined) return filter;
     if (refusal !== "permissionDenied") throw refuse(refusal);
-    return (key, value) =>
-      this.#refusal(keyBounds(key), call) === undefined && filter?.(key, value) !== false;
+    return (key, value) => {
+      const own = this.#refusal(keyBounds(key), call);
+      // A login that ends during the scan must not look like keys that are not there.
+      if (own !== undefined && own !== "permissionDenied") throw refuse(own);
+      return own === undefined && filter?.(key, value) !== false;
+    };
   }
 
   /** The scan that was begun for this question, or else `fresh`. */

@@ -354,6 +354,14 @@ test("the queue of a real lock is live, and revoking its holder passes it on", a
   }
 }, 60_000);
 
+test("a figure is copied as plain digits", async () => {
+  await page.goto(`${server.url}/ui/keys?prefix=/registry/events/`);
+  await page.locator(".list-state [role=status]").selectText();
+  await page.keyboard.press("Control+c");
+  await page.press("#at", "Control+v");
+  expect(await page.inputValue("#at")).toBe("2800 keys");
+}, 60_000);
+
 test("a granted lease counts down", async () => {
   const slip = await send(await visitor.get("/ui/leases/new"), "/leases/new", { ttl: "soon" });
   expect(slip.status).toBe(422);

@@ -1,0 +1,268 @@
+/**
+ * An operator's jobs in Chromium, on three members with 100,000 keys. Each begins at the Overview, and its clicks
+ * are counted; typing into a field is none. "Why is it slow?" needs a load, and is with the tests of Activity.
+ */
+import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from "bun:test";
+import { join } from "node:path";
+import type { Locator, Page } from "playwright-core";
+import { Permission_Type as Permission } from "../../src/proto/gen/etcd/auth_pb";
+import { KV } from "../../src/proto/gen/etcd/rpc_pb";
+import { type Cluster, type ClusterMember, listed, startCluster } from "../tools/cluster";
+import { GrpcClient } from "../tools/grpc-client";
+import { keelsonCommand, scratchDir, Server } from "../tools/server";
+import { untilAnswered } from "../tools/until";
+import { enableUsers, passwordOf } from "../tools/users";
+import { TestBrowser } from "./browser";
+import { fillRegistry, pod } from "./registry";
+
+const patienceMs = 120_000;
+const ledger = "/registry/services/payments/Ledger-token";
+const hot = "/registry/leases/kube-system/kube-scheduler";
+let cluster: Cluster;
+let here: ClusterMember;
+let client: GrpcClient;
+let browser: TestBrowser;
+let page: Page;
+let clicks = 0;
+
+const job = (name: string, clicksWanted: number, run: () => Promise<void>): void =>
+  test(
+    `${name}: clicks ${clicksWanted}`,
+    async () => {
+      await run();
+      expect(clicks).toBe(clicksWanted);
+    },
+    2 * patienceMs,
+  );
+
+async function put(key: string, value: string | Uint8Array): Promise<bigint> {
+  return (await client.call(KV.method.put, { key: Buffer.from(key), value: Buffer.from(value) })).header!
+    .revision;
+}
+const get = async (key: string): Promise<string> =>
+  (await fetch(`${here.clientUrl}/api/v1/kv/${key}`)).text();
+
+/** Clicks the link or button with this name. */
+async function click(what: string | Locator): Promise<void> {
+  const named = (role: "link" | "button") => page.getByRole(role, { name: String(what), exact: true });
+  clicks++;
+  await (typeof what === "string" ? named("link").or(named("button")) : what).first().click();
+  await page.waitForLoadState();
+}
+
+const sees = (text: string | RegExp): Promise<void> => page.locator("main").getByText(text).first().waitFor();
+
+async function openByPalette(text: string, option: string): Promise<void> {
+  await click(page.locator("#open-palette"));
+  await page.keyboard.type(text);
+  await click(page.getByRole("option", { name: option }));
+}
+
+async function downloaded(button: string): Promise<Bun.BunFile> {
+  const [download] = await Promise.all([page.waitForEvent("download"), click(button)]);
+  return Bun.file(await download.path());
+}
+
+/** Starts a member with the command that the page shows. */
+async function startAsShown(member: ClusterMember): Promise<void> {
+  const shown = (await page
+    .locator("main pre code", { hasText: "--listen-peer-urls" })
+    .last()
+    .textContent())!;
+  const folder = scratchDir("joiner");
+  const command = `cd ${folder} && exec ${shown.replace(/^keelson/, keelsonCommand().join(" "))}`;
+  member.server = new Server(
+    "keelson",
+    ["sh", "-c", command],
+    member.clientPort,
+    folder,
+    join(folder, "log"),
+    {},
+  );
+}
+
+const voters = (count: number): Promise<void> =>
+  untilAnswered(
+    `${count} voters`,
+    async () => (await listed(here)).filter(({ learner }) => !learner).length === count,
+  );
+
+beforeAll(async () => {
+  cluster = await startCluster({
+    size: 3,
+    kind: "keelson",
+    flags: ["--bcrypt-cost=4", "--election-timeout=3000"],
+  });
+  const leader = await cluster.leader();
+  here = cluster.members.find((member) => member !== leader)!;
+  client = new GrpcClient(here.clientUrl);
+  await fillRegistry(client, 100_000);
+  for (let at = 0; at < 20; at++) await put(hot, String(at));
+  await put(ledger, "right");
+  browser = await TestBrowser.launch();
+  page = await browser.page([here.clientUrl]);
+  page.setDefaultTimeout(patienceMs);
+}, 2 * patienceMs);
+beforeEach(async () => {
+  clicks = 0;
+  await page.setViewportSize({ width: 1_440, height: 900 });
+  await page.goto(`${here.clientUrl}/ui/`);
+}, patienceMs);
+afterEach(() => expect(browser.incidents.found).toEqual([]));
+afterAll(async () => {
+  client.close();
+  await cluster.kill();
+  await browser.close();
+}, patienceMs);
+
+job("find a key by a part of its name", 2, async () => {
+  await openByPalette("ledger-tok", ledger);
+  await sees(/^right$/);
+});
+
+test.each([true, false])(
+  "a search of all values ends by itself (scripts %p)",
+  async (scripts) => {
+    const other = await browser.page([here.clientUrl], { scripts });
+    await other.goto(`${here.clientUrl}/ui/keys?values&find=${scripts ? "right" : "RIGHT"}`, {
+      waitUntil: "commit",
+    });
+    await other.getByText("1 hit", { exact: true }).waitFor({ timeout: patienceMs });
+    expect(await other.textContent("tbody th a")).toBe(ledger);
+    await other.context().close();
+  },
+  patienceMs,
+);
+
+job("who changed it and when; restore it", 5, async () => {
+  await put(ledger, "wrong");
+  await openByPalette("ledger-tok", ledger);
+  await click("History");
+  expect(await page.textContent(".history tbody tr")).toMatch(/\d\d:\d\d:\d\d UTC127\.0\.0\.1/);
+  await click(page.locator(".history").getByRole("link", { name: "Restore" }));
+  await click("Restore this value");
+  expect(await get(ledger)).toBe("right");
+});
+
+job("export a prefix", 4, async () => {
+  await openByPalette("/registry/serviceaccounts/", "Keys below");
+  await click("Export");
+  expect((await (await downloaded("Download JSON")).json()).keys).toHaveLength(5_000);
+});
+
+job("compare two revisions of a prefix", 4, async () => {
+  const changed = await put("/registry/pods/team-0/web-7", pod("web", "web:1.9"));
+  await openByPalette("/registry/pods/", "Keys below");
+  await click("Compare");
+  await page.getByLabel("From", { exact: true }).fill(String(changed - 1n));
+  await click("Compare");
+  await sees("spec.containers[0].image");
+  expect(await page.locator("tbody th").allTextContents()).toEqual(["/registry/pods/team-0/web-7"]);
+});
+
+job("which prefix takes the space", 1, async () => {
+  await click("Space");
+  expect(
+    await page.getByRole("region", { name: "Space by prefix" }).locator("tbody tr").first().textContent(),
+  ).toMatch(/pods\/.*30\s000/);
+});
+
+job("the most written keys", 2, async () => {
+  await openByPalette("most", "Most written keys");
+  await page.locator("tbody tr:first-child", { hasText: hot }).waitFor();
+});
+
+job("edit with the keyboard only", 0, async () => {
+  const press = (key: string) => Promise.all([page.waitForEvent("load"), page.keyboard.press(key)]);
+  await page.keyboard.press("Control+k");
+  await page.keyboard.type("ledger");
+  await page.getByRole("option", { name: ledger }).waitFor();
+  await press("Enter");
+  await press("e");
+  await page.waitForSelector("#value:focus");
+  await page.keyboard.type("all ");
+  await press("Control+Enter");
+  await press("Control+Enter");
+  expect(await get(ledger)).toBe("all right");
+});
+
+job("on a phone, up to the preview of a restore", 4, async () => {
+  await page.setViewportSize({ width: 390, height: 844 });
+  await put(ledger, "by phone");
+  await openByPalette("ledger", ledger);
+  await click("History");
+  await click("Restore");
+  await sees("Restore this value");
+  expect(await page.evaluate("document.documentElement.scrollWidth")).toBe(390);
+});
+
+job("add, promote and remove a member", 7, async () => {
+  const added = await cluster.newMember();
+  await click("Add member");
+  await page.getByLabel("Peer URL").fill(added.peerUrl);
+  await page.getByLabel("Name").fill(added.name);
+  await page.getByLabel("Client URL").fill(added.clientUrl);
+  await click("Show effect");
+  await click("Add learner");
+  await startAsShown(added);
+  await page.locator("#live-head", { hasText: "In step" }).waitFor();
+  await click("Promote m4");
+  await click("Promote m4");
+  await voters(4);
+  await click("Remove m4");
+  await page.getByLabel(/to confirm/).fill("m4");
+  await click("Remove m4");
+  await voters(3);
+  await added.kill();
+});
+
+job("take, verify, download and restore a snapshot", 8, async () => {
+  await put(ledger, "in the snapshot");
+  await click("Snapshots");
+  await click("Take a snapshot");
+  await click(page.locator("#live-snapshots tbody th a"));
+  await click("Verify");
+  await sees("Sound");
+  const digest = new Bun.CryptoHasher("sha256")
+    .update(await (await downloaded("Download")).bytes())
+    .digest("hex");
+  expect(await page.content()).toContain(digest);
+  await put(ledger, "later");
+  const open = await browser.page([here.clientUrl]);
+  await open.goto(`${here.clientUrl}/ui/key?k=${ledger}`);
+  await click("Open and compare");
+  await click("Replace the whole store");
+  await page.fill("#confirmation", /"(.*)"/.exec((await page.textContent("[for=confirmation]"))!)![1]!);
+  await click("Replace the store");
+  await untilAnswered(
+    "the old value is back",
+    async () => (await get(ledger)) === "in the snapshot",
+    patienceMs,
+  );
+  await open.getByText("in the snapshot").waitFor({ timeout: patienceMs });
+  await open.context().close();
+  const all = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0), countOnly: true };
+  expect((await client.call(KV.method.range, all)).count).toBe(100_002n);
+});
+
+job("replace a dead member", 2, async () => {
+  const leader = await cluster.leader();
+  const dead = cluster.running.find((member) => member !== leader && member !== here)!;
+  await dead.kill();
+  await click(`Replace ${dead.name}`);
+  await page.getByLabel(/to confirm/).fill(dead.name);
+  await click(`Remove ${dead.name} and go on`);
+  await startAsShown(dead);
+  await sees("has caught up and votes. Of 3 voters, 3 answer.");
+});
+
+job("share what I see with a colleague who may only read", 1, async () => {
+  await enableUsers(client, { colleague: [Permission.READ, "/registry/services/"] });
+  await page.goto(`${here.clientUrl}/ui/keys?prefix=/registry/services/&find=ledger`);
+  await page.fill("[name=user]", "colleague");
+  await page.fill("[name=token]", passwordOf("colleague"));
+  await click("Sign in");
+  await sees(/^1 hit$/);
+  expect(await page.textContent("tbody th a")).toBe(ledger);
+  expect(await page.textContent("main")).not.toMatch(/Delete|New key/);
+});
