@@ -20,7 +20,7 @@ import { type RawTarget, rawTarget } from "../transport/http/raw-target";
 import { assetAnswer, assetsPath } from "./assets";
 import { Form } from "./form";
 import { pageHeaders } from "./headers";
-import { join, type LiveCell } from "./html";
+import { type Html, join, type LiveCell } from "./html";
 import { LiveRooms, liveAnswer, livePath } from "./live";
 import { loginPath, loginPage } from "./login";
 import { Notices } from "./notices";
@@ -64,6 +64,7 @@ const statusBarOnly: ReadonlySet<Section> = new Set([
 /** The pages that warn of an unprotected member. */
 const warningPaths: ReadonlySet<string> = new Set(["/", "/members", "/users"]);
 const stripAgeMsMax = 2_000;
+const stripSharedMs = 100;
 
 interface ConsoleOptions {
   readonly services: ConsoleServices;
@@ -150,6 +151,7 @@ export class Console implements RestHandler {
   readonly #actions = routesOf(actions);
   readonly #budget = { heldBytes: 0 };
   #requests = 0;
+  #strip: { readonly html: Html; readonly atMs: number } | undefined;
 
   constructor(options: ConsoleOptions) {
     this.#options = options;
@@ -466,9 +468,21 @@ export class Console implements RestHandler {
     return found?.row.live === true ? found : undefined;
   }
 
+  /** All rooms are rendered at the same moment, and share one status bar. */
+  #liveStrip(): Html {
+    const nowMs = this.#options.wallMs();
+    if (this.#strip === undefined || Math.abs(nowMs - this.#strip.atMs) >= stripSharedMs) {
+      this.#strip = {
+        html: Strip({ view: this.#options.services.status.view(ownCall), nowMs }),
+        atMs: nowMs,
+      };
+    }
+    return this.#strip.html;
+  }
+
   /** The live cells of a page, as this caller sees them. Undefined when the page has none. */
   async #renderLive(target: string, call: Call): Promise<readonly LiveCell[] | undefined> {
-    const strip = Strip({ view: this.#options.services.status.view(ownCall), nowMs: this.#options.wallMs() });
+    const strip = this.#liveStrip();
     if (target === stripTarget) return strip.cells;
     const found = this.#livePage(target);
     if (found === undefined) return undefined;
