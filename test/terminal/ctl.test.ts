@@ -85,7 +85,7 @@ describe.each(["keelson", "etcd"])("on %s", (kind) => {
     await run("head -c 1000000 /dev/zero | q put large");
     expect(
       await run(
-        "set -o pipefail; keelson ctl get large | head -n 1; echo $?; k get large | { sleep 0.2; wc -c; }; keelson ctl get large >/dev/full; echo $?",
+        "set -o pipefail; keelson ctl get large | head -n 1; echo $?; k get large | { sleep 0.2; wc -c; }; keelson ctl get e >/dev/full; echo $?",
       ),
     ).toBe("large\n0\n1000007\nError: the output cannot be written (ENOSPC)\n6\n");
   }, 60_000);
@@ -143,6 +143,12 @@ test("each failure is one line with endpoint and cause", async () => {
       "k put a 2 --dial-timeout 1m",
     ),
   ).toBe(`OK\nWarning: http://127.0.0.1:${closed}: nobody listens there; ${server.url} answered\n`);
+  expect(
+    await transcript(
+      server.url,
+      `curl -so /dev/null -X PUT ${server.url}/api/v1/protected/v,/; q put v,/a 1; k del v --prefix; k del v --prefix --confirm v,/`,
+    ),
+  ).toMatch(/^Error: .*protected.*\nexit 1\n1\n$/);
   await transcript(server.url, "k user add root:a; k user add ada:b; k auth enable");
   const cases = [
     [`http://127.0.0.1:${closed}`, "", "nobody listens there", 1],

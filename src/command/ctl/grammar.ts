@@ -58,7 +58,7 @@ export class CommandLine<Context = never> {
   constructor(root: Command<Context>, words: readonly string[]) {
     this.command = root;
     const rest = this.#descend(words);
-    // With an unknown command, its flags would only hide that mistake.
+    // Behind an unknown command all words are arguments: its flags would only hide that mistake.
     for (let word = rest.shift(); word !== undefined; word = rest.shift()) {
       if (this.dashesAt !== undefined || !isFlag(word) || this.hasUnknownCommand) this.arguments.push(word);
       else if (word === "--") this.dashesAt = this.arguments.length;

@@ -3,7 +3,7 @@ import { prefixRangeEnd } from "../../bytes";
 import type { CallOptions, RequestOf } from "../../client/grpc-client";
 import type { DeleteRangeResponse, PutResponse, RangeResponse } from "../../proto/gen/etcd/rpc_pb";
 import { bytesOf } from "../terminal/byte-text";
-import { complain, print, printLines } from "../terminal/output";
+import { complain, isTerminal, print, printBytes, printLines } from "../terminal/output";
 import { badArguments, exit, Failure } from "./failure";
 import { goJson } from "./go-json";
 import { parseInteger, quote } from "./go-text";
@@ -171,8 +171,18 @@ export async function get(session: Session): Promise<void> {
   ).stream("range", request, { ...session.limited, inParts: true });
   if (format === "json") return printJson(parts);
   if (format === "fields") return printFields(session, parts);
+  const isVerbatim = format === "simple" && !session.isHex && !isTerminal(1);
+  const newline = bytesOf("\n");
   for await (const part of parts) {
-    if (valuesOnly) printLines(part.kvs.map(({ value }) => session.bytes(value)));
+    if (isVerbatim)
+      printBytes(
+        Buffer.concat(
+          part.kvs.flatMap(({ key, value }) =>
+            valuesOnly ? [value, newline] : [key, newline, value, newline],
+          ),
+        ),
+      );
+    else if (valuesOnly) printLines(part.kvs.map(({ value }) => session.bytes(value)));
     else session.show(rangeView(session, part));
   }
 }

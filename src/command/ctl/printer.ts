@@ -4,7 +4,7 @@ import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
 import type { ResponseHeader } from "../../proto/gen/etcd/rpc_pb";
 import { encodeMessage } from "../../proto/layout-codec";
 import { hexEscaped, textOf } from "../terminal/byte-text";
-import { isTerminal, paint, print, printLines } from "../terminal/output";
+import { isTerminal, paint, printBytes, printLines } from "../terminal/output";
 import { badArguments, exit, Failure } from "./failure";
 import { goJson } from "./go-json";
 import { leaseText, quote } from "./go-text";
@@ -86,7 +86,7 @@ export class Printer {
     else if (format === "json" && json !== undefined) printLines([goJson(json)]);
     else if (format === "fields" && fields !== undefined) printLines(fields());
     else if (format === "protobuf" && message !== undefined)
-      print(textOf(encodeMessage(message.$typeName, message)));
+      printBytes(encodeMessage(message.$typeName, message));
     else throw unsupported(format);
   }
 

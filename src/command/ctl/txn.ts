@@ -87,6 +87,8 @@ async function operationOf(text: string): Promise<Operation> {
   const name = line.isOn("help") ? undefined : line.path[0];
   if (name === "get") return { request: { case: "requestRange", value: rangeRequest(line) } };
   if (name === "put") return putOperation(putRequest(line));
+  if (name === "del" && line.given("confirm") !== undefined)
+    throw new Failure(exit.input, "--confirm belongs behind txn, not into a request");
   if (name === "del") return deleteOperation(await deleteRequest(line));
   throw invalid;
 }

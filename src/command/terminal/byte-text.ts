@@ -39,7 +39,9 @@ export function strayText(byte: number): string {
 
 /** Each byte as \xNN. */
 export function hexEscaped(bytes: Uint8Array): string {
-  return Buffer.from(bytes).toString("hex").replace(/../g, "\\x$&");
+  let text = "";
+  for (const byte of bytes) text += `\\x${byte.toString(16).padStart(2, "0")}`;
+  return text;
 }
 
 /** Escapes what a terminal would obey or cannot show. Newlines and tabs stay. */

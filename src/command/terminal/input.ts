@@ -1,16 +1,24 @@
 /** Reads standard input: lines, all of it, and passwords. */
+import { read } from "node:fs";
 import { isatty } from "node:tty";
+import { promisify } from "node:util";
 import { BadUsage } from "../bad-usage";
 
-let chunks: AsyncIterator<Uint8Array> | undefined;
+const chunk = Buffer.allocUnsafe(65_536);
 let unread = Buffer.alloc(0);
 
-/** False at the end of the input. */
+/** False at the end of the input. A stream would read ahead, and take keys that are meant for an editor. */
 async function readMore(): Promise<boolean> {
-  chunks ??= Bun.stdin.stream()[Symbol.asyncIterator]();
-  const { done, value } = await chunks.next();
-  if (!done) unread = Buffer.concat([unread, value]);
-  return !done;
+  for (;;) {
+    try {
+      const { bytesRead } = await promisify(read)(0, chunk, 0, chunk.length, null);
+      unread = Buffer.concat([unread, chunk.subarray(0, bytesRead)]);
+      return bytesRead > 0;
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== "EAGAIN") throw error;
+      await Bun.sleep(10);
+    }
+  }
 }
 
 function take(bytes: number): Buffer {

@@ -4,7 +4,7 @@
  * nothing that it would obey.
  */
 import { fstatSync, statSync, writeSync } from "node:fs";
-import { bytesOf, harmless } from "./byte-text";
+import { bytesOf, harmless, textOf } from "./byte-text";
 
 /** Standard output cannot be written. */
 export class OutputFailed extends Error {
@@ -43,7 +43,13 @@ export function paint(style: Style, text: string): string {
 }
 
 function write(descriptor: 1 | 2, text: string): void {
-  const bytes = bytesOf(isTerminal(descriptor) ? harmless(text).replaceAll(ownEscape, "\x1b[") : text);
+  writeBytes(
+    descriptor,
+    bytesOf(isTerminal(descriptor) ? harmless(text).replaceAll(ownEscape, "\x1b[") : text),
+  );
+}
+
+function writeBytes(descriptor: 1 | 2, bytes: Uint8Array): void {
   for (let at = 0; at < bytes.length;) {
     try {
       at += writeSync(descriptor, bytes, at);
@@ -59,6 +65,12 @@ function write(descriptor: 1 | 2, text: string): void {
 /** Throws {@link OutputFailed}. */
 export function print(text: string): void {
   write(1, text);
+}
+
+/** Spares binary data the way through text, unless it goes to a terminal. */
+export function printBytes(bytes: Uint8Array): void {
+  if (isTerminal(1)) print(textOf(bytes));
+  else writeBytes(1, bytes);
 }
 
 export function printLines(lines: readonly string[]): void {

@@ -21,6 +21,7 @@ import spaceText from "../../../web/docs/space.md" with { type: "text" };
 import serviceText from "../../../web/docs/service.md" with { type: "text" };
 import backupsText from "../../../web/docs/backups.md" with { type: "text" };
 import snapshotsText from "../../../web/docs/snapshots.md" with { type: "text" };
+import terminalText from "../../../web/docs/terminal.md" with { type: "text" };
 import tlsText from "../../../web/docs/tls.md" with { type: "text" };
 import upgradesText from "../../../web/docs/upgrades.md" with { type: "text" };
 import { Problem } from "../../transport/http/problem";
@@ -84,6 +85,7 @@ const topics: ReadonlyMap<string, { readonly text: MarkdownText; readonly about:
     { text: markdown(performanceText), about: "Figures beside etcd, and how they were measured." },
   ],
   ["alarms", { text: markdown(alarmsText), about: "NOSPACE and CORRUPT: cause and cure." }],
+  ["terminal", { text: markdown(terminalText), about: "keelson ctl, history and diff, completion." }],
   ["diagnosis", { text: markdown(diagnosisText), about: "Why it is slow; status, top, doctor and sql." }],
   ["does-not-start", { text: markdown(doesNotStartText), about: "Messages, their causes and what to do." }],
 ]);

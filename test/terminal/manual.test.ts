@@ -1,0 +1,99 @@
+/**
+ * Runs the manual's shell blocks with nothing but `keelson` and basic tools on the PATH. Each page gets a new member, an empty
+ * folder and a network of its own, so the addresses are those in the text.
+ */
+import { expect, test } from "bun:test";
+import { symlinkSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { treeOf } from "../../src/command/completion/complete";
+import { splitLine } from "../../src/command/completion/shell-words";
+import { CommandLine } from "../../src/command/ctl/grammar";
+import { ensureDebianProgram, which } from "../tools/install";
+import { manualBlock, manualPages, pageText } from "../tools/manual";
+import { scratchDir } from "../tools/server";
+import { programFolder, shell, waitingFunctions } from "./programs";
+
+const tools =
+  "base64 cat chmod cp curl cut date echo grep head ln ls mkdir mv rm sed sleep tail tr which".split(" ");
+/** Blocks with another `test:` mark need more around them, which the test of that mark sets up. */
+const marksRunHere = new Set([undefined, "test: tour", "test: cluster", "test: join"]);
+
+function blocksOf(page: string) {
+  return [...pageText(page).matchAll(/(?:<!-- (.*) -->\n\n)? *```sh\n([\s\S]*?)^ *```$/gm)].map(
+    ([, mark, text = ""]) => ({ page, mark, text }),
+  );
+}
+
+const usesEtcd = (text: string) => /(?:^ *|[|&(] *|until )etcd(?:ctl|utl) /m.test(text);
+
+/** Blocks that build the program cannot run with the program alone. */
+function runnable(page: string): string[] {
+  return blocksOf(page)
+    .filter(({ mark, text }) => marksRunHere.has(mark) && !text.startsWith("npm ") && !usesEtcd(text))
+    .map(({ text }) => text);
+}
+
+/** A member that the reader starts in the foreground takes the place of the one before. */
+const prelude = `${waitingFunctions}
+keelson() {
+  if [[ $1 != -* || $* == *--check* ]]; then command keelson "$@"
+  elif [ $BASHPID != $$ ]; then exec keelson "$@"
+  else
+    if [ -n "$serving" ]; then kill $serving; wait $serving || true; fi
+    (exec keelson "$@" >>member.log 2>&1) & serving=$!
+    await "command keelson health $*" || { cat member.log; false; }
+  fi
+}
+trap 'kill -KILL $(jobs -p)' EXIT
+trap 'echo "failed: $BASH_COMMAND"' ERR
+set -eE
+keelson --data-dir default.keelson`;
+
+test.each(manualPages.filter((page) => runnable(page).length > 0))(
+  "%s",
+  async (page) => {
+    ensureDebianProgram("curl", "curl");
+    const ip = ensureDebianProgram("ip", "iproute2");
+    const [programs, folder] = [scratchDir("path"), scratchDir("manual")];
+    for (const tool of tools) symlinkSync(which(tool)!, join(programs, tool));
+    symlinkSync(join(programFolder(), "keelson"), join(programs, "keelson"));
+    writeFileSync(join(folder, "keelson.yaml"), manualBlock("configuration file"));
+    const blocks = runnable(page).map((text) =>
+      text.replace(/\/(?:etc|var\/lib|var\/backups)\//g, `${folder}/`),
+    );
+    writeFileSync(
+      join(folder, ".page"),
+      [
+        `${ip} link set lo up; ${ip} address add 10.0.0.1/32 dev lo`,
+        `PATH=${programs}`,
+        prelude,
+        ...blocks,
+      ].join("\n"),
+    );
+    const asRoot = process.getuid?.() === 0 ? "" : "sudo -n";
+    const { out, code } = await shell(
+      `${asRoot} unshare --net timeout 100 bash .page 2>&1; code=$?; ${asRoot} chown -hR $UID .; exit $code`,
+      {},
+      folder,
+    );
+    expect(code === 0 && !out.includes("command not found") ? "" : `exit ${code}: ${out.slice(-2000)}`).toBe(
+      "",
+    );
+  },
+  180_000,
+);
+
+test("etcd's programs are needed only to make a directory for etcd", () => {
+  const lines = manualPages.flatMap(blocksOf).flatMap(({ text }) => text.split("\n"));
+  expect(lines.filter((line) => usesEtcd(line) && !line.includes("etcdutl snapshot restore"))).toEqual([]);
+});
+
+test("every line with keelson ctl names a command and flags that exist, also where it cannot run here", () => {
+  const lines = manualPages
+    .flatMap(blocksOf)
+    .flatMap(({ text }) => text.match(/(?<=keelson )ctl [^\n|&;()#]*/g) ?? []);
+  expect(lines.length).toBeGreaterThan(20);
+  expect(
+    lines.filter((line) => new CommandLine(...treeOf(splitLine(line).words)).command.run === undefined),
+  ).toEqual([]);
+});
