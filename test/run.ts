@@ -28,6 +28,7 @@ const wholeSystemDirs = [
   "test/fuzz",
   "test/rest",
   "test/console",
+  "test/terminal",
 ];
 
 function testFiles(): string[] {
