@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import { BackupError } from "./backup-error";
 import { spansOf } from "./restore-plan";
+import type { Runner } from "./runner";
 import { TestCluster } from "./test-support";
 
 const hourMs = 3_600_000;
@@ -124,3 +125,38 @@ test.each<[string, number, (cluster: TestCluster) => unknown]>([
   ]);
   expect(new Set(spans.map(({ series }) => series)).size).toBe(seriesCount);
 });
+
+test("a cluster that was set back keeps its new backups, and those of the history that it has lost", async () => {
+  const lost = new TestCluster();
+  for (let at = 0; at < 10; at++) lost.put("a");
+  const before = await lost.elect({ keep: "1" }).backUp();
+  const cluster = new TestCluster();
+  for (const [path, file] of lost.files) cluster.files.set(path, file);
+  cluster.progress = lost.progress;
+  cluster.nowMs += hourMs;
+  const after = await cluster.elect({ keep: "1" }).backUp();
+  expect((await cluster.contents()).backups).toEqual([after, before]);
+  expect(cluster.progress).toMatchObject({ series: after.series, newest: { name: after.name } });
+});
+
+test.each([".json", ".gz"])(
+  "a deposed leader that cannot read its %s file back leaves it to the next, who builds on it",
+  async (ending) => {
+    const cluster = new TestCluster();
+    const schedule = { keep: "1", ...archiving };
+    const work = (runner: Runner) => (ending === ".gz" ? runner.archive(false) : runner.tick());
+    const old = cluster.elect(schedule);
+    await old.tick();
+    cluster.put("a");
+    cluster.nowMs += hourMs;
+    cluster.step = async (what) => {
+      if (!what.startsWith("read") || !what.endsWith(ending)) return;
+      cluster.step = () => {};
+      await work(cluster.elect(schedule));
+      throw new BackupError("unavailable", "no answer");
+    };
+    await work(old).catch(() => {});
+    expect(cluster.term).toBe(2);
+    expect(spansOf(await cluster.contents())).toMatchObject([{ untilRevision: 2 }]);
+  },
+);

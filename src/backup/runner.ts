@@ -124,6 +124,11 @@ export class Runner {
   async #take(series: string, dueMs: number | undefined): Promise<Backup> {
     const { leader, catalog } = this;
     const present = await catalog.settle(series, () => leader.confirm());
+    // The cluster was set back, as by --force-new-cluster. Retention would take new backups for the oldest.
+    if (present.some(({ appliedIndex }) => appliedIndex > leader.state.appliedIndex)) {
+      await this.#beginSeries();
+      return this.#take((await this.#confirmedProgress()).series, dueMs);
+    }
     // The leader before may have finished this run without being able to tell the cluster.
     const finished = present.find(
       (backup) =>

@@ -41,14 +41,17 @@ export async function readWhole(store: Store, path: string, bytesMax: number): P
   return Buffer.concat(chunks);
 }
 
-/** Writes a small file and reads it back. One that differs is removed. */
+/**
+ * Writes a small file and reads it back. One that differs is removed. One that cannot be read stays, because the
+ * next leader may have read it and built on it.
+ */
 export async function writeChecked(store: Store, path: string, content: Uint8Array): Promise<void> {
   await store.write(path, [content]);
   try {
     if (!(await readWhole(store, path, content.length)).equals(content))
       throw damaged(store, path, "was altered: its content is not what was written");
   } catch (error) {
-    await store.remove(path).catch(() => {});
+    if (error instanceof BackupError && error.kind === "damaged") await store.remove(path).catch(() => {});
     throw error;
   }
 }
@@ -57,7 +60,10 @@ export async function writeChecked(store: Store, path: string, content: Uint8Arr
 export async function probe(store: Store): Promise<void> {
   const path = `probe-${randomBytes(8).toString("hex")}`;
   await store.list("");
-  await writeChecked(store, path, Buffer.from(path));
+  await writeChecked(store, path, Buffer.from(path)).catch(async (error: unknown) => {
+    await store.remove(path).catch(() => {});
+    throw error;
+  });
   await store.remove(path);
 }
 
