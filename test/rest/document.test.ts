@@ -7,6 +7,7 @@ import { Validator } from "@seriousme/openapi-schema-validator";
 import Ajv, { type ValidateFunction } from "ajv";
 import { SeededRng } from "../../src/rng";
 import { operations } from "../../src/rest/operations/all";
+import { scratchDir } from "../tools/server";
 import { type Asked, type AskOptions, at, RestHarness } from "./harness";
 
 interface Parameter {
@@ -73,7 +74,9 @@ function toJsonSchema(value: unknown): unknown {
 
 beforeAll(async () => {
   store = await RestHarness.start();
-  document = JSON.parse(await store.server.rest.document()) as Document;
+  // The examples' folder would outlive the test, and other runs would share it.
+  const text = (await store.server.rest.document()).replaceAll("/tmp/keelson-backups", scratchDir("backups"));
+  document = JSON.parse(text) as Document;
   ajv = new Ajv({ strict: false, formats: { int64: true, "date-time": true, binary: true } });
   for (const [name, schema] of Object.entries(document.components.schemas)) {
     ajv.addSchema(toJsonSchema(schema) as object, `keelson:${name}`);
