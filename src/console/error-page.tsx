@@ -8,7 +8,7 @@ import type { PageContent, PageRequest } from "./page";
 
 /** Advice for the console, where it differs from the advice for users of the REST API. */
 const fixesHere: Partial<Record<ProblemKind, string>> = {
-  "no-space": "The overview has the cure step by step: delete or compact, defragment, disarm the alarm.",
+  "no-space": "The overview has the cure step by step. Writes go on by themselves once there is room.",
   corrupt: "The overview names the member that differs, and the cure step by step.",
 };
 

@@ -127,17 +127,16 @@ function Alarms({ view, origin }: { readonly view: ClusterView; readonly origin:
             title={`Alarm NOSPACE: the database of ${nameOfId(view, member)} has no room`}
           >
             <p>
-              Puts are refused, reads and deletes go on. Delete keys or compact, give the space back, then
-              disarm. <a href="/ui/help/alarms#nospace">More in the manual</a>
+              Puts are refused, reads and deletes go on. Delete keys and compact, or make room on a full disk.
+              The alarm then ends by itself. <a href="/ui/help/alarms#nospace">More in the manual</a>
             </p>
             <Commands
               title="The cure, step by step"
               of={[
                 {
                   tool: "etcdctl",
-                  text: `etcdctl --endpoints ${origin} compact ${view.revision} && etcdctl --endpoints ${origin} defrag --cluster && etcdctl --endpoints ${origin} alarm disarm`,
+                  text: `etcdctl --endpoints ${origin} compact ${view.revision} && etcdctl --endpoints ${origin} defrag --cluster`,
                 },
-                { tool: "curl", text: `curl -X DELETE ${origin}/api/v1/alarms/nospace` },
               ]}
             />
           </NoticeBox>

@@ -168,7 +168,7 @@ function judgeStarted({ self, members, alarms, backupOverdue }: Judged): Verdict
   if (own.leader === undefined) reasons.push("This member knows no leader, others do.");
   if (alarms.some(({ type }) => type === "nospace")) {
     return verdict("read-only", "The database is full: reads and deletes go on, puts are refused.", [
-      "Delete or compact, give the space back, then disarm the alarm.",
+      "Delete keys and compact, or make room on a full disk. The alarm then ends by itself.",
       ...reasons,
     ]);
   }

@@ -111,13 +111,9 @@ export function judgeVoters(voters: number): Finding {
 export function judgeAlarm(type: string, who: string): Finding {
   const cure =
     type === "nospace"
-      ? "Delete keys or compact, run keelson ctl defrag --cluster"
-      : `Remove ${who} and join it again with an empty data directory`;
-  return fail(
-    "alarms",
-    `${type.toUpperCase()} is raised for ${who}.`,
-    `${cure}, then keelson ctl alarm disarm.`,
-  );
+      ? "Delete keys and compact, or make room on a full disk. The alarm then ends by itself."
+      : `Remove ${who} and join it again with an empty data directory, then keelson ctl alarm disarm.`;
+  return fail("alarms", `${type.toUpperCase()} is raised for ${who}.`, cure);
 }
 
 /** Where compaction is not known to be automatic. A client may do it, as Kubernetes does. */
