@@ -1,5 +1,5 @@
 /**
- * What open pages cost: the members' processor time for each put, beside some open Overviews and without. Pairs are
+ * What open pages cost: the members' processor time for each put, beside some open pages and without. Pairs are
  * interleaved, and every second one runs in the other order, so that what drifts cancels out.
  */
 import type { Cluster } from "../tools/cluster";
@@ -7,6 +7,8 @@ import { processCpuMs, runBench } from "../bench/load";
 
 const goal = 1.05;
 const load = "put --clients 50 --in-flight 20 --no-probe --random --key-space 100000";
+/** The open pages are spread over these. */
+const paths = ["/ui/", "/ui/activity", "/ui/metrics", "/ui/members", "/ui/space", "/ui/keys/stamp"];
 
 interface Side {
   readonly microsecondsPerPut: number;
@@ -24,9 +26,10 @@ async function opened(
   let heard = 0;
   const reading: Promise<void>[] = [];
   for (let at = 0; at < count; at++) {
+const path = paths[at % paths.length]!;
     // Each page is loaded before its stream begins, as browsers do.
-    await (await fetch(`${base}/ui/`, { headers: { accept: "text/html" } })).text();
-    const stream = await fetch(`${base}/ui/live?page=/ui/`, { signal: leaving.signal });
+    await (await fetch(base + path, { headers: { accept: "text/html" } })).text();
+    const stream = await fetch(`${base}/ui/live?page=${path}`, { signal: leaving.signal });
     if (!stream.ok || stream.body === null) throw new Error(`no stream: ${stream.status}`);
     const { body } = stream;
     reading.push(
@@ -61,6 +64,19 @@ async function measured(cluster: Cluster, base: string, pages: number, seconds: 
   return { microsecondsPerPut, perSecond, heardBytes };
 }
 
+/** The part of one processor that the leader uses without load, with so many pages open. */
+async function idleShare(cluster: Cluster, pages: number, seconds: number): Promise<number> {
+const { clientUrl, server } = await cluster.leader();
+const open = await opened(clientUrl, pages);
+// Until then the member tidies up after the load, or compiles the pages.
+await Bun.sleep(2_000 * seconds);
+const beforeMs = processCpuMs(server!.pid);
+await Bun.sleep(3_000 * seconds);
+const usedMs = processCpuMs(server!.pid) - beforeMs;
+await open.close();
+return usedMs / (3_000 * seconds);
+}
+
 /** Prints each pair and the median of their ratios; false when that is above the goal. */
 export async function compareOpenPages(
   cluster: Cluster,
@@ -86,5 +102,7 @@ export async function compareOpenPages(
   console.log(
     `median of ${pairs} pairs ${median.toFixed(3)}, from ${sorted[0]!.toFixed(3)} to ${sorted.at(-1)!.toFixed(3)}, goal ${goal}`,
   );
-  return median <= goal;
+const [watched, alone] = [await idleShare(cluster, pages, seconds), await idleShare(cluster, 0, seconds)];
+console.log(`without load: ${(100 * watched).toFixed(1)} % of a processor beside ${pages} pages, ${(100 * alone).toFixed(1)} % alone`);
+return median <= goal && watched - alone <= goal - 1;
 }

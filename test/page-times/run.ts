@@ -1,9 +1,9 @@
 /**
  * How long each page of the console takes to its last byte, on the leader, with a million keys, while the put benchmark
  * runs: `bun test/page-times/run.ts [--members 1] [--keys 1000000] [--loads 20] [--only keys]`. Exit code 1 when the p95 of
- * a page, downloads apart, is above 100 ms.
+ * a page, downloads apart, is above 100 ms. `--rate 2000` limits the puts per second.
  *
- * With `--open 50 [--pairs 7] [--seconds 5]`: what fifty open Overviews add to the processor time of a put.
+ * With `--open 50 [--pairs 7] [--seconds 5]`: what fifty open pages cost a member, alone and for each put.
  * With `--sampling [--seconds 5]`: what the sampling of activity costs.
  */
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
@@ -14,6 +14,7 @@ import { type Cluster, startCluster } from "../tools/cluster";
 import { repositoryDir } from "../tools/install";
 import type { Server } from "../tools/server";
 import { runBench } from "../bench/load";
+import { furtherPages, remainingPages, type Timed } from "./further-pages";
 import { compareOpenPages } from "./open-pages";
 import { measureSampling } from "./sampling-cost";
 
@@ -24,6 +25,7 @@ const { values } = parseArgs({
     members: { type: "string", default: "3" },
     keys: { type: "string", default: "1000000" },
     loads: { type: "string", default: "20" },
+rate: { type: "string" },
     only: { type: "string" },
     open: { type: "string" },
     sampling: { type: "boolean" },
@@ -33,13 +35,6 @@ const { values } = parseArgs({
 });
 const keys = Number(values.keys);
 const loads = Number(values.loads);
-
-interface Timed {
-  readonly what: string;
-  readonly path: string;
-  /** A file, not a page. */
-  readonly download?: true;
-}
 
 const load = "put --clients 50 --in-flight 20 --no-probe";
 
@@ -77,13 +72,14 @@ async function pagesOf(base: string): Promise<Timed[]> {
     readonly id: string;
   };
   let snapshot: string | undefined;
-  for (let tries = 0; snapshot === undefined && tries < 600; tries++) {
+  for (let tries = 0; snapshot === undefined && tries < 3_000; tries++) {
     await Bun.sleep(100);
     const { snapshots } = JSON.parse(await textOf(`${base}/api/v1/snapshots`)) as {
       readonly snapshots: readonly { readonly name: string }[];
     };
     snapshot = snapshots[0]?.name;
   }
+if (snapshot === undefined) throw new Error("the snapshot was not finished");
   const past = Math.floor(Number(status.revision) * 0.6);
   const key = `k=tree/3/leaves/${"0".repeat(11)}7`;
   return [
@@ -134,22 +130,18 @@ async function pagesOf(base: string): Promise<Timed[]> {
     { what: "Import", path: "/keys/import" },
     { what: "Export 15,000 keys", path: "/keys/export?prefix=tree/3/&format=ndjson", download: true },
     { what: "Snapshots", path: "/snapshots" },
-    ...(snapshot === undefined
-      ? []
-      : [
           { what: "Snapshot, compared with now", path: `/snapshots/${snapshot}` },
           { what: "Snapshot, delete", path: `/snapshots/${snapshot}/delete` },
-        ]),
     { what: "Job", path: `/jobs/${taken.id}` },
     { what: "Metrics", path: "/metrics" },
     { what: "Help", path: "/help" },
     { what: "Help, a topic", path: "/help/guarantees" },
-    { what: "Kit", path: "/kit" },
+...(await furtherPages(base, { key, past, member: other, snapshot, folder: join(directory, "backups") })),
   ];
 }
 
 /** Milliseconds to the last byte of each load, the shortest first, and the bytes of the last. */
-async function timed(url: string): Promise<{ readonly tookMs: number[]; readonly bytes: number }> {
+async function timed(url: string): Promise<{ readonly tookMs: number[]; readonly bytes: number; readonly refusal?: string }> {
   const tookMs: number[] = [];
   let bytes = 0;
   for (let at = 0; at < loads; at++) {
@@ -157,7 +149,7 @@ async function timed(url: string): Promise<{ readonly tookMs: number[]; readonly
     const answer = await fetch(url, { headers: { accept: "text/html" } });
     bytes = (await answer.arrayBuffer()).byteLength;
     tookMs.push(performance.now() - startedAtMs);
-    if (!answer.ok) throw new Error(`${url}: ${answer.status}`);
+    if (!answer.ok) return { tookMs, bytes, refusal: `STATUS ${answer.status}` };
     // Spread over a second or more, so that a lull of the load is not taken for the usual.
     await Bun.sleep(pauseMs);
   }
@@ -173,29 +165,30 @@ async function timePages(cluster: Cluster): Promise<boolean> {
   await fill(server);
   console.log(`${keys} keys in ${((performance.now() - beganAtMs) / 1_000).toFixed(0)} s`);
   const all = await pagesOf(leader.clientUrl);
+all.push(...remainingPages(all));
   const over = Promise.withResolvers<void>();
   const space = Math.floor(keys * 0.7);
-  const argv = `${load} --random --key-prefix flat/ --key-size 17 --key-space ${space} --duration 600s`;
+  const argv = `${load} --random --key-prefix flat/ --key-size 17 --key-space ${space} --duration 600s${values.rate === undefined ? "" : ` --rate ${values.rate}`}`;
   const puts = runBench(server, argv.split(" "), over.promise);
   await Bun.sleep(1_000);
   const table = new Table({
     head: ["page", "p50 ms", "p95 ms", "max ms", "KB", ""],
     colAligns: ["left", "right", "right", "right", "right", "left"],
-    style: { head: [], border: [] },
+    style: { head: [], border: [], compact: true },
   });
   for (const { what, path, download } of all) {
     if (values.only !== undefined && !path.startsWith(`/${values.only}`)) continue;
-    const { tookMs, bytes } = await timed(`${leader.clientUrl}/ui${path}`);
+    const { tookMs, bytes, refusal } = await timed(`${leader.clientUrl}/ui${path}`);
     const p95Ms = tookMs[Math.ceil(tookMs.length * 0.95) - 1]!;
     const late = p95Ms >= goalMs && download !== true;
-    if (late) missed++;
+    if (late || refusal !== undefined) missed++;
     table.push([
       what,
       tookMs[Math.floor(tookMs.length / 2)]!.toFixed(1),
       p95Ms.toFixed(1),
       tookMs.at(-1)!.toFixed(1),
       (bytes / 1_024).toFixed(1),
-      download === true ? "download" : late ? "LATE" : "",
+      refusal ?? (download === true ? "download" : late ? "LATE" : ""),
     ]);
   }
   over.resolve();
