@@ -248,6 +248,8 @@ test("sql reads a snapshot and a running member's directory, and only reads", as
   const endless = "WITH n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n) SELECT i FROM n";
   await terminal.start(`set -o pipefail; keelson sql ${snapshot} '${endless}' | head -1`);
   await terminal.shows(/^1\nexit 0/);
+  await terminal.start(`keelson sql ${snapshot} 'SELECT 1' > /dev/full`);
+  await terminal.shows(/ENOSPC.*\nexit 1/);
 }, 120_000);
 
 test("sql reads a snapshot of etcd; status says that etcd is no Keelson", async () => {

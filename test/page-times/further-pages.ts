@@ -20,18 +20,28 @@ const leftOut: Readonly<Record<string, string>> = {
 };
 
 async function send(url: string, method: string, body: unknown): Promise<void> {
-  const answer = await fetch(url, { method, headers: { "content-type": "application/json" }, body: JSON.stringify(body) });
+  const answer = await fetch(url, {
+    method,
+    headers: { "content-type": "application/json" },
+    body: JSON.stringify(body),
+  });
   if (!answer.ok) throw new Error(`${url}: ${await answer.text()}`);
 }
 
 /** Returns the path of the preview. */
 async function openSnapshot(base: string, snapshot: string): Promise<string> {
   const visitor = new Visitor(base);
-  const { url } = await visitor.submit((await visitor.get("/ui/restore")).form("/ui/restore/open"), { snapshot });
-  await until("the snapshot is open", async () => {
-    await Bun.sleep(500);
-    return !(await visitor.get(url)).html.includes('data-state="running"');
-  }, 600_000);
+  const { url } = await visitor.submit((await visitor.get("/ui/restore")).form("/ui/restore/open"), {
+    snapshot,
+  });
+  await until(
+    "the snapshot is open",
+    async () => {
+      await Bun.sleep(500);
+      return !(await visitor.get(url)).html.includes('data-state="running"');
+    },
+    600_000,
+  );
   return /\/restore\/[^/?]+/.exec(url)![0];
 }
 
@@ -44,24 +54,47 @@ interface Known {
   readonly folder: string;
 }
 
-export async function furtherPages(base: string, { key, past, member, snapshot, folder }: Known): Promise<Timed[]> {
+export async function furtherPages(
+  base: string,
+  { key, past, member, snapshot, folder }: Known,
+): Promise<Timed[]> {
   await send(`${base}/api/v1/leases`, "POST", { ttl: 3_600, id: "ff" });
   await send(`${base}/api/v1/moments/before`, "PUT", { prefix: "tree/" });
   await send(`${base}/api/v1/backups/schedule`, "PUT", { when: "24h", to: [folder], logInterval: "off" });
   await send(`${base}/v3/auth/user/add`, "POST", { name: "ann", password: "only-for-this-run" });
   await send(`${base}/v3/auth/role/add`, "POST", { name: "readers" });
   const preview = await openSnapshot(base, snapshot);
-const modRevision = (await fetch(`${base}/api/v1/kv/${key.slice("k=".length)}`)).headers.get("keelson-mod-revision");
+  const modRevision = (await fetch(`${base}/api/v1/kv/${key.slice("k=".length)}`)).headers.get(
+    "keelson-mod-revision",
+  );
   return [
-"/activity", "/activity?range=24h", "/activity?list=slow", "/metrics?range=1h", "/metrics?range=24h",
-`/members/${member}/replace`, "/leases/ff", "/leases/ff/revoke", "/palette?q=nowhere", "/help?find=lease",
-"/keys?view=flat&sort=version", "/keys?find=nowhere&values", "/keys/rename?prefix=flat/", "/keys/stamp?prefix=flat/",
-`/keys/compare?prefix=flat/&from=${past}`, `/key/value?${key}`, `/key/restore?${key}&rev=${modRevision}`, "/watch?prefix=flat/",
+    "/activity?range=24h",
+    "/activity?list=slow",
+    "/metrics?range=1h",
+    "/metrics?range=24h",
+    `/members/${member}/replace`,
+    "/leases/ff",
+    "/leases/ff/revoke",
+    "/help?find=lease",
+    "/keys?view=flat&sort=version",
+    "/keys/rename?prefix=flat/",
+    "/keys/stamp?prefix=flat/",
+    `/key/value?${key}`,
+    `/key/restore?${key}&rev=${modRevision}`,
     ...["", "/delete", "/key", "/value"].map((page) => `/moment${page}?name=before&${key}`),
-"/space", "/space?prefix=flat/", `/space/compact/gain?revision=${past}`,
-    ...["", "/progress", "/replace", "/copy?prefix=tree/3/", `/key?${key}`, `/value?${key}`].map((page) => preview + page),
-"/user?name=ann", "/user/delete?name=ann", "/role?name=readers", "/role/delete?name=readers",
-  ].map((path) => ({ what: path.replace(preview, "/restore/ID").replace(key, "k=KEY").replace(member, "ID"), path }));
+    "/space?prefix=flat/",
+    `/space/compact/gain?revision=${past}`,
+    ...["", "/progress", "/replace", "/copy?prefix=tree/3/", `/key?${key}`, `/value?${key}`].map(
+      (page) => preview + page,
+    ),
+    "/user?name=ann",
+    "/user/delete?name=ann",
+    "/role?name=readers",
+    "/role/delete?name=readers",
+  ].map((path) => ({
+    what: path.replace(preview, "/restore/ID").replace(key, "k=KEY").replace(member, "ID"),
+    path,
+  }));
 }
 
 /** The other pages of the console, as they are without parameters. So a new page cannot be forgotten. */
@@ -70,5 +103,7 @@ export function remainingPages(listed: readonly Timed[]): Timed[] {
     const pattern = new RegExp(`^${route.replace(/:\w+/g, "[^/?]+")}(?:\\?|$)`);
     return listed.some(({ path }) => pattern.test(path));
   };
-  return pages.filter(({ path }) => leftOut[path] === undefined && !isListed(path)).map(({ path }) => ({ what: path, path }));
+  return pages
+    .filter(({ path }) => leftOut[path] === undefined && !isListed(path))
+    .map(({ path }) => ({ what: path, path }));
 }

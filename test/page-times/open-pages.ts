@@ -26,7 +26,7 @@ async function opened(
   let heard = 0;
   const reading: Promise<void>[] = [];
   for (let at = 0; at < count; at++) {
-const path = paths[at % paths.length]!;
+    const path = paths[at % paths.length]!;
     // Each page is loaded before its stream begins, as browsers do.
     await (await fetch(base + path, { headers: { accept: "text/html" } })).text();
     const stream = await fetch(`${base}/ui/live?page=${path}`, { signal: leaving.signal });
@@ -66,15 +66,15 @@ async function measured(cluster: Cluster, base: string, pages: number, seconds: 
 
 /** The part of one processor that the leader uses without load, with so many pages open. */
 async function idleShare(cluster: Cluster, pages: number, seconds: number): Promise<number> {
-const { clientUrl, server } = await cluster.leader();
-const open = await opened(clientUrl, pages);
-// Until then the member tidies up after the load, or compiles the pages.
-await Bun.sleep(2_000 * seconds);
-const beforeMs = processCpuMs(server!.pid);
-await Bun.sleep(3_000 * seconds);
-const usedMs = processCpuMs(server!.pid) - beforeMs;
-await open.close();
-return usedMs / (3_000 * seconds);
+  const { clientUrl, server } = await cluster.leader();
+  const open = await opened(clientUrl, pages);
+  // Until then the member tidies up after the load, or compiles the pages.
+  await Bun.sleep(2_000 * seconds);
+  const beforeMs = processCpuMs(server!.pid);
+  await Bun.sleep(3_000 * seconds);
+  const usedMs = processCpuMs(server!.pid) - beforeMs;
+  await open.close();
+  return usedMs / (3_000 * seconds);
 }
 
 /** Prints each pair and the median of their ratios; false when that is above the goal. */
@@ -102,7 +102,9 @@ export async function compareOpenPages(
   console.log(
     `median of ${pairs} pairs ${median.toFixed(3)}, from ${sorted[0]!.toFixed(3)} to ${sorted.at(-1)!.toFixed(3)}, goal ${goal}`,
   );
-const [watched, alone] = [await idleShare(cluster, pages, seconds), await idleShare(cluster, 0, seconds)];
-console.log(`without load: ${(100 * watched).toFixed(1)} % of a processor beside ${pages} pages, ${(100 * alone).toFixed(1)} % alone`);
-return median <= goal && watched - alone <= goal - 1;
+  const [watched, alone] = [await idleShare(cluster, pages, seconds), await idleShare(cluster, 0, seconds)];
+  console.log(
+    `without load: ${(100 * watched).toFixed(1)} % of a processor beside ${pages} pages, ${(100 * alone).toFixed(1)} % alone`,
+  );
+  return median <= goal && watched - alone <= goal - 1;
 }

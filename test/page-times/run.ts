@@ -25,7 +25,7 @@ const { values } = parseArgs({
     members: { type: "string", default: "3" },
     keys: { type: "string", default: "1000000" },
     loads: { type: "string", default: "20" },
-rate: { type: "string" },
+    rate: { type: "string" },
     only: { type: "string" },
     open: { type: "string" },
     sampling: { type: "boolean" },
@@ -79,7 +79,7 @@ async function pagesOf(base: string): Promise<Timed[]> {
     };
     snapshot = snapshots[0]?.name;
   }
-if (snapshot === undefined) throw new Error("the snapshot was not finished");
+  if (snapshot === undefined) throw new Error("the snapshot was not finished");
   const past = Math.floor(Number(status.revision) * 0.6);
   const key = `k=tree/3/leaves/${"0".repeat(11)}7`;
   return [
@@ -130,18 +130,20 @@ if (snapshot === undefined) throw new Error("the snapshot was not finished");
     { what: "Import", path: "/keys/import" },
     { what: "Export 15,000 keys", path: "/keys/export?prefix=tree/3/&format=ndjson", download: true },
     { what: "Snapshots", path: "/snapshots" },
-          { what: "Snapshot, compared with now", path: `/snapshots/${snapshot}` },
-          { what: "Snapshot, delete", path: `/snapshots/${snapshot}/delete` },
+    { what: "Snapshot, compared with now", path: `/snapshots/${snapshot}` },
+    { what: "Snapshot, delete", path: `/snapshots/${snapshot}/delete` },
     { what: "Job", path: `/jobs/${taken.id}` },
     { what: "Metrics", path: "/metrics" },
     { what: "Help", path: "/help" },
     { what: "Help, a topic", path: "/help/guarantees" },
-...(await furtherPages(base, { key, past, member: other, snapshot, folder: join(directory, "backups") })),
+    ...(await furtherPages(base, { key, past, member: other, snapshot, folder: join(directory, "backups") })),
   ];
 }
 
 /** Milliseconds to the last byte of each load, the shortest first, and the bytes of the last. */
-async function timed(url: string): Promise<{ readonly tookMs: number[]; readonly bytes: number; readonly refusal?: string }> {
+async function timed(
+  url: string,
+): Promise<{ readonly tookMs: number[]; readonly bytes: number; readonly refusal?: string }> {
   const tookMs: number[] = [];
   let bytes = 0;
   for (let at = 0; at < loads; at++) {
@@ -165,7 +167,7 @@ async function timePages(cluster: Cluster): Promise<boolean> {
   await fill(server);
   console.log(`${keys} keys in ${((performance.now() - beganAtMs) / 1_000).toFixed(0)} s`);
   const all = await pagesOf(leader.clientUrl);
-all.push(...remainingPages(all));
+  all.push(...remainingPages(all));
   const over = Promise.withResolvers<void>();
   const space = Math.floor(keys * 0.7);
   const argv = `${load} --random --key-prefix flat/ --key-size 17 --key-space ${space} --duration 600s${values.rate === undefined ? "" : ` --rate ${values.rate}`}`;

@@ -1,5 +1,6 @@
 /** Text for terminals and pipes: colours, widths, tables and figures. */
 import { bytesOf, millisecondsOf, piecesOf, spanOf, written } from "../../console/text";
+import { OutputFailed } from "../terminal/output";
 
 const codes = { bold: 1, dim: 2, inverse: 7, bad: 31, ok: 32, warn: 33, accent: 36 } as const;
 export type Style = keyof typeof codes;
@@ -24,7 +25,12 @@ export function screenFor(form: string): Screen {
 
 /** Writes to standard output and waits until it has room again. False when the reader has gone. */
 export function print(text: string): Promise<boolean> {
-  return new Promise((resolve) => process.stdout.write(text, (error) => resolve(!error)));
+  return new Promise((resolve, reject) =>
+    process.stdout.write(text, (error?: NodeJS.ErrnoException | null) => {
+      if (error && error.code !== "EPIPE") reject(new OutputFailed(error.code ?? error.message));
+      else resolve(!error);
+    }),
+  );
 }
 
 /** JSON without the control characters that it allows but terminals obey. */
