@@ -55,7 +55,7 @@ export function errorPage(problem: Problem, request: PageRequest, posted: boolea
           )}
         </Facts>
         {!lacksToken && (
-          <p class="decide">
+          <p class="decide actions">
             {back !== undefined && (
               <a class="button primary" href={back} data-back={problem.kind !== "forbidden"}>
                 {posted ? "Back to the form" : "Go back"}

@@ -8,6 +8,7 @@ const peers = "--listen-peer-urls=https://10.0.0.1:2380";
 
 test.each([
   ["--name=a", false, []],
+  ["--listen-client-urls=unix:///run/keelson.sock", false, []],
   [plain, false, ["all keys", "plain text"]],
   [plain, true, ["plain text"]],
   [tls, false, ["all keys"]],

@@ -82,8 +82,10 @@ export function rpcMeter(
       const { counter, timed } = rowOf(method);
       if (timed && call.trace.keys !== undefined) latency.observe(durationMs / 1_000);
       const error = code === GrpcCode.ok ? undefined : grpcCodeNames[code];
-      sampler.count(counter, call, unary ?? noSizes, timed ? durationMs : undefined, error);
-      if (unary !== undefined && durationMs >= slowCalls.warningMs)
+      // Failed logins are slowed down on purpose.
+      const isHeld = error !== undefined && method.desc.name === "Authenticate";
+      sampler.count(counter, call, unary ?? noSizes, timed && !isHeld ? durationMs : undefined, error);
+      if (unary !== undefined && !isHeld && durationMs >= slowCalls.warningMs)
         slowCalls.rpc(method, code, durationMs, unary);
     },
   };

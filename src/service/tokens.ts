@@ -6,7 +6,7 @@ import type { LogIndex } from "../ids";
 export interface Tokens {
   /** Who holds this token. Undefined if it is not valid. */
   holderOf(token: string): Caller | undefined;
-  /** The log entry that created the token, which this member may not have applied yet. */
+  /** The log entry that created the token, which this member may not have applied yet. 0 if it knows the token. */
   createdBy?(token: string): LogIndex;
 }
 
@@ -41,6 +41,7 @@ export class SimpleTokens implements Tokens {
   }
 
   createdBy(token: string): LogIndex {
+    if (this.#logins.has(token)) return 0;
     return Number(/^[A-Za-z]+\.(\d{1,15})$/.exec(token)?.[1] ?? 0);
   }
 

@@ -1,5 +1,5 @@
 /** Bad input at the doors of a leader with TLS and users: it refuses, writes nothing, and stays in office. */
-import { afterAll, afterEach, beforeAll, expect, test } from "bun:test";
+import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { refusals } from "../../src/errors";
 import { Permission_Type as Type } from "../../src/proto/gen/etcd/auth_pb";
@@ -53,9 +53,9 @@ beforeAll(async () => {
   leader = await cluster.leader();
   client = new GrpcClient(leader.clientUrl);
   await enableUsers(client, { alice: [Type.READWRITE, "apps/"] });
-  expected = await standing();
 }, 120_000);
 
+beforeEach(async () => void (expected = await standing()));
 afterEach(async () => expect(await standing()).toEqual(expected));
 
 afterAll(async () => {
@@ -116,8 +116,13 @@ test("malformed permissions and huge passwords", async () => {
 
 test("1,000 bad logins per second, while the same user logs in from the same address", async () => {
   const stop = guessPasswords(leader.clientPort, "alice");
-  await until("logins are throttled", () => leader.server!.log().includes(refusals.tooManyLogins.text));
-  for (let round = 0; round < 50; round++) await put();
+  try {
+    await until("logins are throttled", () => leader.server!.log().includes(refusals.tooManyLogins.text));
+    for (let round = 0; round < 50; round++) await put();
+  } finally {
+    await stop();
+  }
+  expect(leader.server!.log()).not.toMatch(/Auth\/Authenticate.*"code":[1-9].*request stats/);
   const answers = await stop();
   expect([...answers.keys()].sort()).toEqual([refusals.authFailed.text, refusals.tooManyLogins.text]);
   expect(answers.get(refusals.authFailed.text)! * 20).toBeLessThan(answers.get(refusals.tooManyLogins.text)!);

@@ -11,15 +11,18 @@ export function guessPasswords(port: number, name: string): () => Promise<Map<st
   const clients = Array.from({ length: 8 }, () => new GrpcClient(`http://${host}:${port}`));
   const answers = new Map<string, number>();
   const calls: Promise<unknown>[] = [];
-  const beginMs = performance.now();
+  let sentUntilMs = performance.now();
+  let open = 0;
   const timer = setInterval(() => {
-    while (calls.length < performance.now() - beginMs) {
+    // On a machine that is too busy for this rate, what was missed is not sent later all at once.
+    sentUntilMs = Math.max(sentUntilMs, performance.now() - 50);
+    for (; sentUntilMs < performance.now() && open < 1_200; sentUntilMs++, open++) {
       const reply = clients[calls.length % clients.length]!.unary(
         Auth.method.authenticate,
         { name, password: `guess ${calls.length}` },
         { timeoutMs: 30_000 },
       );
-      const text = reply.then((one) => (one.ok ? "logged in" : one.text), String);
+      const text = reply.then((one) => (one.ok ? "logged in" : one.text), String).finally(() => open--);
       calls.push(text.then((one) => answers.set(one, (answers.get(one) ?? 0) + 1)));
     }
   }, 2);

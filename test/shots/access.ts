@@ -39,9 +39,11 @@ export async function access(camera: Camera): Promise<void> {
       "access-audit": "/ui/audit",
       "access-script": "/ui/script",
       "access-help": "/ui/help?find=certificate",
-      "access-explorer": "/docs#getKey",
       "access-m2": `/ui/members/${id}`,
     });
+    await page.goto(`${origin}/docs#getKey`);
+    await page.locator("#getKey").waitFor();
+    await camera.take("access-explorer", page);
     await cluster.members[2]!.kill();
     await cluster.leader();
     await page.goto(`${origin}/ui/members`);

@@ -80,7 +80,9 @@ export const member: Page = {
               />
             )}
           </Live>
-          {shown.status !== undefined && (await memberPlots(request, view, shown.id))}
+          {shown.status !== undefined && (
+            <div class="section">{await memberPlots(request, view, shown.id)}</div>
+          )}
           {isFresh(shown) && (await slowRequestsOf(request, shown.id))}
           <Live id="figures" as="div" still>
             {shown.status !== undefined && (

@@ -298,8 +298,10 @@ async function remove(
   const message = create(DeleteRangeRequestSchema, { key, prevKv: prev });
   const op = create(RequestOpSchema, { request: { case: "requestDeleteRange", value: message } });
   const conditions = conditionsOf(request);
-  const answer = await kv.txn(guarded(key, conditions, [op]), request.call(KV.method.txn));
-  const txn = decodeAnswer(TxnResponseSchema, answer);
+  // Without a condition nothing is read, so the permission to write is enough.
+  const isPlain = conditions.ifMatch === undefined && conditions.ifNoneMatch === undefined;
+  const deletion = isPlain ? create(TxnRequestSchema, { success: [op] }) : guarded(key, conditions, [op]);
+  const txn = decodeAnswer(TxnResponseSchema, await kv.txn(deletion, request.call(KV.method.txn)));
   const { succeeded, revision, responses, after } = outcomeOf(txn);
   if (!succeeded) throw preconditionFailed(revision, after);
   const first = responses[0]?.response;

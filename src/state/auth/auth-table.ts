@@ -43,6 +43,8 @@ export interface AuthContents {
   readonly roles: Role[];
 }
 
+type KeyOrRange = Uint8Array | Pick<KeyRange, "low" | "high">;
+
 interface Ranges {
   readonly read: PermittedRanges;
   readonly write: PermittedRanges;
@@ -130,7 +132,7 @@ export class AuthTable {
   /** Why this caller may not read or write these keys. */
   refusalOf(
     { user, authRevision = 0n, hasBadToken }: Identity,
-    range: Pick<KeyRange, "low" | "high">,
+    range: KeyOrRange,
     access: "read" | "write",
   ): RefusalName | undefined {
     if (!this.enabled) return undefined;
@@ -141,9 +143,10 @@ export class AuthTable {
   }
 
   /** Whether the roles of a user permit this, whether authentication is on or not. */
-  permits(user: string, range: Pick<KeyRange, "low" | "high">, access: "read" | "write"): boolean {
+  permits(user: string, range: KeyOrRange, access: "read" | "write"): boolean {
     const rights = this.#rightsOf(user);
-    return rights === "all" || rights?.[access].covers(range) === true;
+    if (typeof rights !== "object") return rights === "all";
+    return range instanceof Uint8Array ? rights[access].has(range) : rights[access].covers(range);
   }
 
   #rightsOf(name: string): Rights | undefined {

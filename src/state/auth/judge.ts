@@ -1,5 +1,4 @@
 /** Decides whether an operation is permitted. All members decide alike when they apply it. */
-import { emptyBytes } from "../../bytes";
 import type { RefusalName } from "../../errors";
 import type { PutRequest, RequestOp, TxnRequest } from "../../proto/gen/etcd/rpc_pb";
 import type { Command } from "../../proto/gen/keelson/command_pb";
@@ -126,10 +125,9 @@ function refusalOfPut(
   { key, lease, prevKv }: PutRequest,
 ): RefusalName | undefined {
   const { auth } = context;
-  const range = keyRange(key, emptyBytes);
   return (
-    auth.refusalOf(caller, range, "write") ??
+    auth.refusalOf(caller, key, "write") ??
     (lease === 0n ? undefined : refusalOfLease(context, caller, lease, "write")) ??
-    (prevKv ? auth.refusalOf(caller, range, "read") : undefined)
+    (prevKv ? auth.refusalOf(caller, key, "read") : undefined)
   );
 }

@@ -17,6 +17,20 @@ export class PermittedRanges {
     }
   }
 
+  /** Like {@link covers} for one key. Each put is judged twice, and making a range of its key would cost more than this. */
+  has(key: Uint8Array): boolean {
+    let from = 0;
+    let to = this.#ranges.length;
+    while (from < to) {
+      const middle = (from + to) >> 1;
+      const { low, high } = this.#ranges[middle]!;
+      if (sortsBefore(key, low)) to = middle;
+      else if (high === undefined || sortsBefore(key, high)) return true;
+      else from = middle + 1;
+    }
+    return false;
+  }
+
   /** Whether all keys of the range are permitted, by one permission or by several together. */
   covers({ low, high }: Bounds): boolean {
     let from = 0;
@@ -30,6 +44,15 @@ export class PermittedRanges {
     if (found === undefined || (found.high !== undefined && found.high <= low)) return false;
     return reaches(found.high, high);
   }
+}
+
+function sortsBefore(key: Uint8Array, bound: string): boolean {
+  const length = Math.min(key.length, bound.length);
+  for (let at = 0; at < length; at++) {
+    const difference = key[at]! - bound.charCodeAt(at);
+    if (difference !== 0) return difference < 0;
+  }
+  return key.length < bound.length;
 }
 
 function isBefore(high: string | undefined, low: string): boolean {

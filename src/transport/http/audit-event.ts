@@ -6,8 +6,8 @@ import type { Problem } from "./problem";
 export function requestEvent({ method, target }: PlainRequest, problem?: Problem): AuditEvent {
   const [path, query] = target.split("?", 2);
   const kind = problem !== undefined && deniesAccess(problem) ? "refusal" : "change";
-  // A client that is refused may have put its password where none belongs.
-  const detail = query?.replace(/((?:token|password|secret)[^=&]*=)[^&]*/gi, "$1(hidden)");
+  // A client that is refused may have put a password or a value where none belongs.
+  const detail = query?.replace(/((?:token|password|secret|value)[^=&]*=)[^&]*/gi, "$1(hidden)");
   return { kind, action: `${method} ${path}`, detail, error: problem };
 }
 

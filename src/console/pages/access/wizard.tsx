@@ -41,8 +41,8 @@ function enableContent(request: PageRequest, { form, problems } = noSlips): Page
       <Form request={request} action="/users/enable" class="bare narrow-page">
         <Step number={1} title="Give each client a user">
           <p class="muted">
-            Clients without one will be refused, and their watches end. You can set user and password in them
-            now: etcd's client works with them while authentication is off.
+            Clients without one will be refused; <a href="/ui/activity">Activity</a> shows who is connected.
+            Give them user and password now: etcd's client works with them while authentication is off.
           </p>
           <UsersTable users={users} empty="No users yet: only root will get in." />
           <div class="actions">
@@ -64,7 +64,8 @@ function enableContent(request: PageRequest, { form, problems } = noSlips): Page
         </Step>
         <Step number={3} title="Turn it on">
           <p class="muted">
-            It counts on all members at once. You stay signed in as root, and can turn it off again.
+            It counts on all members at once. Open watches end, and their clients have to open them again. You
+            stay signed in as root, and can turn it off again.
           </p>
           <div class="field">
             <Checkbox name="ready" required checked={form?.text("ready") !== undefined}>
