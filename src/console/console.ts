@@ -221,7 +221,7 @@ export class Console implements RestHandler {
   async #visited(visit: Visit): Promise<Answer> {
     const { node, path, target } = visit;
     if (target.path === consolePath) return redirect(`${consolePath}/`);
-    if (path !== livePath) this.#sessions.touch(visit.session);
+    if (path !== livePath && node.header("hx-request") === undefined) this.#sessions.touch(visit.session);
     if (path.startsWith(sessionApiPath)) {
       return sessionApiAnswer(
         this.#options.askRest,
@@ -376,6 +376,9 @@ export class Console implements RestHandler {
     const cookies = signIn === undefined ? outcome.cookies : [session.cookie!];
     if (action.personal !== true) {
       this.#options.services.audit.record(visit.call, { ...requestEvent(visit.node), detail: notice?.text });
+    }
+    // What has neither, such as opening a preview, changes nothing that a script would have to repeat.
+    if (action.personal !== true && (notice ?? command) !== undefined) {
       request.clicks.add({ atMs: request.nowMs, text: notice?.text ?? visit.target.path, command });
       this.#clicks.forget(visit.session.id);
       this.#clicks.keep(session.id, request.clicks);

@@ -89,7 +89,7 @@ export const audit: Page = {
             </p>
           )}
           <p class="muted">
-            Each member shows its newest 1,000 entries of each kind.{" "}
+            Each member shows up to 1,000 recent entries of each kind.{" "}
             {auditReader.file === undefined
               ? "This one writes no file, so they begin at its last start."
               : ["This one writes all of them to ", <code class="audit-what">{auditReader.file}</code>, "."]}

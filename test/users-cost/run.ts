@@ -1,5 +1,5 @@
 /**
- * What users cost, by CPU profile: `bun test/bench/users-profile.ts`. Prints the share of the event loop's samples
+ * What users cost, by CPU profile: `bun test/users-cost/run.ts`. Prints the share of the event loop's samples
  * that lie in the code of logins and permissions, while a user without the role root makes puts.
  */
 import { join } from "node:path";
@@ -10,7 +10,7 @@ import { frame, GrpcClient, methodPath } from "../tools/grpc-client";
 import { ensureH2load } from "../tools/install";
 import { scratchDir, startKeelson } from "../tools/server";
 import { enableUsers, loggedIn } from "../tools/users";
-import { runProcess } from "./load";
+import { runProcess } from "../bench/load";
 
 interface Frame {
   readonly id: number;
