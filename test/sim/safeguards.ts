@@ -81,6 +81,9 @@ export class Safeguards {
     const { rng, truth } = this.#context;
     const key = this.#oneOf(truth.model.versions)?.key ?? "k";
     const name = `safeguard ${this.counts.requests}`;
+    // The other clients compact too seldom for moments that last some seconds.
+    if (rng.below(16) === 0)
+      return { case: "compaction", value: { revision: BigInt(Math.max(1, state.revision - 20)) } };
     const draw = rng.below(8);
     if (draw === 0) {
       const [prefix] = truth.safeguards.prefixes;
