@@ -43,6 +43,8 @@ export class Truth implements CheckerTruth {
   readonly model = new KvModel();
   readonly safeguards = new SafeguardsModel(this.model);
   readonly users = new UsersModel();
+  /** The revisions that were written while guest had no permission. */
+  readonly hiddenFromGuest = new Set<Revision>();
   /** The changes of all revisions from 2 on, for the watch checker. */
   readonly log: RevisionChanges[] = [];
   /** The entries that any member knows to be committed, by index. Index 0 is not used. */
@@ -136,6 +138,7 @@ export class Truth implements CheckerTruth {
     if (changes !== undefined) {
       this.log.push(changes);
       this.#indexOfRevision.push(index);
+      if (!this.users.guestMayWrite) this.hiddenFromGuest.add(revision);
     }
     return step;
   }

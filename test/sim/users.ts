@@ -19,6 +19,7 @@ import type { Truth } from "./truth";
 import { claim } from "./violation";
 import { WatchClient } from "./client-streams";
 import { read } from "./watchers";
+import { Fields } from "./replies";
 
 type Change = NonNullable<MessageInitShape<typeof AuthChangeSchema>["change"]>;
 
@@ -49,6 +50,7 @@ const changes: readonly Change[] = [
   { case: "userDelete", value: { name: "guest" } },
   ...preparations,
 ];
+const modRevisionField = 3;
 const meanPauseMs = 200;
 
 interface UsersContext {
@@ -114,8 +116,13 @@ export class Users {
       ended() {},
       received: (message) => {
         const { created, canceled, events } = read(message);
-        const mayRead = this.#context.truth.users.guestMayRead(member.state.auth);
-        claim(events.length === 0 || mayRead, () => `${name} sent events to guest, who may not read them`);
+        const { users, hiddenFromGuest } = this.#context.truth;
+        // A watch that loses its permission still gets what was written before.
+        const isHidden = events.some(({ kv }) =>
+          hiddenFromGuest.has(new Fields(kv as Uint8Array).number(modRevisionField)),
+        );
+        const mayRead = !isHidden || users.guestMayRead(member.state.auth);
+        claim(mayRead, () => `${name} sent events to guest, who may not read them`);
         if (!canceled) return;
         if (!created) this.counts["ended watches of guest"]++;
         this.#watched.delete(member);
