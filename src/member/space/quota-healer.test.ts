@@ -98,3 +98,14 @@ test("the alarm of a member that has died ends too", () => {
   expect(put(cluster, leader, "again")).toBe(true);
   expect(cluster.fatal()).toEqual([]);
 });
+
+test("a restart does not end an alarm that names another member", () => {
+  const world = new World();
+  const before = world.start(healing);
+  world.clock.settle(before.write(raiseAlarm(7n, AlarmType.NOSPACE)));
+  world.clock.settle(before.stop());
+  world.crash();
+  const member = world.start(healing);
+  world.clock.run(10_000);
+  expect(member.activeAlarm()).toBe("noSpace");
+});

@@ -84,13 +84,15 @@ export class QuotaHealer {
   #noteAlarms(isTight: boolean): void {
     const { member, recoveredIndex } = this.#parts;
     const { state, space } = member;
-    // Nobody knows why an alarm from before the start was raised. Usually the quota is larger now.
-    const isExplained = isTight || this.#isRecovering || space.quotaRefusals > this.#refusalsExplained;
+    // Nobody knows why this member's alarm from before the start was raised. Usually its quota is larger now.
+    const restarted = this.#isRecovering ? member.id : undefined;
+    const isExplained = isTight || space.quotaRefusals > this.#refusalsExplained;
     if (state.appliedIndex >= recoveredIndex) this.#isRecovering = false;
     if (!state.isRaised(AlarmType.NOSPACE)) return this.#ofQuota.clear();
     for (const { memberID, alarm } of state.alarms()) {
       if (alarm !== AlarmType.NOSPACE) continue;
-      if (isExplained || state.isRemovedMember(memberID)) this.#ofQuota.add(memberID);
+      if (isExplained || memberID === restarted || state.isRemovedMember(memberID))
+        this.#ofQuota.add(memberID);
       if (memberID === member.id) this.#refusalsExplained = space.quotaRefusals;
     }
   }

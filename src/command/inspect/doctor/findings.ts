@@ -111,7 +111,7 @@ export function judgeVoters(voters: number): Finding {
 export function judgeAlarm(type: string, who: string): Finding {
   const cure =
     type === "nospace"
-      ? "Delete keys and compact, or make room on a full disk. The alarm then ends by itself."
+      ? "Delete keys and compact, or make room on a full disk. The alarm then ends by itself. If a client raised it or its member is down: keelson ctl alarm disarm."
       : `Remove ${who} and join it again with an empty data directory, then keelson ctl alarm disarm.`;
   return fail("alarms", `${type.toUpperCase()} is raised for ${who}.`, cure);
 }
