@@ -1,8 +1,29 @@
 /** Moves a million keys from a running etcd into the server that is measured, up to the compared hashes. */
 import { join } from "node:path";
+import { GrpcClient } from "../../src/client/grpc-client";
+import { benchKey, benchValue } from "../../src/command/bench/requests";
+import { inParallel } from "../../src/command/migrate/store";
 import { keelsonCommand, startEtcd } from "../tools/server";
-import { processCpuMs, runBench } from "./load";
+import { processCpuMs } from "./load";
 import type { Scenario } from "./scenarios";
+
+const txnPuts = 125;
+
+/** In transactions, because single puts would take longer than what is measured. */
+async function fill(url: string, keys: number): Promise<void> {
+  const client = new GrpcClient({ endpoints: [url] });
+  const value = benchValue(256, 1);
+  const put = (index: number) => ({
+    request: {
+      case: "requestPut" as const,
+      value: { key: benchKey({ keyPrefix: "bench/", keyBytes: 24 }, index), value },
+    },
+  });
+  const firsts = Array.from({ length: keys / txnPuts }, (_, txn) => txn * txnPuts);
+  await inParallel(firsts, 16, (first) =>
+    client.call("txn", { success: Array.from({ length: txnPuts }, (_, at) => put(first + at)) }),
+  ).finally(() => client.close());
+}
 
 export const migrationScenario: Scenario = {
   name: "migration",
@@ -15,15 +36,13 @@ export const migrationScenario: Scenario = {
       better: "lower",
       ownGoal: 60,
     },
+    { key: "migration-cpu", title: "processor time of keelson migrate for it", unit: "s", better: "lower" },
   ],
   async run(bench) {
     const keys = bench.quick ? 100_000 : 1_000_000;
     const source = await startEtcd({ dataDir: join(bench.scratch, "source") });
     try {
-      const filled = await runBench(
-        source,
-        `put --sequential --clients 100 --in-flight 10 --key-space ${keys} --total ${keys}`.split(" "),
-      );
+      await fill(source.url, keys);
       const target = await bench.start();
       const flags = [
         "--from",
@@ -42,9 +61,12 @@ export const migrationScenario: Scenario = {
       const value = (performance.now() - startedAtMs) / 1_000;
       const isWhole = code === 0 && (JSON.parse(out) as { keys: number }).keys === keys;
       return {
-        measures: { migration: { value, serverCpuMicroseconds: (1_000 * processCpuMs(target.pid)) / keys } },
+        measures: {
+          "migration-cpu": { value: Number(child.resourceUsage()!.cpuTime.total) / 1e6 },
+          migration: { value, serverCpuMicroseconds: (1_000 * processCpuMs(target.pid)) / keys },
+        },
         stallMs: 0,
-        failures: [...filled.failures, ...(isWhole ? [] : [`the migration failed: ${out}${said}`])],
+        failures: isWhole ? [] : [`the migration failed: ${out}${said}`],
       };
     } finally {
       await source.stop();
