@@ -74,16 +74,21 @@ function wholeList(name: ListName, view: ActivityView, place: Place, query: Quer
   );
 }
 
+/** A view belongs to one range and one choice of members, so it decides the links too. */
+const rendered = new WeakMap<ActivityView, Html>();
+
 function allLists(view: ActivityView, place: Place): Html {
   const parts = (...names: ListName[]): Html[] =>
     names.map((name) => <Part name={name} view={view} place={place} />);
-  return (
+  const lists = rendered.get(view) ?? (
     <>
       {parts("load", "slow")}
       <div class="halves">{parts("keys", "prefixes", "methods", "clients")}</div>
       {parts("watchers", "connections")}
     </>
   );
+  rendered.set(view, lists);
+  return lists;
 }
 
 function Summary({ view: { total, coveredMs, members, restricted } }: { readonly view: ActivityView }): Html {

@@ -39,6 +39,7 @@ export class Activity {
   readonly #sources: ActivitySources;
   /** The newest answers by member and window, which all readers share. */
   readonly #asked = new Map<string, Asked>();
+  readonly #views = new WeakMap<Report, { reports: readonly (Report | undefined)[]; view: ActivityView }>();
   readonly #silent = new Set<MemberId>();
 
   constructor(member: Member, sources: ActivitySources) {
@@ -62,7 +63,15 @@ export class Activity {
     if (members.length === 0) throw refuse("memberNotFound");
     const reports = await Promise.all(members.map(({ ID }) => this.#reportOf(ID, windowsMs[window])));
     const sight = sightOf(this.#member.state.auth, call.caller);
-    return {
+    // The same object is returned until there are new figures, so that pages need not be rendered again.
+    const first = sight.seesAll && only === undefined ? reports[0] : undefined;
+    const known = first && this.#views.get(first);
+    if (
+      known?.reports.length === reports.length &&
+      known.reports.every((report, at) => report === reports[at])
+    )
+      return known.view;
+    const view = {
       ...merged(
         reports.filter((report) => report !== undefined),
         sight,
@@ -74,6 +83,8 @@ export class Activity {
       })),
       restricted: !sight.seesAll,
     };
+    if (first !== undefined) this.#views.set(first, { reports, view });
+    return view;
   }
 
   #reportOf(id: MemberId, windowMs: number): Promise<Report | undefined> {
