@@ -30,10 +30,13 @@ export function encodeJson(value: unknown): Uint8Array {
 export function decodeJson<Shape extends TSchema>(shape: Shape, body: Uint8Array): Static<Shape> {
   let value: unknown;
   try {
-    value = Value.Default(shape, JSON.parse(Buffer.from(body).toString()));
+    value = JSON.parse(Buffer.from(body).toString());
   } catch (error) {
     throw new PeerJsonError(`a message between members is no JSON: ${String(error)}`);
   }
+  if (Value.Check(shape, value)) return value;
+  // Filling in defaults is slow, so it is only done when a required field may be missing.
+  value = Value.Default(shape, value);
   if (Value.Check(shape, value)) return value;
   const first = Value.Errors(shape, value).First();
   throw new PeerJsonError(
