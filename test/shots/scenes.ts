@@ -567,7 +567,7 @@ export async function readme(camera: Camera): Promise<void> {
       await page.waitForSelector("text=Done");
       await Bun.sleep(75_000);
       await page.goto(`${origin}/ui/`);
-      await camera.picture("overview", page, 900, "light");
+      await camera.picture("overview", page, 888, "light");
     } finally {
       clearInterval(writing);
       await page.context().close();
