@@ -21,6 +21,11 @@ const endingSignals = ["SIGINT", "SIGTERM"] as const;
 /** Another signal this long after the first one exits without a report. */
 const secondSignalAfterMs = 500;
 
+const examples = `
+Examples:
+  keelson bench put --clients 100 --in-flight 10
+  keelson bench --profile control-plane --rate 100 --duration 1m`;
+
 /** Thrown for options that cannot be combined. */
 class BadOptions extends Error {
   override readonly name = "BadOptions";
@@ -133,6 +138,7 @@ function command(write: (text: string) => void): Command {
       ]),
     )
     .option("--no-progress", "no progress bar")
+    .addHelpText("after", examples)
     .exitOverride()
     .showSuggestionAfterError(true)
     .configureOutput({ writeOut: write, writeErr: () => {} });
