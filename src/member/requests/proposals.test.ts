@@ -5,6 +5,7 @@ import { refuse, StoreError } from "../../errors";
 import { PutRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import type { Command } from "../../proto/gen/keelson/command_pb";
 import type { ApplyResult } from "../../state/results";
+import { encodeCommand } from "./command-codec";
 import { Proposals, type SendBatch } from "./proposals";
 
 const leader = 7n;
@@ -349,4 +350,11 @@ describe("what nobody can know", () => {
     void small.submit(command(2, 150 * 1024 ** 2), 0);
     expect(() => small.submit(command(3), 0)).toThrow(text("requestTooManyRequests"));
   });
+});
+
+test("the client's address does not count for the size of a request", () => {
+  const proposals = new Proposals(encodeCommand(command(1, 50)).length);
+  void proposals.submit({ ...command(1, 50), clientAddress: "2001:db8::1", byAdminToken: true }, 0);
+  expect(proposals.pending).toBe(1);
+  expect(() => proposals.submit(command(2, 51), 0)).toThrow("request is too large");
 });

@@ -103,7 +103,8 @@ export class Proposals {
    */
   submit(command: Command, nowMs: number, onlyInTerm?: Term, trace?: Trace): Promise<ApplyResult> {
     const payload = encodeCommand(command);
-    if (payload.length > this.#requestBytesMax) throw refuse("requestTooLarge");
+    if (payload.length > this.#requestBytesMax && bytesWithoutOrigin(command) > this.#requestBytesMax)
+      throw refuse("requestTooLarge");
     if (this.#queuedBytes > uncommittedBytesMax) throw refuse("requestTooManyRequests");
     this.#anyBound ||= onlyInTerm !== undefined;
     trace?.proposed(nowMs);
@@ -363,4 +364,9 @@ function sequenceOf({ command }: Queued): bigint {
 
 function isQueued(proposal: Proposal): proposal is Queued {
   return proposal.command !== undefined;
+}
+
+/** Whether a request is too large must not depend on where it came from. */
+function bytesWithoutOrigin(command: Command): number {
+  return encodeCommand({ ...command, clientIpv4: 0, clientAddress: "", byAdminToken: false }).length;
 }
