@@ -5,6 +5,7 @@ import { join } from "node:path";
 
 import { makeCertificate } from "../certificate";
 import { runHealth } from "./health";
+import { parseCommandLine } from "./parse";
 import { findRunningServer, type RunningServer } from "./running-server";
 
 const directory = mkdtempSync(join(tmpdir(), "keelson-health-"));
@@ -173,4 +174,12 @@ test("of a member that is run from its sources only its own flags count", () => 
   writeFileSync(bun, "");
   const proc = processes({ executable: bun, argv: ["--no-install", "/k/src/main.ts", "--name", "m1"] });
   expect(findRunningServer(bun, proc, "/k/src/main.ts")?.argv).toEqual(["--name", "m1"]);
+});
+
+test("KEELSON_ENDPOINTS names whom to ask, except beside a member, which does not warn of it", async () => {
+  const environment = { KEELSON_ENDPOINTS: `unix://${directory}/k.sock` };
+  expect((await check([], environment)).text).toStartWith("unix://");
+  const argv = ["--listen-client-urls", listens("127.0.0.1")];
+  expect((await check([], environment, { argv, environment })).text).toStartWith(`http://${address}`);
+  expect(parseCommandLine([], environment)).toMatchObject({ kind: "server", warnings: [] });
 });
