@@ -27,10 +27,12 @@ import {
   type MoveLeaderResponse,
   MoveLeaderResponseSchema,
   type SnapshotRequestSchema,
-  SnapshotResponseSchema,
+  type SnapshotResponseSchema,
   type StatusResponse,
   StatusResponseSchema,
 } from "../proto/gen/etcd/rpc_pb";
+import { EncodedMessage } from "../proto/encoded-message";
+import { encodeInt64 } from "../state/mvcc/record";
 import type { HashAnswer } from "../state/mvcc/hash-kv";
 import type { PinnedSnapshot } from "../storage/jobs/pinned-snapshot";
 import type { Call, ServerStream } from "../api/call";
@@ -45,6 +47,9 @@ const hashSliceRows = 2_000;
 const blobBytes = 32 * 1024;
 const pieceBytes = 32 * blobBytes;
 const digestBytes = 32;
+/** The fields 2, 3 and 4 of a SnapshotResponse. */
+const [remainingBytesTag, blobTag] = [0x10, 0x1a];
+const versionField = Uint8Array.of(0x22, etcdClusterVersion.length, ...Buffer.from(etcdClusterVersion));
 /** The versions that etcd accepts as the target of a downgrade: "3.5", or a full version. */
 const downgradeVersion = /^\d+\.\d+(\.\d+(-[\w.-]+)?(\+[\w.-]+)?)?$/;
 
@@ -279,12 +284,9 @@ export class MaintenanceService {
     blob: Uint8Array,
     remainingBytes: number,
   ): boolean {
-    return stream.send(
-      create(SnapshotResponseSchema, {
-        remainingBytes: BigInt(remainingBytes),
-        blob,
-        version: etcdClusterVersion,
-      }),
-    );
+    // Put together by hand, so that the blob is not copied once more.
+    const remaining = remainingBytes === 0 ? [] : [remainingBytesTag, ...encodeInt64(BigInt(remainingBytes))];
+    const head = Uint8Array.of(...remaining, blobTag, ...encodeInt64(BigInt(blob.length)));
+    return stream.send(new EncodedMessage([head, blob, versionField]));
   }
 }

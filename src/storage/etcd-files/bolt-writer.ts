@@ -49,7 +49,8 @@ export type Entry = readonly [key: Uint8Array, value: Uint8Array];
 export interface FilePart {
   readonly offset: number;
   readonly bytes: number;
-  make(): Buffer;
+  /** Uses `room` if the part fits into it, because fresh memory costs more than filling it. */
+  make(room?: Buffer): Buffer;
 }
 
 /** A bucket whose entries are in memory, in any order. */
@@ -102,8 +103,9 @@ class Plan {
     const page = this.pages;
     const bytes = pages * pageBytes;
     this.pages += pages;
-    const make = (): Buffer => {
-      const target = Buffer.alloc(bytes);
+    const make = (room?: Buffer): Buffer => {
+      const target =
+        room !== undefined && room.length >= bytes ? room.subarray(0, bytes).fill(0) : Buffer.alloc(bytes);
       fill(target, page);
       return target;
     };

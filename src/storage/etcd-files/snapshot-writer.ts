@@ -6,6 +6,8 @@ import type { FilePart } from "./bolt-writer";
 import { type ExportFacts, planExport } from "./export";
 
 const digestBytes = 32;
+/** Enough for a part, unless it has values of a megabyte. */
+const roomBytes = 2 * 1024 ** 2;
 /**
  * A file is synced each time that this many bytes are written. A single sync at the end would delay the syncs
  * of the log for seconds.
@@ -24,6 +26,7 @@ export class SnapshotWriter {
   readonly #hasher = new Bun.CryptoHasher("sha256");
   /** Parts are hashed as they are read, so a reader that goes from start to end has each made once. */
   #hashedParts = 0;
+  readonly #room = Buffer.allocUnsafeSlow(roomBytes);
   #digest: Uint8Array | undefined;
   #last: { readonly at: number; readonly bytes: Buffer } | undefined;
 
@@ -37,7 +40,7 @@ export class SnapshotWriter {
   }
 
   /** Reads up to `length` bytes, fewer only at the end. */
-  read(offset: number, length: number): Uint8Array {
+  read(offset: number, length: number): Uint8Array<ArrayBuffer> {
     const target = Buffer.allocUnsafeSlow(Math.max(0, Math.min(length, this.facts.bytes - offset)));
     const digestAt = this.facts.bytes - digestBytes;
     for (let done = 0; done < target.length;) {
@@ -60,7 +63,9 @@ export class SnapshotWriter {
 
   #make(at: number): Buffer {
     if (this.#last?.at !== at) {
-      this.#last = { at, bytes: this.#parts[at]!.make() };
+      // Its bytes are overwritten, even if this fails.
+      this.#last = undefined;
+      this.#last = { at, bytes: this.#parts[at]!.make(this.#room) };
       this.#step();
     }
     if (at === this.#hashedParts) {

@@ -115,6 +115,11 @@ declare const self: Worker;
  */
 const noRoomCodes = /^(?:ENOSPC|EDQUOT|EMFILE|ENFILE|SQLITE_FULL|SQLITE_CANTOPEN.*|SQLITE_IOERR_SHM.*)$/;
 
+/** An outcome whose memory goes over to the caller without a copy. The Worker cannot use it any more. */
+export class Moved {
+  constructor(readonly bytes: Uint8Array<ArrayBuffer>) {}
+}
+
 /** The Worker's side: performs each job as it arrives. Jobs that return a promise may overlap. */
 export function answerJobs<Job>(
   perform: (job: Job, tell: ReportProgress, unwanted: Int32Array) => unknown,
@@ -130,7 +135,10 @@ export function answerJobs<Job>(
       answer({ sequence, progress: { done, total } });
     };
     try {
-      answer({ sequence, ok: true, outcome: await perform(job, tell, unwanted) });
+      const outcome = await perform(job, tell, unwanted);
+      if (outcome instanceof Moved)
+        answer({ sequence, ok: true, outcome: outcome.bytes }, [outcome.bytes.buffer]);
+      else answer({ sequence, ok: true, outcome });
     } catch (error) {
       const { code = "", message = String(error) } = error as { code?: string; message?: string };
       answer({
@@ -143,7 +151,7 @@ export function answerJobs<Job>(
   });
 }
 
-function answer(message: JobAnswer): void {
+function answer(message: JobAnswer, transfer: ArrayBuffer[] = []): void {
   // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a Worker's has no target
-  self.postMessage(message);
+  self.postMessage(message, transfer);
 }

@@ -2,7 +2,7 @@
 import { Database } from "bun:sqlite";
 import type { ReportProgress } from "../../ports";
 import { SnapshotWriter } from "../etcd-files/snapshot-writer";
-import { answerJobs } from "./job-thread";
+import { answerJobs, Moved } from "./job-thread";
 import { lowerPriority, Pace } from "./pace";
 
 /** The jobs of this Worker. The first is "open", the last "close". */
@@ -37,7 +37,7 @@ function perform(job: SnapshotJob, tell: ReportProgress): unknown {
       writer = new SnapshotWriter(database, () => pace.step());
       return writer.facts;
     case "read":
-      return writer!.read(job.offset, job.length);
+      return new Moved(writer!.read(job.offset, job.length));
     case "digest":
       return writer!.digest(tell);
     case "file-sha256":
