@@ -270,13 +270,18 @@ find(".menu-button")?.addEventListener("click", (event) => {
 
 let going = false;
 
+// A live table gets the server's attributes with each update, and the server does not know the selected row.
+const keepChosen = new MutationObserver(([{ target }]) => target.classList.toggle("chosen", true));
+
 function chooseRow(step) {
   const rows = all("main tbody tr:not(.empty-row)");
   if (rows.length === 0) return;
   const at = rows.findIndex((row) => row.classList.contains("chosen"));
   const next = rows[at === -1 ? 0 : Math.max(0, Math.min(rows.length - 1, at + step))];
+  keepChosen.disconnect();
   rows[at]?.classList.remove("chosen");
   next.classList.add("chosen");
+  keepChosen.observe(next, { attributeFilter: ["class"] });
   next.scrollIntoView({ block: "nearest" });
 }
 
@@ -295,6 +300,7 @@ document.addEventListener("keydown", (event) => {
   const typing = event.target.closest("input, textarea, select, [contenteditable]");
   if (event.key === "Escape") {
     if (typing && !event.target.closest("dialog")) event.target.blur();
+    keepChosen.disconnect();
     find("tr.chosen")?.classList.remove("chosen");
     find("#rail.open")?.classList.remove("open");
     return;

@@ -362,12 +362,15 @@ test("a figure is copied as plain digits", async () => {
   expect(await page.inputValue("#at")).toBe("2800 keys");
 }, 60_000);
 
-test("a granted lease counts down", async () => {
+test("a granted lease counts down, and its row stays selected", async () => {
   const slip = await send(await visitor.get("/ui/leases/new"), "/leases/new", { ttl: "soon" });
   expect(slip.status).toBe(422);
   await page.goto(server.url + (await send(slip, "/leases/new", { ttl: "600" })).url);
+  await page.goto(`${server.url}/ui/leases`);
+  await page.keyboard.press("j");
   const left = await page.textContent(".countdown");
   await until("it counts", async () => (await page.textContent(".countdown")) !== left);
+  expect(await page.locator("tr.chosen").count()).toBe(1);
 }, 60_000);
 
 test("key and list follow the store, but wait while something is ticked", async () => {
