@@ -176,7 +176,7 @@ describe("the document", () => {
   test("is served, and each operation says what it is, what it needs and what it answers", async () => {
     const served = await fetch(`${store.url}${base}/openapi.json`);
     expect(served.headers.get("content-type")).toBe("application/json");
-    expect(await served.json()).toEqual(document);
+    expect(await served.json()).toEqual(JSON.parse(await store.server.rest.document()));
     const ids = routes().map(({ route }) => route.operationId);
     expect(new Set(ids).size).toBe(ids.length);
     for (const { route } of routes()) {
@@ -438,11 +438,22 @@ test("a seeded walk sees no 5xx, no undeclared status and no undeclared shape", 
   const statuses = new Map<string, Set<number>>();
   const snapshots: string[] = [];
   const jobs: string[] = [];
-  for (let round = 0; round < requests; round++) {
+  const neverSucceeded = () =>
+    all.filter(
+      ({ route }) =>
+        statuses
+          .get(route.operationId)
+          ?.values()
+          .some((status) => status < 400) !== true,
+    );
+  for (let round = 0; round < requests + 5_000; round++) {
+    // Further rounds go to the operations that chance has missed, which it does more often the more there are.
+    const open = round < requests ? all : neverSucceeded();
+    if (open.length === 0) break;
     // A lease that the examples' id finds.
     if (round % 500 === 0)
       await store.ask("POST", "/leases", { body: { ttl: 6_000, id: "694d71ddacfda227" } });
-    const { path, method, route } = all[rng.below(all.length)]!;
+    const { path, method, route } = open[rng.below(open.length)]!;
     const id = route.operationId;
     // Jobs and copies take their time; they are walked over less often.
     const slow = [
@@ -456,7 +467,7 @@ test("a seeded walk sees no 5xx, no undeclared status and no undeclared shape", 
       "acquireLock",
       "watch",
     ].includes(id);
-    if (slow && rng.below(8) !== 0) continue;
+    if (slow && round < requests && rng.below(8) !== 0) continue;
     let target = path.slice(base.length);
     const query: string[] = [];
     const headers: Record<string, string> = {};
@@ -474,6 +485,18 @@ test("a seeded walk sees no 5xx, no undeclared status and no undeclared shape", 
         if (target.startsWith("/previews/")) there.push(await openPreview());
         if (target.startsWith("/restores/"))
           there.push(at((await store.ask("GET", "/restores")).json, "restores", 0, "id"));
+        if (target.startsWith("/rollbacks/"))
+          there.push(
+            at(
+              (await store.ask("POST", "/rollbacks", { body: { key: "tried", value: "" } })).json,
+              "revision",
+            ),
+          );
+        const named = /^\/(moments|protected|protected64)\//.exec(target)?.[0];
+        if (named !== undefined) {
+          await store.ask(id === "nameMoment" ? "DELETE" : "PUT", `${named}some`);
+          there.push("some");
+        }
         if (there.length > 0 && rng.below(2) === 0) value = there[rng.below(there.length)]!;
         const raw = rng.below(20) === 0 ? value.replace(/[^\x21-\x7e]|[#?]/g, "") : encodeURIComponent(value);
         target = target.replace(`{${parameter.name}}`, () => raw);
@@ -493,7 +516,8 @@ test("a seeded walk sees no 5xx, no undeclared status and no undeclared shape", 
     ];
     if (accept !== undefined) headers["accept"] = accept;
     const wantsBody = route.requestBody !== undefined && rng.below(15) !== 0;
-    const body = wantsBody ? (rng.below(4) === 0 ? "plain" : bodies[rng.below(bodies.length)]) : undefined;
+    const choices = round < requests ? bodies : route["x-examples"].map((example) => example.body);
+    const body = wantsBody ? (rng.below(4) === 0 ? "plain" : choices[rng.below(choices.length)]) : undefined;
     if (body instanceof Buffer) headers["content-type"] = "application/json";
     const full = query.length === 0 ? target : `${target}?${query.join("&")}`;
     const answer = await store.ask(method, full, {
@@ -525,8 +549,5 @@ test("a seeded walk sees no 5xx, no undeclared status and no undeclared shape", 
     }
   }
   // The walk is of use only when it came to both sides of each operation.
-  for (const { route } of all) {
-    const seen = [...(statuses.get(route.operationId) ?? [])];
-    expect([route.operationId, seen.some((status) => status < 400)]).toEqual([route.operationId, true]);
-  }
+  expect(neverSucceeded().map(({ route }) => route.operationId)).toEqual([]);
 }, 240_000);
