@@ -52,7 +52,8 @@ test("every API asks the same admission, and says who calls", async () => {
   // The second request uses the same connection and headers, so its token is not checked again.
   for (let i = 0; i < 2; i++) expect(await asked("/api/v1/kv/a")).toBe("403 admin read");
   expect(await asked("/api/v1/members")).toBe("403 admin user");
-  expect(await asked("/ui/members")).toBe("403 admin user");
-  expect(await asked("/ui/members/add")).toBe("403 admin root");
-  expect(await asked("/ui/live?page=/ui/snapshots")).toBe("403 admin root");
+  // After the page itself, each link of the error page is judged, to leave out what is forbidden.
+  expect(await asked("/ui/members")).toMatch(/^403 admin user(, admin \w+)*$/);
+  expect(await asked("/ui/members/add")).toMatch(/^403 admin root(, admin \w+)*$/);
+  expect(await asked("/ui/live?page=/ui/snapshots")).toMatch(/^403 admin root(, admin \w+)*$/);
 });

@@ -205,7 +205,7 @@ describe("a member that joins by itself", () => {
     const cluster = new FakeCluster();
     cluster.before = () => refuse("permissionDenied");
     expect(await joinCluster(wish, cluster).catch(String)).toContain(
-      "cannot join the cluster at http://a:2379: etcdserver: permission denied; add this member with etcdctl",
+      "cannot join the cluster at http://a:2379: etcdserver: permission denied; name a user with the role root in --join-user",
     );
     expect(cluster.pauses).toBe(0);
   });

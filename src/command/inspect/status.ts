@@ -95,7 +95,7 @@ function memberColumns({ leader }: OverviewJson): Column<Member>[] {
     },
     figure("LAG", ({ lagEntries }) => count(lagEntries), false),
     figure("REQ/S", ({ requestsPerSecond }) => rate(requestsPerSecond)),
-    figure("P99", ({ requestP99Ms }) => milliseconds(requestP99Ms)),
+    figure("p99", ({ requestP99Ms }) => milliseconds(requestP99Ms)),
     figure("FSYNC", ({ fsyncP99Ms }) => milliseconds(fsyncP99Ms)),
     figure("SIZE", ({ databaseBytes }) => bytes(databaseBytes)),
     figure("VERSION", ({ version }) => safe(version)),
