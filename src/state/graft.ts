@@ -20,7 +20,7 @@ const revisionGap = 1_000;
 
 const usersSettings = "(name = 'auth' OR name GLOB 'auth *')";
 /** Settings about the revisions of one history. Neither history goes on. */
-const historySettings = `(name = 'bumps' OR name GLOB '~*' OR name GLOB 'moment:*' OR name GLOB 'record:[[]"moment",*' OR name GLOB 'record:[[]"rollback",*')`;
+const historySettings = `(name = 'bumps' OR name GLOB 'move *' OR name GLOB '~*' OR name GLOB 'moment:*' OR name GLOB 'record:[[]"moment",*' OR name GLOB 'record:[[]"rollback",*')`;
 
 export interface RestoreEntry {
   readonly restore: Restore;

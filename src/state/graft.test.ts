@@ -1,0 +1,30 @@
+import { expect, test } from "bun:test";
+import { openStateDatabase } from "../storage/sqlite";
+import { graftState } from "./graft";
+import { StateMachine } from "./state-machine";
+import { apply, bytes, put } from "./testing";
+
+const open = () => StateMachine.open(openStateDatabase(":memory:"));
+const movePart = (state: StateMachine, step: bigint) =>
+  apply(state, { case: "moveIn", value: { source: 7n, step, data: bytes("part"), hasMore: true } }).result;
+
+test("a restore ends a move: the store takes writes, and no further step", () => {
+  const [snapshot, running] = [open(), open()];
+  put(snapshot, "a");
+  movePart(running, 0n);
+  expect(running.isMoving).toBe(true);
+  for (const state of [snapshot, running]) state.close();
+  const restore = {
+    id: "1",
+    coordinator: "1",
+    source: "",
+    snapshotRevision: 2,
+    bytes: 0,
+    sha256: "",
+    withUsers: false,
+  };
+  graftState(snapshot.database, running.database, { restore, index: 2, term: 1, atMs: 1_000 });
+  const restored = StateMachine.open(snapshot.database);
+  expect(put(restored, "b")).toMatchObject({ kind: "put" });
+  expect(movePart(restored, 1n)).toMatchObject({ name: "moveOutOfStep" });
+});
