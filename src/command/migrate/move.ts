@@ -223,14 +223,15 @@ export class Move {
   /** Undefined when the source was written to meanwhile. */
   async #cutOver(): Promise<Comparison | undefined> {
     const { source, target } = this;
-    await this.#copyAuth(async () => {
-      using snapshot = await this.#snapshot();
-      return snapshot.auth();
-    });
     const comparison = await compare(source, this.store, target, this.options.display);
     // All TTLs are asked for again: an id may have been revoked and granted anew.
     this.#leases.clear();
     await this.#copyLeases();
+    // Users come last: a frozen source still lets them change, and its revision does not show that.
+    await this.#copyAuth(async () => {
+      using snapshot = await this.#snapshot();
+      return snapshot.auth();
+    });
     return (await source.revision()) === target.revision ? comparison : undefined;
   }
 }

@@ -1,0 +1,53 @@
+import { expect, test } from "bun:test";
+import { Move } from "./move";
+import type { Store } from "./store";
+import type { Display, Target } from "./target";
+
+const nothing = async () => {};
+
+test("a user who is added to a frozen source while the hashes are compared comes along", async () => {
+  const users: string[] = [];
+  const copied: unknown[] = [];
+  const store = {
+    signal: AbortSignal.abort(),
+    client: { options: {}, stream: () => new Promise(() => {}) },
+    isFrozen: async () => true,
+    revision: async () => 1,
+    count: async () => 0,
+    keys: () => [],
+    leaseIds: async () => new Set(),
+    call: async () => ({ users, roles: [] }),
+    callIfKnown: nothing,
+  } as unknown as Store;
+  const target: Target = {
+    revision: 1,
+    isExact: false,
+    begin: nothing,
+    copy: nothing,
+    apply: nothing,
+    grant: nothing,
+    keepLeases: nothing,
+    compact: nothing,
+    finish: nothing,
+    replaceAuth: async (auth) => void copied.push(...auth.users),
+    [Symbol.dispose]() {},
+  };
+  const snapshot = { auth: () => ({ users: [...users], roles: [] }), [Symbol.dispose]() {} };
+  const display: Display = {
+    say() {},
+    async during(line, work) {
+      if (line.startsWith("taking a snapshot")) return snapshot as never;
+      if (line.startsWith("comparing")) users.push("alice");
+      return work(() => {});
+    },
+  };
+  const options = {
+    workDirectory: "",
+    freezesSource: true,
+    display,
+    following() {},
+    isToldToCutOver: () => true,
+  };
+  await new Move(store, store, target, options).run();
+  expect(copied).toEqual(["alice"]);
+});
