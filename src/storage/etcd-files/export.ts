@@ -53,7 +53,7 @@ export function planExport(
       bucketOf(name, []),
     ),
     ownBucket({
-      facts,
+      facts: { ...facts, versions: sums.reduce((left, table) => left - table[0], rows.count) },
       results: results.map(checkedResult),
       settings: named,
       times: timesUpTo(database, revision, step),

@@ -2,7 +2,7 @@
  * The bucket "keelson" of a snapshot, written and read. It has what only Keelson knows, and etcd ignores it.
  * All values are JSON.
  *
- *     facts        {format, appliedIndex, appliedTerm, revision, compactedRevision, members: [name]}
+ *     facts        {format, appliedIndex, appliedTerm, revision, compactedRevision, members: [name], versions}
  *     results/N    [[key, timeMs, requestHash, result, checksum]], bytes in base64
  *     settings/N   [[name, value]], without users and roles
  *     times/N      [[revision, timeMs]], each as the difference from the one before
@@ -28,6 +28,8 @@ export interface OwnFacts {
   readonly revision: Revision;
   readonly compactedRevision: Revision;
   readonly members: readonly string[];
+  /** The number of records that have a key. */
+  readonly versions?: number;
 }
 
 export type ResultRow = [
@@ -108,8 +110,9 @@ export function restoreOwnBucket(
   position.appliedTerm = facts.appliedTerm;
   const times = new TimeMarks(journal);
   const addResult = database.query("INSERT INTO kept_results VALUES (?1, ?2, ?3, ?4, ?5)");
-  // A compaction by etcd has removed rows that named moments rely on.
-  const hasMoments = position.compactedRevision === facts.compactedRevision;
+  // A compaction by etcd has removed rows that named moments rely on. It also finishes one that Keelson began.
+  const lacksRows = position.nextSequence - 1 < (facts.versions ?? 0);
+  const hasMoments = position.compactedRevision === facts.compactedRevision && !lacksRows;
   let [revision, timeMs] = [0, 0];
   for (const { key, value } of reader.entries(bucketName)) {
     const [kind] = key.toString().split("/");
