@@ -150,7 +150,7 @@ export const refusals = {
   canceled: { code: GrpcCode.canceled, text: "etcdserver: request canceled" },
   /** For limits that etcd does not have. Clients know this text, and the code tells them to retry later. */
   overloaded: { code: GrpcCode.resourceExhausted, text: "etcdserver: too many requests" },
-  /** Not an error of etcd: the password was not compared. */
+  /** Not an error of etcd: the login was throttled before its password was checked. */
   tooManyLogins: {
     code: GrpcCode.resourceExhausted,
     text: "keelson: too many failed logins of this user from this address",

@@ -71,7 +71,7 @@ export interface TlsSettings {
   readonly maxVersion: TlsVersion;
 }
 
-/** As whom a member that joins logs in. The file counts more than the password. */
+/** The credentials for `--join`. A password file takes precedence over a password. */
 export interface JoinLogin {
   readonly user: string;
   readonly password: string | undefined;
@@ -293,7 +293,7 @@ export function auditFileOf({ auditLog, dataDirectory }: ServerOptions): string 
   return ["off", "stdout", "stderr"].includes(auditLog) ? undefined : auditLog;
 }
 
-/** A checked schedule of backups, in the words of its flags. */
+/** A validated backup schedule. The values have the syntax of the flags. */
 export interface BackupSchedule {
   readonly when: string;
   readonly to: readonly string[];
@@ -304,7 +304,7 @@ export interface BackupSchedule {
   readonly maxAge: string;
 }
 
-/** What is undefined comes from AWS's environment variables. */
+/** Settings that are undefined are taken from the AWS environment variables. */
 export interface S3Settings {
   readonly endpoint: string | undefined;
   readonly region: string | undefined;

@@ -1,4 +1,4 @@
-/** What a request has done and when, noted on its way through the member. It explains slow requests. */
+/** Timings and counts of one request, recorded as it passes through the member, to explain slow requests. */
 
 /** The keys of a request, as in etcd's messages. */
 export interface TracedKeys {
@@ -7,8 +7,8 @@ export interface TracedKeys {
 }
 
 /**
- * Every request has one, so noting must cost next to nothing: the times are those that the member reads
- * anyway. They are monotonic, and 0 for a point that the request has not passed.
+ * Every request has a trace, so it must be cheap: it reuses clock readings that the member takes anyway.
+ * Times are monotonic, and 0 for a stage that the request has not reached.
  */
 export class Trace {
   keys: TracedKeys | undefined = undefined;

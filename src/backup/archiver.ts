@@ -1,4 +1,4 @@
-/** Copies the applied entries of the Raft log to a destination. The destination knows where to go on. */
+/** Copies applied Raft log entries to a backup destination, resuming after the last entry stored there. */
 import { setImmediate as yieldTurn } from "node:timers/promises";
 import { emptyBytes } from "../bytes";
 import type { Entry } from "../consensus/types";
@@ -63,7 +63,7 @@ export class Archiver {
     return "archived";
   }
 
-  /** The last archived entry, unless no backup leads to it. */
+  /** The last archived entry. Undefined if the series has no backup or no archived entry. */
   async #tail(): Promise<ArchivedEntry | undefined> {
     const { catalog, series } = this;
     if ((await catalog.backups(series)).length === 0) return undefined;
@@ -74,7 +74,7 @@ export class Archiver {
         return (await decodeSegment(segment, file)).at(-1);
       } catch (error) {
         if (!(error instanceof BackupError) || error.kind !== "damaged") throw error;
-        // Nothing can be replayed across it. No log has this entry, so a new series begins.
+        // A restore cannot replay past a damaged segment. An entry that matches no log forces a new series.
         return { index: Infinity, term: 0, data: emptyBytes };
       }
     }
@@ -124,12 +124,15 @@ function commandOf({ kind, data }: Entry): Command | undefined {
   return kind === "configuration" || data.length === 0 ? undefined : decodeCommand(data);
 }
 
-/** Such a command names a file on the members' disks, so it cannot be replayed. */
+/** Whether the command is a restore. It refers to a file on the members' disks, so it cannot be replayed. */
 function replacesStore(command: Command | undefined): boolean {
   return command?.operation.case === "restore";
 }
 
-/** A login holds a valid token, and a restored cluster has other members. Both become empty entries. */
+/**
+ * Archives logins and membership changes as empty entries: a login contains a valid token, and a restored
+ * cluster has other members.
+ */
 function archivedData({ data }: Entry, command: Command | undefined): Uint8Array {
   if (command === undefined) return emptyBytes;
   const { operation } = command;

@@ -62,9 +62,9 @@ export class Catalog {
   }
 
   /**
-   * Removes what interrupted backups of a series have left, and returns the whole ones. A former leader that
-   * adds its manifest afterwards adds only another half. `confirm` throws unless this member still leads:
-   * only then is no listed half a backup in progress.
+   * Removes the files of incomplete backups of a series, and returns the complete backups. `confirm` throws
+   * unless this member still leads, because a newer leader's backup in progress looks incomplete too. A
+   * manifest that a former leader writes afterwards lacks its snapshot, so it is ignored.
    */
   async settle(series: string, confirm: () => Promise<void>): Promise<Backup[]> {
     const { backups, halves } = await this.#read(series);
@@ -91,12 +91,12 @@ export class Catalog {
         this.#manifests.set(file, backup);
         backups.push(backup);
       } catch (error) {
-        // One that is missing was pruned since the listing.
+        // A missing manifest was pruned after the files were listed.
         if (!(error instanceof BackupError) || !["damaged", "missing"].includes(error.kind)) throw error;
         if (error.kind === "damaged") problems.push(error.message);
       }
     });
-    // The log's order holds even if a leader's clock was wrong.
+    // Sorted by log index first, because a leader's clock may have been wrong.
     backups.sort((a, b) => b.appliedIndex - a.appliedIndex || b.takenAtMs - a.takenAtMs);
     return { backups, halves, problems };
   }

@@ -18,7 +18,7 @@ export function fromWorkingDirectory(text: string): string {
   return isUrl(text) ? text : resolve(text);
 }
 
-/** `text` of the result is the same for all ways to write one destination. */
+/** Parses a destination. The result's `text` is normalized, so equal destinations have equal texts. */
 export function parseDestination(text: string): Destination {
   if (Buffer.byteLength(text) > lengthMax || /\p{Cc}/u.test(text))
     throw new BackupError(
@@ -26,7 +26,7 @@ export function parseDestination(text: string): Destination {
       `a destination has at most ${lengthMax} bytes and no control characters`,
     );
   if (isAbsolute(text)) return { kind: "folder", text: resolve(text) };
-  // The text is not repeated, because it may hold a secret.
+  // The error does not quote the URL, which may contain a secret.
   if (/[@?]/.test(text)) {
     throw new BackupError(
       "invalid",

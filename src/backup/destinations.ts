@@ -1,4 +1,4 @@
-/** A server's access to destinations. */
+/** Gives a running server access to the backups in folders and buckets. */
 import type { Revision } from "../ids";
 import type { OnCancel, ReportProgress } from "../ports";
 import type { S3Settings } from "../server-options";

@@ -29,7 +29,10 @@ export interface Leader {
   confirm(): Promise<void>;
   pin(): Promise<SnapshotSource>;
   progress(): Progress | undefined;
-  /** Replicates the progress. Rejects if it has changed since {@link progress} was read in this turn. */
+  /**
+   * Stores the progress through Raft. Rejects if another change of it is applied first. Read {@link progress}
+   * in the same turn of the event loop.
+   */
   save(progress: Progress): Promise<void>;
   report(level: "info" | "warn", message: string, fields: Record<string, unknown>): void;
   count(work: "backup" | "archive", result: "success" | "failure"): void;

@@ -1,4 +1,6 @@
-/** A backup is NAME.db, a snapshot, and NAME.json, its manifest. That is written once the snapshot is verified. */
+/**
+ * A backup consists of a snapshot, NAME.db, and a manifest, NAME.json, written once the snapshot is verified.
+ */
 import { randomBytes } from "node:crypto";
 import { type Static, Type } from "@sinclair/typebox";
 import { Value } from "@sinclair/typebox/value";
@@ -20,10 +22,13 @@ const ManifestShape = Type.Object({
   revision: Count,
   appliedIndex: Count,
   appliedTerm: Count,
-  /** They decide which of the following entries were refused, and a restore leaves them out. */
+  /**
+   * The alarms active at the backup. The snapshot omits them, but replay needs them to refuse the same
+   * writes.
+   */
   alarms: Type.Array(Type.Object({ member: Type.String({ pattern: "^[0-9a-f]{16}$" }), type: Count })),
   bytes: Count,
-  /** Of the whole file, as `sha256sum` prints it. */
+  /** SHA-256 of the whole snapshot file, as `sha256sum` prints it. */
   sha256: Type.String({ pattern: "^[0-9a-f]{64}$" }),
 });
 export type Backup = Readonly<Static<typeof ManifestShape>>;
@@ -32,7 +37,7 @@ export function newSeries(): string {
   return randomBytes(4).toString("hex");
 }
 
-/** The random end keeps two leaders from writing the same file. */
+/** The name has a random suffix, so that two leaders never write the same file. */
 export function newBackupName(takenAtMs: number, series: string): string {
   const stamp = new Date(takenAtMs).toISOString().replace(/[-:]|\.\d+/g, "");
   return `${stamp}-${series}-${randomBytes(3).toString("hex")}`;
@@ -54,7 +59,7 @@ export function decodeManifest(file: string, bytes: Buffer): Backup {
   try {
     stored = { ...(JSON.parse(bytes.toString()) as object) };
   } catch {
-    // Refused below.
+    // Invalid JSON fails the check below.
   }
   const { format, checksum, backup } = stored;
   if (typeof format === "number") refuseNewerFormat(file, format);

@@ -1,7 +1,9 @@
-/** Reads the moment or revision that somebody wants to restore. */
+/** Parses the time or revision to restore to. */
 import { BackupError } from "./backup-error";
 
-/** RFC 3339, where seconds may be missing. The zone may not: a guess could be hours off. */
+/**
+ * Parses an RFC 3339 time. Seconds are optional. The zone is required, because a guess could be hours off.
+ */
 export function parseMoment(text: string): number {
   const [, day, time, zone] =
     /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:[.,]\d{1,9})?)?) ?(Z|UTC|[+-]\d\d:?\d\d)$/.exec(

@@ -1,4 +1,4 @@
-/** What the cluster replicates about backups. None of it is secret. */
+/** The backup schedule and its progress, stored as replicated named records. They contain no credentials. */
 import type { BackupSchedule } from "../server-options";
 import { backupProgressKind, type RecordTable } from "../state/record-table";
 
@@ -10,16 +10,18 @@ export interface StoredSchedule {
   /** Absent while backups are off. */
   readonly schedule?: BackupSchedule | undefined;
   readonly setAtMs: number;
-  /** The flags that set the schedule last. The same flags do not set it again. */
+  /**
+   * The backup flags that were applied last. A restart with the same flags does not overwrite the schedule.
+   */
   readonly flags?: string | undefined;
 }
 
-/** How far the backups to one destination have come. The record is named after the destination. */
+/** The status of the backups to one destination. The record's name is the destination. */
 export interface Progress {
-  /** Marks the files of this cluster. A restored cluster begins a new series. */
+  /** An id in the names of this cluster's backup files. A restored cluster gets a new one. */
   readonly series: string;
   readonly beganAtMs: number;
-  /** No run that was due up to this time is open. Absent before the first one. */
+  /** Scheduled backups due up to this time need not be taken any more. Absent before the first one. */
   readonly doneUntilMs?: number;
   readonly newest?: {
     readonly name: string;

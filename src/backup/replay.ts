@@ -85,7 +85,10 @@ export async function buildDatabase(
   return { revision, appliedIndex };
 }
 
-/** Without them, writes that the cluster has refused would be applied here. */
+/**
+ * Raises the alarms that were active at the backup, so that replay refuses the writes that the cluster
+ * refused.
+ */
 function raiseAlarms(database: Database, { alarms }: Backup): void {
   const journal = new Journal(database);
   const cluster = new ClusterTable(journal);

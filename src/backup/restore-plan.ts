@@ -1,4 +1,4 @@
-/** Finds the backup and the log segments that lead to a revision or a moment. */
+/** Finds the backup and the log segments needed to restore a revision or a point in time. */
 import type { Revision } from "../ids";
 import { BackupError } from "./backup-error";
 import type { Contents } from "./catalog";
@@ -73,7 +73,10 @@ export function spansOf({ backups, segments }: Contents): Span[] {
   return spans.sort((a, b) => b.untilMs - a.untilMs);
 }
 
-/** Never settles for something near the point, and never guesses between clusters. */
+/**
+ * Plans a restore to exactly this point. Throws if it cannot be reached, or if it is unclear which cluster is
+ * meant.
+ */
 export function planRestore(destination: string, contents: Contents, point: RestorePoint): RestorePlan {
   const { name, revision, timeMs, series } = point;
   const given = [name, revision, timeMs].filter((one) => one !== undefined).length;
@@ -101,7 +104,7 @@ export function planRestore(destination: string, contents: Contents, point: Rest
   );
 }
 
-/** Segments beyond a hole show that there is a newer state than the plan reaches. */
+/** Throws if there are segments after a gap in the archive: the plan would not restore the newest state. */
 function requireNewest(destination: string, plan: RestorePlan, contents: Contents): RestorePlan {
   const { backup, segments } = plan;
   const { lastIndex = backup.appliedIndex, untilMs = 0 } = segments.at(-1) ?? {};

@@ -43,14 +43,14 @@ export class Runner {
     private schedule: BackupSchedule,
   ) {}
 
-  /** A changed schedule ends the pause after a failure. */
+  /** Sets the schedule. A change cancels the backoff after a failure. */
   follow(schedule: BackupSchedule): void {
     if (Bun.deepEquals(schedule, this.schedule)) return;
     this.schedule = schedule;
     for (const queue of Object.values(this.#queues)) queue.notBeforeMs = -Infinity;
   }
 
-  /** Starts what is due. Resolves when that has ended, well or not. */
+  /** Starts the work that is due. Resolves when it has succeeded or failed. */
   async tick(): Promise<void> {
     const nowMs = this.leader.monotonicMs();
     const isFree = ({ waiting, notBeforeMs }: Queue) => waiting === 0 && nowMs >= notBeforeMs;
@@ -60,7 +60,7 @@ export class Runner {
     const started: Promise<unknown>[] = [];
     if (isFree(this.#queues.backup) && (progress === undefined || this.#due(progress) !== undefined))
       started.push(this.#attempt("backup", () => this.#runDue()));
-    // Ticks come once a second, and not exactly so.
+    // Ticks come about once a second, so half a tick of jitter is allowed.
     const isTime = intervalMs !== undefined && nowMs + 500 >= this.#archivedAtMs + intervalMs;
     if (isTime && isFree(this.#queues.archive)) started.push(this.archive(false));
     await Promise.allSettled(started);
@@ -84,7 +84,7 @@ export class Runner {
       const outcome = await this.archiver.archive(always);
       if (outcome === "forked") return this.#queues.backup.run(() => this.#beginSeries());
       if (outcome === "gap") {
-        // A backup that is under way will do.
+        // No further backup is needed if one is already queued or running.
         if (this.#queues.backup.waiting > 0) return;
         leader.report("warn", "the log archive cannot be continued: taking a backup to go on from", {});
         return void (await this.backUp());
@@ -102,7 +102,7 @@ export class Runner {
   }
 
   async #runDue(): Promise<void> {
-    // A new leader may not have applied the last run of the one before.
+    // A new leader may not yet have applied the progress that the previous leader saved.
     const progress = await this.#confirmedProgress();
     const atMs = this.#due(progress);
     if (atMs !== undefined) await this.#take(progress.series, atMs);
@@ -124,12 +124,13 @@ export class Runner {
   async #take(series: string, dueMs: number | undefined): Promise<Backup> {
     const { leader, catalog } = this;
     const present = await catalog.settle(series, () => leader.confirm());
-    // The cluster was set back, as by --force-new-cluster. Retention would take new backups for the oldest.
+    // A backup ahead of the log means that the cluster lost entries, as with --force-new-cluster. In the same
+    // series, retention would treat new backups as the oldest.
     if (present.some(({ appliedIndex }) => appliedIndex > leader.state.appliedIndex)) {
       await this.#beginSeries();
       return this.#take((await this.#confirmedProgress()).series, dueMs);
     }
-    // The leader before may have finished this run without being able to tell the cluster.
+    // The previous leader may have finished this backup but failed to record it.
     const finished = present.find(
       (backup) =>
         dueMs !== undefined && backup.dueAtMs === dueMs && backup.takenAtMs < leader.wallMs() + clockErrorMs,
@@ -159,7 +160,7 @@ export class Runner {
     }
   }
 
-  /** Returns the problem, if there is one. */
+  /** Removes old backups. Returns an error message if that fails. */
   async #prune(series: string): Promise<string | undefined> {
     try {
       const backups = await this.catalog.prune(series, this.schedule.keep);

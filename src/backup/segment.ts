@@ -9,7 +9,9 @@ import type { LogIndex, Revision } from "../ids";
 import { BackupError } from "./backup-error";
 import { backupFormat, refuseNewerFormat } from "./manifest";
 
-/** All of this is in the path, so a listing tells what can be restored. */
+/**
+ * A segment's metadata. All of it is encoded in the file's path, so listing files shows what can be restored.
+ */
 export interface Segment {
   readonly series: string;
   readonly firstIndex: LogIndex;

@@ -9,7 +9,7 @@ import type { Store } from "./stores/store";
 
 const chunkBytes = 512 * 1024;
 
-/** `progress` counts each byte twice, and may throw to give the backup up. */
+/** `progress` counts each byte twice, for upload and verification. It may throw to abort the backup. */
 export async function uploadBackup(
   leader: Leader,
   store: Store,
@@ -18,7 +18,7 @@ export async function uploadBackup(
 ): Promise<Backup> {
   const startedAtMs = leader.monotonicMs();
   const snapshot = await leader.pin();
-  // Taken after the pin, so that the snapshot holds nothing from after this time.
+  // The clock is read after the snapshot has begun, so the snapshot contains no write later than this time.
   const takenAtMs = leader.wallMs();
   const { bytes, revision, appliedIndex, appliedTerm } = snapshot;
   const name = newBackupName(takenAtMs, run.series);

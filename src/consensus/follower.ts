@@ -18,7 +18,9 @@ export function tickWithoutLead(core: Core): void {
   startCampaign(core);
 }
 
-/** Ticks between the campaigns of two voters after their leader has ended. Campaigns at once would tie. */
+/**
+ * Ticks between the campaigns of successive voters after the leader has exited. The delay avoids split votes.
+ */
 const successionTicks = 3;
 
 /**
@@ -30,7 +32,8 @@ export function onLeaderEnded(core: Core): void {
   if (core.role !== "follower" || leader === noMember || !options.preVote) return;
   const rank = core.voters.incoming.filter((id) => id !== leader && id < core.id).length;
   core.becomeFollower(core.term, noMember);
-  // The clock is advanced, and the timeout kept, so that a message of a leader restores the whole timeout.
+  // Advances the elapsed time instead of shortening the timeout, so that a leader's message undoes the
+  // change.
   core.electionElapsed = Math.max(0, core.electionTimeout - 1 - rank * successionTicks);
 }
 
@@ -59,7 +62,8 @@ export function onAppend(core: Core, message: MessageOf<"append">): void {
   const commit = Math.min(message.commit, lastIndex);
   const isCommitNotice = entries.length === 0 && commit > log.commit && lastIndex <= core.acknowledged;
   log.commitTo(commit);
-  // The answer would repeat an earlier one. If that was lost, the leader asks again after each heartbeat.
+  // An append that only updates the commit index needs no response: it would repeat the previous one. If that
+  // was lost, the leader retries after each heartbeat.
   if (isCommitNotice) return;
   core.acknowledged = lastIndex;
   answerAppend(core, message.from, true, lastIndex, 0, 0);

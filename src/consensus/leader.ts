@@ -155,8 +155,8 @@ export function requestRead(core: Core, context: number): ReadResult {
 }
 
 /**
- * R13: a follower asks after its reads began, so its question says as much as its answer to a heartbeat
- * would. Where it makes a quorum with the leader, no later term had a leader when the reads began.
+ * R13: a follower requests a read index after its reads began, so the request counts as a heartbeat response.
+ * If follower and leader form a quorum, no later term had a leader when the reads began.
  */
 export function readIndexWith(core: Core, follower: MemberId, term: Term): LogIndex | undefined {
   if (term !== core.term || !committedInTerm(core)) return undefined;

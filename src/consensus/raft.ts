@@ -146,8 +146,8 @@ export class Raft {
   }
 
   /**
-   * Leader: the read index for a follower that was in `term` when it asked. Undefined if that proves too
-   * little, and {@link readIndex} must be used.
+   * On the leader: the read index for a follower that asked in `term`, without a round of heartbeats.
+   * Undefined if the request alone does not confirm leadership; use {@link readIndex} then.
    */
   readIndexWith(follower: MemberId, term: Term): LogIndex | undefined {
     return readIndexWith(this.#core, follower, term);

@@ -28,7 +28,7 @@ interface ApplierHost {
   configurationChanged(): void;
   /** Users, roles or permissions changed, or somebody logged in. */
   authChanged(result: AuthResult): void;
-  /** Works towards replacing the state, and wakes the loop when it has. */
+  /** Starts or continues replacing the state with a restored one. Wakes the loop when that is done. */
   restore(entry: RestoreEntry): void;
   /** Applying an entry took longer than `warningApplyMs`. */
   slow(fields: SlowApplyFields): void;
@@ -114,12 +114,14 @@ export class Applier {
     return this.#finish(work, state.apply(entry.index, entry.term, command));
   }
 
-  /** A restore is applied outside the state: another one takes its place, which contains the entry. */
+  /**
+   * Applies a restore entry. The whole state is replaced by one whose applied index is already this entry's.
+   */
   #restore(work: ApplyInProgress, command: Command): "done" | "again" | "hold" {
     const { state, leases, host } = this.#parts;
     const { index, term } = work.entry;
     if (state.appliedIndex === index) {
-      // As after the first entry of a term, a leader begins to time the leases that it finds.
+      // The result of an empty entry makes a leader start the lease timers, as at the start of its term.
       return this.#finish(work, {
         pending: false,
         result: { kind: "nothing", revision: state.revision },
@@ -129,7 +131,7 @@ export class Applier {
     const restore = dueRestore(state.records, command);
     if (restore === undefined) return this.#finish(work, state.apply(index, term, command));
     this.#long = work;
-    // Nobody can renew a lease meanwhile, so none may expire.
+    // Leases cannot be renewed during the restore, so their expiry is suspended.
     leases.demote();
     host.restore({ restore, index, term, atMs: Number(command.proposedAtMs) });
     return "hold";
@@ -203,7 +205,7 @@ export class Applier {
       if (ttlSeconds > 0n) leases.granted(id, Number(ttlSeconds));
       else leases.revoked(id);
     }
-    // Holders could not renew here so far, so all leases begin anew, as after an election.
+    // Clients could not renew leases here during the move, so all TTLs restart, as after an election.
     if (isLast && leases.term !== undefined) leases.promote(leases.term, leaseSourceOf(state));
     if (auth === undefined) return;
     // The logins of the replaced users end, as when authentication is switched off.
@@ -211,7 +213,9 @@ export class Applier {
     host.authChanged({ kind: "auth", revision: state.revision, change });
   }
 
-  /** Passes results on to the lessor, the watch hub and the host. */
+  /**
+   * Passes an entry's result on to the lessor, the watch hub and the member that owns this applier (`host`).
+   */
   #notifyParts(entry: Entry, command: Command | undefined, result: ApplyResult): void {
     const { state, raft, hub, leases, host } = this.#parts;
     switch (result.kind) {

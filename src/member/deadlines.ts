@@ -1,6 +1,6 @@
 /**
- * Finds what the leader has to end because its time is up: unconfirmed puts and named moments. The deadlines
- * are replicated, so a new leader needs nothing from the one before.
+ * On the leader, proposes to roll back unconfirmed puts and to delete named moments when they expire. The
+ * deadlines are replicated, so they survive a change of leader.
  */
 import { create } from "@bufbuild/protobuf";
 import { type Command, EndRollbackSchema, RecordChangeSchema } from "../proto/gen/keelson/command_pb";

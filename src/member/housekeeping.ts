@@ -123,7 +123,7 @@ export class Housekeeping {
   /** Callers that wait until all compacted rows are removed. */
   readonly #compactionWaiters: Waiter[] = [];
   #compactedRows = 0;
-  /** The ids of the named moments whose loss is logged. */
+  /** Ids of the named moments that were already logged as lost. */
   #lostMoments: readonly number[] = [];
   #vacuuming = false;
   /** True if a compaction requested the defragmentation. It then continues even if no caller waits for it. */

@@ -192,7 +192,7 @@ export class Member {
     });
     this.hub = watchHubOf(this, ports, (error) => this.#fatal(error));
     this.leases = lessorOf(options, clock, (operation, term) => {
-      // During a move, leases end only at its source.
+      // During a migration into this cluster, only the source cluster expires leases.
       if (!state.isMoving) void this.#proposeQuietly(operation, term);
     });
     this.#renewals = new LeaseRenewals({
@@ -333,7 +333,7 @@ export class Member {
     state.moments.bytesMax = Math.floor(
       (options.quotaBytes < 0 ? quotaBytesDefault : options.quotaBytes) / 10,
     );
-    // A deleted moment leaves rows behind.
+    // Deleting a named moment leaves rows that physical compaction must remove.
     state.onRecordChange(() => {
       if (state.compactionPending) this.housekeeping.compact();
     });

@@ -1,17 +1,17 @@
-/** Where the lines of the audit log go. */
+/** Opens the output of the audit log: a rotated file, stdout or stderr. */
 import { messageOf } from "../errors";
 import { Losses, type LogOutput } from "../log";
 import { auditFileOf, type ServerOptions } from "../server-options";
 import { LogFile } from "./log-file";
 import { openLogOutputs } from "./log-outputs";
 
-/** Undefined if the log is off. Throws an error with the reason when a file that was named cannot be opened. */
+/** Returns undefined if the audit log is off. Throws if the file given in --audit-log cannot be opened. */
 export function openAuditOutput(options: ServerOptions): LogOutput | undefined {
   const { auditLog, auditLogRotation } = options;
   const path = auditFileOf(options);
   if (path === undefined) return auditLog === "off" ? undefined : openLogOutputs([auditLog])[0];
   const open = () => new LogFile(path, auditLogRotation);
-  // Nothing may be put into the data directory before the member has locked it.
+  // The default file is in the data directory, which is not locked yet. So it is opened at the first write.
   if (auditLog === "default") return openedAtFirstLine(open);
   try {
     return open();
@@ -33,7 +33,7 @@ function openedAtFirstLine(open: () => LogFile): LogOutput {
         (file ??= open()).write(text);
       } catch (error) {
         beforeOpen.add(error);
-        // So it is reported at once: the file may never open.
+        // Has the lost line reported now instead of after the next successful write, which may never come.
         beforeOpen.over();
       }
     },

@@ -92,7 +92,7 @@ function contentOf(type: string, value: unknown): Uint8Array {
   return type === "string" ? Buffer.from(value as string) : encodeMessage(type, value as object);
 }
 
-/** Reads on behind the end of the bytes as if zeros followed. `at` shows when that has happened. */
+/** Reads past the end of the input yield zeros. Callers detect this by comparing `at` with the length. */
 class Reader {
   at = 0;
   constructor(readonly bytes: Buffer) {}
@@ -170,7 +170,7 @@ function store(message: Fields, { property, repeated, oneof }: FieldLayout, valu
   else message[oneof] = { case: property, value };
 }
 
-/** Fields of bytes share memory with `bytes`. Throws when they are no such message. */
+/** Decodes a message, or throws if it is malformed. Its `bytes` fields are views of the input. */
 export function decodeMessage<Shape>(typeName: string, bytes: Buffer): Shape {
   return new Reader(bytes).message(typeName, bytes.length) as Shape;
 }
@@ -179,7 +179,7 @@ export function decodeMessage<Shape>(typeName: string, bytes: Buffer): Shape {
 export class FieldCutter {
   #pieces: Uint8Array[] = [];
   #heldBytes = 0;
-  /** The field that has begun has at least this size. */
+  /** Lower bound for the size of the incomplete field. */
   #neededBytes = 0;
 
   get isBetweenFields(): boolean {

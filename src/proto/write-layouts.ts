@@ -13,7 +13,7 @@ function describeField(field: DescField): string {
 export function describeApi() {
   const methods = [...file_etcd_rpc.services, Move].flatMap((service) => service.methods);
   const messages = new Set<DescMessage>(methods.flatMap(({ input, output }) => [input, output]));
-  // A set also visits what is added meanwhile.
+  // Iterating over a Set also visits the elements added during the loop.
   for (const { fields } of messages) for (const { message } of fields) if (message) messages.add(message);
   return { methods, messages: [...messages] };
 }

@@ -48,12 +48,13 @@ const servingSliceNs = 500_000;
  */
 export function startBackgroundThreads(ports: ThreadPorts = systemPorts): () => void {
   let known: ReadonlyMap<number, string> = new Map();
-  /** Threads that had the same name at two checks. It is not read again. */
+  /** Threads whose name was the same in two checks, and is not read again. */
   const settled = new Set<number>();
   const prioritize = (thread: number, name: string, own: number): void => {
     if (backgroundNames.has(name)) {
-      // The priority is never raised: only root may do that, and a low one was set on purpose.
-      // With a greater distance to a favoured event loop they would starve, and it would wait for them.
+      // Never raises a thread's priority: that needs root, and a low one was set on purpose. If the event
+      // loop has a negative nice value, these threads keep their distance to it, or they would starve while
+      // it waits for them.
       const nice = Math.max(background.nice + Math.min(0, own), ports.nice(thread));
       ports.schedule(thread, { ...background, nice });
     } else if (thread === ports.own || servingName.test(name)) {

@@ -29,7 +29,7 @@ const repeatAfterChecks = 8;
  * Kept low, because a second of puts already leaves 250 MB of garbage.
  */
 const workMs = 300;
-/** Each idle check leaves this share of the busy time, which halves it in seven seconds. */
+/** Each idle check multiplies the accumulated busy time by this factor: a half-life of seven seconds. */
 const forgetting = 0.99;
 
 /** Starts the checks. The returned function stops them. */

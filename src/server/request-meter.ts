@@ -1,4 +1,6 @@
-/** Passes the requests of all doors on to the metrics, the latency of the console, the sampler and the log. */
+/**
+ * Reports the requests of all APIs to the metrics, the console's latency histogram, the sampler and the log.
+ */
 import type { Method } from "../api/methods";
 import type { GrpcObserver, HttpObserver } from "../api/observer";
 import { GrpcCode, grpcCodeNames } from "../errors";
@@ -21,13 +23,13 @@ const kinds: Readonly<Record<string, MethodKind>> = {
 };
 /** These wait for other clients, so their duration says nothing about the server. */
 const waiting: ReadonlySet<string> = new Set(["Lock", "Campaign"]);
-/** Whoever watches the figures should not see mostly himself. */
+/** Monitoring requests are not counted, or they would dominate the statistics that they fetch. */
 const uncounted: ReadonlySet<string> = new Set(["getActivity", "getOverview"]);
 const noSizes = { requestBytes: 0, answerBytes: 0 };
 
 /**
- * From 0.1 ms to 13 s. Above 13 ms the buckets are narrow, because the verdict depends on them: with doubling
- * ones, requests of 55 ms would have a p99 of 100 ms.
+ * Buckets from 0.1 ms to 13 s. Above 13 ms they are narrow, because the reported cluster health depends on
+ * them: with doubling buckets, requests of 55 ms would show a p99 of 100 ms.
  */
 export function latencyHistogram(): Histogram {
   return new Histogram(
@@ -91,7 +93,7 @@ export function rpcMeter(
   };
 }
 
-/** For REST. */
+/** Measures REST requests. */
 export function restMeter({ sampler, latency, slowCalls }: MeterParts): HttpObserver {
   const counters = new Map<string, MethodCounter>();
   return (operation, request, durationMs, status) => {
@@ -114,7 +116,7 @@ export function consoleMeter({ sampler }: MeterParts): HttpObserver {
     sampler.count(sampler.counter(name), request, request, request.trace.keys && durationMs, errorOf(status));
 }
 
-/** A missing key and a condition that does not hold are answers, as they are over gRPC. */
+/** A missing key or a failed precondition does not count as an error, just as over gRPC. */
 function errorOf(status: number): string | undefined {
   return status < 400 || status === 404 || status === 412 ? undefined : `HTTP ${status}`;
 }

@@ -39,7 +39,7 @@ export class SlowCallLog {
     this.#report(() => ({ ...statsOf(method, durationMs, call), code }));
   }
 
-  /** REST requests of keys get the same line. */
+  /** Logs a slow REST request for keys in the same format as a slow RPC. */
   rest(
     name: string,
     status: number,

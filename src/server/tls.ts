@@ -12,7 +12,7 @@ const warningDays = 30;
 export interface ServerTls {
   readonly client: TlsFiles | undefined;
   readonly peer: TlsFiles | undefined;
-  /** When the certificates end, in milliseconds since 1970. */
+  /** When the certificates expire, in milliseconds since 1970. */
   readonly expiries: () => readonly { readonly file: string; readonly atMs: number }[];
   showIn(metrics: Metrics): void;
 }

@@ -1,6 +1,6 @@
 /**
- * Finds existing data where a member without data of its own is about to start.
- * It takes them over or refuses: it must not start empty there.
+ * Looks for existing data, such as etcd's, before a member starts with none of its own. The member must then
+ * import the data or refuse to start, and never start empty.
  */
 import { join } from "node:path";
 import { readJoinPlan } from "../member/membership/join-plan";
@@ -21,8 +21,8 @@ interface DataPlaces {
 }
 
 /**
- * Takes over the data of an etcd, if there are any and this member neither has its own nor joins a cluster.
- * Rejects when they cannot be taken over, or when they have changed since they were.
+ * Imports etcd's data directory, if there is one and this member neither has data nor joins a cluster.
+ * Rejects if the import fails, or if etcd's data have changed since an earlier import.
  */
 export async function takeOverEtcd(
   options: TakeOverOptions & { readonly joinEndpoints: readonly unknown[] },

@@ -1,4 +1,7 @@
-/** Makes a member's first data from those of the etcd that ran in its place. etcd's files are only read. */
+/**
+ * Creates a member's initial state from the data directory of the etcd that it replaces. etcd's files are
+ * only read.
+ */
 import { messageOf } from "../errors";
 import { hexId } from "../ids";
 import { createMember, type MemberPlaces } from "../member/first-state";

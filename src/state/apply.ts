@@ -54,7 +54,8 @@ export function applyCommand(
   term: Term,
   command: Command,
 ): ApplyResult | Steps<ApplyResult> {
-  // Judged first, because a kept result is only for those who may repeat the write.
+  // Permissions are checked first, so that an unauthorized caller cannot get the stored result of an earlier
+  // write.
   const denied = deniedTo(context, command);
   if (denied !== undefined) return refused(context.store, denied);
   if (command.idempotencyKey.length === 0) return applyOperation(context, term, command);
@@ -66,8 +67,8 @@ export function applyCommand(
 }
 
 /**
- * Why the caller may not do this. An alarm is the more important reason, as in etcd. The command's level does
- * not matter: a member that lags behind may not know yet that authentication is on.
+ * The refusal for a caller without permission. An alarm takes precedence, as in etcd. Commands of every
+ * feature level are checked, because a lagging proposer may not know yet that authentication is on.
  */
 function deniedTo(context: ApplyContext, command: Command): RefusalName | undefined {
   if (!context.auth.enabled) return undefined;
@@ -186,7 +187,10 @@ function refused(store: MvccStore, name: RefusalName): ApplyResult {
   return { kind: "refused", name, revision: store.revision };
 }
 
-/** The refusal that a raised alarm or a move demands for an operation. All members decide alike (E15). */
+/**
+ * The refusal for an operation that an active alarm or a migration forbids. It is the same on all members
+ * (E15).
+ */
 function forbiddenBy(cluster: ClusterTable, operation: Command["operation"]): RefusalName | undefined {
   switch (operation.case) {
     case "put":

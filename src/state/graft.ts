@@ -13,13 +13,15 @@ import { type Restore, restoreKind } from "./restores";
 import { TimeMarks } from "./time-marks";
 
 /**
- * How far the revision rises above those of both states. A watcher that has seen everything waits for the
- * next revision, so that one must be compacted too.
+ * The new revision is this far above the higher of the two states' revisions. An up-to-date watcher waits
+ * for the next revision, which must count as compacted too, so that the watch is canceled.
  */
 const revisionGap = 1_000;
 
 const usersSettings = "(name = 'auth' OR name GLOB 'auth *')";
-/** Settings about the revisions of one history. Neither history goes on. */
+/**
+ * Settings that refer to past revisions. A restore drops those of both the snapshot and the running store.
+ */
 const historySettings = `(name = 'bumps' OR name GLOB 'move *' OR name GLOB '~*' OR name GLOB 'moment:*' OR name GLOB 'record:[[]"moment",*' OR name GLOB 'record:[[]"rollback",*')`;
 
 export interface RestoreEntry {

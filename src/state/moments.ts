@@ -1,9 +1,8 @@
 /**
- * Named moments: revisions that stay readable after compaction. Naming one copies nothing. When physical
- * compaction removes a version that a moment has, the version is kept apart for it. So a moment's keys are those
- * that the store still has for its revision, and those that were kept.
- *
- * A moment is a named record. What is kept differs between members, because each compacts at its own pace.
+ * Named moments: revisions that stay readable after compaction. Creating one copies nothing. Before physical
+ * compaction removes a version that a moment needs, it saves a copy. Reading a moment merges these copies
+ * with the versions still in the store. Moments are replicated as named records. The copies differ between
+ * members, because each compacts at its own pace.
  */
 import { toBinaryString } from "../bytes";
 import { type RefusalName, refuse } from "../errors";
@@ -17,14 +16,14 @@ import type { SettingsTable } from "./settings-table";
 export const momentKind = "moment";
 /** Rows of kept versions: this prefix, the moment's id, a colon and the key in hex. */
 export const keptVersionPrefix = "~moment:";
-/** One setting for each moment that has kept something. */
+/** Prefix of the settings that store how much space each moment's saved versions take. */
 export const momentUsagePrefix = "moment:";
-/** Each one may add a write to each row that compaction removes. */
+/** Moments are limited because compaction may copy each row that it removes once per moment. */
 export const momentsMax = 32;
 
 const sliceKeys = 256;
 const sliceBytes = 1024 ** 2;
-/** What SQLite adds to a row or an index entry, about. */
+/** Approximate overhead of SQLite per row or index entry. */
 const rowOverheadBytes = 20;
 const pageBytes = 4_096;
 
@@ -43,7 +42,7 @@ export interface Moment {
 interface Usage {
   readonly id: number;
   bytes: number;
-  /** Set when the moment was given up because too much was kept. */
+  /** True if the moment was dropped because the saved versions exceeded their size limit. */
   lost: boolean;
 }
 
@@ -138,7 +137,9 @@ export class Moments {
     return copies;
   }
 
-  /** Gives up the largest moments until the bytes fit. False if `growing` is one of them. */
+  /**
+   * Drops the largest moments until `bytes` more fit within the limit. False if `growing` itself was dropped.
+   */
   #makeRoom(growing: Usage, bytes: number): boolean {
     const sizeOf = (usage: Usage) => usage.bytes + (usage === growing ? bytes : 0);
     while (!growing.lost) {
@@ -205,7 +206,8 @@ export class Moments {
     if (this.usageOf(moment).lost) throw refuse("momentLost");
     const { index, rows } = this.#store;
     const prefix = rowsOf(moment.id);
-    // Both sources are read only in part. The slice ends where the first of them ends.
+    // One page is read from the store and one from the saved versions. The slice ends at the lower of their
+    // ends.
     let end = high;
     const found: [key: string, source: string | number][] = [];
     let visits = 0;

@@ -1,6 +1,6 @@
 /**
- * A move brings the history of another store into this one, with the revisions that it has there. From the
- * first step to the last the store refuses all other writes, because they would take those revisions.
+ * A move (live migration) imports another store's history with its original revisions. Until it ends, this
+ * store refuses all other writes, because they would use up those revisions.
  */
 import { fromBinary } from "@bufbuild/protobuf";
 import type { RefusalName } from "../errors";
@@ -88,7 +88,9 @@ function decode(bytes: Uint8Array): MoveBatch | undefined {
   }
 }
 
-/** The batch comes from a client. Whatever passes here must also pass the checks of every later start. */
+/**
+ * Validates a batch from a client. It must reject everything that would fail the state's checks at a restart.
+ */
 function* isValid(batch: MoveBatch, slice: Slice): Steps<boolean> {
   const { fromRevision, revision, records, subs, bumps, auth } = batch;
   if (revision < fromRevision || revision > revisionMax || batch.compactedRevision > revision) return false;
@@ -127,7 +129,8 @@ function* take({ store, auth, cluster, slice }: MoveContext, batch: MoveBatch): 
   const fields = new RecordFields();
   for (const [at, record] of batch.records.entries()) {
     const { lease } = parseRecord(record, fields);
-    // Old versions name leases that are long gone. These are removed again when their keys have left them.
+    // Old versions may refer to leases that no longer exist. A placeholder is granted, and removed once it
+    // has no keys.
     if (lease !== 0n && leases.get(lease) === undefined) leases.grant(lease, leaseTtlSecondsMax);
     store.adopt(record, fields, batch.subs[at]!);
     if (at % 16 === 15) yield* spend(slice, 16);
@@ -142,7 +145,7 @@ function* take({ store, auth, cluster, slice }: MoveContext, batch: MoveBatch): 
     );
   }
   if (batch.auth === undefined) return;
-  // The revision never falls, or logins of the replaced users would count as new.
+  // The auth revision must never decrease, or tokens of the replaced users would look current.
   const revision = batch.auth.revision > auth.revision ? batch.auth.revision : auth.revision + 1n;
   auth.replace({ ...batch.auth, revision });
 }

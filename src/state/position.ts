@@ -61,7 +61,7 @@ export class Journal {
   bytes = 0;
   /** The last applied entry that is committed to the database. */
   committedIndex: LogIndex = 0;
-  /** Set while a checkpoint needs all transactions to end. Reads then leave none open. */
+  /** While true, reads leave no transaction open, so that a checkpoint can restart SQLite's WAL. */
   readsAlone = false;
   /**
    * True when transactions keep their writes in memory, because any commit may find no disk space. This costs nothing

@@ -48,7 +48,7 @@ export function confirmationOf(prefixes: readonly string[]): string {
   return prefixes.map((prefix) => prefix.replaceAll(/[^!-~]|[%,]/g, escape)).join(",");
 }
 
-/** One prefix may also be sent as it is. */
+/** Parses `keelson-confirm`. A single prefix is also accepted without percent-encoding. */
 function confirmedBy(confirm: string): Set<string> {
   const unescape = (escaped: string) => String.fromCharCode(Number.parseInt(escaped.slice(1), 16));
   return new Set([

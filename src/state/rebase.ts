@@ -47,7 +47,7 @@ export function rebaseState(database: Database, options: RebaseOptions): Revisio
   // because the position's sum already has them.
   cluster.load(new RowSum());
   for (const founder of options.founders) cluster.change(founder);
-  // The files of backups and restores stay with the old cluster.
+  // Drops the records of backup progress and restores, which refer to files of the old cluster.
   const records = new RecordTable(cluster.settings);
   records.load();
   for (const { kind, name } of records.list(backupProgressKind)) records.remove(kind, name);

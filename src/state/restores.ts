@@ -18,7 +18,7 @@ export interface Restore {
   /** Size and SHA-256 of the staged file, which is the snapshot as a state database. */
   readonly bytes: number;
   readonly sha256: string;
-  /** Whether users, roles and the switch of authentication come from the snapshot too. */
+  /** Whether users, roles and the auth-enabled setting are restored too. */
   readonly withUsers: boolean;
   /** Set by the entry that replaces the store. */
   readonly done?: {
@@ -27,9 +27,9 @@ export interface Restore {
     readonly revision: Revision;
     readonly atMs: number;
   };
-  /** The state from before is no longer kept. */
+  /** Set once the restore is confirmed. The state that it replaced is then no longer kept. */
   readonly confirmed?: true;
-  /** No log has the entry any more, so nobody needs the staged file. */
+  /** Set once no member's log contains the restore entry, so the staged file can be deleted. */
   readonly released?: true;
 }
 

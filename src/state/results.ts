@@ -15,7 +15,7 @@ export type ApplyResult =
       readonly kind: "refused";
       readonly name: RefusalName;
       readonly revision: Revision;
-      /** Follows the text of the refusal. */
+      /** Appended to the error message. */
       readonly detail?: string;
     }
   | {
@@ -69,7 +69,7 @@ export type ApplyResult =
   | { readonly kind: "login"; readonly revision: Revision; readonly user: string; readonly token: string }
   /** A named record was changed. `version` is the one that it has now, 0 after a deletion. */
   | { readonly kind: "record"; readonly revision: Revision; readonly version: number }
-  /** A step of a move. `batch` is what it has brought, which may be many revisions. */
+  /** One step of a migration (`move-in.ts`). `batch` is the imported data, which may span many revisions. */
   | { readonly kind: "move"; readonly revision: Revision; readonly batch: MoveBatch | undefined }
   | { readonly kind: "configuration"; readonly revision: Revision }
   /** The empty entry with which a leader opens its term. */

@@ -24,7 +24,7 @@ export interface Rollback {
   readonly key: string;
   /** The log time at which the put is rolled back. */
   readonly untilMs: number;
-  /** The revision of the version that returns; 0 if the key did not exist, and is deleted again. */
+  /** The revision of the version to restore. 0 if the key did not exist; the rollback then deletes it. */
   readonly previousRevision: Revision;
 }
 
@@ -62,7 +62,7 @@ export class Rollbacks {
     if (ifModRevision !== undefined && ifModRevision !== BigInt(currentRevision)) return "keyChanged";
     const resolved = resolvePut(store, request, key);
     if (resolved.refused !== undefined) return resolved.refused;
-    // A second attempt goes back to the last confirmed value, not to the first attempt.
+    // If the current value is unconfirmed too, this put rolls back to the last confirmed value.
     const earlier = this.get(currentRevision);
     const revision = store.revision + 1;
     const previousRevision = earlier?.previousRevision ?? currentRevision;
@@ -104,7 +104,7 @@ export class Rollbacks {
     if (previous === undefined) return store.delete(key);
     const { lease: id } = parseRecord(previous);
     const lease = store.leases.get(id);
-    // Without the put, the key would have ended with its lease.
+    // The old version's lease is gone, which would have deleted the key.
     if (id !== 0n && lease === undefined) store.delete(key);
     else store.put(key, fromBinaryString(key), recordValue(previous), lease);
   }

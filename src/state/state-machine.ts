@@ -89,7 +89,7 @@ export class StateMachine {
   #proposedAtMs = 0;
   #command: Command | undefined;
   readonly #recordListeners = new Set<() => void>();
-  /** The version of the records that their listeners know. */
+  /** The version of the named records when their listeners were last notified. */
   #recordsVersion: number;
   /** The entry being applied in slices. */
   #pending: { readonly steps: Steps<ApplyResult>; readonly index: LogIndex; readonly term: Term } | undefined;
@@ -147,11 +147,11 @@ export class StateMachine {
   get database(): Database {
     return this.#now.database;
   }
-  /** Old revisions for watchers. Ask again when the state was replaced. */
+  /** Old revisions for watchers. Do not cache the result: a snapshot may replace the state. */
   get history(): History {
     return this.#now.history;
   }
-  /** For reading only, and within one turn: a received snapshot brings another store. */
+  /** The MVCC store, for reading only. Do not keep it across an `await`: a snapshot may replace it. */
   get store(): Generation["store"] {
     return this.#now.store;
   }
@@ -442,7 +442,7 @@ export class StateMachine {
     const { store } = this.#now;
     const { trail } = store;
     if (revision <= 0 || trail?.revision !== revision) return undefined;
-    // A trail has only rows.
+    // The hash saved by the compaction omits the records of --bump-revision, so it would differ from etcd's.
     if (this.#bumps.some((bump) => bump > trail.before && bump <= revision)) return undefined;
     // The pin stops physical compaction until the hash is done.
     return new HashRun(store, revision, this.#bumps, this.pin(trail.before).release, trail);
@@ -469,7 +469,8 @@ export class StateMachine {
   compactionStep(rowsMax: number): SweepStep {
     if (this.#pending !== undefined || this.writesAgain) return { done: false, waiting: true, removed: 0 };
     const { sweep, moments, writers } = this.#now;
-    // These go first, because the sweep may need their space for other moments.
+    // Rows of deleted or lost moments are removed first, to make room for versions that other moments need
+    // saved.
     if (moments.hasLeftovers) {
       moments.removeLeftovers(Math.ceil(rowsMax / 2));
       return { done: false, waiting: false, removed: 0 };
@@ -512,15 +513,15 @@ export class StateMachine {
   writerOf(revision: Revision): Writer | undefined {
     return this.#now.writers.of(revision);
   }
-  /** For counting space. It may include a part of the entry that is being applied. */
+  /** The key index, for space statistics. It may reflect a partly applied entry. */
   get keyIndex(): Pick<KeyIndex, "usage" | "walk" | "countEntries"> {
     return this.#now.store.index;
   }
-  /** Named moments. Ask again when the state was replaced. */
+  /** Named moments. Do not cache the result: a snapshot may replace the state. */
   get moments(): Pick<Moments, "list" | "usageOf" | "read" | "bytesMax"> {
     return this.#now.moments;
   }
-  /** Puts that wait for their confirmation. Ask again when the state was replaced. */
+  /** Puts that await confirmation. Do not cache the result: a snapshot may replace the state. */
   get rollbacks(): Pick<Rollbacks, "get" | "list" | "applies"> {
     return this.#now.rollbacks;
   }
@@ -569,11 +570,11 @@ export class StateMachine {
   get move(): { readonly source: bigint; readonly step: number } {
     return moveOf(this.#now.cluster.settings);
   }
-  /** Users, roles and permissions. Ask again when the state was replaced. */
+  /** Users, roles and permissions. Do not cache the result: a snapshot may replace the state. */
   get auth(): AuthTable {
     return this.#now.auth;
   }
-  /** Named records. Ask again when the state was replaced. */
+  /** Named records. Do not cache the result: a snapshot may replace the state. */
   get records(): Pick<RecordTable, "version" | "get" | "count" | "list" | "refusalOf"> {
     return this.#now.records;
   }
@@ -593,8 +594,8 @@ export class StateMachine {
   /** The newest commands and formats that all members know; see `feature-level.ts`. */
   get featureLevel(): number {
     const { cluster, auth, records } = this.#now;
-    // A restored cluster begins at the first level, but members that ignore its users or records must not
-    // take part.
+    // A restored cluster starts at the first feature level. Its data may need a higher one, to keep out older
+    // members that would ignore users or named records.
     if (this.isMoving || cluster.settings.get(bumpsSetting) !== undefined || records.version > 0)
       return Math.max(cluster.featureLevel, recordsLevel);
     return auth.isEmpty ? cluster.featureLevel : Math.max(cluster.featureLevel, usersLevel);

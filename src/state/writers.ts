@@ -21,11 +21,11 @@ export const writersPrefix = "~writers:";
 const blockRevisions = 512;
 /** Longer user names are cut, which limits the size of a block. */
 const userCharactersMax = 128;
-/** A block whose revisions have this many rows is small beside them, so it is left as it is. */
+/** A block is not pruned while its revisions have at least this many rows: it is small compared with them. */
 const thinnedRowsMax = 1_024;
 
 type StoredWriter = [user: string, address: string, by: Writer["by"]];
-/** A run is the number of a writer, from 1 on or 0 for none, and then a count of revisions. */
+/** `runs` is run-length encoded: pairs of a writer's number (from 1; 0 for none) and a count of revisions. */
 type StoredBlock = [writers: StoredWriter[], runs: number[]];
 
 class Block {
@@ -78,7 +78,7 @@ export class Writers {
   /** Call this at the start with the name of each stored row. */
   found(name: string): void {
     if (!name.startsWith(writersPrefix)) return;
-    // An earlier process may have removed rows without thinning their blocks. The next compaction looks.
+    // Compaction may have been interrupted before it pruned this block, so the next one checks it again.
     const number = Number(name.slice(writersPrefix.length));
     if (number <= blockOf(this.#store.compactedRevision)) this.#stale.add(number);
   }
@@ -117,7 +117,7 @@ export class Writers {
     this.#rows.set(nameOf(this.#open!.number), this.#open!.encode());
   }
 
-  /** Undefined when that is not known. */
+  /** The writer of a revision, or undefined if unknown. */
   of(revision: Revision): Writer | undefined {
     const block = this.#read(blockOf(revision));
     const writer = block.writers[block.slots[revision % blockRevisions]! - 1];
@@ -142,7 +142,7 @@ export class Writers {
 
   #thin(block: Block): void {
     if (block.writers.length === 0) return;
-    // The row of a single writer would only get longer with gaps, so all that matters is whether it is needed.
+    // Gaps would only lengthen the encoding of a block with one writer, so it is kept whole or removed.
     const rowsMax = block.writers.length === 1 ? 1 : thinnedRowsMax;
     const first = block.number * blockRevisions;
     const stored = this.#store.rows.revisionsIn(first, first + blockRevisions, rowsMax);
@@ -173,7 +173,7 @@ function causeOf({ operation, byAdminToken, version }: Command): Writer["by"] {
   if (byAdminToken) return "admin-token";
   if (operation.case === "endRollback" && operation.value.byMember) return "rollback";
   const expired = operation.case === "leaseRevoke" && operation.value.expiredInTerm !== 0n;
-  // Entries of earlier releases must give the rows that they gave there.
+  // Entries of an older feature level must produce the same rows as in the release that wrote them.
   return expired && version >= recordsLevel ? "lease-expiry" : "client";
 }
 

@@ -9,7 +9,7 @@ import type { Chunks, Store } from "./store";
 const partBytes = 8 * 1024 ** 2;
 /** Bun's own timeout is six minutes, and cannot be set. */
 const silenceMsDefault = 20_000;
-/** An upload shows progress only when a whole part is through, so it may be silent this many times as long. */
+/** Multiplies the idle timeout for uploads, which report progress only after each whole part. */
 const uploadPatience = 9;
 
 const problems: readonly (readonly [code: RegExp, problem: string])[] = [
@@ -63,7 +63,9 @@ export class BucketStore implements Store {
     }
   }
 
-  /** Only a stream will do: Bun's `writer` completes an upload that was ended with an error. */
+  /**
+   * Uploads from a stream, because Bun's `writer` completes an upload even when it is ended with an error.
+   */
   async write(path: string, chunks: Chunks): Promise<void> {
     const file = this.#file(path);
     const source = (async function* () {

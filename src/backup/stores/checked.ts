@@ -56,7 +56,7 @@ export async function writeChecked(store: Store, path: string, content: Uint8Arr
   }
 }
 
-/** Tries everything that backups need to do there. */
+/** Tests that the store permits all operations that backups need. */
 export async function probe(store: Store): Promise<void> {
   const path = `probe-${randomBytes(8).toString("hex")}`;
   await store.list("");

@@ -1,4 +1,6 @@
-/** Backups may share a disk with a member, which stops writing when its reserve is touched. */
+/**
+ * Checks free disk space. Backups may share a disk with a member, which refuses writes when space runs low.
+ */
 import type { StatsFs } from "node:fs";
 import { diskReserveBytes } from "../../limits";
 import { BackupError } from "../backup-error";

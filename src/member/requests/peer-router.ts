@@ -88,7 +88,7 @@ export class PeerRouter {
       case "call-answer":
         return this.calls.receive(message);
       case "pre-vote":
-        // The candidate may have noticed the leader's end first.
+        // The candidate may have noticed before this member that the leader has exited.
         this.checkLeader();
         return raft.step(message);
       default:

@@ -366,7 +366,9 @@ function isQueued(proposal: Proposal): proposal is Queued {
   return proposal.command !== undefined;
 }
 
-/** Whether a request is too large must not depend on where it came from. */
+/**
+ * A command's size without the fields on its origin, so that the request limit is the same for all clients.
+ */
 function bytesWithoutOrigin(command: Command): number {
   return encodeCommand({ ...command, clientIpv4: 0, clientAddress: "", byAdminToken: false }).length;
 }

@@ -16,7 +16,7 @@ interface PinnedParts {
   readonly fatal: (error: unknown) => void;
 }
 
-/** A pin below all revisions stops a compaction that is under way, too. */
+/** Pinning this revision, which is below all others, also pauses a physical compaction in progress. */
 const beforeAll = -1;
 
 export class PinnedSnapshots {
@@ -44,7 +44,7 @@ export class PinnedSnapshots {
     return snapshot.ready;
   }
 
-  /** Pins the rows for a reader of another kind. */
+  /** Calls `read` with the database's path, and keeps compaction from removing rows until it settles. */
   async during<Outcome>(read: (path: string) => Promise<Outcome>): Promise<Outcome> {
     while (this.#mustWait) await this.#pause();
     const pin = this.#commitAndPin();

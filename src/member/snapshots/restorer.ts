@@ -1,6 +1,6 @@
 /**
- * Applies the entry of a restore. It makes the next generation from the staged file, while later entries wait.
- * The entry is committed, so a failure cannot refuse it: it is tried until it works.
+ * Applies a restore entry: builds the next state database from the staged file, while later entries wait. The
+ * entry is already committed, so failures are retried until it succeeds.
  */
 import { dirname } from "node:path";
 import type { Ports } from "../../ports";
@@ -19,7 +19,7 @@ interface RestorerParts {
   readonly checkpoint: () => Promise<void>;
   /** Replaces the state, and moves the old one to `aside`. */
   readonly become: (loaded: LoadingState, path: string, aside: string) => Promise<void>;
-  /** Has the loop offer the entry again. */
+  /** Wakes the member's loop, which then tries to apply the entry again. */
   readonly wake: () => void;
   readonly report: (level: "info" | "warn", message: string, fields?: Record<string, unknown>) => void;
   readonly fatal: (error: unknown) => void;
@@ -45,7 +45,7 @@ export class Restorer {
     if (this.attempt !== undefined || this.#pausing) return;
     this.attempt = this.#try(entry)
       .catch((error: unknown) => {
-        // A restart finds out which generation counts.
+        // After a restart, recovery determines which generation is current.
         if (!this.#stop.signal.aborted) this.#parts.fatal(error);
       })
       .finally(() => {

@@ -94,7 +94,7 @@ export class Snapshots {
       fatal: parts.fatal,
     });
     this.staged = new StagedFiles(dataDirectory, ports, () =>
-      // A member that lags may not know the leader as a member yet.
+      // A lagging member's member list may not include the leader yet.
       [...new Set([raft.status().leader, ...member.state.members().map(({ ID }) => ID)])].filter(
         (id) => id !== member.id && id !== noMember,
       ),
@@ -242,8 +242,9 @@ export class Snapshots {
   }
 
   /**
-   * A restart uses the old generation as long as it is in its place, and applies the entry again. So it is
-   * moved before the log can drop that entry. Reads that began on it fail.
+   * Switches to the restored state. The old generation is moved aside before the log can drop the restore
+   * entry: while it is in place, a restart opens it and needs that entry. Reads in progress on the old state
+   * fail.
    */
   async #becomeRestored(loaded: LoadingState, path: string, aside: string): Promise<void> {
     const { member, ports } = this.#parts;

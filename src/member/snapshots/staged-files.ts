@@ -37,7 +37,10 @@ export class StagedFiles {
     return this.#ports.disk.list(this.folder).includes(`${id}.${ending}`);
   }
 
-  /** Reads for another member. Undefined if this is no name of a staged file, and empty if it is not here. */
+  /**
+   * Reads part of a staged file for a peer. Undefined if `name` is not a staged file's; empty if the file is
+   * missing.
+   */
   readPiece(name: string, offset: number, bytesMax: number): Uint8Array | undefined {
     const id = offerPattern.exec(name)?.[1];
     if (id === undefined) return undefined;

@@ -22,7 +22,7 @@ import type { SpaceGuard } from "./space-guard";
 const compactShare = 0.8;
 /** NOSPACE ends below this share. At the quota itself, the next write would raise it again. */
 const roomShare = 0.95;
-/** Compactions are a tenth of the kept time apart, but no more than this. */
+/** The pause between compactions is a tenth of the retention time, but at most this. */
 const pauseMsMax = 60_000;
 
 interface HealerHost {
@@ -51,7 +51,10 @@ export class QuotaHealer {
   readonly done = { compactions: 0, freedBytes: 0, disarmed: 0 };
   readonly #parts: HealerParts;
   readonly #start: { readonly revision: Revision; readonly atMs: number };
-  /** The members whose NOSPACE came from a quota. One that somebody raised by hand to stop writes stays. */
+  /**
+   * Members whose NOSPACE alarm was raised by the quota. An alarm raised by hand to stop writes is not
+   * disarmed.
+   */
   readonly #ofQuota = new Set<MemberId>();
   #isRecovering: boolean;
   #refusalsExplained = 0;
@@ -84,7 +87,8 @@ export class QuotaHealer {
   #noteAlarms(isTight: boolean): void {
     const { member, recoveredIndex } = this.#parts;
     const { state, space } = member;
-    // Nobody knows why this member's alarm from before the start was raised. Usually its quota is larger now.
+    // The cause of an alarm raised before this member restarted is unknown. Usually the restart has raised
+    // the quota.
     const restarted = this.#isRecovering ? member.id : undefined;
     const isExplained = isTight || space.quotaRefusals > this.#refusalsExplained;
     if (state.appliedIndex >= recoveredIndex) this.#isRecovering = false;
@@ -125,7 +129,7 @@ export class QuotaHealer {
     const keep = keepMs === undefined ? "off" : formatDurationMs(keepMs);
     const revision = keepMs === undefined ? 0 : this.#revisionBefore(keepMs);
     if (revision <= Math.max(1, state.compactedRevision)) {
-      // A stop may have interrupted the return of free pages.
+      // A shutdown may have interrupted defragmentation.
       if (databaseBytes - inUseBytes > quotaBytes / 100) return housekeeping.defragment();
       if (!this.#warned)
         report("warn", "the database is near its quota, and no history may be compacted now", {
@@ -163,7 +167,10 @@ export class QuotaHealer {
     return Math.max(byUptime, member.state.revisionAt(logTimeMs() - ageMs) ?? 0);
   }
 
-  /** The leader also acts for members that are gone, whose alarms would stop all writes for good. */
+  /**
+   * Disarms NOSPACE. The leader also does so for members that are gone, whose alarms would block writes
+   * forever.
+   */
   async #disarm(): Promise<void> {
     const { member, isReachable, report } = this.#parts;
     for (const memberID of this.#ofQuota) {

@@ -6,7 +6,7 @@ import { emptyBytes } from "../../bytes";
 export const unusual = new Error("left to the protobuf library");
 
 interface Scalar {
-  /** The name of the method that reads or writes it. */
+  /** The method of the reader and the writer that handles this type. */
   readonly method: "bool" | "int31" | "int64" | "uint64" | "fixed32" | "fixed64" | "bytes" | "string";
   readonly wireType: number;
   /** Source code of the default value. */

@@ -17,7 +17,7 @@ export class Reader {
     for (let shift = 7; shift < 28; shift += 7) {
       const byte = this.source[this.at++]!;
       value |= (byte & 0x7f) << shift;
-      // Past the end the byte is undefined, and this is false.
+      // Past the end of the input `byte` is undefined, so the comparison is false.
       if (byte < 0x80) return value;
     }
     throw unusual;
@@ -54,7 +54,7 @@ export class Reader {
     return end;
   }
 
-  /** The result refers to the source. */
+  /** Returns a view of the input, not a copy. */
   bytes(): Uint8Array {
     const end = this.end();
     return this.source.subarray(this.at, (this.at = end));

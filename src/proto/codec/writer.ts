@@ -16,7 +16,7 @@ const word = new DataView(new ArrayBuffer(8));
 
 export class Writer {
   #buffer: Uint8Array = new Uint8Array(0);
-  /** The current message lies between these. */
+  /** Start and end offsets of the current message in the buffer. */
   #at = 0;
   #end = 0;
 

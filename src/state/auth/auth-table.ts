@@ -55,12 +55,12 @@ type Rights = "all" | Ranges;
 
 export class AuthTable {
   enabled = false;
-  /** Rises with each change. Logins of an earlier one are refused. */
+  /** The auth revision, which rises with each change. Tokens issued at an earlier revision are refused. */
   revision = 1n;
   readonly #settings: SettingsTable;
   readonly #users = new Map<string, User>();
   readonly #roles = new Map<string, Role>();
-  /** Computed at the first use after each change. */
+  /** Cache of each user's permissions, rebuilt on demand after a change. */
   readonly #rights = new Map<string, Rights>();
 
   constructor(settings: SettingsTable) {
@@ -120,7 +120,7 @@ export class AuthTable {
     return [create(PermissionSchema, { permType: Type.READWRITE, rangeEnd: Uint8Array.of(0) })];
   }
 
-  /** Why this caller may not do what only holders of the role root may. */
+  /** The refusal for an operation that needs the root role; undefined if the caller is permitted. */
   refusalOfRoot({ user, hasBadToken }: Identity): RefusalName | undefined {
     if (!this.enabled) return undefined;
     if (hasBadToken === true) return "invalidAuthToken";
@@ -260,7 +260,7 @@ export class AuthTable {
     if (root === undefined) return "rootUserNotExist";
     if (!root.roles.includes(rootName)) return "rootRoleNotExist";
     this.enabled = true;
-    // As in etcd, the revision stays.
+    // As in etcd, this does not raise the auth revision.
     this.#saveState();
     return undefined;
   }

@@ -38,7 +38,8 @@ export function refusalOfOperation(
     case "auth":
       return operation.value.change.case === "login" ? undefined : auth.refusalOfRoot(caller);
     case "putWithRollback": {
-      // It reads the key too: its revision for the guard, and its value to write it again.
+      // A put with a rollback also needs read permission: it compares the key's revision and saves its old
+      // value.
       const { put } = operation.value;
       return put && refusalOfPut(context, caller, { ...put, prevKv: true });
     }

@@ -17,7 +17,7 @@ export class PermittedRanges {
     }
   }
 
-  /** Like {@link covers} for one key. Each put is judged twice, and making a range of its key would cost more than this. */
+  /** Like {@link covers} for one key, without allocating a range. This runs twice for each put. */
   has(key: Uint8Array): boolean {
     let from = 0;
     let to = this.#ranges.length;

@@ -53,7 +53,7 @@ export class HashRun implements SlicedHash {
   /** The records without a key that are still to be hashed; see `bumps.ts`. */
   readonly #bumps: Revision[];
 
-  /** With a trail, computes the hash as it was before the trail's compaction. */
+  /** With `trail`, computes the hash as it was before the last compaction; see {@link CompactionTrail}. */
   constructor(
     readonly store: MvccStore,
     readonly upTo: Revision,
@@ -64,7 +64,7 @@ export class HashRun implements SlicedHash {
     this.#compacted = trail?.before ?? store.compactedRevision;
     this.#revision = store.revision;
     this.#trail = trail;
-    // To etcd they are versions of one key, which exists for ever.
+    // etcd treats the records of --bump-revision as versions of one key that is never deleted.
     const written = bumps.filter((bump) => bump <= upTo);
     this.#bumps = written.filter((bump) => bump > this.#compacted || bump === written.at(-1));
     if (written.length > 0) this.#seenAt = upTo;

@@ -19,8 +19,8 @@ interface Leaf {
 export class KeyIndex {
   readonly #leaves: Leaf[] = [{ keys: [], entries: [], usage: new Usage(), newest: 0 }];
   /**
-   * For each leaf a string that is above all keys of the leaf before and not above its own. The first one is
-   * not used.
+   * Separator keys for the binary search: `#firsts[i]` is greater than all keys of leaf i - 1, and at most
+   * the first key of leaf i. `#firsts[0]` is unused.
    */
   readonly #firsts: string[] = [""];
   /** Number of keys in each leaf that are not deleted. */
@@ -42,7 +42,7 @@ export class KeyIndex {
 
   /** Returns the entry of a key. `insert`, `remove` and `adjustLive` then work on this key. */
   find(key: string): KeyEntry | undefined {
-    // A guarded write looks for its key twice.
+    // Tries the previous position first: a txn that compares and then puts a key looks it up twice.
     const last = this.#leaves[this.#leafAt];
     if (last !== undefined && this.#slotAt < last.keys.length && last.keys[this.#slotAt] === key)
       return last.entries[this.#slotAt];
@@ -89,7 +89,10 @@ export class KeyIndex {
     this.#live += by;
   }
 
-  /** Call this with -1 before the entry that `find` has just found is changed, and with 1 afterwards. */
+  /**
+   * Updates the leaf's statistics. Call it with -1 before changing the entry that `find` returned, and with 1
+   * after.
+   */
   account(entry: KeyEntry, sign: 1 | -1): void {
     const leaf = this.#leaves[this.#leafAt]!;
     leaf.usage.count(entry, sign);

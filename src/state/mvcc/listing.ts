@@ -28,7 +28,7 @@ export interface ListingQuery {
    * all keys.
    */
   readonly delimiter?: string | undefined;
-  /** Whether a group that has nothing but one other group is listed as that one. */
+  /** Whether a prefix whose only child is another prefix is collapsed into it: "a/b/" instead of "a/". */
   readonly joins?: boolean;
   /** Starts with the first row that is not before this key. */
   readonly from?: string | undefined;
@@ -188,7 +188,7 @@ export class ListingRun {
     return { row, visited };
   }
 
-  /** Takes the count of now, and corrects it by the keys that were written since the listed revision. */
+  /** Counts keys at the listed revision: takes the current count and corrects it for keys written since. */
   #count(prefix: string): Counted {
     const { index } = this.store;
     const high = prefixEndOf(prefix);

@@ -185,7 +185,7 @@ export class RangeRun implements SlicedRange {
     }
   }
 
-  /** The usual list: newest values in key order. It needs none of the bookkeeping of slices. */
+  /** Fast path for the most common range: current values in key order, read without slices. */
   #allNewest(): RangeSlice {
     const sequences: number[] = [];
     const limit = this.#left;

@@ -1,6 +1,6 @@
 /**
- * Long looks at a range of keys: a search, a comparison of two revisions, the events between two. A scan holds
- * only keys and revisions, so it can rest between two steps without a pin.
+ * Incremental scans of a key range: a search, a diff of two revisions, or the events between them. A scan
+ * remembers only keys and revisions, so it need not block compaction between steps.
  */
 import type { Revision } from "../../ids";
 import type { KeyEntry } from "./key-entry";
@@ -8,7 +8,10 @@ import { type ListedKey, listedKey } from "./listing";
 import { parseRecord, recordValue } from "./record";
 import type { MvccStore } from "./store";
 
-/** The work of one step, about a millisecond, in visits of the index. A row from the database counts as more. */
+/**
+ * Index entries visited per step, about a millisecond of work. Reading a database row counts as several
+ * visits.
+ */
 const stepVisits = 6_000;
 const rowVisits = 40;
 const bytesPerVisit = 100;
@@ -31,7 +34,7 @@ export abstract class Scan {
 
   constructor(
     readonly bounds: Bounds,
-    /** The oldest revision that is read. No step may follow its compaction. */
+    /** The oldest revision that the scan reads. The scan must not continue once it is compacted. */
     readonly oldest: Revision,
     /** Keys that were not written after this revision are passed over. */
     readonly since: Revision,
@@ -56,7 +59,7 @@ export abstract class Scan {
   /** False if the next step has to visit this key again. */
   protected abstract visit(store: MvccStore, key: string, entry: KeyEntry): boolean;
 
-  /** Reads past the cache, which a scan would flush. */
+  /** Reads a record without caching it, because a scan would evict everything else. */
   protected read(store: MvccStore, sequence: number): Uint8Array {
     const record = store.rows.readSome([sequence], 0)[0]!;
     this.left -= rowVisits + record.length / bytesPerVisit;
@@ -75,7 +78,7 @@ export interface Position {
 const order = (a: Position, b: Position): number =>
   a.rank - b.rank || (a.key < b.key ? -1 : a.key > b.key ? 1 : 0);
 
-/** Keeps the first items from a position on, and where the next page begins. */
+/** Collects one page: the first items at or after a position, and the position of the next page. */
 class FirstItems<Item extends Position> {
   readonly #items: Item[] = [];
   #limit: Position | undefined;

@@ -38,7 +38,10 @@ export class MvccStore {
   readonly index = new KeyIndex();
   readonly rows: RevisionRows;
   readonly pins = new Pins();
-  /** What the last compaction has hashed. Undefined when none was applied since the start. */
+  /**
+   * Hash of the rows that the last compaction has processed, which HashKV needs after they are removed.
+   * Undefined if no compaction was applied since the store was opened.
+   */
   trail: CompactionTrail | undefined;
   /** The changes of the write that is under way. Readers do not see them yet. */
   #changes: Change[] = [];

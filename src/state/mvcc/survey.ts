@@ -22,7 +22,7 @@ export interface SurveyQuery {
   readonly prefix: string;
   /** Versions after this revision count as recent. */
   readonly since: Revision;
-  /** The revision of the compaction whose effect is counted. */
+  /** The survey estimates how much a compaction at this revision would free. */
   readonly compactAt: Revision;
 }
 
@@ -60,7 +60,7 @@ export interface Findings {
   /** Smaller prefixes, and keys without a further level. */
   readonly rest: Group;
   readonly largest: readonly RankedKey[];
-  /** By recent versions, and then by all stored ones. */
+  /** Keys ranked by their number of recent versions, then by their number of stored versions. */
   readonly mostChanged: readonly RankedKey[];
   readonly cause: Cause | undefined;
   readonly compactable: { readonly versions: number; readonly bytes: number };
@@ -70,12 +70,12 @@ export interface Findings {
 class Best<Item> {
   readonly items: Item[] = [];
   readonly #scores: number[] = [];
-  /** An item needs more than this to get in. */
+  /** The score that an item must exceed to be added. */
   bar = 0;
 
   constructor(readonly itemsMax: number) {}
 
-  /** Returns the item that has no place any more. */
+  /** Adds an item. Returns the one that drops out of the list, if any. */
   add(item: Item, score: number): Item | undefined {
     if (score <= this.bar) return item;
     const at = this.#scores.findLastIndex((other) => other >= score) + 1;

@@ -15,7 +15,7 @@ import type { MvccStore } from "./store";
 const pageRows = 128;
 /** Bytes of rows after which a step ends, however few rows these are. */
 const stepBytesMax = 2 * 1024 ** 2;
-/** Keeping a version for a moment takes as long as going through this many bytes, besides its own. */
+/** Fixed cost of saving a version for a named moment, counted as bytes towards `stepBytesMax`. */
 const keptRowBytes = 16 * 1024;
 
 export interface SweepStep {
@@ -35,7 +35,7 @@ export class Sweep {
   readonly #fields = new RecordFields();
   /** Below this revision rows may already be removed. */
   #reached: Revision;
-  /** What the step under way has done. */
+  /** Counters of the current step. */
   #removed = 0;
   #bytes = 0;
 

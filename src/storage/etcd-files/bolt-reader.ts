@@ -20,7 +20,7 @@ import {
   pageOffsets,
 } from "./bolt-layout";
 
-/** The bytes stay valid, and keep their whole page in memory. */
+/** A key and its value, as views of their page. They stay valid, but keep the whole page in memory. */
 export interface BoltEntry {
   readonly key: Buffer;
   readonly value: Buffer;
@@ -156,7 +156,8 @@ export class BoltReader {
     if (root.length < pageHeaderBytes) throw this.damaged("an inline bucket is cut");
     /** Pages still to visit, the next one last. */
     const waiting: number[] = [];
-    // A tree has each page once. A circle, or pages that overlap, soon add up to more than the file has.
+    // Bounds the walk in a damaged file: with a cycle or overlapping pages it would visit more pages than
+    // exist.
     let pagesLeft = this.#pages;
     let bytesLeft = this.bytes;
     let previous: Buffer = Buffer.alloc(0);

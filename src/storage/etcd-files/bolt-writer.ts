@@ -33,7 +33,10 @@ export interface Elements {
   write(at: number, target: Buffer, offset: number): number;
 }
 
-/** The content of a bucket. It must not change. A place is a number that rises with the keys. */
+/**
+ * The content of a bucket, which must not change. Elements are addressed by "place", a number that rises in
+ * key order.
+ */
 export interface BucketSource {
   readonly name: string;
   readonly keyBytesMax: number;
@@ -49,7 +52,10 @@ export type Entry = readonly [key: Uint8Array, value: Uint8Array];
 export interface FilePart {
   readonly offset: number;
   readonly bytes: number;
-  /** Uses `room` if the part fits into it, because fresh memory costs more than filling it. */
+  /**
+   * Builds the pages. Reuses the buffer `room` if it is large enough, because allocating costs more than
+   * filling.
+   */
   make(room?: Buffer): Buffer;
 }
 

@@ -65,7 +65,8 @@ export class EtcdDirectory {
     }
     const readFrom = ({ index }: Membership): EtcdLog => {
       const first = segments.findLastIndex(({ firstIndex }) => firstIndex <= index + 1);
-      // The segment before has the record of a snapshot at its last entry.
+      // A snapshot at the last entry of a segment is recorded in that segment, so reading may start one
+      // earlier.
       const start = first > 0 && segments[first]!.firstIndex > index ? first - 1 : Math.max(0, first);
       return readLog(segments.slice(start), this.database.appliedIndex);
     };
@@ -73,7 +74,7 @@ export class EtcdDirectory {
     this.log = readFrom(base);
     const { snapshotIndex, last, commit } = this.log;
     if (snapshotIndex > this.database.appliedIndex) {
-      // etcd ended after it had received this database from the leader, and before it put it in place.
+      // etcd stopped after receiving this database from the leader, but before renaming it into place.
       const received = join(snap, `${hex16(BigInt(snapshotIndex))}.snap.db`);
       if (!existsSync(received))
         throw new BadSnapshot(`${file} is older than the log beside it; restore a snapshot`);
@@ -139,8 +140,8 @@ export class EtcdDirectory {
 }
 
 /**
- * Of the directories of one cluster, the one with the newest log. By Raft's rule for elections it has every
- * acknowledged write if they are those of a majority.
+ * Picks the directory with the most up-to-date log. If the directories come from a majority of the cluster,
+ * Raft's election rule guarantees that it has every acknowledged write.
  */
 export function newestOf(directories: readonly EtcdDirectory[]): {
   readonly newest: EtcdDirectory;

@@ -19,7 +19,9 @@ export const otherTables = ["alarms", "kept_results", "leases", "members", "sett
 const timePageRows = 5_000;
 
 export interface ExportFacts extends OwnFacts {
-  /** Raised at that entry. They are not in the file, but decide how the next entries are applied. */
+  /**
+   * The alarms active at the applied index. They are not exported, but affect how later entries are applied.
+   */
   readonly alarms: readonly AlarmMember[];
 }
 
@@ -145,7 +147,7 @@ function takeAuth(settings: Map<string, string>): BucketSource[] {
   ];
 }
 
-/** There is a mark for each second with writes, so they are read in pages. */
+/** Reads the time marks in pages, because there is one for each second with writes. */
 function* timesUpTo(database: Database, revision: Revision, step: () => void): Generator<[Revision, number]> {
   const page = database.query(
     `SELECT * FROM time_marks WHERE revision > ?1 AND revision <= ?2 ORDER BY revision LIMIT ${timePageRows}`,

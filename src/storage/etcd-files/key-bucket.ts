@@ -36,7 +36,7 @@ function writeRevision(target: Buffer, at: number, main: Revision, sub: number):
   target.writeUInt32BE(sub, at + 13);
 }
 
-/** The place of a row is its sequence number. */
+/** Uses each row's sequence number as its place; see {@link BucketSource}. */
 export class KeyBucket implements BucketSource {
   readonly name = buckets.key;
   readonly keyBytesMax = revisionKeyBytes + 1;
@@ -58,7 +58,8 @@ export class KeyBucket implements BucketSource {
     const rows = new RevisionRows(journal);
     const { nextSequence, revision, compactedRevision } = journal.position;
     const firstFrom = (main: Revision) => Math.min(rows.firstFrom(main) ?? nextSequence, nextSequence);
-    // etcd stores no revision. It takes the highest of its records and its compaction.
+    // etcd does not store its current revision. It derives it from the newest record and the compacted
+    // revision.
     const isImplied =
       revision <= Math.max(1, compactedRevision, ...bumps) || firstFrom(revision) < nextSequence;
     this.#bumps = (isImplied ? bumps : [...bumps, revision]).map((main, at, all) => {
@@ -70,7 +71,7 @@ export class KeyBucket implements BucketSource {
   measure(take: (place: number, size: number) => void): void {
     const { database, position } = this.#journal;
     const next = database.query("SELECT min(sequence) FROM revisions WHERE sequence >= ?1");
-    // One text for many rows is much faster than an array for each.
+    // Fetching the sizes of many rows as one string is much faster than fetching an array per row.
     const sizes = database.query(
       `SELECT json_group_array(length(record) * ${measuredRows} + sequence - ?1), sum(checksum)
         FROM revisions WHERE sequence >= ?1 AND sequence < ?2`,
@@ -130,7 +131,7 @@ class RowElements implements Elements {
     const row = this.rows[at]!;
     const tombstoneEnd = this.#tombstoneEnds[at]!;
     const sealed = tombstoneEnd === 0 ? row[4] : row[4].slice(0, tombstoneEnd);
-    // The end of the key overwrites the seal, which saves a view of each record.
+    // The stored row is copied whole, to avoid creating a view. The key then overwrites its seal header.
     const start = offset + this.keyBytes(at) - sealOverheadBytes;
     target.set(sealed, start);
     writeRevision(target, offset, row[1], row[2]);

@@ -17,7 +17,7 @@ const sectorBytes = 512;
 /** etcd gives a new segment this size. */
 const segmentBytes = 64_000_000;
 
-/** What to do when only etcd can tell what its log means. */
+/** Advice in errors about a log that only etcd itself can interpret. */
 export const askEtcd =
   "start etcd on it once more and copy that (keelson migrate --from), or restore a snapshot";
 
@@ -54,7 +54,8 @@ export function* recordsOf(segments: readonly Segment[]): Generator<LogRecord, v
       throw new BadSnapshot(`the segment before ${path} is missing`);
     const bytes = readFileSync(path);
     const damaged = (at: number) => new BadSnapshot(`${path} is damaged at byte ${at}; ${askEtcd}`);
-    // The last segment has zeros behind its records, or has grown beyond them. Else a copy has lost its end.
+    // An intact last segment ends in preallocated zeros or has outgrown them. Otherwise the file was
+    // truncated.
     if (
       position === segments.length - 1 &&
       bytes.length < segmentBytes &&

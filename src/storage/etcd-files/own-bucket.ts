@@ -17,9 +17,11 @@ import { bucketOf, type BucketSource, type Entry } from "./bolt-writer";
 
 const bucketName = "keelson";
 const factsKey = Buffer.from("facts");
-/** Readers skip keys that they do not know. A new format is for what they must not skip. */
+/**
+ * The bucket's format version. Readers skip unknown keys, so raise it only for data that they must not skip.
+ */
 const format = 1;
-/** A value ends with the row that makes it longer than this. */
+/** Rows are split over several values. A new value begins once the current one exceeds this length. */
 const valueLengthMax = 256 * 1024;
 
 export interface OwnFacts {

@@ -1,7 +1,7 @@
 /**
- * Applies the entries of etcd's log that its database lacks. The log also has the requests that etcd refused.
- * Keelson's state machine refuses the same ones, so it decides. Where etcd's answer depended on its exact
- * release, which no file tells, nothing is guessed.
+ * Applies the entries of etcd's log that its database lacks. The log includes requests that etcd refused, and
+ * Keelson's state machine refuses the same ones. Replay fails if an outcome depends on etcd's exact release,
+ * which the files do not record.
  */
 import { create, fromBinary, type MessageInitShape } from "@bufbuild/protobuf";
 import { BinaryReader } from "@bufbuild/protobuf/wire";
@@ -87,10 +87,10 @@ export class Replay {
   #dependsOnRelease(command: Command, { result, changes }: Finished): boolean {
     const { operation, authRevision } = command;
     const { auth } = this.state;
-    // etcd has counted changes of users otherwise, so it may have judged old logins otherwise.
+    // etcd's auth revision has diverged from ours, so it may have accepted or refused different tokens.
     if (auth.enabled && authRevision > auth.revision) return true;
     if (result.kind !== "refused") {
-      // Older releases refuse this even to root.
+      // Older etcd releases refuse to revoke a lease with keys under a stale auth revision, even for root.
       return (
         auth.enabled &&
         operation.case === "leaseRevoke" &&
@@ -98,7 +98,7 @@ export class Replay {
         authRevision < auth.revision
       );
     }
-    // Older releases take any range for a permission.
+    // Older etcd releases do not validate the range of a permission.
     if (operation.case === "auth")
       return operation.value.change.case === "roleGrantPermission" && result.name === "invalidAuthMgmt";
     if (operation.case !== "txn") return false;
@@ -111,7 +111,10 @@ export class Replay {
     );
   }
 
-  /** Whether an earlier entry was judged by what etcd only did later. */
+  /**
+   * Whether this result shows that the database already had effects of later entries, so replay may have
+   * erred.
+   */
   #databaseWasAhead({ operation }: Command, { result }: Finished): boolean {
     if (!this.appliedIndexLags) return false;
     if (result.kind === "refused") {

@@ -6,7 +6,7 @@ import type { FilePart } from "./bolt-writer";
 import { type ExportFacts, planExport } from "./export";
 
 const digestBytes = 32;
-/** Enough for a part, unless it has values of a megabyte. */
+/** Size of the reused buffer. A part of the file fits unless it has values of about a megabyte. */
 const roomBytes = 2 * 1024 ** 2;
 /**
  * A file is synced each time that this many bytes are written. A single sync at the end would delay the syncs
@@ -24,7 +24,10 @@ export class SnapshotWriter {
   readonly #parts: readonly FilePart[];
   readonly #step: () => void;
   readonly #hasher = new Bun.CryptoHasher("sha256");
-  /** Parts are hashed as they are read, so a reader that goes from start to end has each made once. */
+  /**
+   * Number of parts hashed so far. They are hashed as they are read, so a sequential read builds each only
+   * once.
+   */
   #hashedParts = 0;
   readonly #room = Buffer.allocUnsafeSlow(roomBytes);
   #digest: Uint8Array | undefined;
@@ -63,7 +66,7 @@ export class SnapshotWriter {
 
   #make(at: number): Buffer {
     if (this.#last?.at !== at) {
-      // Its bytes are overwritten, even if this fails.
+      // Forgets the cached part first: building the next one overwrites its buffer, even on failure.
       this.#last = undefined;
       this.#last = { at, bytes: this.#parts[at]!.make(this.#room) };
       this.#step();

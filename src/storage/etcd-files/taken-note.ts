@@ -1,6 +1,7 @@
 /**
- * A note in Keelson's data directory on the database of etcd that its data came from. etcd's files stay, so
- * somebody may run etcd on them again, or restore a snapshot over them. The note shows that at the next start.
+ * A file in the data directory that identifies the etcd database that was imported. etcd's files remain, so
+ * somebody may run etcd on them again or restore a snapshot over them. The next start detects that with this
+ * file.
  */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join, relative, resolve } from "node:path";
@@ -14,7 +15,10 @@ export function writeTakenNote(dataDirectory: string, etcdDirectory: string): vo
   writeFileSync(join(dataDirectory, takenNoteName), `${JSON.stringify(note)}\n`, { flush: true });
 }
 
-/** The path of etcd's files if they were written to since the note. Files that are gone or broken were not. */
+/**
+ * The path of etcd's files if they have changed since the import. Missing or damaged files count as
+ * unchanged.
+ */
 export function changedSinceTaken(dataDirectory: string): string | undefined {
   try {
     const note = JSON.parse(readFileSync(join(dataDirectory, takenNoteName), "utf8")) as {

@@ -1,6 +1,6 @@
 /**
- * The Worker that runs the checkpoints of one database file. Nothing else writes to the file. While images of
- * the file are read, it first saves the pages that a checkpoint is about to overwrite.
+ * The Worker that runs SQLite's checkpoints, and so the only writer of the database file. It also maintains
+ * images, which are copy-on-write views of the file: pages are saved before a checkpoint overwrites them.
  */
 import { constants, Database } from "bun:sqlite";
 import { closeSync, fstatSync, openSync, readSync, unlinkSync, writeSync } from "node:fs";
@@ -20,7 +20,7 @@ export type CheckpointJob =
       readonly kind: "checkpoint";
       readonly mode: "PASSIVE" | "RESTART";
       readonly busyTimeoutMs: number;
-      /** Disk space in bytes that the saved pages may take in addition. */
+      /** Additional disk space that this checkpoint may use to save old pages for images. */
       readonly roomBytes: number;
     }
   /** Begins an image of the database file, right after a complete checkpoint. */
@@ -50,9 +50,9 @@ export interface HeldFile {
   /** Descriptor of the file with the saved pages. */
   readonly aside: number;
   /**
-   * For each page, numbered from 1, its position in the file of saved pages, counted from 1, or 0 while the
-   * live file still has it. The position is set before the page is overwritten. So a page read from the live
-   * file is right if its position is still 0 afterwards. `places[0]` is 1 once pages were lost.
+   * Maps a page number to the page's slot in `aside` (both from 1), or to 0 if it is unchanged in the live
+   * file. The slot is set before the page is overwritten, so a read of the live file is valid if the slot is
+   * still 0 afterwards. `places[0]` is 1 if saving a page failed, which invalidates the image.
    */
   readonly places: Int32Array;
 }
@@ -60,7 +60,7 @@ export interface HeldFile {
 interface Image extends HeldFile {
   /** Number of pages saved so far. */
   count: number;
-  /** The WAL, and the number of its frames, that were already searched for changed pages. */
+  /** How far the WAL was scanned for changed pages: its salt, and the number of frames. */
   salt: string;
   frames: number;
 }
@@ -106,9 +106,9 @@ function checkpoint({
   const salt = saltOfWal();
   try {
     database.run(`PRAGMA busy_timeout = ${busyTimeoutMs}`);
-    // A checkpoint copies only pages that an open reader can see. So with this reader it overwrites nothing
-    // that is written after the changed pages were saved. A RESTART would wait for the reader, but nothing is
-    // written while it runs.
+    // SQLite does not checkpoint past an open read transaction. Opening one here keeps later commits, whose
+    // old pages are not saved below, out of this checkpoint. RESTART would wait for the reader, and needs
+    // none: writes are paused while it runs.
     if (reader !== undefined && mode === "PASSIVE") {
       reader.run("BEGIN");
       reader.query("SELECT id FROM position").values();
@@ -120,8 +120,8 @@ function checkpoint({
     const { code = "" } = error as { code?: string };
     // A lock of another connection is not a failure.
     if (code.startsWith("SQLITE_BUSY")) return { busy: true, logPages: 0, checkpointedPages: 0, salt };
-    // SQLite does not say why a write failed, so the disk is asked. If it is full, the checkpoint can be
-    // repeated: SQLite counts pages only after a sync, and writes all others again.
+    // SQLite does not say why a write failed, so this tests for a full disk. Retrying is safe in that case:
+    // SQLite marks pages as checkpointed only after a sync.
     if (/^SQLITE_IOERR_(?:WRITE|FSYNC|TRUNCATE)$/.test(code) && isDiskFull(systemDisk(), scratchPath()))
       throw new NoRoomError(String(error));
     throw error;
@@ -184,7 +184,7 @@ function release(id: number): void {
   reader = undefined;
 }
 
-/** Identifies the WAL among those that used the same file before. Empty when there is none yet. */
+/** The WAL's salt, which changes each time SQLite restarts the WAL. Empty if there is no WAL header yet. */
 function saltOfWal(): string {
   const header = Buffer.alloc(walHeaderBytes);
   return readSync(wal, header, 0, walHeaderBytes, 0) < walHeaderBytes ? "" : header.toString("hex", 16, 24);

@@ -1,7 +1,7 @@
 /**
- * The keys of a snapshot beside those of the running store, in a scratch database that is sorted by key. Both
- * sides are read in the order of their rows, and of the running store later only the new ones. Values are
- * compared by a hash of 64 bits. Keys are binary strings.
+ * Compares a snapshot with the running store, in a scratch database sorted by key. Both are read in row
+ * order; later updates read only the running store's new rows. Values are compared by a 64-bit hash. Keys are
+ * binary strings.
  */
 import { Database } from "bun:sqlite";
 import { fromBinaryString, toBinaryString } from "../../bytes";
@@ -41,7 +41,7 @@ export interface LevelRow {
 export interface Level {
   /** The revision of the running store that was compared. */
   readonly revision: Revision;
-  /** Of the whole prefix. */
+  /** Totals for the whole prefix, not only this page. */
   readonly counts: Counts;
   readonly rows: readonly LevelRow[];
   readonly next: string | undefined;

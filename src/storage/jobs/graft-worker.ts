@@ -1,4 +1,7 @@
-/** The Worker that makes the database with which a restore replaces the state. Writes wait for it, so it hurries. */
+/**
+ * The Worker that builds the new state database for a restore. It is not throttled, because writes wait for
+ * it.
+ */
 import { Database } from "bun:sqlite";
 import { closeSync, fdatasyncSync, openSync, writeFileSync } from "node:fs";
 import { graftState, type RestoreEntry } from "../../state/graft";

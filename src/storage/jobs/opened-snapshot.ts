@@ -1,4 +1,4 @@
-/** The caller's side of `preview-worker.ts`. `comparison.ts` describes the questions. */
+/** The main thread's interface to `preview-worker.ts`. `comparison.ts` describes the queries. */
 import type { ReportProgress } from "../../ports";
 import type { SnapshotFacts } from "../snapshot-file";
 import type { Bounds, Difference, Level, LevelQuery } from "./comparison";

@@ -1,4 +1,4 @@
-/** A snapshot in etcd's format that exists nowhere as a whole. A Worker makes the bytes that are asked for. */
+/** A snapshot in etcd's format that needs no temporary file: a Worker generates its bytes on demand. */
 import type { ReportProgress } from "../../ports";
 import type { WrittenFacts } from "../etcd-files/snapshot-writer";
 import { JobThread } from "./job-thread";

@@ -29,7 +29,10 @@ export type PreviewJob =
   | { readonly kind: "prove" }
   | { readonly kind: "close" };
 
-/** Numbers are exact up to twice this value, so enough revisions are left. */
+/**
+ * The highest revision accepted in a snapshot. Numbers are exact up to 2^53, which leaves room for new
+ * revisions.
+ */
 const revisionMax = 2 ** 52;
 
 let unwanted: Int32Array;
@@ -59,7 +62,10 @@ function schemaOf(database: Database): string {
   return JSON.stringify(database.query("SELECT sql FROM sqlite_master ORDER BY name").values());
 }
 
-/** A committed entry cannot be refused any more. So whatever a member would fail on has to show here. */
+/**
+ * Checks that members can restore this database. Once the restore entry is committed, it is too late to
+ * refuse.
+ */
 function prove(path: string): ReturnType<typeof hashFile> {
   using database = new Database(path, { readonly: true });
   const [[verdict]] = database.query("PRAGMA integrity_check(1)").values() as [[string]];
@@ -83,7 +89,7 @@ function perform(job: PreviewJob, tell: ReportProgress): unknown {
       return comparison!.differences(job.bounds, job.keysMax, job.bytesMax);
     case "prove": {
       const file = prove(snapshot!.filename);
-      // The member is about to build the same key index.
+      // Frees this Worker's key index before the member builds its own.
       Bun.gc(true);
       return file;
     }

@@ -21,7 +21,7 @@ let writer: SnapshotWriter | undefined;
 let pace: Pace;
 let seen: { readonly version: unknown; readonly atMs: number } | undefined;
 
-/** Pauses would only slow the snapshot down while nobody writes. */
+/** Whether the member has written recently. Only then is the snapshot throttled. */
 function isBusy(): boolean {
   const version = database!.query("PRAGMA data_version").values()[0]![0];
   seen ??= { version, atMs: -Infinity };

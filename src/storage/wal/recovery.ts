@@ -1,6 +1,6 @@
 /**
- * Reads the log after a restart. Cuts off an end that was never synced, and refuses a log that is damaged. To
- * tell them apart: everything below a position that an intact frame calls synced was on disk once.
+ * Reads the log after a restart. Truncates a tail that was never synced, and refuses a damaged log. Each
+ * frame records how far the log was synced, so invalid data below such a position is damage.
  */
 import type { HardState } from "../../consensus/types";
 import type { LogIndex, Term } from "../../ids";
@@ -118,7 +118,7 @@ class WindowReader {
 
 /** What was found after the last valid frame. */
 interface Leftovers {
-  /** The highest position that an intact frame header after the last valid frame calls synced. */
+  /** The highest `synced` position in any intact frame header after the last valid frame. */
   readonly synced: number;
   /** Number of bytes from the start of the search up to the last one that is not zero. */
   readonly bytes: number;

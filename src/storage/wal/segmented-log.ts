@@ -38,7 +38,7 @@ const readChunkBytes = 256 * 1024;
  */
 const markerRoomBytes = 2 * frameHeaderBytes;
 
-/** Bytes of the space reserved for starts that one start may use. So it lasts for about a hundred starts. */
+/** How much of the reserve (`startRoomBytes`) one restart may use, so that it lasts for about a hundred. */
 const bytesPerStartMax = 4096;
 /** In small segments one start may use an eighth of the reserved space. */
 const startsWithRoom = 8;
@@ -388,8 +388,8 @@ export class SegmentedLog implements DurableLog {
   async #roll(): Promise<void> {
     if (this.#spare === undefined) await this.#prepare();
     if (this.#synced !== this.#end) {
-      // At most a marker is not synced yet. If the disk has no space for it, it can go, because the new
-      // segment says the same.
+      // Only a sync marker can be unsynced here. On a full disk it is dropped, because the new segment
+      // records the same position.
       if ((await this.#sync()) !== undefined) this.#cutUnsynced();
       if (this.#failed !== undefined) throw this.#failed;
     }
