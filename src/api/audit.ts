@@ -5,11 +5,11 @@ import type { Call } from "./call";
 export interface AuditEvent {
   /** What was asked for, such as "Auth/UserAdd" or "DELETE /api/v1/members/1f". */
   readonly action: string;
-  /** What it was done to. Never a password, a token or a value. */
+  /** The target of the action. Never contains a password, a token or a value. */
   readonly detail?: string | undefined;
   /** What was thrown. Absent if the action succeeded. */
   readonly error?: unknown;
-  /** Default: "refusal" if {@link isDenial} says so of the error, otherwise "change". */
+  /** Defaults to "refusal" if the error satisfies {@link isDenial}, otherwise to "change". */
   readonly kind?: "change" | "login" | "refusal";
 }
 
@@ -20,7 +20,7 @@ export interface Audit {
 
 export const noAudit: Audit = { record() {} };
 
-/** Whether a call was refused because of who made it. */
+/** Whether an error is an authentication or permission failure. */
 export function isDenial(error: unknown): boolean {
   return isRefusal(error, "permissionDenied", "userEmpty", "invalidAuthToken", "authOldRevision");
 }

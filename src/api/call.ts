@@ -39,7 +39,7 @@ export interface Call {
   onCancel(listener: () => void): void;
 }
 
-/** A request of a client, as those see it who count requests. */
+/** The parts of a client's call that the request statistics use. */
 export interface TracedCall extends Pick<Call, "caller" | "userAgent"> {
   readonly remote: string;
   readonly trace: Trace;

@@ -21,7 +21,7 @@ export interface MemberView {
   isLearner(): boolean;
   /** Absent where there are no users. */
   readonly callers?: Identification;
-  /** Reports an RPC that was refused because of who made it. */
+  /** Reports an RPC that failed authentication or a permission check. */
   denied?(method: Method, call: Call, error: StoreError, request: Message | undefined): void;
   /** Returns an error if the caller lacks the permission. Absent where there are no users. */
   refusal?(caller: Caller, permission: Permission): StoreError | undefined;

@@ -8,7 +8,7 @@ export class PlainCall extends Cancelable implements Call {
   constructor(
     readonly caller: Caller,
     readonly idempotency?: Idempotency,
-    /** The request, which is only asked for its address when somebody needs that. */
+    /** The underlying request. Its fields, such as the client address, are read only on demand. */
     private readonly request?: Pick<Call, "remote" | "confirm" | "userAgent" | "trace">,
   ) {
     super();

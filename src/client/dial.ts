@@ -4,7 +4,7 @@ import { Connection } from "./http2/connection";
 import { isSecure, placeOf } from "./place";
 import type { ClientTls } from "./tls";
 
-/** An endpoint that has not answered in this time is not given up, but the next one is tried too. */
+/** If an endpoint has not answered within this time, the next one is dialed in parallel. */
 const headStartMs = 150;
 const streamWindowBytes = 4 * 1024 ** 2;
 export const dialTimeoutDefaultMs = 2000;
@@ -19,7 +19,7 @@ export class Unreachable extends StoreError {
 export interface DialOptions {
   readonly tls?: ClientTls | undefined;
   readonly dialTimeoutMs?: number | undefined;
-  /** Pings a server that has been silent during a call, and gives it up if it stays so. */
+  /** Pings a server that is silent during a call, and closes the connection if the ping times out. */
   readonly keepAlive?: { readonly intervalMs: number; readonly timeoutMs: number } | undefined;
 }
 
@@ -44,7 +44,7 @@ async function open(
   });
 }
 
-/** Connects to the first endpoint that answers. Tells `failed` of each that does not. Undefined when none does. */
+/** Connects to the first endpoint that answers, or returns undefined. Calls `failed` for each that fails. */
 export function dial(
   endpoints: readonly string[],
   options: DialOptions,

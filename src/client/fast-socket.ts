@@ -14,8 +14,8 @@ export interface Target {
 }
 
 /**
- * Opens a socket of Bun for HTTP/2. A write costs less than with `node:net`. The promise of a host that does
- * not answer stays open for minutes.
+ * Opens a native Bun socket for HTTP/2, whose writes are cheaper than those of `node:net`. If the host does
+ * not answer, the promise stays pending for minutes.
  */
 export function openFastSocket({ host, port, path, secure, tls }: Target, socket: SocketHandler<undefined>) {
   const secured = secure && { tls: { serverName: host, ALPNProtocols: Buffer.from("\u0002h2"), ...tls } };

@@ -38,14 +38,14 @@ export interface ClientOptions extends DialOptions {
   readonly waitsForServer?: boolean;
   readonly requestBytesMax?: number;
   readonly responseBytesMax?: number;
-  /** Told of each endpoint that cannot be reached, once for each cause. */
+  /** Called when an endpoint cannot be reached, once for each distinct cause. */
   readonly onProblem?: (endpoint: string, cause: string) => void;
 }
 
 export interface CallOptions {
   /** Time until the first response, connecting included. Absent: no limit. */
   readonly timeoutMs?: number | undefined;
-  /** The time only counts while no server has the request. */
+  /** If set, `timeoutMs` limits only the time to reach a server, not the wait for its response. */
   readonly waitsForAnswer?: boolean;
   /** Ends the call with the signal's reason. */
   readonly signal?: AbortSignal | undefined;
@@ -163,7 +163,10 @@ export class GrpcClient {
     };
   }
 
-  /** Gets a new token. Calls do so by themselves, but a watch is told of an old token inside a response. */
+  /**
+   * Gets a new auth token. Calls renew it automatically, but a watch has to call this, because it learns of
+   * an expired token from a response, not from an error.
+   */
   async logIn(options: CallOptions = {}): Promise<void> {
     this.#token = undefined;
     await this.#tokenFor(options);
@@ -192,7 +195,7 @@ export class GrpcClient {
     );
   }
 
-  /** Runs the attempts of a call within its time. */
+  /** Starts a call, and retries it where that is safe until its timeout. */
   async #begin<Name extends MethodName>(name: Name, request: object, options: CallOptions, isUnary: boolean) {
     const { timeoutMs, signal } = options;
     signal?.throwIfAborted();
@@ -279,7 +282,7 @@ export class GrpcClient {
         if (name !== "watch" && name !== "leaseKeepAlive") stream.finish();
         const first = await responses.next();
         if (first === undefined) throw lost("its answer is empty");
-        // The status comes behind the response.
+        // The gRPC status arrives after the response.
         if (isUnary) await responses.next();
         return { first, responses };
       } catch (error) {
@@ -305,7 +308,7 @@ export class GrpcClient {
 
   #mayRepeat(name: MethodName, error: unknown, dialed: Dialed | undefined, failures: number): boolean {
     const { waitsForServer = false, endpoints } = this.options;
-    // Waiting does not mend a certificate.
+    // Certificate errors are not retried, because they are permanent.
     if (dialed === undefined)
       return (
         waitsForServer &&

@@ -17,8 +17,8 @@ export async function renewLease(
 }
 
 /**
- * Renews after each third of the lease's time. Ends when the lease is gone. Throws when no renewal has succeeded for
- * that time, which is `ttlMs` until a server has told it: others may then believe that the lease has expired.
+ * Renews a lease every third of its TTL, until the lease is gone. Throws if no renewal succeeds for a whole
+ * TTL, because the lease may have expired. `ttlMs` is assumed until a server reports the TTL.
  */
 export async function* keepLease(
   client: GrpcClient,
@@ -30,7 +30,7 @@ export async function* keepLease(
   for (;;) {
     const askedAtMs = performance.now();
     try {
-      // A third, so that there is time left for another member when this one hangs.
+      // Time out after a third of the TTL, which leaves time to try another member.
       const response = await renewLease(client, id, {
         timeoutMs: Math.max(retryMs, Math.min(thirdMs, endMs - askedAtMs)),
       });

@@ -6,7 +6,7 @@ const pageBytes = 4 * 1024 ** 2;
 const firstPageKeys = 64;
 const pageKeysMax = 10_000;
 
-/** All pages are of one revision: the given one, or that in the header of the first. There is at least one. */
+/** Yields at least one page. All are read at the given revision, or else at that of the first page. */
 export async function* pagesOf(
   client: GrpcClient,
   range: { readonly key: Uint8Array; readonly rangeEnd: Uint8Array; readonly revision?: bigint },

@@ -1,4 +1,4 @@
-/** What the URL of a server says about the way to it. */
+/** Derives the connection target from a server's URL. */
 import { socketPathOf } from "../socket-url";
 
 /** Where a server listens: host and port, or the path of a Unix socket. */

@@ -4,7 +4,7 @@ import { decodeMessage, FieldCutter } from "../proto/layout-codec";
 import type { CallHandler, Stream } from "./http2/connection";
 
 const prefixBytes = 5;
-/** With so much unread, the server may send no more than its window still allows. */
+/** Above this many unread bytes, the stream's flow control window is no longer replenished. */
 const unreadBytesMax = 1024 ** 2;
 
 export interface ResponseOptions {

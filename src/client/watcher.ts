@@ -1,11 +1,11 @@
-/** A watch that outlives connections: it goes on where it was, so that no event is missed or seen twice. */
+/** A watch that resumes after a reconnect, without missing or repeating an event. */
 import { GrpcCode, refusals, StoreError } from "../errors";
 import type { WatchCreateRequest, WatchResponse } from "../proto/gen/etcd/rpc_pb";
 import { type CallOptions, type ClientStream, type GrpcClient, wasRefused } from "./grpc-client";
 
 export type WatchWish = Partial<Omit<WatchCreateRequest, "$typeName" | "$unknown">>;
 
-/** Numbers of the API, whose module is slow to load. */
+/** The values of the API's enum, copied here because the generated module is slow to load. */
 export const eventType = { put: 0, delete: 1 } as const;
 
 const reopenMs = 50;

@@ -167,7 +167,7 @@ export function readJoinTls(
   return new ClientTlsSettings(flags, environment).for(urls, (line) => warnings.push(line));
 }
 
-/** The user for --join: that of its flags, and otherwise of the variables of etcdctl. */
+/** The credentials for --join, from the --join-* flags or else from etcdctl's environment variables. */
 export function readJoinLogin(
   values: FlagValues,
   environment: Readonly<Record<string, string | undefined>>,

@@ -7,7 +7,7 @@ export interface CommandRow {
   /** What follows the name. */
   readonly usage: string;
   readonly summary: string;
-  /** Gets the words behind the name. Returns the exit code. */
+  /** Runs the command with the arguments after its name. Returns the exit code. */
   run(words: readonly string[]): Promise<number>;
 }
 

@@ -37,7 +37,7 @@ export interface ConnectionFlags {
   readonly cert?: string | undefined;
   readonly key?: string | undefined;
   readonly insecureSkipTlsVerify?: boolean | undefined;
-  /** False asks endpoints without a scheme over TLS, also when no file is given. */
+  /** If false, endpoints without a scheme use TLS, even if no certificate file is given. */
   readonly insecureTransport?: boolean | undefined;
   readonly user?: string | undefined;
   readonly password?: string | undefined;
@@ -54,7 +54,10 @@ export function variableOf(flag: string, environment: Variables): Setting | unde
   return text ? { text, shownAs } : undefined;
 }
 
-/** What flags and variables say together; a flag counts more. Throws {@link BadUsage}. May ask for a password. */
+/**
+ * Reads connection options from flags and environment; flags win. May prompt for a password. Throws
+ * {@link BadUsage}.
+ */
 export async function readConnection(
   flags: ConnectionFlags,
   environment: Variables,

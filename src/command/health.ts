@@ -72,7 +72,7 @@ export async function runHealth(
     }
     json = asked.json;
     const settings = new ClientTlsSettings(asked.tls, environment);
-    // In a member's container the variable may list the whole cluster, whose health is not that member's.
+    // Prefer the local member to the endpoints variable, which in a container may list the whole cluster.
     const isOwn = () => asked.serverFlags.length > 0 || io.findRunningServer() !== undefined;
     const variable = variableOf("endpoints", environment);
     const named = asked.endpoints ?? (variable === undefined || isOwn() ? undefined : variable);

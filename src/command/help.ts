@@ -77,7 +77,7 @@ function nameLines(names: readonly string[]): string[] {
   return wrap(names.map((name) => `--${name}`).join(" "), 78).map((line) => `  ${line}`);
 }
 
-/** Every flag of etcd, by what becomes of it here. Flags with the same reason stand together. */
+/** Lists all etcd flags by their support status in Keelson, grouped by reason. */
 export function compatibilityListing(): string {
   const all = [
     ...flagNames.map((name) => ({ name, reason: "", ...flagOf(name).status })),

@@ -30,7 +30,7 @@ interface ReadVariables {
 export function readVariables(environment: Readonly<Record<string, string | undefined>>): ReadVariables {
   const gatherer = new Gatherer();
   const allNames = [...flagNames, ...oldNames.keys(), ...goneNames.keys(), "config-file"];
-  // That one is for the other commands, which often run in the same shell.
+  // Do not warn of KEELSON_ENDPOINTS: client commands use it, often in the same shell.
   const used = new Set(["KEELSON_ENDPOINTS"]);
   const found = new Map<string, Setting>();
   let configFile: Setting | undefined;

@@ -32,9 +32,9 @@ import { securityHeaders } from "./headers";
 
 export const assetsPath = "/ui/assets/";
 
-/** The style sheets by subject. They are served as one, behind the common one. */
+/** The style sheets of individual features. They are appended to the common sheet and served as one file. */
 const sheets = [spaceSheet, activitySheet, plotsSheet, accessSheet, keysSheet, restoreSheet];
-/** The scripts by subject. Each runs in a block of its own behind the common one, and may use its functions. */
+/** The scripts of individual features. Each runs in its own block after the common script, and may call it. */
 const scripts = [plotsScript, accessScript, keysScript, paletteScript, restoreScript];
 
 const types = {

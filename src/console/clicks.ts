@@ -3,7 +3,7 @@ import { remember } from "../service/remember";
 
 const sessionsMax = 64;
 const stepsMax = 500;
-/** For all commands of one session. */
+/** The size limit for all recorded commands of one session. */
 const charactersMax = 256 * 1024;
 
 const head = `#!/usr/bin/env bash
@@ -12,7 +12,7 @@ const head = `#!/usr/bin/env bash
 set -euo pipefail
 command -v etcdctl > /dev/null || etcdctl() { keelson ctl "$@"; }`;
 
-/** Lets curl take the same variables, and fail when a request does. */
+/** A curl wrapper that honours the ETCDCTL_* variables and fails on HTTP errors. */
 const curlFunction = `curl() {
   command curl -fsS \${ETCDCTL_USER:+-u "$ETCDCTL_USER\${ETCDCTL_PASSWORD:+:$ETCDCTL_PASSWORD}"} \\
     \${ETCDCTL_CACERT:+--cacert "$ETCDCTL_CACERT"} \${ETCDCTL_CERT:+--cert "$ETCDCTL_CERT" --key "$ETCDCTL_KEY"} "$@"
@@ -29,7 +29,7 @@ export interface Step {
 /** The steps of one session. */
 export class Clicks {
   steps: Step[] = [];
-  /** How many of the oldest steps had to go. */
+  /** Number of old steps that were dropped to stay within the limits. */
   dropped = 0;
 
   add(step: Step): void {

@@ -71,7 +71,7 @@ interface ConsoleOptions {
   readonly admission: Admission;
   readonly access: AdminAccess;
   readonly askRest: AskRest;
-  /** Whether other machines can use or overhear this member. */
+  /** Returns a warning if other machines can access this member or read its traffic. */
   readonly exposure: () => { readonly risk: string; readonly fix: string } | undefined;
   readonly log: Logger;
   readonly wallMs: () => number;
@@ -377,7 +377,8 @@ export class Console implements RestHandler {
     if (action.personal !== true) {
       this.#options.services.audit.record(visit.call, { ...requestEvent(visit.node), detail: notice?.text });
     }
-    // What has neither, such as opening a preview, changes nothing that a script would have to repeat.
+    // An action without a notice or a command, such as opening a preview, is left out of the session's
+    // script.
     if (action.personal !== true && (notice ?? command) !== undefined) {
       request.clicks.add({ atMs: request.nowMs, text: notice?.text ?? visit.target.path, command });
       this.#clicks.forget(visit.session.id);
@@ -409,7 +410,7 @@ export class Console implements RestHandler {
     };
   }
 
-  /** What a request says of its reader. */
+  /** The fields of a page request that describe the caller and their permissions. */
   #reader(call: Call) {
     const { services, access } = this.#options;
     return {
@@ -471,7 +472,7 @@ export class Console implements RestHandler {
     return found?.row.live === true ? found : undefined;
   }
 
-  /** All rooms are rendered at the same moment, and share one status bar. */
+  /** Renders the status bar. It is cached briefly, because all open pages are updated at the same time. */
   #liveStrip(): Html {
     const nowMs = this.#options.wallMs();
     if (this.#strip === undefined || Math.abs(nowMs - this.#strip.atMs) >= stripSharedMs) {

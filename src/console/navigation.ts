@@ -1,4 +1,4 @@
-/** The navigation menu. A reader sees the entries whose pages he may open. */
+/** The navigation menu. Users see only the entries for pages that they may open. */
 import type { IconName } from "../../web/icons";
 
 interface Entry {

@@ -36,7 +36,7 @@ export class Notices {
   find(id: string | undefined, user: string, nowMs: number): Notice | undefined {
     const kept = id === undefined ? undefined : this.#kept.get(id);
     if (kept === undefined || kept.untilMs < nowMs) return undefined;
-    // The details may show values, and links get passed on.
+    // Only the notice's owner gets the details, because they may contain values and the link may be shared.
     return kept.user === user ? kept.notice : { tone: kept.notice.tone, text: kept.notice.text };
   }
 }

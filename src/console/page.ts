@@ -45,7 +45,7 @@ export interface PageRequest extends StoreAccess {
   readonly needsUser: boolean;
   /** Whether this member has an admin token. */
   readonly hasAdminToken: boolean;
-  /** What the reader may do. Links and forms that he may not use are removed without a page's help. */
+  /** The user's permissions. Forbidden links and forms are removed from pages automatically. */
   readonly may: Rights;
   /** The changes that this session has made. */
   readonly clicks: Clicks;
@@ -67,7 +67,7 @@ export interface PageRequest extends StoreAccess {
 
 export interface PostRequest extends PageRequest {
   readonly form: Form;
-  /** The file of a streamed action, if a script has sent it. */
+  /** The uploaded file of a `streamed` action, if the browser's JavaScript sent it as the body. */
   readonly pieces?: AsyncIterable<Uint8Array>;
 }
 
@@ -83,7 +83,7 @@ export interface PageContent {
   readonly status?: number;
   /** Whether the page uses the full width of the window. */
   readonly wide?: boolean;
-  /** The URL of a live page whose cells this page shows, because rendering itself each second costs too much. */
+  /** The URL of a cheaper page that supplies the live updates, if this page is too costly to render every second. */
   readonly liveFrom?: string | undefined;
   readonly headers?: Readonly<Record<string, string>>;
 }
@@ -97,7 +97,7 @@ export interface Page {
   allows?(may: Rights, query: Query): boolean;
   /** Whether the live cells are updated once per second while the page is open. Default false. */
   readonly live?: boolean;
-  /** Whether the audit log gets each visit, because the page hands out the store. */
+  /** Whether each visit is written to the audit log. Set for pages that export the store's data. */
   readonly audited?: boolean;
   /** Must not write anything. May throw Problems and StoreErrors, which are shown on an error page. */
   render(request: PageRequest): PageContent | Answer | Promise<PageContent | Answer>;
@@ -124,7 +124,10 @@ export interface Action {
   readonly path: string;
   readonly section: Section;
   readonly permission: Permission;
-  /** True if only the session is changed. Neither the audit log nor the script get such an action. */
+  /**
+   * True if the action changes only the session. It is then left out of the audit log and the session's shell
+   * script.
+   */
   readonly personal?: boolean;
   /** The largest size of the form in bytes. Default 2 MiB. */
   readonly bodyBytesMax?: number;

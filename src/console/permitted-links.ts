@@ -1,9 +1,9 @@
 /**
- * Takes out of a page what its reader may not use, so that no page has to remember it. This only spares the reader
- * a refusal: each request is checked when it comes.
+ * Removes links and forms that the user may not use from rendered pages. This is only a convenience:
+ * permissions are still checked on every request.
  */
 
-/** A "query" is the form of a page, whose parameters are not known before it is sent. */
+/** How a URL is used. "query" is a GET form, whose parameters are unknown until it is submitted. */
 export type Use = "link" | "query" | "action";
 
 /** Whether the reader may use this URL. */

@@ -9,14 +9,14 @@ export const rangeNames = Object.keys(ranges) as RangeName[];
 
 const pointsMax = 180;
 const stepsMin = 4;
-/** By then, all members have recorded the point of a step. */
+/** The delay after which all members have recorded a data point. */
 const settleMs = 2_000;
 
 export interface PlotSpan {
   /** Undefined for a zoomed part, which does not move. */
   readonly range: RangeName | undefined;
   readonly ring: RingName;
-  /** The first and the last step of the ring, and how many steps make a point. */
+  /** The first and last time step in the ring buffer, and the number of steps per plotted point. */
   readonly from: number;
   readonly to: number;
   readonly together: number;
@@ -29,7 +29,7 @@ function spanBetween(fromMs: number, toMs: number, ring: RingName, range?: Range
   const { stepMs } = rings[ring];
   const steps = Math.max(stepsMin, Math.ceil((toMs - fromMs) / stepMs));
   const together = Math.ceil(steps / pointsMax);
-  // Points begin at multiples of their length, so that a line keeps its shape while it moves.
+  // Align points to multiples of their duration, so that a line keeps its shape as it scrolls.
   const end = (Math.floor(toMs / stepMs / together) + 1) * together;
   const from = end - Math.ceil(steps / together) * together;
   return { range, ring, from, to: end - 1, together, fromMs: from * stepMs, pointMs: together * stepMs };

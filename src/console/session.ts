@@ -1,12 +1,12 @@
 /**
- * Sessions of browsers. A session is a random id in a cookie, and forms are only valid for the session that
+ * Browser sessions. A session is a random id in a cookie, and forms are only valid for the session that
  * requested them.
  *
- * While authentication is off, a signature in the cookie proves that the admin token was entered. The server stores
- * nothing, so such a session is valid on every member with the same token.
+ * With authentication off, a signature in the cookie proves that the admin token was entered. The server
+ * stores nothing, so such a session is valid on every member with the same token.
  *
- * While it is on, the member remembers who has signed in. The cookie is then worth nothing at another origin or
- * another API, and signing out ends the session for copies of the cookie too.
+ * With authentication on, the member keeps logins in memory. The cookie is valid only for the console at the
+ * same origin, and signing out also invalidates copies of it.
  */
 import { createHmac, hash, randomBytes, timingSafeEqual } from "node:crypto";
 import type { TLSSocket } from "node:tls";
@@ -22,12 +22,12 @@ const sessionSeconds = 12 * 3_600;
 const idleMs = 30 * 60_000;
 const loginMs = 8 * 3_600_000;
 const loginsMax = 10_000;
-/** So that one user cannot push out the sessions of others. */
+/** The limit of sessions per user, so that one user cannot evict those of others. */
 const loginsOfUserMax = 100;
 
 export interface Session {
   readonly id: string;
-  /** Until when the entered token counts, while authentication is off. 0 if it was not entered. */
+  /** When the login by admin token expires, or 0 without one. Used only while authentication is off. */
   readonly provenUntilMs: number;
   /** The token that every form of this session contains. */
   readonly formToken: string;
@@ -39,7 +39,7 @@ interface Login {
   readonly origin: string;
   /** Undefined for the holder of the admin token. */
   readonly user: string | undefined;
-  /** Stands for the user's password at the login. */
+  /** A fingerprint of the user's password at login. The session ends when the password changes. */
   readonly stamp: string | undefined;
   readonly beganAtMs: number;
   usedAtMs: number;
@@ -107,13 +107,13 @@ export class Sessions {
     return login.user === undefined ? logins!.root : logins!.userOf(login.user);
   }
 
-  /** Call for what the user does, and not for what an open page asks by itself. */
+  /** Resets the idle timeout. Call it for user actions, not for automatic page updates. */
   touch({ id }: Session): void {
     const login = this.#loginOf(id);
     if (login !== undefined) login.usedAtMs = this.#wallMs();
   }
 
-  /** Starts a session after the token was entered. It gets a new id, so that an attacker cannot have chosen it. */
+  /** Starts a session after the admin token was entered. It gets a new id, to prevent session fixation. */
   ofToken(origin: string): Session {
     if (this.#access.needsUser) return this.#begin(origin, undefined, undefined);
     const { id } = fresh(this.#name, origin);
@@ -122,12 +122,12 @@ export class Sessions {
     return { ...sessionOf(id, Number(expires) * 1_000), cookie };
   }
 
-  /** Starts the session of a user who has shown the password. */
+  /** Starts a session for a user whose password was verified. */
   ofUser(origin: string, user: string, stamp = this.#access.logins?.stampOf(user)): Session {
     return this.#begin(origin, user, stamp);
   }
 
-  /** Ends a session. Returns the Set-Cookie header that tells the browser. */
+  /** Ends a session. Returns the Set-Cookie header that deletes its cookie. */
   end({ id }: Session, origin: string): string {
     const name = this.#logins.delete(id) ? this.#loginName(origin) : this.#name;
     return `${cookieOf(name, "", origin)}; Max-Age=0`;
@@ -154,7 +154,7 @@ export class Sessions {
     return undefined;
   }
 
-  /** Members on one host share their cookies, and must not overwrite each other's. */
+  /** The name of the login cookie. It depends on the origin, because browsers share cookies across a host's ports. */
   #loginName(origin: string): string {
     return `${this.#name}-${hash("sha256", origin).slice(0, 8)}`;
   }

@@ -23,7 +23,7 @@ interface ShellInput {
   readonly live: boolean;
   readonly notice: Notice | undefined;
   readonly mayLogOut: boolean;
-  /** Set if other machines can use or overhear this member. */
+  /** A warning, if other machines can access this member or read its traffic. */
   readonly exposure: { readonly risk: string; readonly fix: string } | undefined;
   /** Undefined when the reader may not see the cluster. */
   readonly view: ClusterView | undefined;

@@ -14,12 +14,12 @@ export class SignIn {
     private readonly audit: Audit,
   ) {}
 
-  /** By the session, or else as REST does. Throws Problems. */
+  /** Identifies the caller by session, or else by the credentials that REST accepts. Throws a Problem. */
   async callerOf(session: Session, node: NodeRequest): Promise<Caller> {
     return this.sessions.callerOf(session) ?? (await this.access.settledCallerOf(visitorOf(node)));
   }
 
-  /** Starts a session, or returns what to tell at the form. Without a user, `secret` is the admin token. */
+  /** Starts a session, or returns the error for the login form. Without a user, `secret` is the admin token. */
   async attempt(user: string, secret: string, node: NodeRequest): Promise<Session | Problem> {
     const { access, sessions } = this;
     if (user === "" || !access.needsUser) return this.#withToken(secret.trim(), node);

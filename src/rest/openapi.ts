@@ -245,7 +245,7 @@ function shapeOf({ $id, ...schema }: TSchema, schemas: Schemas): Json {
     // A schema can contain itself. The empty entry stops the recursion.
     if (known === undefined) schemas[$id] = {};
     if (known === undefined || Object.keys(known).length > 0) {
-      // The clone has no symbols, by which TypeBox marks an optional use of the same schema.
+      // Cloning drops the symbol with which TypeBox marks a schema as optional, so both uses compare equal.
       const shape = structuredClone(shapeOf(schema as TSchema, schemas));
       assert(known === undefined || isDeepStrictEqual(known, shape), () => `two schemas are called ${$id}`);
       schemas[$id] = shape;

@@ -124,7 +124,7 @@ interface Common {
    * writes go through the log and accept an Idempotency-Key. "local" ones only affect one member.
    */
   readonly write: "no" | "replicated" | "local";
-  /** Whether the audit log gets this read, because it hands out the store. It gets all changes that need root. */
+  /** Set to audit a read that exports the store's data. Changes that require root are always audited. */
   readonly audited?: boolean;
   /** The response may take very long or never end. When the server stops, it is canceled. */
   readonly endless?: boolean;

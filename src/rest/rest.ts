@@ -58,8 +58,8 @@ function routeOf({ path, tail }: Operation): string {
 }
 
 /**
- * The operations on single keys, by method. They need neither a router nor a check of their body, and take
- * their steps without Elysia, which saves a tenth of their processor time.
+ * The single-key operations, by HTTP method. They need no routing or body validation, so they bypass Elysia,
+ * which saves 10 % of their CPU time.
  */
 const keyOperations: ReadonlyMap<string, Operation> = new Map(
   operations
@@ -177,7 +177,7 @@ export class RestApi {
     return headers["allow"]?.split(", ") ?? [];
   }
 
-  /** Lets a request in, and reads it. */
+  /** Admits a request and reads its input. */
   #read(operation: Operation, exchange: Exchange): Promise<void> {
     exchange.operation = operation;
     if (this.#stopping) throw new Problem("unavailable", "The server stops.");

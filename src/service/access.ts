@@ -108,7 +108,7 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
     }
   }
 
-  /** Checks a password, and tells the audit log of the login by this `action`. Throws etcd's refusals. */
+  /** Checks a password, and records the login in the audit log as `action`. Throws etcd's errors. */
   async checkPassword(
     name: string,
     password: string,
@@ -123,7 +123,7 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
         throw refuse(user?.options?.noPassword === true ? "noPasswordUser" : "authFailed");
       }
     } catch (error) {
-      // A name that no user has may be a password in the wrong field.
+      // Do not log an unknown user name: it may be a password typed into the wrong field.
       const caller = { ...nobody, user: user === undefined ? "" : name };
       const detail = user === undefined ? "no such user" : undefined;
       this.#audit.record({ caller, remote }, { kind: "login", action, detail, error });

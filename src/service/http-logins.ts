@@ -48,7 +48,7 @@ export class HttpLogins {
     return hash === undefined ? undefined : Buffer.from(hash).toString("latin1");
   }
 
-  /** The user of this name, who has proven in another way who he is. Undefined if there is none. */
+  /** The caller for a user who is already authenticated. Undefined if the user does not exist. */
   userOf(name: string): Caller | undefined {
     return this.#member.state.auth.user(name) === undefined ? undefined : this.#access.userOf(name);
   }
@@ -66,7 +66,7 @@ export class HttpLogins {
     return isKnown ? this.#access.userOf(basic.user) : undefined;
   }
 
-  /** What has to be awaited before {@link callerOf} knows this header. It rejects for a wrong password. */
+  /** Verifies an Authorization header. Await the result before {@link callerOf}. Rejects for a wrong password. */
   settle(authorization: string | undefined, remote: string | undefined): Promise<void> | undefined {
     if (!this.enabled) return undefined;
     const token = bearerOf(authorization);

@@ -61,7 +61,7 @@ export class KeyBrowser {
     this.leases = new LeaseBrowser(member);
   }
 
-  /** Whether {@link writeInOneStep} takes this much. */
+  /** Whether a transaction of this size is within the limits of {@link writeInOneStep}. */
   fitsOneStep(operations: number, bytes: number, _call: Call): boolean {
     return operations <= stepOperationsMax && bytes <= this.#member.options.requestBytesMax;
   }

@@ -1,6 +1,6 @@
 /**
- * Runs scans of keys for the console. A request works on one for a limited time and gets what is found so
- * far. The same question at the same revision goes on from there.
+ * Runs resumable key scans for the console. Each request scans for a limited time and returns partial
+ * results. Repeating the query at the same revision resumes the scan.
  */
 import type { Call } from "../api/call";
 import { Gate } from "../api/gate";
@@ -25,9 +25,9 @@ import { filterOf, type SearchText } from "./key-search";
 export type { Bounds, ChangeKind, Position, SortField } from "../state/mvcc/scans";
 
 const sliceMs = 3;
-/** Scans that are remembered. One that was forgotten begins again. */
+/** The maximum number of cached scans. An evicted scan starts over. */
 const keptMax = 64;
-/** Scans that keep more rows serve a single action and are not remembered. */
+/** Scans that return more rows than this are used only once, and are not cached. */
 const keptRowsMax = 100;
 
 export const prefixBounds = (prefix: string): Bounds => ({ low: prefix, high: prefixEndOf(prefix) });
@@ -53,7 +53,7 @@ interface Question {
 
 export class KeyScanner {
   readonly #member: Member;
-  /** Passed once for each slice, so that a long scan does not make short ones wait for its end. */
+  /** Limits concurrency. It is acquired per time slice, so that a long scan does not block short ones. */
   readonly #gate = new Gate(2, 100);
   readonly #kept = new Map<string, Scan>();
 
@@ -71,7 +71,7 @@ export class KeyScanner {
     return { ...(await this.#run(scan, effortMs, call)), hits: scan.hits, ...scan.first.page() };
   }
 
-  /** The numbers of a key that a search has found at this revision. */
+  /** The metadata of a key that a search found at revision `at`. */
   row(key: string, at: Revision, call: Call): ListedKey {
     this.#check(keyBounds(key), call);
     const { store } = this.#member.state;
@@ -106,7 +106,8 @@ export class KeyScanner {
       this.#filter(question, call),
       question,
     );
-    // Open watches ask anew each second, and would push the searches out.
+    // Scans without a time limit are not cached: watch pages start one every second, and would evict
+    // searches.
     const scan = effortMs === Infinity ? fresh : this.#resumed(question, call, fresh);
     return { ...(await this.#run(scan, effortMs, call)), ...scan.first.page() };
   }
@@ -122,10 +123,11 @@ export class KeyScanner {
     return found >= Math.max(1, compactedRevision) && found <= revision ? found : at;
   }
 
-  /** The last change of a range, and its number of keys, which also tells of a deletion that was compacted. */
+  /** A change marker for a range: its newest revision, and its key count, which reveals compacted deletions. */
   stamp(bounds: Bounds, call: Call): { readonly revision: Revision; readonly keys: number } {
     const { index, revision } = this.#member.state.store;
-    // Who may read only a part learns no more than every answer tells him.
+    // A caller who may not read the whole range gets only the store revision, which every response has
+    // anyway.
     if (this.#refusal(bounds, call) !== undefined) return { revision, keys: 0 };
     return {
       revision: index.newestIn(bounds.low, bounds.high),
@@ -151,13 +153,13 @@ export class KeyScanner {
     if (refusal !== "permissionDenied") throw refuse(refusal);
     return (key, value) => {
       const own = this.#refusal(keyBounds(key), call);
-      // A login that ends during the scan must not look like keys that are not there.
+      // Fail if the login becomes invalid during the scan, instead of silently omitting keys.
       if (own !== undefined && own !== "permissionDenied") throw refuse(own);
       return own === undefined && filter?.(key, value) !== false;
     };
   }
 
-  /** The scan that was begun for this question, or else `fresh`. */
+  /** Returns the cached scan for this query, or else `fresh`. */
   #resumed<Kind extends Scan>(question: Question & SearchOptions, { caller }: Call, fresh: Kind): Kind {
     const { auth, revision } = this.#member.state;
     if (question.at > revision) throw refuse("futureRev");

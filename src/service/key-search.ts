@@ -1,4 +1,4 @@
-/** What the text of a search means. */
+/** Parses search text into a key filter. */
 import { fromBinaryString, toBinaryString, utf8Text } from "../bytes";
 import type { KeyFilter } from "../state/mvcc/scans";
 

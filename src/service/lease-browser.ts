@@ -1,4 +1,4 @@
-/** Lists leases, locks and elections for the console. A caller sees those whose keys he may read. */
+/** Lists leases, locks and elections for the console. Callers see only those whose keys they may read. */
 import { Type } from "@sinclair/typebox";
 import type { Call } from "../api/call";
 import { refuse } from "../errors";
@@ -11,9 +11,9 @@ const timesMethod = "lease-times";
 const timesWaitMs = 800;
 const TimesQuestion = Type.Array(HexId, { maxItems: 1_000 });
 const TimesAnswer = Type.Array(Type.Union([Type.Number(), Type.Null()]));
-/** Leases and keys that are looked at before other work gets a turn. */
+/** Number of leases and keys to visit before yielding to the event loop. */
 const sliceVisits = 10_000;
-/** The names of queues are reused for a millisecond for each this many visits that finding them took. */
+/** Lock and election names are cached in proportion to their cost: 1 ms per this many leases and keys visited. */
 const visitsPerMs = 20;
 
 export interface ListedLease {
@@ -84,7 +84,7 @@ export class LeaseBrowser {
       );
       return new Map(ids.map((id, at) => [id, times[at] ?? undefined]));
     } catch {
-      // A leader of an older release does not know the question either.
+      // The leader is unreachable, or runs an older release without this call.
       return new Map();
     }
   }

@@ -1,7 +1,7 @@
 /**
- * Checks the passwords of logins, and slows down guessing. After ten failures of one user from one address,
- * one new password per second is compared for them, and each refusal takes up to a second. A password with which
- * the user has logged in from that address is accepted at once, whatever others there send.
+ * Checks login passwords and throttles guessing. After ten failures for a user and address, only one new
+ * password per second is checked, and each refusal is delayed by up to a second. A password that has already
+ * succeeded for that user and address is never throttled.
  */
 import { hash as digestOf, randomBytes } from "node:crypto";
 import { Gate } from "../api/gate";
@@ -35,10 +35,10 @@ class Failures {
   lastAtMs = 0;
   comparing = 0;
   comparedAtMs = -Infinity;
-  /** The hash that each password did not fit. A client with an old password then costs no hashing. */
+  /** Known wrong passwords, each with the hash it failed against. Retrying one needs no hashing. */
   readonly wrong = new Map<string, Uint8Array>();
   readonly byConnection = new Map<string | undefined, number>();
-  /** The attempts that wait for the next comparison: `chosen` gets it. */
+  /** The current round of waiting attempts. Only the password of `chosen` will be checked. */
   round: { readonly over: Promise<void>; chosen: Attempt } | undefined;
 }
 
@@ -46,11 +46,11 @@ export class LoginThrottle {
   readonly #clock: Pick<Clock, "monotonicMs" | "after">;
   readonly #compare: typeof isPassword;
   readonly #salt = randomBytes(16).toString("hex");
-  /** The hash that each password did fit, by the name of its attempt. */
+  /** Verified passwords: maps an attempt's digest (`#nameOf`) to the stored hash that it matched. */
   readonly #right = new Map<string, Uint8Array>();
   readonly #failures = new Map<string, Failures>();
   readonly #running = new Map<string, { readonly hash: Uint8Array; readonly fits: Promise<boolean> }>();
-  /** Throttled attempts take only one of the threads that hash. */
+  /** Restricts throttled attempts to one hashing thread. */
   readonly #slowLane = new Gate(1, 16);
   #waiting = 0;
 
@@ -99,7 +99,10 @@ export class LoginThrottle {
     return fits;
   }
 
-  /** Of all attempts within a second, the one whose connection has tried least is compared. Throws for the others. */
+  /**
+   * Waits for the end of a one-second round. The attempt whose connection has tried least proceeds; the
+   * others throw.
+   */
   async #turn(attempt: Attempt, failures: Failures): Promise<void> {
     const tries = ({ remote }: Attempt): number => failures.byConnection.get(remote) ?? 0;
     remember(failures.byConnection, detailsMax, attempt.remote, tries(attempt) + 1);
@@ -112,7 +115,7 @@ export class LoginThrottle {
     });
     if (tries(attempt) < tries(round.chosen)) round.chosen = attempt;
     if (round.chosen === attempt) await round.over;
-    // Each waits for itself, so that a thousand refusals do not fall into one turn of the event loop.
+    // Delay each refusal separately, so that they are not all sent in one turn of the event loop.
     else await this.#holdRefusal();
     if (round.chosen !== attempt) throw refuse("tooManyLogins");
   }
@@ -135,7 +138,7 @@ export class LoginThrottle {
   }
 
   #failuresOf({ remote, user, hash }: Attempt): Failures {
-    // Names that do not exist count as one, so that inventing names pushes nobody out of the table.
+    // All unknown users share one entry, so that made-up names cannot evict real users.
     const name = `${hostOf(remote)} ${hash === undefined ? "" : user}`;
     const failures = this.#failures.get(name) ?? new Failures();
     if (this.#clock.monotonicMs() - failures.lastAtMs >= forgetMs) failures.count = 0;
@@ -143,7 +146,7 @@ export class LoginThrottle {
     return failures;
   }
 
-  /** Stands for address, user and password, so that no password stays in memory. */
+  /** A digest of address, user and password, used as cache key so that no password stays in memory. */
   #nameOf({ remote, user, password }: Attempt): string {
     const used = password.slice(0, passwordBytesMax + 1);
     return digestOf("sha256", `${this.#salt} ${hostOf(remote)} ${user.length} ${user}${used}`, "base64");

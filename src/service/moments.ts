@@ -1,4 +1,7 @@
-/** Named moments (`state/moments.ts`). Root names and deletes them. Their keys are read with the permissions of today. */
+/**
+ * Named moments (`state/moments.ts`). Only root creates and deletes them. Reads are checked against current
+ * permissions.
+ */
 import { create, fromBinary } from "@bufbuild/protobuf";
 import type { Call } from "../api/call";
 import { Gate } from "../api/gate";
@@ -19,16 +22,16 @@ export const momentKeptMsDefault = 7 * 86_400_000;
 const answerBytesMax = 4 * 1024 ** 2;
 
 export interface MomentInfo extends Moment {
-  /** What this member keeps apart for it. */
+  /** The bytes that this member retains for the moment. */
   readonly keptBytes: number;
-  /** True if this member has given it up for lack of space. */
+  /** True if this member dropped the moment's data for lack of space. */
   readonly lost: boolean;
 }
 
 interface NewMoment {
   readonly name: string;
   readonly untilMs: number;
-  /** By default the newest one. */
+  /** Defaults to the current revision. */
   readonly revision?: bigint | undefined;
   readonly prefix?: Uint8Array | undefined;
 }
@@ -39,7 +42,7 @@ interface MomentRange {
   readonly limit: number;
 }
 
-/** What is wrong with the name of a moment. It is typed where revisions and times are, so it must look like neither. */
+/** Validates a moment's name. It must not resemble a revision or a time, because the same fields accept all three. */
 export function faultOfName(name: string): string | undefined {
   if (!/^\p{L}[^\p{C}\p{Zl}\p{Zp}]{0,79}$/u.test(name) || name !== name.trim()) {
     return "A name begins with a letter and has up to 80 visible characters, such as: before deploy 42.";
@@ -64,7 +67,7 @@ export class MomentService {
     return this.#member.state.moments.bytesMax;
   }
 
-  /** As far as this member has applied them, newest revision first. */
+  /** Lists the moments from local state, newest revision first. */
   list(_call: Call): MomentInfo[] {
     const { moments } = this.#member.state;
     return moments

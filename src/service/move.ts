@@ -26,7 +26,7 @@ export class MoveService {
     return create(MoveInResponseSchema, { source, step: BigInt(step), revision: BigInt(member.revision) });
   }
 
-  /** A move has thousands of steps. The audit log gets the first, the last, and those that replace users. */
+  /** Applies one of a migration's many steps. Only the first, the last and those that replace users are audited. */
   async #step(request: MoveInRequest, call: Call): Promise<void> {
     const who = { caller: call.caller, remote: call.remote };
     const begins = !this.#member.state.isMoving;

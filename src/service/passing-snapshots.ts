@@ -9,7 +9,7 @@ import type { JobContext } from "./jobs";
 import type { SnapshotInfo } from "./snapshots";
 import type { PinnedSnapshot } from "../storage/jobs/pinned-snapshot";
 
-/** How many there may be. While one exists, compaction removes no rows. */
+/** The maximum number of these temporary snapshots. While one exists, compaction removes no rows. */
 const passingMax = 4;
 /**
  * A snapshot is removed if it is not read for this long. A client whose connection

@@ -11,7 +11,7 @@ import { RecordService } from "./records";
 
 export { confirmationOf };
 
-/** The same call, which may delete ranges in these prefixes. */
+/** Returns a copy of the call that is allowed to delete ranges in these protected prefixes. */
 export function confirming(call: Call, prefixes: readonly string[]): Call {
   const confirmed = new PlainCall(call.caller, call.idempotency, {
     remote: call.remote,
@@ -30,7 +30,7 @@ export class ProtectionService {
     this.#records = new RecordService(member);
   }
 
-  /** As far as this member has applied them. */
+  /** Lists the protected prefixes from local state. */
   list(call: Call): string[] {
     checkRoot(this.#member, call);
     return this.#records.local(protectedKind).map(({ name }) => name);

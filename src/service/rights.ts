@@ -1,4 +1,4 @@
-/** Who may do what, as the console shows it. The answers come from the table that judges real requests. */
+/** Permission queries for the console. They use the same auth table that authorizes requests. */
 import type { Call } from "../api/call";
 import { emptyBytes } from "../bytes";
 import type { Member } from "../member/member";
@@ -10,7 +10,7 @@ import { checkRoot } from "./permissions";
 
 export type KeyAccess = "read" | "write";
 
-/** Keys as requests name them. */
+/** A key or key range, as in etcd's requests. */
 export interface Keys {
   readonly key: Uint8Array;
   readonly rangeEnd: Uint8Array;
@@ -108,7 +108,7 @@ export class RightsService {
     return user !== undefined && (await isPassword(password, user.password));
   }
 
-  /** Users may see what concerns themselves. */
+  /** Returns the auth table, after checking that the caller is root or the named user. */
   #tableFor(name: string, call: Call): AuthTable {
     if (call.caller.user !== name) checkRoot(this.#member, call);
     return this.#member.state.auth;

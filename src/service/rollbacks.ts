@@ -38,7 +38,7 @@ export class RollbackService {
     return this.#member.write({ case: "putWithRollback", value }, "put", call);
   }
 
-  /** The pending ones whose keys the caller may read, as far as this member has applied them. The next one is first. */
+  /** Lists pending rollbacks from local state, earliest deadline first. Omits keys that the caller may not read. */
   list(call: Call): Rollback[] {
     const { rollbacks } = this.#member.state;
     const mayRead = ({ key }: Rollback) =>

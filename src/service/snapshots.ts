@@ -43,7 +43,7 @@ const InfoShape = Type.Object({
   bytes: Type.Number(),
   /** The hash of the database in the file, in hexadecimal. */
   sha256: Type.String(),
-  /** That of the whole file, which `sha256sum` prints. Earlier releases did not note it. */
+  /** The SHA-256 of the whole file, as `sha256sum` prints it. Absent for snapshots of earlier releases. */
   fileSha256: Type.Optional(Type.String()),
   takenAtMs: Type.Number(),
 });
@@ -132,7 +132,7 @@ export class Snapshots {
   readonly #passing: PassingSnapshots;
   /** Work that other members requested, by the ids that they gave it. */
   readonly #asked = new Map<string, AskedWork>();
-  /** The size of all snapshots that are being written. They need room together. */
+  /** The total size of the snapshots being written, for the check of free disk space. */
   #writingBytes = 0;
 
   constructor(member: Member, wallMs: () => number) {

@@ -1,4 +1,4 @@
-/** What takes the space in this member's database, and what a compaction would do. */
+/** Analyzes the space usage of this member's database, and what a compaction would free. */
 import type { Call } from "../api/call";
 import { refuse } from "../errors";
 import type { Revision } from "../ids";
@@ -13,18 +13,18 @@ import type { MemberStatus } from "./status/member-status";
 
 export type { Cause, Group, RankedKey } from "../state/mvcc/survey";
 
-/** Keys visited between two looks at the clock. */
+/** Number of keys to visit between checks of the elapsed time. */
 const stepKeys = 1_000;
 /** A survey works for `sliceMs` and then pauses, and only one runs at a time. */
 const sliceMs = 2;
 const pauseMs = 4;
 const waitingMax = 8;
-/** Findings are used again for this many times as long as they took, so that looking at them costs 1 % at most. */
+/** Results are cached for this multiple of their computing time, to keep the CPU cost near 1 %. */
 const reuseFactor = 100;
-/** Findings older than this are not shown while new ones are made. */
+/** Cached results older than this are not shown while a new scan runs. */
 const shownMsMax = 60_000;
 const rememberedMax = 32;
-/** What counts as recent while the database does not grow. */
+/** How far back versions count as recent if the database is not growing. */
 const recentMsDefault = 600_000;
 
 export interface SpaceSurvey extends Findings {
@@ -54,12 +54,12 @@ export class SpaceService {
     this.#wallMs = wallMs;
   }
 
-  /** Undefined if it is off on this member. */
+  /** This member's auto-compaction setting. Undefined if disabled. */
   get autoCompaction(): AutoCompaction | undefined {
     return this.#member.options.autoCompaction;
   }
 
-  /** The history that stays when the database nears its quota. Undefined if nothing is compacted then. */
+  /** How much history is kept by the compaction that runs near the quota. Undefined if that is disabled. */
   get quotaKeepMs(): number | undefined {
     return this.#member.options.quotaCompactionKeepMs;
   }
@@ -130,7 +130,7 @@ export class SpaceService {
     return remembered;
   }
 
-  /** Changes when a compaction begins or ends, which outdates all findings. */
+  /** A cache tag that changes when a compaction begins or ends, which invalidates all results. */
   #stamp(): string {
     const { compactedRevision, compactionPending } = this.#member.state;
     return `${compactedRevision} ${compactionPending}`;
@@ -158,7 +158,7 @@ export class SpaceService {
       workedMs += member.monotonicMs() - beganMs;
       if (findings === undefined) continue;
       const survey = { ...findings, revision, atMs, recentMs };
-      // A single step costs less than the page that shows it.
+      // A scan that took a single step is cheap enough to repeat every time.
       const freshUntilMs =
         member.monotonicMs() + (steps === 1 ? 0 : Math.min(shownMsMax, reuseFactor * workedMs));
       remembered.done = { survey, stamp, freshUntilMs };
@@ -166,12 +166,12 @@ export class SpaceService {
     }
   }
 
-  /** The last revision before the recent ones. The span is shorter than wanted if a compaction reaches into it. */
+  /** Finds the revision of `wantedMs` ago. If that was compacted, the returned span is shorter. */
   #recent(nowMs: number, wantedMs: number): { since: Revision; recentMs: number } {
     const { state } = this.#member;
     let since = Math.max(1, state.compactedRevision);
     const recentMs = Math.max(1_000, Math.min(wantedMs, nowMs - (state.timeOf(since) ?? 0)));
-    // Revisions that came from etcd have no times, so `revisionAt` cannot tell.
+    // Revisions imported from etcd have no timestamps, so `revisionAt` cannot be used.
     for (let high = state.revision; since < high;) {
       const middle = Math.ceil((since + high) / 2);
       if ((state.timeOf(middle) ?? 0) < nowMs - wantedMs) since = middle;

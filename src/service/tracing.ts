@@ -4,7 +4,7 @@ import type { Member } from "../member/member";
 import type { TxnRequest, TxnResponse } from "../proto/gen/etcd/rpc_pb";
 import type { TracedKeys } from "../trace";
 
-/** Waits for a read index. The reads that share one also share one reading of the clock. */
+/** Waits for a read index and times the wait. Reads in the same batch share one clock reading. */
 export class TracedReadIndex {
   readonly #member: Member;
   #round: Promise<void> | undefined;

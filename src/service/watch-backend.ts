@@ -1,4 +1,4 @@
-/** What watches need of a member, with the checks of who may watch what. */
+/** Connects watches to a member, and checks their permissions. */
 import { type Audit, noAudit } from "../api/audit";
 import { refuse } from "../errors";
 import type { Member } from "../member/member";
@@ -32,7 +32,7 @@ export function watchBackendOf(member: Member, audit: Audit = noAudit): WatchBac
       }),
     refusalNow(range, caller) {
       const { auth } = member.state;
-      // Only the permission counts here, as if the user had just logged in.
+      // Use the current auth revision, so that only the permission is checked and not the token's age.
       const identity = caller.user === "" ? caller : { user: caller.user, authRevision: auth.revision };
       const refusal = auth.refusalOf(identity, range, "read");
       return refusal === undefined || caller.kind === "member" ? undefined : refuse(refusal);

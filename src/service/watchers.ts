@@ -10,7 +10,7 @@ import { checkRead, checkRoot } from "./permissions";
 import type { WatchService } from "./watch";
 
 const method = "watchers";
-/** A page waits for the answers. */
+/** The timeout is short, because a console page waits for the answers. */
 const timeoutMs = 500;
 const clientsMax = 50;
 const sliceWatchers = 10_000;

@@ -1,6 +1,6 @@
 import type { Duplex } from "node:stream";
 
-/** Asking a socket is slow, and a closed one does not tell any more. */
+/** Caches remote addresses, because reading one from a socket is slow, and impossible once it is closed. */
 const known = new WeakMap<Duplex, string>();
 
 /** The address of the other end of a socket, formatted as in Go. "@" when it has none. */

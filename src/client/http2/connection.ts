@@ -256,7 +256,7 @@ export class Connection implements FrameSink {
     return this.#failure === undefined && !this.#goingAway && !this.#retired;
   }
 
-  /** Servers take pings without an open call for abuse. */
+  /** Sends keepalive pings, but only while a call is open: servers treat other pings as abuse. */
   #watchSilence(pinged = false): void {
     const { keepAlive } = this.options;
     if (keepAlive === undefined) return;

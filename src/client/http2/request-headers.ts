@@ -100,7 +100,7 @@ export class RequestHeaderEncoder {
 /** Further headers of a call, with names in lower case. */
 export type Metadata = Readonly<Record<string, string>>;
 
-/** Encodes them as never to be put into a table, because one may be a token. */
+/** Encodes metadata as never-indexed HPACK literals, because it may contain a token. */
 export function encodeMetadata(metadata: Metadata): Buffer[] {
   const literal = (text: string) => [integerBytes(0, 7, text.length), Buffer.from(text, "latin1")];
   return Object.entries(metadata).flatMap(([name, value]) => [

@@ -8,7 +8,7 @@ export class Measurement {
   readonly latency = new Histogram();
   readonly latencyByKind = new Map<string, Histogram>();
   succeeded = 0;
-  /** The successes without the reads and conflicts of a profile. */
+  /** Number of successful calls, not counting a profile's reads and failed compares. */
   written = 0;
   failed = 0;
   /** Number of failed calls that may still have taken effect. */

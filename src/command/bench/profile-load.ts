@@ -30,7 +30,7 @@ export class ProfileLoad {
   readonly #rng: SeededRng;
   readonly #encoder = new Encoder();
   readonly #modRevisions: BigInt64Array;
-  /** Each share's function, as often as its weight says. */
+  /** The request generators. Each is repeated according to its weight in the profile. */
   readonly #weighted: (() => NextRequest)[];
 
   constructor(profile: Profile, options: BenchOptions) {

@@ -1,4 +1,4 @@
-/** Answers the shell's question what may follow. The answer has the form of etcdctl's, so its scripts work too. */
+/** Computes shell completions. The output has etcdctl's format, so etcdctl's completion scripts work too. */
 import { commandNamed, commands } from "../commands";
 import { type Command, CommandLine, type Offer } from "../ctl/grammar";
 import { ctlTree } from "../ctl/tree";
@@ -43,7 +43,7 @@ async function inTree(root: Command, before: readonly string[], typed: string): 
   return offered(offers?.[line.arguments.length], typed, line);
 }
 
-/** The tree that the words behind "keelson" belong to, and the words to read against it. */
+/** Selects the command tree for the arguments of "keelson", and the arguments to parse with it. */
 export function treeOf(words: readonly string[]): [Command, readonly string[]] {
   const [first = "", second = ""] = words;
   if (first === "ctl") return [ctlTree, words.slice(1)];
@@ -67,8 +67,8 @@ async function answerFor(program: string, before: readonly string[], typed: stri
 }
 
 /**
- * `__complete` gets the words behind the program, the last being completed. `__completeLine` gets the line, and the end of
- * it that the answer replaces.
+ * Prints completions. `__complete` takes the program's arguments and completes the last one. `__completeLine`
+ * takes the raw line, and the suffix of it that a completion replaces.
  */
 export async function runComplete(program: string, [mode, ...given]: readonly string[]): Promise<never> {
   const raw = mode === "__completeLine" ? splitLine(given[0] ?? "") : undefined;

@@ -1,4 +1,4 @@
-/** Keys, members, leases, users and roles for completion. A person waits, so it is quick or gives up. */
+/** Fetches keys, members, leases, users and roles for completion, with a short timeout. */
 import { prefixRangeEnd } from "../../bytes";
 import { type CallOptions, GrpcClient } from "../../client/grpc-client";
 import { hexId } from "../../ids";
@@ -11,7 +11,7 @@ import { bytesOf, textOf } from "../terminal/byte-text";
 export interface Candidate {
   readonly word: string;
   readonly description?: string;
-  /** More is to be typed behind it, without a space. */
+  /** The candidate is only a prefix, so the shell must not append a space. */
   readonly goesOn?: boolean;
 }
 
@@ -19,8 +19,8 @@ const timeoutMs = 3000;
 const keysMax = 200;
 
 /**
- * The keys that begin with `typed`, each cut behind the first match of `end` in its rest. It jumps over the keys that
- * share a cut one. Undefined when there are too many.
+ * Lists the keys with the prefix `typed`, each truncated after the first match of `end` beyond that prefix,
+ * without duplicates. Returns undefined if there are too many.
  */
 async function keysUpTo(
   end: RegExp,
@@ -48,7 +48,7 @@ async function keysUpTo(
   }
 }
 
-/** Asks the cluster that the command line and the variables name. */
+/** Fetches candidates from the cluster named by the flags or environment variables. */
 export async function fromCluster(kind: string, typed: string, line: CommandLine): Promise<Candidate[]> {
   const session = new Session(line, false);
   session.readVariables();
@@ -71,7 +71,8 @@ export async function fromCluster(kind: string, typed: string, line: CommandLine
     case "role":
       return (await client.call("roleList", {}, options)).roles.map((word) => ({ word }));
     default:
-      // Of too many, the next character is offered. Given only some, a shell would insert what just those share.
+      // With too many keys, complete only the next character. Given a partial list, the shell would insert a
+      // prefix that not all keys share.
       return (
         (await keysUpTo(/^[^/]*\//, typed, client, options)) ??
         (await keysUpTo(/^./su, typed, client, options)) ??

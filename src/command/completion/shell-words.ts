@@ -20,7 +20,7 @@ export function splitLine(line: string): { readonly words: string[]; readonly op
   return { words, openQuote };
 }
 
-/** Anybody may have chosen a key, so nothing in it may mean something to the shell. */
+/** Escapes all shell metacharacters, because keys are untrusted input. */
 export function quoted(text: string, openQuote: string): string {
   if (openQuote === "'") return text.replaceAll("'", String.raw`'\''`);
   if (openQuote === '"') return text.replace(/[$`"\\]/g, "\\$&").replaceAll("!", String.raw`"\!"`);

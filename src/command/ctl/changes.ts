@@ -13,7 +13,7 @@ import { prefixRange } from "./keys";
 import type { Session } from "./session";
 import { deleteOperation, putOperation, unchanged } from "./txn";
 
-/** One step of a rename stays below the usual limits of a transaction. */
+/** Limits for each transaction of a rename. They fit the server's default limits. */
 const stepKeysMax = 64;
 const stepBytesMax = 512 * 1024;
 const newline = 0x0a;
@@ -74,12 +74,12 @@ export async function edit(session: Session): Promise<void> {
   const current = await read(session, key);
   const before = current?.value ?? Buffer.alloc(0);
   const folder = mkdtempSync(join(tmpdir(), "keelson-edit-"));
-  // The end of the key lets the editor choose its colours.
+  // Name the file after the end of the key, so that the editor can pick its syntax highlighting.
   const path = join(folder, /\w[\w.-]{0,63}$/.exec(name)?.[0] ?? "value");
   writeFileSync(path, before, { mode: 0o600 });
   const edited = () => {
     const bytes = readFileSync(path);
-    // Editors end the last line by themselves.
+    // Drop the final newline that editors add.
     return bytes.at(-1) === newline && before.at(-1) !== newline ? bytes.subarray(0, -1) : bytes;
   };
   let revision: bigint | undefined;

@@ -32,7 +32,7 @@ function say(session: Session, line: string): void {
   else printLines([line]);
 }
 
-/** The load that the user has chosen. Refuses a prefix with keys, because all below it are deleted at the end. */
+/** Returns the selected load. Refuses a prefix that has keys, because the check deletes the prefix afterwards. */
 async function prepare(session: Session, quotes: string) {
   const { line } = session;
   const load = loads.find(({ names }) => names.includes(line.text("load")));

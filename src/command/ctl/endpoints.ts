@@ -181,7 +181,7 @@ export async function hashKv(session: Session): Promise<void> {
   if (lastError !== undefined) throw lastError;
 }
 
-/** One member after the other, because etcd does not answer meanwhile. */
+/** Defragments one member at a time, because etcd blocks requests while it defragments. */
 export async function defrag(session: Session): Promise<void> {
   let hasFailed = false;
   for (const { name, client } of await endpointsOf(session, await session.client())) {

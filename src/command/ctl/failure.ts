@@ -1,4 +1,4 @@
-/** How a command ends badly: etcdctl's exit codes, and its words for errors. */
+/** etcdctl's exit codes and error messages. */
 import { Unreachable } from "../../client/dial";
 import { GrpcCode, grpcCodeNames, messageOf, StoreError } from "../../errors";
 
@@ -29,7 +29,7 @@ export function badArguments(message: string): Failure {
   return new Failure(exit.usage, message);
 }
 
-/** Begins with the words of etcd's client, because scripts look for them. */
+/** Formats an error. The text starts like that of etcd's client, because scripts match on it. */
 export function errorText(error: unknown): string {
   if (error instanceof Unreachable)
     return error.code === GrpcCode.deadlineExceeded
@@ -39,7 +39,7 @@ export function errorText(error: unknown): string {
   return `rpc error: code = ${grpcCodeNames[error.code]} desc = ${error.message}`;
 }
 
-/** For `catch`: gives an error another exit code, and maybe says what failed. */
+/** Returns a `catch` handler that rethrows with this exit code. `what` names the failed operation. */
 export function failsWith(exitCode: number, what?: string): (error: unknown) => never {
   return (error) => {
     if (error instanceof Failure) throw error;

@@ -31,7 +31,7 @@ export function goJson(value: unknown): string {
     .join(",")}}`;
 }
 
-/** Go writes a list to which nothing was added as null. */
+/** Returns null for an empty list, as Go encodes a nil slice. */
 export function listOrNull<Item>(list: readonly Item[]): readonly Item[] | null {
   return list.length === 0 ? null : list;
 }

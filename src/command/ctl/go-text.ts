@@ -50,7 +50,10 @@ function magnitudeOf(digits: string, base: 0 | 10 | 16): bigint | undefined {
   return BigInt(digits.replaceAll("_", "").replace(/^0(?=\d)/, "0o"));
 }
 
-/** A 64-bit integer. With base 0, a prefix tells the base. `refusal` makes the error from Go's words for the problem. */
+/**
+ * Parses a 64-bit integer. Base 0 detects the base from the prefix. `refusal` turns Go's error message into
+ * the error to throw.
+ */
 export function parseInteger(
   text: string,
   base: 0 | 10 | 16,

@@ -1,13 +1,13 @@
 /**
- * Trees of commands, and how a command line is read against one. The rules are those of etcdctl: flags stand anywhere,
- * `--flag=false` is allowed, and a command may be shortened while only one fits.
+ * Defines command trees and parses command lines by etcdctl's rules: flags may appear anywhere,
+ * `--flag=false` is allowed, and a command may be abbreviated to any unambiguous prefix.
  */
 import { parseDurationMs } from "../../duration";
 import { nearestName } from "../nearest";
 import { exit, Failure } from "./failure";
 import { parseInteger, quote } from "./go-text";
 
-/** What the shell offers for a word: names from the cluster, files, or these words. */
+/** The source of shell completions: names from the cluster, file names, or a fixed list. */
 export type Offer = "key" | "member" | "lease" | "user" | "role" | "file" | readonly string[];
 
 export interface Flag {
@@ -23,14 +23,14 @@ export interface Command<Context = never> {
   /** The arguments, as help shows them. */
   readonly usage?: string;
   readonly details?: string;
-  /** Command lines, with "%" for the program and this command. */
+  /** Example command lines. "%" is replaced by the names of the program and this command. */
   readonly examples?: readonly string[];
-  /** They also hold for the commands below this one. */
+  /** The command's flags. Subcommands inherit them. */
   readonly flags?: Readonly<Record<string, Flag>>;
-  /** For each argument in turn. */
+  /** The shell completions for each positional argument. */
   readonly offers?: readonly Offer[];
   readonly commands?: Readonly<Record<string, Command<Context>>>;
-  /** etcd's program lacks it, so a shortened name means this command only if none of etcd's fits. */
+  /** Marks a command that only Keelson has. An abbreviation selects it only if no etcd command matches. */
   readonly isOurs?: boolean;
   readonly run?: (context: Context) => Promise<void>;
 }
@@ -44,13 +44,13 @@ const falseWords = new Set(["0", "f", "F", "false", "FALSE", "False"]);
 
 export class CommandLine<Context = never> {
   command: Command<Context>;
-  /** The full names that lead to the command. */
+  /** The unabbreviated command path, such as ["member", "list"]. */
   readonly path: string[] = [];
   readonly flags = new Map<string, Flag>([["help", flag("switch", "print this help", { short: "h" })]]);
   readonly arguments: string[] = [];
   /** How many arguments stand before "--", if that was given. */
   dashesAt: number | undefined;
-  /** The last word is this flag, and its value is missing. */
+  /** Set if the command line ends with a flag that lacks its value. */
   unfinished: { readonly flag: Flag; readonly problem: string } | undefined;
   readonly #values = new Map<string, readonly string[]>();
 
@@ -58,7 +58,7 @@ export class CommandLine<Context = never> {
   constructor(root: Command<Context>, words: readonly string[]) {
     this.command = root;
     const rest = this.#descend(words);
-    // Behind an unknown command all words are arguments: its flags would only hide that mistake.
+    // After an unknown command, flags are not parsed, so that the error is about the command.
     for (let word = rest.shift(); word !== undefined; word = rest.shift()) {
       if (this.dashesAt !== undefined || !isFlag(word) || this.hasUnknownCommand) this.arguments.push(word);
       else if (word === "--") this.dashesAt = this.arguments.length;
@@ -71,7 +71,7 @@ export class CommandLine<Context = never> {
     return this.command.commands !== undefined && this.arguments.length > 0;
   }
 
-  /** Throws if a value is missing at the end. Only completion can do without. */
+  /** Throws if the last flag lacks its value. Only shell completion skips this check. */
   finished(): this {
     if (this.unfinished !== undefined) throw new Failure(exit.error, this.unfinished.problem);
     return this;
@@ -136,7 +136,7 @@ export class CommandLine<Context = never> {
     else this.unfinished = { flag: found, problem: `flag needs an argument: ${place}` };
   }
 
-  /** `place` names where the value comes from, for errors. */
+  /** Validates and sets a flag. `place` names the source of the value in error messages. */
   set(name: string, value: string, place = `"--${name}" flag`): void {
     const { type } = this.flags.get(name)!;
     const refusal = (problem: string) =>
@@ -150,7 +150,7 @@ export class CommandLine<Context = never> {
     else this.#values.set(name, type === "list" ? [...this.all(name), value] : [value]);
   }
 
-  /** The value, unless it is the default. */
+  /** The value of a flag, or undefined if it was not set. */
   given(name: string): string | undefined {
     return this.#values.get(name)?.join(",");
   }
@@ -181,7 +181,7 @@ function isFlag(word: string): boolean {
   return word.length > 1 && word.startsWith("-");
 }
 
-/** The commands below this one that a word may mean. */
+/** The subcommands that `word` names or abbreviates. */
 export function namesFor({ commands = {} }: Command, word: string): string[] {
   if (Object.hasOwn(commands, word)) return [word];
   const fitting = Object.keys(commands).filter((name) => word !== "" && name.startsWith(word));

@@ -27,7 +27,7 @@ interface RestPage {
   readonly before?: string;
 }
 
-/** Keelson's REST API also knows times and writers. Throws where there is none. */
+/** Reads the history from Keelson's REST API, which adds times and writers. Throws if the server lacks it. */
 async function askRest(
   { endpoint, options }: GrpcClient,
   key: Buffer,
@@ -65,7 +65,7 @@ async function askRest(
   return versions;
 }
 
-/** Any server replays the versions to a watch, and answers a request for progress only behind the last. */
+/** Reads the history with a watch, which works with etcd too. A progress notification marks its end. */
 async function replay(session: Session, key: Buffer, limit: number, startRevision = 1n): Promise<Version[]> {
   const [kept] =
     (await session.call("range", { key, revision: startRevision }).catch(() => undefined))?.kvs ?? [];

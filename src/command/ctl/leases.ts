@@ -105,7 +105,7 @@ export async function keepAlive(session: Session): Promise<void> {
     for await (const response of keepLease(client, id, session.line.durationMs("command-timeout")))
       showLease(session, response);
   } catch (error) {
-    // etcdctl says here too that the lease has expired, which nobody knows.
+    // Report a connection error. etcdctl prints that the lease has expired, but it may still be alive.
     if (error instanceof StoreError) failsWith(exit.connection)(error);
     throw error;
   }

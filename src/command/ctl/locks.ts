@@ -1,6 +1,6 @@
 /**
- * `lock` and `elect`. Both queue up as all etcd clients do: each contender writes the key NAME/LEASE, and the oldest key
- * wins. So they exclude etcdctl, and programs that use the lock service.
+ * `lock` and `elect`, with the protocol of etcd's clients: each contender writes the key NAME/LEASE, and the
+ * oldest key wins. So they can share a lock with etcdctl and with clients of the lock service.
  */
 import type { GrpcClient } from "../../client/grpc-client";
 import { keepLease } from "../../client/lease-keeper";
@@ -26,7 +26,7 @@ interface Contender {
   readonly whenLost: string;
 }
 
-/** The events behind a revision. They end when history was compacted, so that the caller reads again. */
+/** Yields the events after a revision. Ends if it was compacted; the caller must then read the keys again. */
 async function* eventsAfter(client: GrpcClient, range: WatchWish, revision: bigint, signal: AbortSignal) {
   for await (const response of new Watcher(client, { ...range, startRevision: revision + 1n }, { signal })) {
     if (response.canceled && response.compactRevision === 0n) throw new Error(cancelReasonOf(response));
@@ -83,7 +83,7 @@ async function contend(
     const own = await client.call("range", { key }, { signal });
     if (own.kvs.length === 0) throw new Error(whenLost);
     if (command.length > 0) {
-      // As with etcdctl, neither a signal nor the loss stops the command.
+      // As in etcdctl, the child command keeps running after a signal or the loss of the lease.
       lost.addEventListener("abort", () =>
         warn(`${errorText(lost.reason)}; the command goes on, and others may get ${name}`),
       );
@@ -94,7 +94,7 @@ async function contend(
       lost.throwIfAborted();
     }
   } catch (error) {
-    // If this fails too, the key ends with its lease.
+    // If the cleanup fails too, the key is deleted when its lease expires.
     await leave().catch(() => {});
     throw error;
   }
@@ -114,7 +114,7 @@ export async function lock(session: Session): Promise<void> {
   });
 }
 
-/** Each leader, and each new proposal of one. */
+/** Yields whenever the election's leader or its proclaimed value changes. */
 async function* leaders(
   client: GrpcClient,
   name: string,

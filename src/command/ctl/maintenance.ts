@@ -6,7 +6,7 @@ import { parseInteger } from "./go-text";
 import { fieldLines } from "./printer";
 import type { Session } from "./session";
 
-/** By their numbers in the API. */
+/** Indexed by the API's enum values. */
 const alarmNames = ["NONE", "NOSPACE", "CORRUPT"];
 const downgradeActions = ["validate", "enable", "cancel"];
 const deactivate = 2;

@@ -47,7 +47,7 @@ class Mirror {
     return type === eventType.put ? putOperation({ key, value: kv!.value }) : deleteOperation({ key });
   }
 
-  /** What changed in one revision is written in one transaction, as far as one can hold it. */
+  /** Mirrors each revision as one transaction, or as several if it is too large. */
   async follow(startRevision: bigint, operationsMax: number): Promise<void> {
     for await (const response of new Watcher(this.source, { ...prefixRange(this.prefix), startRevision })) {
       if (response.canceled) throw new Error(cancelReasonOf(response));

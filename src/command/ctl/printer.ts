@@ -13,12 +13,12 @@ import { borderedTable, type Table, terminalTable } from "./table";
 
 export const formats = ["simple", "table", "json", "fields", "protobuf"] as const;
 
-/** A result in all formats that it has. */
+/** A command's result in each output format that it supports. */
 export interface View {
-  /** Gives the format protobuf, and JSON unless that is given. */
+  /** Printed for `-w protobuf`, and for `-w json` if `json` is absent. */
   readonly message?: Message;
   readonly json?: unknown;
-  /** Also gives the simple format, unless that is given. */
+  /** Printed for `-w table`, and for `-w simple` if `simple` is absent. */
   readonly table?: Table;
   readonly simple?: () => string[];
   readonly fields?: () => string[];
@@ -41,7 +41,7 @@ function unsupported(format: string): Failure {
 export class Printer {
   #isHex: boolean | undefined;
 
-  /** `isLink`: started under the name of etcd's program, so nothing is added to what that prints. */
+  /** `isLink` is true if the program was invoked as etcdctl or etcdutl. It then prints only what they print. */
   constructor(
     readonly line: CommandLine,
     readonly isLink: boolean,
@@ -54,7 +54,7 @@ export class Printer {
     return format;
   }
 
-  /** Refuses other formats before anything is changed. */
+  /** Throws for an unsupported output format. Call it before changing anything. */
   requireFormat(...supported: readonly string[]): void {
     if (!supported.includes(this.format())) throw unsupported(this.format());
   }
@@ -68,7 +68,7 @@ export class Printer {
     return !this.isLink && this.line.text("write-out") === "json";
   }
 
-  /** The arguments, if there are exactly so many. */
+  /** Returns the positional arguments. Fails with `problem` unless there are exactly `count`. */
   exactly(count: 0 | 1 | 2, problem: string): [string, string] {
     const [first = "", second = ""] = this.line.arguments;
     if (this.line.arguments.length !== count) throw badArguments(problem);

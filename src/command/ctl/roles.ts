@@ -8,7 +8,7 @@ import { type KeyRange, prefixRange } from "./keys";
 import { fieldLines } from "./printer";
 import type { Session } from "./session";
 
-/** By their numbers in the API. */
+/** Indexed by the API's enum values. */
 const permissionTypes = ["READ", "WRITE", "READWRITE"];
 
 function roleOf(session: Session): string {

@@ -23,14 +23,14 @@ export function warn(line: string): void {
 }
 
 export class Session extends Printer {
-  /** The endpoints as the user wrote them, in the order of the client's. Known once there is a client. */
+  /** The endpoints as the user typed them, in the client's order. Set when the client is created. */
   endpointNames: readonly string[] = [];
   #client: GrpcClient | undefined;
   #isLoggedIn = false;
   readonly #problems = new Map<string, string>();
   #warnsAtOnce = false;
 
-  /** Sets the flags that the command inherits from their variables. */
+  /** Sets the command's inherited flags from environment variables. */
   readVariables(): void {
     const { line } = this;
     for (const name of line.flags.keys()) {
@@ -52,7 +52,7 @@ export class Session extends Printer {
     return { timeoutMs: this.line.durationMs("command-timeout") };
   }
 
-  /** Those of a call that may take any time once a server has it. */
+  /** Call options in which `--command-timeout` limits only the time to reach a server. */
   get patient(): CallOptions {
     return { ...this.limited, waitsForAnswer: true };
   }
@@ -73,17 +73,17 @@ export class Session extends Printer {
     return client;
   }
 
-  /** The client for a command that runs until it is stopped. It waits for servers, and says why. */
+  /** The client for a long-running command. It prints connection problems as they occur. */
   lastingClient(): Promise<GrpcClient> {
     this.#warnsAtOnce = true;
     return this.client();
   }
 
-  /** The client before any call. */
+  /** Returns the client without connecting or logging in. */
   async unconnected(): Promise<GrpcClient> {
     if (this.#client !== undefined) return this.#client;
     const { line } = this;
-    // A mistake here must stop the command before it changes anything.
+    // Reject an invalid output format before the command changes anything.
     this.format();
     const domain = line.text("discovery-srv");
     const discovered = domain === "" ? "" : await (await import("./discovery")).discoverEndpoints(line);
@@ -125,7 +125,7 @@ export class Session extends Printer {
     const intervalMs = line.durationMs("keepalive-time");
     return {
       ...options,
-      // The files are also for members that only the member list shows to have TLS.
+      // Keep the TLS files even for plain endpoints: URLs from the member list may need them.
       tls: { caFile: cacert, certFile: cert, keyFile: key, insecureSkipVerify: insecureSkipTlsVerify },
       waitsForServer: true,
       keepAlive:
@@ -158,7 +158,7 @@ export class Session extends Printer {
     }
   }
 
-  /** After a success: names the endpoints that were tried in vain. */
+  /** Warns of unreachable endpoints after the command has succeeded on another one. */
   warnOfProblems(): void {
     const used = this.#client?.endpoint;
     if (this.isLink || used === undefined) return;
@@ -167,7 +167,7 @@ export class Session extends Printer {
       warn(`${failed.map((problem) => problem.join(": ")).join("; ")}; ${used} answered`);
   }
 
-  /** Adds endpoint and cause to a refusal that is about the user. */
+  /** Adds the endpoint and the likely cause to an authentication or permission error. */
   explained(error: unknown): unknown {
     const refusal = error instanceof Failure ? error.cause : error;
     const user = this.#client?.options.login?.name;

@@ -57,7 +57,7 @@ export async function save(session: Session): Promise<void> {
   const interrupted = catchInterrupts();
   const file = create(partial);
   const download = async () => {
-    // Only a time that the user has set limits the whole download.
+    // The timeout covers the whole download only if `--command-timeout` was set explicitly.
     const isLimited = line.given("command-timeout") !== undefined;
     const late = new AbortController();
     const opening = client.stream(

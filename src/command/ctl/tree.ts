@@ -8,7 +8,7 @@ import type { Session } from "./session";
 type Commands = Readonly<Record<string, Command<Session>>>;
 type Run = (session: Session) => Promise<void>;
 
-/** Picks functions from a module that is not loaded yet. */
+/** Makes command handlers that import their module when they run. */
 function lazy<Module>(load: () => Promise<Module>) {
   return (name: { [Name in keyof Module]: Module[Name] extends Run ? Name : never }[keyof Module]): Run =>
     async (session) =>
@@ -40,7 +40,7 @@ const asksPassword = flag("switch", "ask twice; false reads the password from st
   fallback: "true",
 });
 
-/** Also the requests of a transaction. */
+/** These commands are also used to parse the requests of `txn`. */
 export const keyCommands: Commands = {
   get: {
     summary: "print a key, or a range of keys",

@@ -23,7 +23,7 @@ import { nextLine, wordsOf } from "./typed-lines";
 export type Comparison = MessageInitShape<typeof CompareSchema>;
 export type Operation = MessageInitShape<typeof RequestOpSchema>;
 
-/** Both by their numbers in the API. */
+/** Both lists are indexed by the API's enum values. */
 const operators = ["=", ">", "<", "!="];
 const targets = [
   { names: ["version", "ver"], field: "version" },
@@ -41,7 +41,7 @@ export function deleteOperation(value: Awaited<ReturnType<typeof deleteRequest>>
   return { request: { case: "requestDeleteRange", value } };
 }
 
-/** Holds while the key was last changed at this revision. With 0, while it does not exist. */
+/** A compare that succeeds if the key has this mod revision. 0 means that the key must not exist. */
 export function unchanged(key: Uint8Array, modRevision: bigint): Comparison {
   return {
     key,

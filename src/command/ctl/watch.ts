@@ -113,7 +113,7 @@ async function follow(
   }
 }
 
-/** The watch that a typed line asks for, or why there is none. Throws for the mistakes that end etcdctl. */
+/** Parses a line of `watch -i`. Throws where etcdctl would exit, and returns other errors as `problem`. */
 function typedOrder(session: Session, text: string): Order | "progress" | { readonly problem: string } {
   const [verb, ...words] = wordsOf(text);
   if (verb === "progress") return verb;

@@ -63,7 +63,7 @@ export class Remote {
     this.#closed.abort();
   }
 
-  /** Asks all endpoints. The view of one that can write counts, because another may be cut off. */
+  /** Queries all endpoints. Prefers the answer of a member that can write, since others may be partitioned. */
   async survey(query = ""): Promise<Survey> {
     const { endpoints } = this.options;
     const results = await Promise.allSettled(

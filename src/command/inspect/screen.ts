@@ -6,7 +6,7 @@ const codes = { bold: 1, dim: 2, inverse: 7, bad: 31, ok: 32, warn: 33, accent: 
 export type Style = keyof typeof codes;
 
 export interface Screen {
-  /** Infinity where nothing is cut or wrapped. */
+  /** The line width. Infinity if lines are neither truncated nor wrapped. */
   readonly columns: number;
   paint(style: Style | undefined, text: string): string;
 }
@@ -23,7 +23,7 @@ export function screenFor(form: string): Screen {
   };
 }
 
-/** Writes to standard output and waits until it has room again. False when the reader has gone. */
+/** Writes to standard output, with backpressure. Resolves to false if the pipe was closed. */
 export function print(text: string): Promise<boolean> {
   return new Promise((resolve, reject) =>
     process.stdout.write(text, (error?: NodeJS.ErrnoException | null) => {
@@ -33,14 +33,14 @@ export function print(text: string): Promise<boolean> {
   );
 }
 
-/** JSON without the control characters that it allows but terminals obey. */
+/** Encodes JSON, and also escapes DEL and the C1 control characters, which terminals interpret. */
 export function jsonText(value: unknown): string {
   return JSON.stringify(value).replace(/[\x7f-\x9f]/g, (found) => `\\u00${found.charCodeAt(0).toString(16)}`);
 }
 
 const escapes: Readonly<Record<string, string>> = { "U+0009": "\\t", "U+000A": "\\n", "U+000D": "\\r" };
 
-/** Escapes what a terminal would obey or hide, and bytes that are no text. */
+/** Escapes control characters, invisible characters and invalid UTF-8. */
 export function safe(text: string | Uint8Array): string {
   if (typeof text === "string" && /^[ -~]*$/.test(text)) return text;
   return piecesOf(typeof text === "string" ? Buffer.from(text) : text)
@@ -55,7 +55,7 @@ export function safe(text: string | Uint8Array): string {
 /** Cuts a line, which may have colours, at its end. */
 export function clipped(line: string, columns: number): string {
   let cut = line;
-  // A wide character at the end may reach over it.
+  // A double-width character at the cut may exceed the width, so retry with less.
   for (let end = columns - 1; end >= 0 && Bun.stringWidth(cut) > columns; end--)
     cut = `${Bun.sliceAnsi(line, 0, end)}…`;
   return cut;
@@ -68,7 +68,7 @@ function squeezed(text: string, columns: number): string {
   return clipped(`${Bun.sliceAnsi(text, 0, columns - 1 - end)}…${Bun.sliceAnsi(text, -end)}`, columns);
 }
 
-/** Wraps `text` behind `head`. Further lines are indented as far. `hard` also breaks long words. */
+/** Wraps `text` after `head`, with a hanging indent. `hard` also breaks long words. */
 export function hanging(head: string, text: string, { columns }: Screen, hard = false): string[] {
   const indent = Bun.stringWidth(head);
   if (columns === Infinity || columns - indent < 20) return [head + text];

@@ -37,7 +37,7 @@ export function runStatus(words: readonly string[]): Promise<number> {
   return runProgram(command, words, exitCodes.down, async (form) => {
     const remote = await Remote.of(command.opts<RemoteFlags>());
     const survey = await remote.survey().catch((error: Failure) => {
-      // Also without permission: 1 would tell a script that the cluster can write.
+      // Exit as "down" for permission errors too: exit code 1 would mean that the cluster can write.
       throw new Failure(error.message, exitCodes.down);
     });
     const { overview, problems } = survey;

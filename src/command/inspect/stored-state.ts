@@ -36,7 +36,7 @@ export function databasesIn(directory: string): string[] {
   );
 }
 
-/** Changes whenever SQLite restarts its write-ahead log. Undefined if the database was closed in order. */
+/** Reads the header of SQLite's WAL, which changes when the WAL restarts. Undefined after a clean close. */
 export function walHeaderOf(path: string): string | undefined {
   if (!existsSync(`${path}-wal`)) return undefined;
   const file = openSync(`${path}-wal`, "r");

@@ -1,4 +1,4 @@
-/** Decides how a target is filled, or refuses one whose own data would be lost. */
+/** Selects how to write to the migration target. Refuses a target whose own data would be lost. */
 import { randomInt } from "node:crypto";
 import { wasRefused } from "../../client/grpc-client";
 import { hexId, type Revision } from "../../ids";
@@ -54,7 +54,10 @@ export async function chooseTarget(
   return new EtcdTarget(store, source, mark, isCopy ? revision : undefined, display);
 }
 
-/** Clusters with the same flags have the same id. So this looks at the source for a lease given to the target. */
+/**
+ * Detects whether source and target are one cluster, by granting a lease on the target and looking it up on
+ * the source. Cluster ids cannot tell, because equal flags give equal ids.
+ */
 async function isSame(source: Store, store: Store): Promise<boolean> {
   const ID = BigInt(randomInt(2 ** 40, 2 ** 48));
   try {

@@ -31,7 +31,7 @@ export async function hashOfKeys(
   return hash.digest("hex");
 }
 
-/** Undefined when the source has gone on meanwhile. Rejects with {@link HashesDiffer}. */
+/** Compares source and target. Undefined if the source changed meanwhile. Rejects with {@link HashesDiffer}. */
 export async function compare(
   source: Store,
   store: Store,
@@ -76,7 +76,7 @@ async function hashesOfMembers(store: Store, display: Display) {
   const hashes = store.options.endpoints.map(async (endpoint) => {
     const member = store.client.at(endpoint);
     try {
-      // HashKV is of what the member has applied, so it catches up first.
+      // HashKV covers only applied entries, so make the member catch up with a linearizable read.
       await member.call("range", { key: allKeys.key, countOnly: true }, { signal, timeoutMs: callTimeoutMs });
       return [{ endpoint, ...(await member.call("hashKV", {}, { signal, timeoutMs: hashTimeoutMs })) }];
     } catch (error) {

@@ -1,6 +1,7 @@
 /**
- * A target that is written through etcd's API, and so gives its own revisions. They are the source's only if it
- * began from a snapshot of the source, and gets each revision as one request.
+ * A migration target that is written through etcd's API, and so assigns its own revisions. They match the
+ * source's only if the target was restored from a source snapshot and each revision is replayed as one
+ * request.
  */
 import { compareBytes, toBinaryString } from "../../bytes";
 import { wasRefused } from "../../client/grpc-client";
@@ -20,7 +21,7 @@ const txnOpsMax = 128;
 const txnBytesMax = 1024 ** 2;
 const txnsAtOnce = 8;
 
-/** The lease that marks a half-filled target. Unlike a key, it takes no revision. */
+/** The id of the lease that marks an unfinished migration. Unlike a key, a lease consumes no revision. */
 export function markOf(source: ClusterId): LeaseId {
   return BigInt.asUintN(63, source ^ 0x6b65656c736f6en);
 }
@@ -155,7 +156,7 @@ export class EtcdTarget implements Target {
     });
   }
 
-  /** So many deletes in one revision are those of a range, or of the keys of a lease. */
+  /** Replays a revision with too many deletes for a transaction as one range delete or lease revocation. */
   async #deleteAsOne(changes: Changes): Promise<bigint | undefined> {
     const { store } = this;
     if (changes.some(({ key }, at) => at > 0 && compareBytes(changes[at - 1]!.key, key) >= 0))
@@ -168,7 +169,7 @@ export class EtcdTarget implements Target {
     if (attached.size !== changes.length || !changes.every(({ key }) => attached.has(toBinaryString(key))))
       return undefined;
     await this.#leases.revoke(lease);
-    // Its id may be in use again in revisions that are already on their way.
+    // Grant the lease again, because revisions that are still to be applied may reuse its id.
     await this.grant(await ttlsOf(this.source, [lease]));
     return BigInt(await store.revision());
   }
@@ -197,7 +198,7 @@ export class EtcdTarget implements Target {
           : ({ case: "requestPut", value: { key, value, lease } } as const),
     }));
     const { request } = success[0]!;
-    // The largest values fit only into a request of their own.
+    // Send a single put without a transaction, whose overhead could exceed the request size limit.
     const isOnePut = success.length === 1 && request.case === "requestPut";
     const { header } = await (isOnePut
       ? this.store.call("put", request.value)

@@ -9,7 +9,7 @@ const textOf = ({ permType, key, rangeEnd }: Permission) => `${permType} ${key.t
 export async function replaceUsers(target: Store, { enabled, users, roles }: AuthContents): Promise<void> {
   const status = await target.callIfKnown("authStatus", {});
   if (status === undefined) {
-    // It would ignore the hash, and set an empty password.
+    // etcd 3.4 would ignore the password hash and set an empty password.
     throw new Error(
       "--to: etcd 3.4 cannot be given the passwords of users; restore a snapshot with its etcdctl instead",
     );
@@ -20,7 +20,7 @@ export async function replaceUsers(target: Store, { enabled, users, roles }: Aut
   for (const role of roles) await writeRole(target, role, otherRoles.delete(nameOf(role)));
   for (const user of users) await writeUser(target, user, otherUsers.delete(nameOf(user)));
   for (const name of otherUsers) await target.call("userDelete", { name });
-  // Users can hold the role root whether it is listed or not. Deleting it would take it from them.
+  // Keep the root role: users can hold it even if it is not listed, and deleting it would revoke it.
   for (const role of otherRoles) if (role !== "root") await target.call("roleDelete", { role });
   if (enabled && !status.enabled) await target.call("authEnable", {});
 }
@@ -40,7 +40,7 @@ async function writeRole(target: Store, role: Role, exists: boolean): Promise<vo
 async function writeUser(target: Store, user: User, exists: boolean): Promise<void> {
   const name = nameOf(user);
   const noPassword = user.options?.noPassword === true;
-  // etcd takes a hash only with a change of the password. Until then the user has one that nobody knows.
+  // etcd accepts a password hash only in UserChangePassword, so create the user with a random password.
   if (!exists)
     await target.call("userAdd", {
       name,

@@ -64,7 +64,7 @@ export class Follower {
   async #run(): Promise<void> {
     const signal = AbortSignal.any([this.#source.signal, this.#ended.signal]);
     for (let refusals = 0; ; await sleep(retryMs, undefined, { signal })) {
-      // Waits for a source that is away, and renews an old token.
+      // This call waits until the source is reachable, and renews an expired token.
       await this.#source.revision();
       const before = this.#received;
       try {
@@ -95,7 +95,8 @@ export class Follower {
         events.map(({ kv }) => kv!),
         ({ modRevision }) => Number(modRevision),
       )) {
-        // Every revision changes a key. Older etcds leave out a delete at the compacted revision.
+        // Revisions must be consecutive. A gap occurs when an older etcd omits a delete at the compacted
+        // revision.
         if (revision !== this.#received + 1) throw new FellBehind();
         this.#received = revision;
         this.#queue.push(changes);

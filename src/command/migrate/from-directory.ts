@@ -7,7 +7,7 @@ import { BadSnapshot, type Progress } from "../../storage/snapshot-file";
 import { makeDataDirectory, type NewMember, type Restored } from "../snapshot/restore";
 
 export interface EtcdPlaces {
-  /** Those of several members of one cluster. */
+  /** The data directories of one or more members of the same etcd cluster. */
   readonly directories: readonly string[];
   /** One for each directory, or none. */
   readonly walDirectories: readonly string[];
@@ -42,7 +42,7 @@ export async function migrateDirectory(
     (path) => {
       const { alarms, revision } = directoryToDatabase(newest, path, progress);
       if (isInPlace) writeTakenNote(dataDirectory, dataDirectory);
-      // Logs with the same last entry are the same. Members made of different logs do not form a cluster.
+      // The last entry identifies the log, so members migrated from different logs cannot form one cluster.
       return {
         alarms,
         sha256: Bun.SHA256.hash(`${clusterId} ${last.term} ${last.index} ${revision}`, "hex"),

@@ -60,7 +60,7 @@ export class KeelsonTarget implements Target {
       await this.#sendRows(rows, compactedRevision, () => progress(bolt.readBytes - before, bolt.bytes));
       progress(bolt.bytes, bolt.bytes);
     });
-    // The rows of the newest revisions may be compacted away.
+    // Set the revision explicitly, because compaction may have removed the rows of the newest revisions.
     await this.#send({
       revision: BigInt(Math.max(this.revision, compactedRevision)),
       compactedRevision: BigInt(compactedRevision),
@@ -68,8 +68,8 @@ export class KeelsonTarget implements Target {
   }
 
   /**
-   * The source has compacted revisions that the target never got, and with them all traces of deleted keys.
-   * These keys are deleted in the next revision, which nobody can read once the compaction has arrived.
+   * Finds keys whose tombstones the source compacted before the target received them. They are deleted at the
+   * target's next revision, which becomes unreadable once the target is compacted too.
    */
   async #missedDeletes(database: EtcdDatabase): Promise<Row[]> {
     const main = this.revision + 1;
@@ -159,7 +159,7 @@ export class KeelsonTarget implements Target {
   }
 }
 
-/** The rows behind a revision, with some added to the first of them. */
+/** Yields the rows after `revision`, with `added` inserted at the end of `revision + 1`. */
 function* rowsAfter(database: EtcdDatabase, revision: Revision, added: Row[]): Generator<Row, void> {
   for (const row of database.rows()) {
     if (row.main > revision + 1 && added.length > 0) yield* added.splice(0);

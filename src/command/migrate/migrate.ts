@@ -149,7 +149,7 @@ function displayOf(flags: Flags): Display {
 
 async function betweenClusters(flags: Flags): Promise<void> {
   const from = await connectionOf("--from", { ...flags, endpoints: flags.from });
-  // Without --to-user the source's login serves, so its password is asked for only once.
+  // Without --to-user the source's credentials are reused, so the password is prompted for only once.
   const to = await connectionOf("--to", targetFlagsOf({ ...flags, user: "" }));
   const ended = new AbortController();
   let isTold = flags.cutOver === true;
@@ -181,7 +181,7 @@ async function betweenClusters(flags: Flags): Promise<void> {
   say("done: the hashes are equal. Point the clients at the target");
 }
 
-/** Keys that were pressed during the copy wait in the terminal. They arrive at once, and must not count. */
+/** Terminal input is ignored for this long, to discard keystrokes buffered during the copy. */
 const typedAheadMs = 300;
 
 /** Calls `listener` for a line on standard input. The returned function stops reading. */
@@ -195,7 +195,7 @@ function onEnter(listener: () => void): () => void {
   return () => void stdin.destroy();
 }
 
-/** The shell stops a job in the background when it reads from the terminal. */
+/** Whether this process is in the foreground. A background job is suspended if it reads the terminal. */
 function isInForeground(): boolean {
   const [, , group, , , foregroundGroup] = readFileSync("/proc/self/stat", "utf8")
     .split(") ")

@@ -31,11 +31,11 @@ export interface Moved extends Comparison {
 }
 
 const pollMs = 200;
-/** A source that is not frozen must have had no write for so long. */
+/** Before the cut-over, a source that still accepts writes must have had none for this long. */
 const quietMs = 2_000;
-/** How often leases and compactions are followed, and the state of the move is told. */
+/** How often leases and compactions are synced to the target, and progress is reported. */
 const upkeepIntervalMs = 10_000;
-/** Number of copies in a row after which the source's compaction may be ahead again. */
+/** The maximum number of consecutive copies, if the source keeps compacting revisions that the target needs. */
 const copiesMax = 3;
 
 export class Move {
@@ -70,7 +70,7 @@ export class Move {
     } catch (error) {
       const advice =
         error instanceof HashesDiffer ? "" : ". The move is not done; the same command goes on with it";
-      // Once the target may take writes, the source must not.
+      // Unfreeze the source, unless the target may already accept writes.
       if (this.#isFrozen && !wasFrozen && !isFinishing) {
         source.signal = AbortSignal.timeout(callTimeoutMs);
         this.#isFrozen = await source.freeze(false).then(
@@ -147,7 +147,7 @@ export class Move {
       const before = target.revision;
       const goal = await source.revision();
       if (goal < before) throw new Error(`--from: its revision has gone back from ${before} to ${goal}`);
-      // A round lasts for a while even if nothing is missing, so that the source is not asked for each write.
+      // Wait for the poll interval even when caught up, to avoid querying the source after every write.
       for (
         let heardAtMs = askedAtMs;
         target.revision < goal || (!this.#isFrozen && performance.now() < askedAtMs + pollMs);
@@ -155,7 +155,7 @@ export class Move {
         if (await this.#applyNext(follower)) heardAtMs = changedAtMs = performance.now();
         else if (performance.now() > heardAtMs + callTimeoutMs) return undefined;
       }
-      // A cut-over stops the writers, so it waits until the target is less than a moment behind.
+      // The cut-over blocks writers, so postpone it until catching up takes at most `quietMs`.
       if (performance.now() > askedAtMs + quietMs) continue;
       this.#copies = 0;
       if (!this.#hasCaughtUp) options.following();
@@ -178,7 +178,7 @@ export class Move {
     }
   }
 
-  /** False when nothing has arrived for a moment. */
+  /** Applies the revisions received from the source. Returns false if none arrives within `pollMs`. */
   async #applyNext(follower: Follower): Promise<boolean> {
     const revisions = await follower.take(pollMs);
     if (revisions.length > 0) {

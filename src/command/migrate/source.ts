@@ -24,7 +24,7 @@ export type LeaseTtls = ReadonlyMap<LeaseId, bigint>;
 const endedTtlSeconds = 60n;
 const downloadsMax = 3;
 
-/** Downloads and checks a snapshot. Its file loses its name at once, so nothing stays however the process ends. */
+/** Downloads and verifies a snapshot. The file is unlinked once open, so a crash does not leave it behind. */
 export async function takeSnapshot(
   source: Store,
   workDirectory: string,
@@ -35,7 +35,7 @@ export async function takeSnapshot(
   const path = `/proc/self/fd/${file}`;
   for (let attempt = 1; ; attempt++) {
     try {
-      // A member makes the snapshot of what it has applied.
+      // A snapshot contains only applied entries, so make the member catch up first.
       await source.revision();
       await download(source, path, progress);
       break;
@@ -77,13 +77,16 @@ async function download(source: Store, path: string, progress: Progress): Promis
   }
 }
 
-/** Whether the users and roles are certain to be those that were read before. Only a snapshot has the passwords. */
+/**
+ * True if the source's users and roles certainly still match `known`. Rereading them needs a snapshot, the
+ * only source of password hashes.
+ */
 export async function hasSameAuth(source: Store, known: AuthContents | undefined): Promise<boolean> {
   if (known === undefined) {
     const [{ users }, { roles }] = [await source.call("userList", {}), await source.call("roleList", {})];
     return users.length + roles.length === 0;
   }
-  // etcd 3.4 cannot tell.
+  // etcd 3.4 has no AuthStatus RPC.
   const status = await source.callIfKnown("authStatus", {});
   return status?.authRevision === known.revision && status.enabled === known.enabled;
 }
@@ -96,7 +99,10 @@ export async function ttlsOf(source: Store, ids: Iterable<LeaseId>): Promise<Lea
   return ttls;
 }
 
-/** The compacted revision if it is above `known`. Only a watch from before it tells that without reading the store. */
+/**
+ * Returns the source's compacted revision if it is above `known`. A watch on a compacted revision reports it
+ * without scanning the store.
+ */
 export async function compactionAfter(source: Store, known: Revision): Promise<Revision | undefined> {
   const revision = BigInt(Math.max(1, known));
   const signal = AbortSignal.any([source.signal, AbortSignal.timeout(callTimeoutMs)]);
@@ -120,7 +126,8 @@ export async function compactionAfter(source: Store, known: Revision): Promise<R
       if (canceled) return Number(compactRevision) || undefined;
     }
   } catch {
-    // This only saves space at the target. The comparison at the end finds the compacted revision by itself.
+    // Ignore the error: compacting the target only saves space, and the final comparison does not rely on
+    // this.
   }
   return undefined;
 }

@@ -16,7 +16,7 @@ import { AlarmRequest_AlarmAction as AlarmAction, AlarmType } from "../../proto/
 
 export const allKeys = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
 
-/** How long a cluster that has answered before may be away, for an election or a restart. */
+/** How long calls are retried when a cluster becomes unavailable, as in an election or a restart. */
 export const patienceMs = 30_000;
 export const callTimeoutMs = 20_000;
 /** A hash reads the whole store. */
@@ -24,7 +24,7 @@ export const hashTimeoutMs = 600_000;
 const retryMs = 200;
 const pageBytes = 4 * 1024 ** 2;
 const pageKeysMax = 10_000;
-/** The member id under which a store is frozen: "keelson" in ASCII. No member has it, so the alarm is known as ours. */
+/** The alarm that blocks writes to the source. Its member id, "keelson" in ASCII, sets it apart from real alarms. */
 const freezeAlarm = { memberID: 0x6b65656c736f6en, alarm: AlarmType.CORRUPT };
 
 /** A failed call. Its message says which side failed; its cause is the server's answer. */
@@ -37,7 +37,7 @@ export function answerOf(error: unknown): StoreError | undefined {
   return cause instanceof StoreError ? cause : undefined;
 }
 
-/** Whether the same call may succeed in a moment. */
+/** Whether an error is transient, so that a retry may succeed. */
 export function isPassing(error: unknown): boolean {
   const answer = answerOf(error);
   return (
@@ -50,7 +50,7 @@ export function isPassing(error: unknown): boolean {
 export class Store {
   readonly client: GrpcClient;
   #hasAnswered = false;
-  /** The first is used. A target takes the second once it has the source's users. */
+  /** The credentials; the first entry is used. A target switches to the second once the source's users are copied. */
   readonly #logins: Login[];
 
   constructor(
@@ -73,7 +73,7 @@ export class Store {
     this.client.close();
   }
 
-  /** Repeats the call while the cluster is away. So it must do no harm when it takes effect twice. */
+  /** Retries while the cluster is unavailable, so the request must be idempotent. */
   async call<Name extends MethodName>(
     name: Name,
     request: RequestOf<Name>,
@@ -126,7 +126,8 @@ export class Store {
     try {
       return Number((await this.call("range", { key: allKeys.key, countOnly: true })).header!.revision);
     } catch (error) {
-      // A frozen etcd may refuse reads. Alarms are listed through its log, so the member has caught up then.
+      // etcd may refuse reads under our CORRUPT alarm. Listing alarms goes through Raft, so the member has
+      // caught up.
       if (!wasRefused(answerOf(error), "corrupt") || !(await this.isFrozen())) throw error;
       return Number((await this.call("status", {})).header!.revision);
     }
@@ -156,12 +157,15 @@ export class Store {
   }
 
   async leaseIds(): Promise<Set<LeaseId>> {
-    // etcd lists what this member has applied.
+    // etcd lists leases from local state, so make the member catch up first.
     await this.revision();
     return new Set((await this.call("leaseLeases", {})).leases.map(({ ID }) => ID));
   }
 
-  /** A CORRUPT alarm is the one switch in etcd's API that stops all writes, deletes and expiries of leases too. */
+  /**
+   * Raises or clears a CORRUPT alarm, the only way in etcd's API to block all writes, including deletes and
+   * lease expiry.
+   */
   async freeze(on: boolean): Promise<void> {
     await this.call("alarm", { ...freezeAlarm, action: on ? AlarmAction.ACTIVATE : AlarmAction.DEACTIVATE });
   }
@@ -182,7 +186,7 @@ export async function inParallel<Item>(
     try {
       while (left.length > 0) await work(left.pop()!);
     } finally {
-      // After a failure the other lanes end too.
+      // Empty the queue, so that the other workers stop after a failure.
       left.length = 0;
     }
   };

@@ -1,4 +1,4 @@
-/** What a move needs from the cluster that it fills. */
+/** The interface of a migration's target cluster. */
 import type { LeaseId, Revision } from "../../ids";
 import type { AuthContents } from "../../state/auth/auth-table";
 import type { EtcdDatabase } from "../../storage/etcd-files/database";
@@ -6,10 +6,10 @@ import type { Progress } from "../../storage/snapshot-file";
 import type { Changes } from "./follower";
 import type { LeaseTtls } from "./source";
 
-/** How a move talks to its user. */
+/** The messages and progress output of a migration. */
 export interface Display {
   say(line: string): void;
-  /** Says what begins, and shows its progress. */
+  /** Prints `line`, then runs `work` and shows its progress. */
   during<Result>(
     line: string,
     work: (progress: Progress) => Promise<Result>,
@@ -18,15 +18,15 @@ export interface Display {
 }
 
 export interface Target extends Disposable {
-  /** The revision of the source that the target has. */
+  /** The last source revision that was applied to the target. */
   readonly revision: Revision;
-  /** Whether it has the source's revisions and history, and so its HashKV. */
+  /** Whether the target preserves the source's revisions and history, so that their HashKV must match. */
   readonly isExact: boolean;
-  /** Marks the target, so that a second run knows it as half filled. */
+  /** Marks the target, so that a later run recognizes the unfinished migration. */
   begin(): Promise<void>;
-  /** Brings the target to a revision from which a watch can go on. */
+  /** Does the initial copy, up to a revision from which a watch on the source can continue. */
   copy(snapshot: () => Promise<EtcdDatabase>): Promise<void>;
-  /** The leases that the changes name were granted before. */
+  /** Applies source revisions. The leases that they refer to must already be granted. */
   apply(revisions: readonly Changes[]): Promise<void>;
   /** These leases do not expire until {@link finish}. */
   grant(leases: LeaseTtls): Promise<void>;

@@ -79,9 +79,9 @@ function parsed(flags: string, description: string, parse: (text: string) => num
   });
 }
 
-/** Whether `restore` is to read a destination, and not one file. */
+/** Whether the source of `restore` is a backup folder or bucket rather than a snapshot file. */
 export function isDestination(source: string, { backup, toRevision, toTime, series }: BackupFlags): boolean {
-  // The reader of files says what to do with a data directory of etcd.
+  // An etcd data directory is left to the snapshot reader, whose error explains what to do.
   const mayHoldBackups = isFolder(source) && !isFolder(join(source, "member"));
   return isUrl(source) || mayHoldBackups || (backup ?? toRevision ?? toTime ?? series) !== undefined;
 }

@@ -49,13 +49,13 @@ export interface Restored {
   readonly keys: number;
   readonly leases: number;
   readonly users: number;
-  /** Alarms belong to the old members. */
+  /** Number of alarms that were dropped, because they refer to members of the old cluster. */
   readonly droppedAlarms: number;
 }
 
-/** What a new member is made of. */
+/** Describes the data from which a new member is restored. */
 interface Origin {
-  /** Stands for the data. It is the same for all members of the new cluster. */
+  /** Identifies the restored data. It is the same for all members of the new cluster. */
   readonly sha256: string;
   readonly alarms: number;
 }

@@ -59,7 +59,7 @@ export async function save(options: SaveOptions, progress: Progress): Promise<Sa
   const begun = await beginAtFirst(options);
   const { rest } = begun;
   let { job } = begun;
-  // The bytes are gone through three times: hashed by the member, downloaded, and checked.
+  // Progress has three passes over the snapshot: hashing on the member, download and verification.
   const third =
     (pass: number): Progress =>
     (done, total) =>

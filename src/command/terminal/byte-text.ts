@@ -44,7 +44,7 @@ export function hexEscaped(bytes: Uint8Array): string {
   return text;
 }
 
-/** Escapes what a terminal would obey or cannot show. Newlines and tabs stay. */
+/** Escapes control characters and invalid UTF-8, except newlines and tabs. */
 export function harmless(text: string): string {
   return text.replace(/(?![\n\t]|\r\n)[\p{Cc}\udc80-\udcff\u202a-\u202e\u2066-\u2069]/gu, (found) =>
     hexEscaped(bytesOf(found)),

@@ -7,7 +7,10 @@ import { BadUsage } from "../bad-usage";
 const chunk = Buffer.allocUnsafe(65_536);
 let unread = Buffer.alloc(0);
 
-/** False at the end of the input. A stream would read ahead, and take keys that are meant for an editor. */
+/**
+ * Reads more input; false at EOF. A stream is avoided, because it would read ahead and steal an editor's
+ * keystrokes.
+ */
 async function readMore(): Promise<boolean> {
   for (;;) {
     try {

@@ -8,7 +8,7 @@ export async function withProgress<Result>(
 ): Promise<Result> {
   if (!isTerminal(2)) return work(() => {});
   const { SingleBar } = await import("cli-progress");
-  // With `linewrap` it changes no mode of the terminal, which a signal would leave behind.
+  // `linewrap` keeps the bar from changing terminal modes, which would stay changed after a signal.
   const bar = new SingleBar({
     format: "{bar} {percentage} % | {eta_formatted} left",
     stream: process.stderr,
@@ -28,7 +28,7 @@ export async function withProgress<Result>(
   }
 }
 
-/** Counts the seconds while a server does work whose end nobody knows. */
+/** Shows the elapsed seconds while waiting for work that reports no progress. */
 export async function whileWaiting<Result>(what: string, work: Promise<Result>): Promise<Result> {
   if (!isTerminal(2)) return work;
   let seconds = 0;

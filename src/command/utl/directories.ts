@@ -35,7 +35,7 @@ function databasesIn(directory: string): { readonly ofEtcd: boolean; readonly pa
   return { ofEtcd: true, paths: [path] };
 }
 
-/** etcdutl keeps standard output empty. */
+/** Prints the result. When invoked as etcdutl it goes to standard error, as in the original. */
 function conclude(printer: Printer, sentence: string, json: object): void {
   if (printer.isLink) complain(sentence);
   else printer.tell([sentence], json);
@@ -84,7 +84,7 @@ function storageVersionOf(path: string): string {
   return database.version.replace(/\.\d+$/, "") || "3.5";
 }
 
-/** The versions differ in this one entry, which 3.5 lacks. */
+/** Sets the storage version. The 3.5 and 3.6 schemas differ only in this meta key, which 3.5 lacks. */
 function withStorageVersion(source: Buckets, version: string): Buckets {
   const key = Buffer.from(metaKeys.storageVersion);
   const meta = [...source.entries(buckets.meta)].filter((entry) => !entry.key.equals(key));
@@ -114,7 +114,7 @@ export async function migrate(printer: Printer): Promise<void> {
     });
   const current = storageVersionOf(path);
   if (current === target) return conclude(printer, "storage version up-to-date", { changed: false });
-  // These two write the same entries to their logs.
+  // etcd 3.5 and 3.6 write the same kinds of WAL entries.
   const isSafe = [current, target].every((version) => version === "3.5" || version === "3.6");
   if (!isSafe && !line.isOn("force")) {
     throw new Error(

@@ -27,7 +27,7 @@ import { withProgress } from "../terminal/progress";
 
 const hashSliceRows = 10_000;
 
-/** A database without a SHA-256, such as etcd's `member/snap/db`, is read too. One that is there must be right. */
+/** Accepts a database without a trailing SHA-256, such as `member/snap/db`. If present, the hash must match. */
 function readOptionsOf(path: string): ReadOptions {
   const stats = statSync(path, { throwIfNoEntry: false });
   if (stats === undefined) throw new Error(`stat ${path}: no such file or directory`);

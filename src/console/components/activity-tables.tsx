@@ -22,7 +22,7 @@ import { Amount, Bytes, Meter } from "./values";
 interface Field<Row> extends Omit<Column<Row>, "cell"> {
   readonly cell: (row: Row, view: ActivityView) => Child;
   readonly value?: (row: Row) => number | undefined;
-  /** Only shown where the list has the page to itself. */
+  /** The column is shown only in the full-page view of the list. */
   readonly extra?: boolean;
 }
 
@@ -148,7 +148,7 @@ const figures = (...first: readonly Field<ActivityRow>[]): Field<ActivityRow>[] 
     .map((field) => ({ ...field, ...extra })),
 ];
 
-/** A bar of the stages, and their times. Those below a hundredth are left out. */
+/** A bar of the time that a request spent in each stage. Stages below 1 % are omitted. */
 function Stages({ of: { stagesMs, durationMs } }: { readonly of: SlowRequest }): Html {
   const stages = stageNames.filter((stage) => stagesMs[stage] >= durationMs / 100);
   const percent = (ms: number): string => `${((100 * ms) / durationMs).toFixed(1)}%`;

@@ -19,7 +19,7 @@ export function Content({
   readonly of: Uint8Array;
   readonly label: string;
   readonly wrap?: boolean;
-  /** For JSON and YAML. */
+  /** Enables syntax highlighting for JSON and YAML. */
   readonly coloured?: boolean;
 }): Html {
   if (of.length === 0) return <p class="content-empty">The value is empty: 0 bytes.</p>;

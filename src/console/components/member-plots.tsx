@@ -57,7 +57,7 @@ const plots: readonly Drawn[] = [
 
 const sum = (a: number, b: number): number => a + b;
 
-/** One figure of several members as one line. */
+/** Combines one metric of several members into a single plot line. */
 function combined(
   all: Iterable<Series>,
   name: SeriesName,
@@ -122,7 +122,7 @@ export function Plots({ inputs }: { readonly inputs: readonly PlotInput[] }): Ht
 const drawnMax = 16;
 const drawn = new Map<string, Html>();
 
-/** Open pages are rendered every second, but their plots only change with a new point. */
+/** Caches plots until there is a new data point, because open pages are rendered every second. */
 export function drawnOnce(
   name: string,
   view: ClusterView,
@@ -165,7 +165,7 @@ const vitals = [
   { name: "fsyncP99Ms", label: "fsync, p99", unit: "ms", join: Math.max, href: "/ui/metrics" },
 ] as const;
 
-/** The cluster's rate and the latencies of its slowest member, each with a line of five minutes. */
+/** The cluster's request rate and its slowest member's latencies, each with a five-minute sparkline. */
 export function Vitals({ all, nowMs }: { readonly all: AllSeries; readonly nowMs: number }): Html {
   const span = lastSpan("5m", nowMs);
   return (

@@ -12,7 +12,7 @@ import { type Column, Table } from "./table";
 
 const height = 120;
 const labelHeight = 14;
-/** Values are outliers if they are this many times what 19 of 20 points stay below. */
+/** A value is an outlier if it exceeds the 95th percentile by this factor. */
 const outlierFactor = 4;
 
 function perSecond(value: number): Measured {
@@ -56,9 +56,9 @@ export interface PlotInput {
   readonly about: string;
   readonly lines: readonly Line[];
   readonly unit: keyof typeof formats;
-  /** The value from which the verdict may call a member slow. */
+  /** The threshold above which the health verdict may report a member as slow. */
   readonly limit?: number;
-  /** For each point, the bits of what happened then. */
+  /** For each point, a bit mask of events such as elections and snapshots. */
   readonly marks: Line["values"];
   readonly span: PlotSpan;
   /** Whether the axis reaches up to outliers. */
@@ -75,7 +75,7 @@ function axisEnd(max: number, base: 10 | 1024 = 10): number {
   return 10 * power * unit;
 }
 
-/** The highest value, and the highest without outliers. The newest point is never one: it may be a new level. */
+/** The maximum with and without outliers. The newest point is never an outlier: it may begin a lasting rise. */
 export function peaksOf(lines: readonly Pick<Line, "values">[]): {
   readonly peak: number;
   readonly usual: number;

@@ -42,7 +42,7 @@ export function sessionApiAnswer(
     onClose: (listener) => request.onClose(listener),
   };
   return ask(forwarded, () => {
-    // The browser sends the cookie by itself. The token shows that a page of the console asks.
+    // CSRF check: the browser sends the cookie automatically, so the form token is required too.
     if (caller !== undefined && isFormOf(session, request.header("x-form-token"))) return caller;
     throw new Problem("unauthorized", "This request belongs to no session of the console.", {
       fix: "Sign in at /ui/, and reload this page.",

@@ -61,7 +61,7 @@ function wholeList(name: ListName, view: ActivityView, place: Place, query: Quer
   const sorting = {
     by,
     descending: !query.has("ascending"),
-    // The largest come first, until the same column is chosen again.
+    // Sort descending first. A second click on the same column reverses the order.
     href: (sort: string, descending: boolean) => href(place, { sort, ascending: sort === by && !descending }),
   };
   return (
@@ -74,7 +74,7 @@ function wholeList(name: ListName, view: ActivityView, place: Place, query: Quer
   );
 }
 
-/** A view belongs to one range and one choice of members, so it decides the links too. */
+/** Caches the HTML by view. A view implies its time range and members, so the links in the HTML stay right. */
 const rendered = new WeakMap<ActivityView, Html>();
 
 function allLists(view: ActivityView, place: Place): Html {

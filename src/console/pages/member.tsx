@@ -41,7 +41,7 @@ export const member: Page = {
     const follower = followerOf(view, shown.id);
     const isAskable = request.may.root && isFresh(shown);
     const lines = isAskable ? await services.logs.of(BigInt(`0x${shown.id}`), request.call) : undefined;
-    // Settings are no live cell, and all members would be asked for them each second.
+    // Skip the settings in live updates (no form token), which would query all members every second.
     const showsSettings = request.may.root && shown.name !== "" && request.formToken !== "";
     return {
       title: nameOf(shown),

@@ -33,7 +33,10 @@ export function isSilent(member: MemberView): boolean {
   return member.name !== "" && !isFresh(member) && member.silentMs !== undefined;
 }
 
-/** Replaces a silent member if there is one, because the leader refuses further members meanwhile. */
+/**
+ * The button to add a member. If one is unreachable it offers to replace it, because the leader would refuse
+ * an addition.
+ */
 export function GrowButton({
   view,
   isMain = true,
@@ -91,7 +94,7 @@ export function MemberStateWords({
   readonly member: MemberView;
   readonly view: ClusterView;
 }): Html {
-  // A new member answers only once it has its data. Until then the leader knows more.
+  // A new member answers only after it has received its snapshot, so use the leader's view of it.
   if (!isFresh(member) && (followerOf(view, member.id)?.snapshot?.doneBytes ?? 0) > 0)
     return <State tone="warn">Receiving snapshot</State>;
   const { tone, word } = memberState(member);
@@ -251,7 +254,7 @@ export function MembersTable({
     },
   ];
   return (
-    // One cell, because members come and go. The cells inside only say which changes are highlighted.
+    // The whole table is updated as one, because rows come and go. The nested cells only highlight changes.
     <Live id="members" as="div" still>
       <Table
         caption="Members"

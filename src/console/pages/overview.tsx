@@ -67,7 +67,7 @@ export const overview: Page = {
   },
 };
 
-/** Where each cause of slowness can be seen. */
+/** For each cause of slowness, a link to the page with the details. */
 const ways = {
   load: ["/ui/activity?range=1m", "Show its requests"],
   processor: ["/ui/activity?range=1m", "Show the requests"],

@@ -154,7 +154,7 @@ const remove: Action = {
     await services.protection.unprotect(prefix, call);
     return {
       kind: "done",
-      // The form is filled in, so that a wrong click is undone with one more.
+      // Prefill the form with the prefix, so that one click protects it again.
       to: address("/ui/protected", parameter("prefix", prefix)),
       notice: { tone: "warn", text: `${plainLine(prefix, 80)} is no longer protected` },
       command: command(origin, "DELETE", prefix).text,

@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /**
- * Replaces a dead member on one page, from its removal until the new one votes. The URL has name and addresses of the
- * new member, and the cluster says how far it is. So the page can be reloaded, or opened at another member.
+ * Guides through replacing a dead member, from its removal until the new one votes. All state is in the URL
+ * or the cluster, so the page can be reloaded or opened on another member.
  */
 import { create } from "@bufbuild/protobuf";
 import { MemberListRequestSchema, MemberRemoveRequestSchema } from "../../proto/gen/etcd/rpc_pb";
@@ -142,7 +142,7 @@ function Progress({
   const runs = joined !== undefined && isFresh(joined);
   const votes = runs && !joined.learner;
   const voters = view.members.filter(({ learner }) => !learner);
-  // The old data may still lie there. With it, the process would start as the removed member.
+  // Avoid the old data directory: with that data, the process would start as the removed member.
   const place = {
     peerUrl: next.peer,
     clientUrl: next.client,

@@ -1,5 +1,8 @@
 /** @jsxImportSource #console */
-/** Values that were saved with a way back: their list, the banner on the key's page, and the two ways to end one. */
+/**
+ * Puts that are rolled back unless confirmed: their list, the banner on the key's page, and the actions to
+ * keep or roll back.
+ */
 import { fromBinaryString, toBinaryString } from "../../bytes";
 import { refuse } from "../../errors";
 import type { Rollback } from "../../service/rollbacks";

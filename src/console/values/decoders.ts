@@ -80,7 +80,7 @@ export async function decode(value: Uint8Array, view: ViewName): Promise<Decoded
   }
 }
 
-/** The library lays YAML out as kubectl does. Above this size it would block too long, and the runtime does it. */
+/** Up to this size the `yaml` library formats values, as kubectl does. Larger ones use Bun's faster formatter. */
 const laidOutBytesMax = 16 * 1024;
 
 async function kubernetes(value: Uint8Array): Promise<Decoded> {

@@ -41,7 +41,7 @@ function flatten(value: unknown, path: string, depth: number, leaves: Map<string
       : /^[\w-]+$/.test(name)
         ? `${path === "" ? "" : "."}${name}`
         : `[${JSON.stringify(name)}]`;
-    // A long name above many fields would be repeated for each of them.
+    // Limit the path length, because the path is repeated for every nested field.
     return path.length + step.length <= 500 && flatten(child, path + step, depth + 1, leaves);
   });
 }

@@ -50,7 +50,7 @@ export async function readImport(file: Uint8Array): Promise<ImportFile> {
   return found.file();
 }
 
-/** The first line of an export in YAML, which promises the last one. */
+/** The first and last line of a YAML export. A file with only the first is truncated. */
 export const yamlStart = "# Keelson keys at revision";
 export const yamlEnd = "# End of the export:";
 

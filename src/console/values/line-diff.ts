@@ -133,7 +133,7 @@ function fold(lines: readonly DiffLine[]): DiffLine[] {
   return folded;
 }
 
-/** Pairs each removed line with the added one in its place, and marks the words between their equal ends. */
+/** Pairs removed and added lines, and marks the words between their common prefix and suffix. */
 function withMarks(lines: DiffLine[]): DiffLine[] {
   const inWord = (byte = 0): boolean => byte >= 0x80 || /\w/.test(String.fromCharCode(byte));
   let removed: number[] = [];

@@ -7,7 +7,7 @@ export interface Token {
 
 const line = /^( *(?:- )*)(?:("(?:[^"\\]|\\.)*"|[^\s"#:{[][^:]*)(:(?: |$)))?(.*)$/s;
 
-/** The texts of the tokens, joined, are the given text. */
+/** Splits text into tokens. Concatenating them gives the original text. */
 export function tokensOf(text: string): Token[] {
   return text.split(/(\n)/).flatMap((one): Token[] => {
     if (one.length < 2 || one.length > 500) return [{ text: one }];

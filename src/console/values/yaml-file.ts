@@ -3,7 +3,7 @@ import { isMap, isScalar, Lexer, parseDocument, stringify } from "yaml";
 import { toBinaryString, utf8Text } from "../../bytes";
 import { Problem } from "../../transport/http/problem";
 
-/** The parser blocks the event loop for as long as one entry takes. Strings are quick, structures are not. */
+/** Limits per entry, because parsing blocks the event loop. Long strings parse quickly, many tokens do not. */
 const entryCharactersMax = 8 * 1024 ** 2;
 const entryTokensMax = 100;
 
@@ -17,7 +17,7 @@ function scalar(bytes: Uint8Array): string {
     : JSON.stringify(text);
 }
 
-/** One key with its value. Lines of text stay lines where a block keeps every byte. */
+/** Formats a key and its value. Multi-line text becomes a block scalar if that preserves every byte. */
 export function yamlEntry(key: Uint8Array, value: Uint8Array): string {
   const name = scalar(key);
   const quoted = scalar(value);

@@ -1,4 +1,4 @@
-/** What takes the space. */
+/** Operations that report the database's space usage. */
 import { Type } from "@sinclair/typebox";
 import { emptyBytes, fromBinaryString, toBinaryString } from "../../bytes";
 import type { Group, RankedKey } from "../../service/space";

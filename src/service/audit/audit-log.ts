@@ -1,6 +1,7 @@
 /**
- * Writes the audit log of this member, and keeps its newest entries for the console. Each change gets a line.
- * Strangers can cause logins and refusals without end, so those that repeat within a minute are counted.
+ * Writes this member's audit log, and keeps the newest entries for the console. Every change is logged. Any
+ * client can cause unlimited logins and refusals, so repeats within a minute are logged as one line with a
+ * count.
  */
 import type { Audit, AuditEvent } from "../../api/audit";
 import { isDenial } from "../../api/audit";
@@ -12,7 +13,7 @@ import { hostOf } from "../login-throttle";
 import type { AuditEntry } from "./entry";
 
 const windowMs = 60_000;
-/** How many different failures get a line within a minute: from one address, and in all. */
+/** The maximum number of distinct failures logged per minute: per client host, and in total. */
 const failuresOfHostMax = 50;
 const failuresMax = 200;
 const keptMax = 1_000;
@@ -20,7 +21,7 @@ const charactersMax = 300;
 
 const callerWords = { nobody: "anonymous", user: "user", admin: "admin token", member: "member" } as const;
 
-/** The newest entries of each kind, so that a flood of refusals pushes no change out. */
+/** The newest entries. Each kind has its own limit, so that a flood of refusals cannot evict changes. */
 export class NewestEntries {
   readonly #byKind: Record<AuditEntry["kind"], AuditEntry[]> = { change: [], login: [], refusal: [] };
 
@@ -44,10 +45,10 @@ interface AuditParts {
 
 export class AuditLog implements Audit {
   readonly newest = new NewestEntries();
-  /** Entries before this time are those of earlier runs. */
+  /** When this log was opened. Older entries were written before the last restart. */
   readonly startTime: string;
   readonly #parts: AuditParts;
-  /** The events of this minute, with the number of those that got no line. */
+  /** The distinct logins and refusals of the current minute, each with its number of suppressed repeats. */
   readonly #repeated = new Map<string, { readonly entry: AuditEntry; count: number }>();
   readonly #failuresByHost = new Map<string, number>();
   #failures = 0;
@@ -111,7 +112,7 @@ export class AuditLog implements Audit {
     return true;
   }
 
-  /** Writes what was only counted so far. */
+  /** Writes a summary line for each event with suppressed repeats, and resets the counts. */
   flush(): void {
     this.#cancel?.();
     this.#cancel = undefined;
@@ -135,7 +136,7 @@ export class AuditLog implements Audit {
   }
 }
 
-/** A copy, because a slice would keep the whole text of a huge request in memory. */
+/** Truncates long text. The result is copied, because a slice would keep the whole string in memory. */
 function short(text: string): string {
   return text.length <= charactersMax ? text : `${Buffer.from(text.slice(0, charactersMax)).toString()}…`;
 }

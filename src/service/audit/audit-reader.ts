@@ -76,7 +76,7 @@ export class AuditReader {
   }
 }
 
-/** The next page begins before a time, so entries of the same time stay together. */
+/** Returns the newest page. Pages are addressed by time, so entries with equal times are never split. */
 function firstPage(entries: AuditEntry[]): AuditEntry[] {
   entries.sort((a, b) => (a.time < b.time ? 1 : a.time > b.time ? -1 : 0));
   const last = entries[pageEntries - 1]?.time ?? "";
@@ -104,7 +104,7 @@ async function entriesIn(file: string | undefined, before: string): Promise<read
       }
     }
   } catch {
-    // The file may be writable only. The entries of this run are shown all the same.
+    // The file may be write-only. The entries in memory are still shown.
   }
   return found.all();
 }

@@ -1,4 +1,4 @@
-/** Which RPCs the audit log gets, and what it says of their requests. */
+/** Selects the RPCs to audit, and describes their requests for the audit log. */
 import type { DescMessage, Message } from "@bufbuild/protobuf";
 import { type Audit, type AuditEvent, isDenial } from "../../api/audit";
 import type { Call } from "../../api/call";
@@ -6,9 +6,9 @@ import type { BoundMethod, BoundMethods, Method } from "../../api/methods";
 import { hexId } from "../../ids";
 import { type AlarmRequest, AlarmRequest_AlarmAction } from "../../proto/gen/etcd/rpc_pb";
 
-/** RPCs that need root, but neither change anything nor hand out keys. MoveIn reports by itself. */
+/** Root-only RPCs that are not audited here: they neither write nor return keys. MoveIn does its own auditing. */
 const harmless = new Set(["AuthStatus", "UserList", "RoleList", "Hash", "HashKV", "MoveIn"]);
-/** Only these fields are shown, so that no password and no value can be. */
+/** The request fields that may be logged. Passwords and values are deliberately absent. */
 const shownFields = new Set(
   `name user role perm permType key rangeEnd options noPassword ID targetID memberID peerURLs isLearner revision action
    alarm version compare success failure requestRange requestPut requestDeleteRange`.split(/\s+/),
@@ -46,7 +46,7 @@ export function described(schema: DescMessage, message: object): string {
     .join(" ");
 }
 
-/** The same methods, of which the administrative ones report their result. All others stay as they are. */
+/** Wraps the administrative methods, so that their results are written to the audit log. */
 export function withAudit(methods: BoundMethods, audit: Audit): BoundMethods {
   return new Map(
     [...methods].map(([path, bound]) => {
@@ -63,7 +63,7 @@ function audited(bound: BoundMethod, audit: Audit): BoundMethod {
     call: Call,
     run: () => Promise<Result> | Result,
   ) => {
-    // Afterwards the connection may be closed, or authentication may be off.
+    // Capture the caller first: after the call, the connection may be closed or authentication disabled.
     const who = { caller: call.caller, remote: call.remote };
     const event = rpcEvent(bound.method, request);
     try {

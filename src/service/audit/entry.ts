@@ -17,7 +17,7 @@ export const auditEntryShape = () =>
     /** "unknown" is for a change that failed in a way after which it may still take effect. */
     result: Type.Union([Type.Literal("ok"), Type.Literal("refused"), Type.Literal("unknown")]),
     error: Type.Optional(Type.String()),
-    /** Set if the line stands for this many events of the last minute that got no line of their own. */
+    /** Set on a summary line: the number of events that were suppressed in the last minute. */
     count: Type.Optional(Type.Integer()),
   });
 

@@ -1,4 +1,4 @@
-/** Scheduled backups for REST, console and flags. What does the work is loaded at first use. */
+/** The service for scheduled backups, used by REST, the console and flags. The backup code is loaded lazily. */
 import type { Call } from "../../api/call";
 import { thisMember } from "../../api/caller";
 import { BackupError } from "../../backup/backup-error";
@@ -62,14 +62,15 @@ export class Backups {
         (error: unknown) => log.error("cannot follow the backup schedule", { error: messageOf(error) }),
       );
     };
-    // The flags come first: a restored copy that is told "off" must not write to the old destinations.
+    // Apply the flags first: a restored cluster started with backups "off" must not write to the old
+    // destinations.
     void this.#applyFlags().then(() => {
       this.#records.onChange(follow);
       follow();
     });
   }
 
-  /** What this member knows without asking. */
+  /** The backup status from local state, without asking the leader. */
   local(activity = this.#scheduler?.activity() ?? []): BackupStatus {
     const { member, clock } = this.parts;
     return {
@@ -88,7 +89,7 @@ export class Backups {
     return this.local(await askLeader(this.parts.member, "activity").catch(() => []));
   }
 
-  /** Linearizable. */
+  /** Reads the schedule with a linearizable read. */
   async schedule(_call: Call): Promise<BackupSchedule | undefined> {
     await this.parts.member.linearizable();
     return this.#stored?.schedule;
@@ -115,7 +116,7 @@ export class Backups {
     return schedule;
   }
 
-  /** The backups stay. */
+  /** Removes the schedule. Existing backups are kept. */
   async removeSchedule(call: Call): Promise<void> {
     if ((await this.schedule(call)) !== undefined) await this.#store({ schedule: undefined }, call);
   }
@@ -177,8 +178,8 @@ export class Backups {
   }
 
   /**
-   * Refuses a point that cannot be restored. Otherwise returns what a preview needs: a label, and the work that
-   * writes a snapshot file of the point. The newest entries are archived first.
+   * Looks up a restore point, after archiving the newest log entries. Returns its label and a function that
+   * writes it as a snapshot file. Throws if it cannot be restored.
    */
   async find(destination: string, point: RestorePoint, _call: Call): Promise<FoundPoint> {
     if (point.name === undefined && this.#stored?.schedule?.to.includes(destination) === true)

@@ -19,7 +19,7 @@ import { type Activity, type Ask, askLeader } from "./leader-calls";
 
 const tickMs = 1_000;
 const askIntervalMs = 5_000;
-/** A destination that fails for long must not fill the members' disks. Above this the archive gets a gap. */
+/** The most Raft log kept for a failing destination. Beyond it, entries are dropped and the archive has a gap. */
 const heldLogBytesMax = 1024 ** 3;
 
 export interface SchedulerParts {
@@ -111,7 +111,7 @@ export class Scheduler {
         if (all.length > 0)
           this.#archivedIndex = Math.min(...all.map(({ archivedIndex = 0 }) => archivedIndex));
       },
-      // More of the log stays until the next answer.
+      // A failure is harmless: more of the log is retained until the leader answers.
       () => {},
     );
   }
@@ -151,7 +151,7 @@ export class Scheduler {
         if (!leader.isCurrent()) throw refuse("leaderChanged");
       },
       async pin() {
-        // Backups of data that may be wrong would push the good ones out.
+        // Backups of possibly corrupt data would make retention delete the good ones.
         if (member.activeAlarm() === "corrupt") throw refuse("corrupt");
         return member.snapshots.pin();
       },
@@ -176,7 +176,10 @@ export class Scheduler {
   }
 }
 
-/** A destination that returns to the schedule continues its series, so its record stays while there is room. */
+/**
+ * Drops a removed destination's record only when room is needed, so that it can resume its backups if added
+ * again.
+ */
 async function forgetOldDestination(member: Member): Promise<void> {
   const { records } = member.state;
   if (records.count(backupProgressKind) < recordLimits.perKind) return;

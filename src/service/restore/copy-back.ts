@@ -30,7 +30,7 @@ export interface CopyOrder {
 export interface Copied {
   written: number;
   deleted: number;
-  /** Keys of a prefix whose lease has ended. Without it they would stay for ever, as locks that nobody holds. */
+  /** Number of keys skipped because their lease has expired. Restored without it, a lock would never be released. */
   expired: number;
   conflicts: number;
   readonly firstConflicts: string[];
@@ -58,7 +58,10 @@ export function boundsOf({ kind, name }: CopyOrder): Bounds {
   return { low: name, high: kind === "key" ? `${name}\0` : prefixEndOf(name) };
 }
 
-/** The snapshot must have followed the store up to `seenRevision`. `total` is the number of keys that differ. */
+/**
+ * Copies keys back. The snapshot's comparison with the store must be current up to `seenRevision`. `total` is
+ * the number of keys that differ.
+ */
 export async function copyBack(
   { snapshot, kv, hasLease }: CopyParts,
   order: CopyOrder,

@@ -28,7 +28,7 @@ export type { Counts, Level, LevelRow, SnapshotFacts };
 
 export interface Preview {
   readonly id: string;
-  /** Where the snapshot came from, for people. */
+  /** A human-readable description of where the snapshot came from. */
   readonly source: string;
   /** The job that opens it. */
   readonly job: string;
@@ -38,7 +38,7 @@ export interface Preview {
   readonly error?: string;
 }
 
-/** Leaves a snapshot file at `path`. */
+/** Writes a snapshot file to `path`. */
 type Fetch = (path: string, job: JobContext) => Promise<unknown>;
 
 interface PreviewsParts {
@@ -57,7 +57,10 @@ interface Held {
   users: number;
 }
 
-/** Each has a Worker, and a copy of its snapshot on disk. A further one closes the one that was unused longest. */
+/**
+ * The limit of open previews, each of which needs a Worker and a copy on disk. The least recently used is
+ * evicted.
+ */
 const previewsMax = 3;
 const unusedMsMax = 30 * 60_000;
 const lookMs = 60_000;
@@ -81,7 +84,7 @@ export class Previews {
     try {
       for (const name of readdirSync(this.#folder)) void this.#removeFiles(name);
     } catch {
-      // No earlier process has left anything.
+      // There are no leftover files from an earlier run.
     }
     parts.member.onStop(() => this.#held.forEach((held) => this.#close(held)));
   }
@@ -227,7 +230,7 @@ export class Previews {
         "this would delete in a protected prefix: copy without deleting, or lift the protection",
       );
     }
-    // Restored keys have old revisions, so they would not look as if they were written later.
+    // A restore since the comparison brings back old mod revisions, which would defeat the conflict check.
     if (restores.list(call).some(({ done }) => done.revision > order.seenRevision)) {
       throw new StoreError(
         GrpcCode.failedPrecondition,
@@ -267,7 +270,7 @@ export class Previews {
     );
   }
 
-  /** Gives up the opening, if that is under way. */
+  /** Closes a preview, or cancels it if it is still being opened. */
   close(id: string, call: Call): void {
     const held = this.#find(id);
     if (held.users > 0 && held.preview.facts !== undefined) {
@@ -345,7 +348,7 @@ export class Previews {
   }
 }
 
-/** The same job, for one of several equal parts of its work. */
+/** Wraps a job so that reported progress covers only one of `parts` equal phases. */
 function partOf(job: JobContext, part: number, parts: number): JobContext {
   const scale = 1_000;
   return {

@@ -48,7 +48,7 @@ export class Restores {
     return all.filter(isDone).sort((a, b) => b.done.index - a.done.index);
   }
 
-  /** What the store has now besides keys, to compare a snapshot with. */
+  /** The store's current lease and auth summary, for comparison with a snapshot. */
   present(_call: Call): { leases: number; users: number; roles: number; authEnabled: boolean } {
     const { state } = this.#member;
     const leases = state.eachLease().reduce((count) => count + 1, 0);
@@ -91,7 +91,7 @@ export class Restores {
         await this.#offer(path, id);
         await this.#stage(restore, job);
       } catch (error) {
-        // The leader removes the record, and then all remove the file.
+        // No cleanup is needed here: the leader removes the restore's record, then each member its file.
         throw unchanged(messageOf(error));
       }
       const { revision } = await this.#commit(id, version, job);
@@ -113,7 +113,7 @@ export class Restores {
       await systemDisk().syncDirectoryLater(folder);
   }
 
-  /** Resolves when all members that answer have the file. One that cannot take it ends the restore. */
+  /** Waits until all reachable members have the snapshot file. Fails if one of them cannot store it. */
   async #stage({ id, bytes }: Restore, job: JobContext): Promise<void> {
     const member = this.#member;
     for (; ; await member.pause(retryMs)) {
@@ -133,13 +133,16 @@ export class Restores {
       const silent = voters.filter(({ standing }) => standing === undefined).map(({ name }) => name);
       if (2 * silent.length >= voters.length) throw new Error(`no answer from ${silent.join(", ")}`);
       const standings = members.flatMap(({ standing }) => standing ?? []);
-      // Applying the entry counts as much as staging.
+      // Staging is the first half of the progress, applying the restore the second.
       job.progress(Math.min(...standings.map(({ stagedBytes }) => stagedBytes)), 2 * bytes);
       if (standings.every(({ isStaged }) => isStaged)) return;
     }
   }
 
-  /** Proposes the entry. Does not end before the log has decided, however long there is no leader. */
+  /**
+   * Proposes the restore's Raft entry, and waits until its outcome is known, even through a long loss of the
+   * leader.
+   */
   async #commit(id: string, version: number, { caller }: JobContext): Promise<DoneRestore["done"]> {
     const member = this.#member;
     const failure = await member
@@ -170,7 +173,7 @@ export class Restores {
     return confirmed;
   }
 
-  /** Finds a member that has the state from before a restore. One that got the leader's database has not. */
+  /** Finds a member that kept the state from before a restore. Members that caught up by snapshot do not have it. */
   async keptAside(
     id: string,
     _call: Call,

@@ -1,4 +1,4 @@
-/** The one call between members about restores: how does a member stand with one? */
+/** The peer call that asks a member for its progress in a restore. */
 import { type Static, Type } from "@sinclair/typebox";
 import { messageOf } from "../../errors";
 import type { MemberId } from "../../ids";

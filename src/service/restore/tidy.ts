@@ -31,10 +31,11 @@ export class Tidy {
     this.#running = true;
     const member = this.#member;
     for (;;) {
-      // Listed before the records are read: a file is only made after its record.
+      // List the files before reading the records. A record is created before its file, so no new file looks
+      // orphaned.
       const files = await readdir(member.snapshots.staged.folder).catch(() => []);
       if (member.stopping || files.length + member.state.records.count(restoreKind) === 0) break;
-      // Without a leader nothing is certain. The next round tries again.
+      // A cleanup round fails without a leader. The next one tries again.
       await this.#round(files).catch(() => {});
       await member.pause(lookMs);
     }
@@ -49,7 +50,7 @@ export class Tidy {
       return restore === undefined || (ending === "before" ? restore.confirmed : restore.released) === true;
     };
     if (files.some(isSpare)) {
-      // After a start, this member may not have come to the record yet.
+      // Catch up first: after a restart, this member may not have applied a file's record yet.
       await member.linearizable();
       for (const file of files.filter(isSpare))
         await rm(join(member.snapshots.staged.folder, file), { recursive: true, force: true });
@@ -79,10 +80,10 @@ export class Tidy {
     if (member.snapshots.firstLoggedIndex <= index) return false;
     const asked = member.state.members().map(({ ID }) => ID);
     const standings = await Promise.all(asked.map((to) => this.#standings.ask(to, id)));
-    // The coordinator reads the outcome from the record, which must therefore outlive its work.
+    // Keep the record while a member still coordinates the restore, because it reads the outcome from it.
     if (!standings.every((standing) => standing?.coordinates === false && standing.firstLoggedIndex > index))
       return false;
-    // A member that has just joined may have been sent the entry.
+    // Check that no member has joined meanwhile, because it may have received the restore's log entry.
     await member.linearizable();
     return member.state.members().every(({ ID }) => asked.includes(ID));
   }

@@ -259,13 +259,13 @@ export class ClusterStatus {
     cancel();
   }
 
-  /** Asks all members, and waits until each has answered or counts as silent. For callers who look only once. */
+  /** Polls all members, and waits for each to answer or time out. For one-off callers. */
   async askedView(call: Call): Promise<ClusterView> {
     await Promise.all([this.#lookForSnapshots(), ...this.#others().map((id) => this.#ask(id))]);
     return this.#view(call, new Map([...this.#heard].filter(([id]) => !this.#silentSince.has(id))));
   }
 
-  /** Returns the facts of the machines of all members that tell them, by id. */
+  /** Returns the host details of all members that answer, by member id. */
   async machines(_call: Call): Promise<ReadonlyMap<string, Machine>> {
     const found = new Map<string, Machine>();
     await Promise.allSettled(
@@ -321,7 +321,8 @@ export class ClusterStatus {
       .then((body) => {
         const status = decodeJson(MemberStatusShape, body);
         const tripMs = this.#clock.monotonicMs() - askedAtMs;
-        // The other clock was read at some time during the trip. Only what that cannot explain is skew.
+        // The peer read its clock at some point in the round trip, so only an offset beyond that counts as
+        // skew.
         const aheadMs = status.wallMs - this.#clock.wallMs();
         const skewMs = aheadMs > 0 ? aheadMs : Math.min(0, aheadMs + tripMs);
         this.#heard.set(id, { status, atMs: askedAtMs, skewMs, commit });
@@ -344,7 +345,7 @@ export class ClusterStatus {
     const taken = this.#measures.snapshotsTaken();
     if (taken !== this.#snapshotsTaken) this.#snapshotBeganAtMs = nowMs;
     this.#snapshotsTaken = taken;
-    // For a while after a snapshot has begun, it may be finished at any moment.
+    // Check on every call for a while after a snapshot has begun, to notice its completion promptly.
     const pauseMs = nowMs - this.#snapshotBeganAtMs < snapshotLookMs ? 0 : snapshotLookMs;
     if (nowMs - this.#snapshotsSeenAtMs < pauseMs) return;
     this.#snapshotsSeenAtMs = nowMs;
@@ -381,7 +382,8 @@ export class ClusterStatus {
     });
     const { series } = copy;
     const nowMs = this.#clock.monotonicMs();
-    // All members add a point within the same second, so there is none to ask for before this one has it.
+    // Members record points within the same second, so skip the fetch until this member has a newer point
+    // itself.
     if (
       (series.last === this.#ownSeries(ring).last && series.last >= 0) ||
       nowMs - copy.askedAtMs < askEveryMs / 2

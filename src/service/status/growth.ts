@@ -9,14 +9,14 @@ export interface Growth {
 
 const dayMs = 86_400_000;
 const spansMs = [1, 2, 5, 10, 20, 30, 55].map((minutes) => minutes * 60_000);
-/** Two paces count as the same while neither is this many times the other. */
+/** Two growth rates count as equal if they differ by less than this factor. */
 const samePaceFactor = 1.5;
-/** The file grows page by page, so differences this small say nothing. */
+/** Size changes below this are noise, because the file grows in whole pages. */
 const noiseBytes = 256 * 1024;
 
 /**
- * The pace of the longest recent span in which it stayed about the same. So an import that has ended does not
- * count. `recorded` has one size for each step, oldest first. Undefined while less than a minute is known.
+ * The growth rate over the longest recent span in which it was steady, so a finished import does not count.
+ * `recorded` has one size per step, oldest first. Undefined with less than a minute of data.
  */
 export function growthOf(recorded: readonly (number | null)[], stepMs: number): Growth | undefined {
   const sizes: number[] = [];
@@ -32,7 +32,7 @@ export function growthOf(recorded: readonly (number | null)[], stepMs: number): 
   );
   const [before, low] = [lows.at(-2), lows.at(-1) ?? 0];
   if (before !== undefined) {
-    // With regular compaction only what each one leaves behind adds up.
+    // With periodic compaction, growth is measured between the sizes after successive compactions.
     const rise = Math.max(...sizes.slice(before, low)) - sizes[before]!;
     const isRegular =
       last - low <= samePaceFactor * (low - before) && sizes[last]! - sizes[low]! <= samePaceFactor * rise;
@@ -42,7 +42,7 @@ export function growthOf(recorded: readonly (number | null)[], stepMs: number): 
   let newestPace: number | undefined;
   for (const spanMs of spansMs) {
     const from = last - spanMs / stepMs;
-    // Compactions that come more often than once a minute are part of the pace.
+    // Compactions less than a minute apart are averaged into the growth rate.
     const isFrequent = before !== undefined && (low - before) * stepMs < spansMs[0]!;
     if (from < (isFrequent ? 0 : low)) break;
     const longer = between(from, last);

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { healthByDestination } from "../../backup/health";
 import type { Records } from "../../backup/records";
 
-/** Only informs, so it is not synced, and one that cannot be read counts as missing. */
+/** The file that records the last snapshot download. It is informational: not synced, and ignored if unreadable. */
 const downloadName = "last-download.json";
 
 interface Taken {
@@ -13,7 +13,7 @@ interface Taken {
 }
 
 export interface LastBackup extends Taken {
-  /** Such as "on m1". All users see it, so it names no destination. */
+  /** Where the backup is, such as "on m1". Visible to all users, so it must not reveal a backup destination. */
   readonly place: string;
   readonly scheduled?: boolean;
 }
@@ -44,11 +44,11 @@ async function described(path: string) {
   }
 }
 
-/** The newest snapshot of a member. One that it has only sent has no name. Never rejects. */
+/** A member's newest snapshot. One that was only streamed to a client has no name. Never rejects. */
 export async function lastSnapshotIn(dataDirectory: string) {
   const folder = join(dataDirectory, "snapshots");
   const files = await readdir(folder).catch(() => []);
-  // Names have the time behind the member's id.
+  // File names are the member id followed by the time, so they sort by age.
   const kept = files
     .filter((file) => file.endsWith(".json"))
     .sort()
@@ -57,7 +57,7 @@ export async function lastSnapshotIn(dataDirectory: string) {
   return newest(await Promise.all([...kept, join(dataDirectory, downloadName)].map(described)));
 }
 
-/** Adds where a snapshot of {@link lastSnapshotIn} is. */
+/** Adds the location to a result of {@link lastSnapshotIn}. */
 export function placed(
   snapshot: (Taken & { readonly name: string }) | undefined,
   member: string,

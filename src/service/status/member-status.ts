@@ -120,7 +120,7 @@ export const MachineShape = Type.Object({
   openFilesMax: Type.Number(),
   autoCompaction: Type.Boolean(),
   syncs: Type.Boolean(),
-  /** Since the start. */
+  /** The p99 fsync latency since the member started. */
   fsyncP99Ms: Type.Optional(Type.Number()),
   certificates: Type.Array(Type.Object({ file: Type.String(), atMs: Type.Number() })),
 });

@@ -29,7 +29,7 @@ export interface Observed {
   readonly compactedRevision: number;
   readonly snapshotsInstalled: number;
   readonly snapshotsTaken: number;
-  /** Compactions by which this member has kept below its quota. */
+  /** Number of compactions that this member triggered to stay below its quota. */
   readonly quotaCompactions: number;
   /** The longest time in the last second that the event loop was blocked, in milliseconds. */
   readonly stallMs: number;
@@ -37,7 +37,7 @@ export interface Observed {
 
 const keptMax = 64;
 const stallWorthTellingMs = 500;
-/** Within this time only a much longer stall is told, so that stalls do not push out all other events. */
+/** For this long after a stall, only a much longer one is reported, so that stalls do not evict other events. */
 const stallPauseMs = 60_000;
 
 export class RecentEvents {
@@ -57,7 +57,7 @@ export class RecentEvents {
     return this.#events;
   }
 
-  /** The marks for the plots since the last call. */
+  /** Returns and clears the bit mask of events to mark on the plots. */
   takeMarks(): number {
     const taken = this.#marks;
     this.#marks = 0;
@@ -83,7 +83,7 @@ export class RecentEvents {
     if (now.members.some(({ id, name }) => name !== "" && !earlierOf(id)?.name)) {
       this.#events = this.#events.map((event) => withNames(event, nameOf));
     }
-    // A member that joins, or installs a snapshot, learns of changes that were made long ago.
+    // Report no membership changes while joining or after installing a snapshot, because they may be old.
     if (earlierOf(this.#self)?.name && now.snapshotsInstalled === before.snapshotsInstalled) {
       for (const { id, learner } of now.members) {
         const earlier = earlierOf(id);
@@ -136,7 +136,7 @@ export class RecentEvents {
   }
 }
 
-/** Replaces the ids in an event, which stand for members that had no name yet. */
+/** Replaces member ids in an event's text with names that were unknown when it was recorded. */
 export function withNames(event: ClusterEvent, nameOf: (id: string) => string): ClusterEvent {
   return { ...event, text: event.text.replace(/(?<!\S)[0-9a-f]{16}(?!\S)/, nameOf) };
 }

@@ -22,7 +22,7 @@ const LineShape = Type.Object({
 });
 export type LogLine = Static<typeof LineShape>;
 
-/** Passes all lines on, and keeps the last ones: their message and error, because other fields may be large. */
+/** Wraps a logger to remember its last lines. Keeps only message and error, because other fields may be large. */
 export function withRecentLines(
   log: Logger,
   wallMs: () => number,

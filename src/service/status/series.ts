@@ -28,7 +28,7 @@ export const seriesNames = [
 export type SeriesName = (typeof seriesNames)[number];
 export type Figures = Readonly<Partial<Record<SeriesName, number | null | undefined>>>;
 
-/** The bits of the figure `marks`: what happened since the point before. */
+/** The bits of the `marks` series, which records the events since the previous point. */
 export const marks = { election: 1, snapshot: 2, membership: 4 } as const;
 
 export const seriesStepMs = 5_000;

@@ -5,16 +5,16 @@ import { type Row, RowShape } from "./activity/report";
 import type { Sight } from "./activity/sight";
 
 /**
- * A member's speed in the last 15 seconds. Each figure is the middle one of three measurements, so that one
- * hiccup or an election does not make a cluster slow.
+ * A member's performance in the last 15 seconds. Each figure is the median of three measurements, so that one
+ * spike or election does not mark the cluster as slow.
  */
 export const PaceShape = Type.Object({
   requestP99Ms: Type.Number(),
   fsyncP99Ms: Type.Number(),
   stallMs: Type.Number(),
-  /** To the nearest member: the others need not be waited for. */
+  /** The round-trip time to the nearest member. */
   roundTripMs: Type.Number(),
-  /** 100 is one processor. */
+  /** CPU usage, where 100 is one full core. */
   cpuPercent: Type.Number(),
   requestsPerSecond: Type.Number(),
   /** The load that took the most time, and the time that its figures cover. */
@@ -27,13 +27,16 @@ export const slowFsyncMs = 100;
 export const slowStallMs = 500;
 export const slowRoundTripMs = 50;
 const busyCpuPercent = 80;
-/** A load of large requests is named from this share of a member's time on. */
+/** A client's large requests are reported as a cause once they take this share of a member's time. */
 const suspectShare = 0.1;
-/** From this share on, everybody waits for it, and less latency is enough to say so. */
+/** A load above this share delays all clients, so the lower threshold `hoggedRequestMs` applies. */
 const hogShare = 0.3;
 const hoggedRequestMs = 20;
 
-/** In the order in which they are blamed: a busy event loop also makes syncs and round trips look slow. */
+/**
+ * Causes of slowness by priority. A busy event loop comes first, because it also inflates fsync and
+ * round-trip times.
+ */
 export const causes = ["load", "stall", "disk", "processor", "network", "unknown"] as const;
 
 export interface Slowness {
@@ -55,7 +58,7 @@ function often(perSecond: number): string {
 
 const isList = ({ found, requests, writes }: Row): boolean => writes === 0 && found >= 2 * requests;
 
-/** Says what a client does. A reader who may not see its address or its keys gets the rest. */
+/** Describes a client's load, omitting the address or keys if the caller may not see them. */
 function loadWords({ load, coveredMs }: NonNullable<Pace["heaviest"]>, sight: Sight): string {
   const { method, client = "", user = "", key } = load.of;
   const address = client === "@" ? "a Unix socket" : client;
@@ -110,7 +113,7 @@ function findingsOf(name: string, pace: Pace, othersWait: boolean, sight: Sight)
       fix: "Every write and linearizable read needs one. Check the network between the members.",
     });
   }
-  // The others may be mere symptoms of the first.
+  // Keep only the first cause, because the others may be its symptoms.
   found.splice(1);
   if (waits) {
     found.push({

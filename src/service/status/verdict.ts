@@ -114,7 +114,7 @@ export function judge({ members, ...cluster }: Judged, sight: Sight = fullSight)
   return { ...found, reasons: [...found.reasons, sentence] };
 }
 
-/** Slowness hurts now, so it comes before a risk. Where writes fail, it is only a symptom. */
+/** Adds slowness to the verdict. It replaces "healthy" and "at-risk", but no worse verdict. */
 function withSpeed(found: Verdict, [slowness, ...further]: readonly Slowness[]): Verdict {
   if (slowness === undefined) return found;
   if (found.kind === "degraded")

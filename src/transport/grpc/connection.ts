@@ -15,9 +15,9 @@ import { UnaryCall } from "./unary";
 
 export class Connection implements CallConnection, SessionHandler, ConnectionFacts {
   readonly session: Http2Session;
-  /** Read at the start, because a socket that the client has closed does not tell any more. */
+  /** The client's address. It is read on connect, because a closed socket no longer reports it. */
   readonly remote: string;
-  /** That of the first call. */
+  /** The User-Agent of the connection's first call. */
   userAgent: string | undefined;
   callsBegun = 0;
   readonly #openedAtMs = performance.now();

@@ -50,7 +50,7 @@ export function visitorOf({ message: { headers, httpVersion, socket }, remote }:
 /** Reading a certificate takes longer than a request, so it is done once for each connection. */
 const certificateNames = new WeakMap<Duplex, string | undefined>();
 
-/** The common name of the client's certificate. That of a proxy says nothing about who is behind it. */
+/** The common name of the client certificate. Ignored for proxied requests, where it would identify the proxy. */
 function certificateNameOf(visitor: Visitor): string | undefined {
   const { socket } = visitor;
   if (socket === undefined || proxySign(visitor) !== undefined) return undefined;

@@ -1,4 +1,4 @@
-/** What the audit log gets of requests to REST and the console. */
+/** Builds audit events for REST and console requests. */
 import { type AuditEvent, isDenial } from "../../api/audit";
 import type { PlainRequest } from "./plain-request";
 import type { Problem } from "./problem";
@@ -6,12 +6,15 @@ import type { Problem } from "./problem";
 export function requestEvent({ method, target }: PlainRequest, problem?: Problem): AuditEvent {
   const [path, query] = target.split("?", 2);
   const kind = problem !== undefined && deniesAccess(problem) ? "refusal" : "change";
-  // A client that is refused may have put a password or a value where none belongs.
+  // Redact secrets and values that a client may have put into the query by mistake.
   const detail = query?.replace(/((?:token|password|secret|value)[^=&]*=)[^&]*/gi, "$1(hidden)");
   return { kind, action: `${method} ${path}`, detail, error: problem };
 }
 
-/** Whether a request was refused because of who made it. Wrong passwords are reported where they are checked. */
+/**
+ * Whether a Problem is an authentication or permission failure. Wrong passwords are audited where they are
+ * checked.
+ */
 export function deniesAccess({ kind, details: { cause } }: Problem): boolean {
   if (cause !== undefined) return isDenial(cause);
   return kind === "unauthorized" || kind === "forbidden" || kind === "permission-denied";

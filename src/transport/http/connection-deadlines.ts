@@ -17,7 +17,7 @@ export interface ConnectionTimeouts {
 /** The default timeouts of HTTP/1.1 connections. */
 export const timeoutsDefault: ConnectionTimeouts = { headersMs: 10_000, idleMs: 300_000, bodyMs: 120_000 };
 
-/** An event of a socket that starts `bodyMs` anew. An upload may take any time, as long as it moves. */
+/** A socket event that restarts the `bodyMs` timeout, so that an upload may last as long as data keeps arriving. */
 export const bodyGoesOn = "body-goes-on";
 
 /** The state of one connection. Times are those of `performance.now()`. */

@@ -93,7 +93,7 @@ export class NodeRequest implements PlainRequest {
   async *pieces(): AsyncIterable<Uint8Array> {
     const { message } = this;
     try {
-      // A reader that stops early still wants to answer on this connection.
+      // Keep the connection open if the handler stops reading early, so that it can still respond.
       for await (const piece of message.iterator({ destroyOnReturn: false })) {
         if (!message.complete) message.socket.emit(bodyGoesOn);
         yield piece as Buffer;

@@ -233,7 +233,7 @@ const kindByCode: Readonly<Record<GrpcCode, ProblemKind>> = {
   [GrpcCode.unauthenticated]: "unauthorized",
 };
 
-/** Advice for the refusals to which that of their kind does not apply. */
+/** Advice for specific refusals. It overrides the default advice of their problem kind. */
 const fixOfRefusal: Partial<Record<RefusalName, string>> = {
   movingIn:
     "Write to the source until keelson migrate is done. If that is lost, use keelson migrate --release.",

@@ -100,8 +100,8 @@ export class IncomingConnection implements SessionHandler {
     }
     const heard = session.heard;
     session.heard = false;
-    // A member that sends a long message over a slow connection gets no answer to its own ping, which waits
-    // behind the message. This ping shows it that this member is alive.
+    // On a slow connection, the peer's ping may be queued behind its own long message. Ping the peer, so that
+    // it knows that this member is alive.
     if (heard && !this.#wasPinged && this.#lane !== undefined) session.sendPing();
     this.#wasPinged = false;
     if (this.#silence.check(nowMs, heard, lateMs) <= context.deadMs) return;

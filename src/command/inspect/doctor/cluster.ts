@@ -1,4 +1,4 @@
-/** Examines a running cluster, by what its members tell. */
+/** Examines a running cluster, using the status that its members report. */
 import type { OverviewJson } from "../../../rest/operations/overview";
 import type { Survey } from "../remote";
 import { counted, milliseconds } from "../screen";

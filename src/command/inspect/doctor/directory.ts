@@ -40,7 +40,7 @@ const replaceFix =
   "If the other members work, remove this one and join it again with an empty directory. Otherwise: keelson snapshot restore.";
 const newerFix = "Run the newer Keelson that wrote this directory.";
 
-/** An error that is not about the data, such as a full TMPDIR, must not make anybody throw the data away. */
+/** Turns an error into a finding. Environment errors, such as a full TMPDIR, are not reported as corruption. */
 function damage(check: string, error: unknown): Finding {
   const { name, code, cause } = error as Error & { code?: string; cause?: { code?: string } };
   const text = `${messageOf(error).split(/\. |; /, 1)[0]}.`;
@@ -63,7 +63,7 @@ async function openDatabase(path: string): Promise<Database> {
   return openTemporary((to) => copyDatabase(path, to));
 }
 
-/** The oldest state that has all entries that the log no longer has. */
+/** Opens the oldest state database that has applied all entries dropped from the Raft log. */
 async function openState(paths: readonly string[], scan: Scan | undefined): Promise<StateMachine> {
   const needed = Math.max(scan?.index.start.index ?? 0, scan?.snapshot?.index ?? 0);
   const database = await openDatabase(paths[0]!);
@@ -177,7 +177,7 @@ async function examineState(
           compactedAtMs && nowMs - compactedAtMs,
         )
       : ok("compaction", "Automatic compaction is on."),
-    // Whether a schedule is kept now cannot be read from the data of a member that has stopped.
+    // A stopped member's data cannot show whether scheduled backups are currently on time.
     judgeBackup(last && { ageMs: nowMs - last.takenAtMs, place: last.place }, undefined),
   ];
 }
@@ -194,12 +194,13 @@ function checkStopped(directory: string): void {
     throw new BadUsage(`a member runs on ${directory}; examine it with keelson doctor --endpoints`);
 }
 
-/** `serverFlags` name the directories, as they would for the server. Its variables count too. */
+/** Examines the directories that the server would use with `serverFlags` and the current environment. */
 export async function examineDirectory(
   serverFlags: readonly string[],
   hasSettings: boolean,
 ): Promise<Finding[]> {
-  // The server refuses a setting that is made twice, and a file would win over the folder that was named.
+  // Ignore variables that repeat a flag, which the server rejects, and the config file variable, which would
+  // override the given directory.
   const replaced = new RegExp(
     `^(?:ETCD|KEELSON)_(?:CONFIG_FILE|${serverFlags.map((flag) => flag.slice(2, flag.indexOf("=")).replace("-", "_")).join("|")})$`,
     "i",

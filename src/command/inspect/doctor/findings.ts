@@ -24,7 +24,7 @@ export const fail = (check: string, text: string, fix: string): Finding => ({
   fix,
 });
 
-/** The problems among the findings of one check. If there are none, the first finding stands for all. */
+/** Returns the findings that are not "ok". If there are none, returns the first finding, or `otherwise`. */
 export function problemsOr(findings: readonly Finding[], otherwise: Finding): Finding[] {
   const problems = findings.filter(({ state }) => state !== "ok");
   return problems.length > 0 ? problems : [findings[0] ?? otherwise];
@@ -94,7 +94,7 @@ export function judgeCertificates(
     });
 }
 
-/** The margin of a cluster in which all voters run. */
+/** Rates the failure tolerance of a cluster, assuming that all voters are up. */
 export function judgeVoters(voters: number): Finding {
   const text = `Can lose ${Math.floor((voters - 1) / 2)} of ${counted(voters, "voter")}.`;
   if (voters < 3)
@@ -116,7 +116,7 @@ export function judgeAlarm(type: string, who: string): Finding {
   return fail("alarms", `${type.toUpperCase()} is raised for ${who}.`, cure);
 }
 
-/** Where compaction is not known to be automatic. A client may do it, as Kubernetes does. */
+/** Checks compaction when auto-compaction is not known to be on. A client such as Kubernetes may compact instead. */
 export function judgeHistory(
   lead: string,
   revision: number,

@@ -33,7 +33,7 @@ const syncsMsMax = 2_000;
 /** The types of tmpfs and ramfs, from statfs(2). */
 const inMemory: ReadonlySet<number> = new Set([0x01021994, 0x858458f6]);
 
-/** Writes and syncs as the log does, in a file that has no name. */
+/** Measures the disk by writing and syncing an unlinked file, as the Raft log would. */
 export function examineDisk(directory: string): Finding {
   let file: number | undefined;
   try {
@@ -67,7 +67,7 @@ export function examineDisk(directory: string): Finding {
   }
 }
 
-/** The error code with which listening fails. A name may stand for any address of this machine. */
+/** Tries to listen on a URL, and returns the error code on failure. A host name may mean any local address. */
 function bindProblem(url: string): Promise<string | undefined> {
   const { hostname, port, protocol } = new URL(url);
   const address = hostname === "localhost" ? "127.0.0.1" : hostname.replace(/^\[|\]$/g, "");
@@ -117,7 +117,7 @@ export function examineCertificates(
 ): Finding[] {
   try {
     const ends = [clientTls, peerTls]
-      // The member renews those that it makes itself.
+      // Skip self-signed certificates, which the member renews itself.
       .flatMap((tls) =>
         tls === undefined || tls.selfSigned !== undefined
           ? []

@@ -45,7 +45,7 @@ async function openSource(path: string, skipHashCheck: boolean, progress: Progre
   return { database, revision, mayLag: stored !== undefined && walHeaderOf(stored) !== undefined };
 }
 
-/** Runs one statement. False when the reader of the output has gone. */
+/** Runs one statement and prints its rows. Returns false if the output pipe was closed. */
 async function answer(database: Database, sql: string, form: string): Promise<boolean> {
   if (!/^(?:select|with|values|explain(?:\s+query\s+plan)?\s+(?:select|with))\b/i.test(sql)) {
     throw new Error(
@@ -60,7 +60,7 @@ async function answer(database: Database, sql: string, form: string): Promise<bo
       : "";
     throw new Error(messageOf(error) + hint, { cause: error });
   }
-  // As a subquery, columns of the same name get different ones, so that none is lost in a row's object.
+  // In a subquery, SQLite renames duplicate columns, which would otherwise collide in the row object.
   using statement = database.prepare<Record<string, Value>, []>(
     /^explain/i.test(sql) ? sql : `SELECT * FROM (${sql})`,
   );

@@ -1,4 +1,4 @@
-/** The screen of `keelson top`: what keys do, and the lines to draw. It knows no terminal and no server. */
+/** The screen of `keelson top`: handles key presses and renders lines, without doing any I/O. */
 import type { ActivityJson } from "../../../rest/operations/activity";
 import type { OverviewJson } from "../../../rest/operations/overview";
 import { type WindowName, windowNames } from "../../../service/status/activity/windows";
@@ -55,7 +55,7 @@ export function summaryLines({ overview, activity }: Reading, screen: Screen): s
 }
 
 export class Panel {
-  /** Why the figures are old. */
+  /** The error of the last refresh, if it failed. */
   problem: string | undefined;
   paused = false;
   #selected = 0;
@@ -65,7 +65,7 @@ export class Panel {
   /** What is being typed, beginning with "/" or ":". */
   #typed: string | undefined;
   #note = "";
-  /** Help, or the figures of one row. */
+  /** The overlay being shown: the help, or the details of one row. */
   #sheet: readonly (readonly [string, string])[] | undefined;
 
   constructor(
@@ -75,7 +75,7 @@ export class Panel {
     public member: string | undefined,
   ) {}
 
-  /** `key` is a character, or a name such as "return" or "ctrl+c". "reload" asks for other figures. */
+  /** Handles a key press: a character, or a name such as "ctrl+c". Returns "reload" if new data is needed. */
   press(key: string): "quit" | "reload" | undefined {
     this.#note = "";
     if (key === "ctrl+c") return "quit";
@@ -176,7 +176,7 @@ export class Panel {
 
   /** Exactly `height` lines, none wider than the screen. */
   lines(screen: Screen, height: number): string[] {
-    // An old verdict is not shown: it would say "Healthy" of a cluster that is gone.
+    // Hide the stale health verdict, which could call an unreachable cluster "Healthy".
     const stale = `${safe(this.problem ?? "")}. The figures are from ${safe(this.reading.overview.time.slice(11, 19))} UTC.`;
     const summary =
       this.problem === undefined

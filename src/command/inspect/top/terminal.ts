@@ -11,7 +11,7 @@ const leave = "\x1b[?7h\x1b[?25h\x1b[?1049l";
 
 function keysOf(text: string | undefined, { name = "", ctrl, shift, meta, sequence = "" }: Key): string[] {
   if (ctrl === true) return [`ctrl+${name}`];
-  // A key that follows Esc quickly arrives as one with Alt.
+  // Esc quickly followed by a key is reported as Alt+key.
   if (meta === true && /^.[ -~]$/.test(sequence)) return ["escape", sequence.slice(1)];
   if (name === "tab" && shift === true) return ["shift+tab"];
   return [text !== undefined && /^\P{Cc}$/u.test(text) ? text : name];
@@ -54,7 +54,7 @@ export async function runPanel(
   const press = (key: string): void => {
     if (key === "ctrl+z") {
       show(false);
-      // The whole job stops, as it would without raw mode. This returns when it is continued.
+      // Suspend the process group, as Ctrl+Z does outside raw mode. The call returns after SIGCONT.
       process.kill(0, "SIGTSTP");
       return show(true);
     }

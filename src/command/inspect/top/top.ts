@@ -1,4 +1,4 @@
-/** The command `keelson top`: what clients do, live on a terminal and once in a pipe. */
+/** `keelson top` shows client activity. It refreshes on a terminal, and prints one report when piped. */
 import { Option } from "commander";
 import type { ActivityJson } from "../../../rest/operations/activity";
 import type { OverviewJson } from "../../../rest/operations/overview";

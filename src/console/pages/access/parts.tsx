@@ -15,7 +15,7 @@ const nameCharactersMax = 256;
 /** A list shows at most this many users or roles, and offers a filter. */
 const rowsMax = 200;
 
-/** A form that is shown again, with what is wrong by the name of the field. */
+/** A rejected form, with its error messages by field name. */
 export interface Slips {
   readonly form?: PostedForm;
   readonly problems: Readonly<Record<string, string | undefined>>;
@@ -31,7 +31,7 @@ export function again(content: PageContent): Outcome {
   return { kind: "page", content: { ...content, status: 422 } };
 }
 
-/** Without a command for one of the changes, the whole step has none. */
+/** The outcome of a successful action. Equivalent shell commands are included only if every change has one. */
 export function done(
   to: string,
   text: string,
@@ -116,7 +116,7 @@ export function Hidden({ fields }: { readonly fields: Readonly<Record<string, st
   );
 }
 
-/** The preview of a change that takes something away. */
+/** The confirmation form for a deletion or revocation. */
 export function Confirmation(properties: {
   readonly request: PageRequest;
   readonly action: string;

@@ -11,7 +11,7 @@ import type { Query } from "../../query";
 import { plainLine } from "../../values/visible";
 import { Names, roleHref, type Slips } from "./parts";
 
-/** `value` is the word of etcdctl. */
+/** The permission types. `value` is the name that etcdctl uses. */
 export const accesses = [
   { value: "read", text: "read", type: Type.READ },
   { value: "write", text: "write", type: Type.WRITE },

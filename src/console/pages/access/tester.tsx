@@ -67,7 +67,7 @@ async function answerOf(
   access: KeyAccess,
   keys: Keys,
 ): Promise<Html> {
-  // This waits until the member knows all changes so far.
+  // UserGet also waits until this member has applied all earlier auth changes.
   const { roles } = await services.auth.userGet(create(AuthUserGetRequestSchema, { name }), call);
   const { isPermitted, grants } = services.rights.test(name, access, keys, call);
   const by = roles.includes("root") ? ["root"] : [...new Set(grants.map(({ role }) => role))];

@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** What a destination holds, and the way from there to the preview of a restore. */
+/** Lists the backups at a destination, and opens one for a restore preview. */
 import { BackupError } from "../../../backup/backup-error";
 import type { Listing } from "../../../backup/destinations";
 import { timeText } from "../../../backup/json";
@@ -103,7 +103,7 @@ async function contentOf(request: PageRequest, from: string, refused?: Refused):
   };
 }
 
-/** In a form that the field for a moment accepts. */
+/** Shows a time in a format that can be pasted into the restore point field. */
 function momentOf(atMs: number): Html {
   return <time datetime={timeText(atMs)}>{timeText(atMs).replace("T", " ").replace("Z", " UTC")}</time>;
 }

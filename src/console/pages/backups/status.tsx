@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** How scheduled backups go. The page is live, so it never asks a destination. */
+/** The status of scheduled backups. The page refreshes itself, so it never contacts a backup destination. */
 import { parseDurationMs } from "../../../duration";
 import type { BackupSchedule } from "../../../server-options";
 import type { DestinationStatus } from "../../../service/backups/backups";

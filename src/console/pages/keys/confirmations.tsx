@@ -18,7 +18,10 @@ export function protectedIn({ services, call }: PageRequest, ranges: readonly Ra
   ];
 }
 
-/** The store would let these deletions pass, since each names one key. The console asks all the same. */
+/**
+ * The protected prefixes that these writes delete from. The store protects them only against range deletes,
+ * but the console asks for confirmation of single keys too.
+ */
 export function protectedAmong(request: PageRequest, prefix: Uint8Array, writes: readonly Write[]): string[] {
   return protectedIn(request, [prefixRange(prefix)]).filter((guard) =>
     writes.some(

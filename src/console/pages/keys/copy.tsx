@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** Copies and renames keys: another beginning takes the place of their prefix. */
+/** Copies and renames keys by replacing their prefix. */
 import { emptyBytes, toBinaryString } from "../../../bytes";
 import { isRefusal } from "../../../errors";
 import { Empty } from "../../components/boxes";
@@ -129,7 +129,7 @@ async function preview(request: PostRequest, verb: Verb): Promise<Outcome> {
   const fresh = await services.browser.confirm(request.call);
   const { revision } = services.store;
   if ((await countSelected(request, selection, revision)) > importKeysMax) throw tooManyKeys();
-  // Old and new names. With one of them twice, the result of a rename would depend on the order of its writes.
+  // Detects overlap of old and new keys, which would make a rename depend on the order of its writes.
   const names = new Set<string>();
   let renamed = 0;
   async function* wanted() {

@@ -49,7 +49,7 @@ interface Plan {
   readonly count: number;
   readonly first: readonly { readonly key: Uint8Array; readonly valueBytes: number }[];
   readonly fresh: boolean;
-  /** The protected prefixes from which keys would go. */
+  /** The protected prefixes from which keys would be deleted. */
   readonly guards: readonly string[];
   /** Set for the hits of a search. `targets` is then empty. */
   readonly hits?: Selection;
@@ -72,7 +72,7 @@ async function planOfHits(request: PageRequest, hits: Selection, revision: numbe
   return { targets: { keys: [], prefixes: [] }, hits, revision, count: found.hits, first, fresh, guards };
 }
 
-/** Deletes the hits that the preview has counted, and no key that has become one since. */
+/** Deletes the keys that matched the search at the preview's revision, but none that matched only later. */
 async function deleteHits(request: PageRequest, hits: Selection, revision: number): Promise<Outcome> {
   const writes: Write[] = [];
   const pace = pacer();

@@ -84,7 +84,7 @@ const briefRowsMax = 4;
 const briefBytesMax = 32 * 1024;
 const listBytesMax = 256 * 1024;
 
-/** Returns a function that tells differences in a few lines, for the rows of one list. Large ones get their sizes. */
+/** Returns a function that renders a short diff for each row of a list. For large values it shows only sizes. */
 export function briefDifferences(): (key: Uint8Array, before: Value, after: Value) => Promise<Html> {
   const pace = pacer();
   let leftBytes = listBytesMax;

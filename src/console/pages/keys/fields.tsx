@@ -65,7 +65,7 @@ export function SearchChoices({ request: { query } }: { readonly request: PageRe
   );
 }
 
-/** A point in history. `read` is what came of reading `value`: if that is a Problem, it is shown here. */
+/** The input field for a revision or time. `read` is the parsed `value`; a Problem is shown as the field's error. */
 export function WhenField({
   request,
   name,

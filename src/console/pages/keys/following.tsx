@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /**
- * How pages about keys stay current. Rendering them each second would cost too much. So only one cell is live,
- * which tells the last change of their keys, and the script fetches the parts with `data-part` when it moves.
+ * Keeps key pages up to date without rendering them every second. The server pushes only a marker of the
+ * keys' last change. When it changes, the browser refetches the elements with `data-part`.
  */
 import { toBinaryString } from "../../../bytes";
 import { type Bounds, keyBounds, prefixBounds, type Progress } from "../../../service/key-scanner";
@@ -21,7 +21,7 @@ export function boundsOf(prefix: Uint8Array, exact = false): Bounds {
 /** The `liveFrom` of a page that shows these keys. */
 export function stampHref(prefix: Uint8Array, exact = false): string | undefined {
   const href = address("/ui/keys/stamp", { ...parameter("prefix", prefix), exact });
-  // Longer URLs get no stream. The page then does not call itself live.
+  // The update stream rejects longer URLs, so such a page gets no live updates.
   return href.length > 2_000 ? undefined : href;
 }
 
@@ -59,7 +59,7 @@ export const stampPage: Page = {
   },
 };
 
-/** Says at which revision a page stands, and offers to update it. With `follows` the script does that by itself. */
+/** Shows the page's revision and a refresh link. With `follows`, the browser refreshes automatically. */
 export function Standing({
   request,
   bounds,
@@ -100,7 +100,7 @@ export function scanRevision({ query, services: { store } }: PageRequest): numbe
   return revision < store.compactedRevision || revision > store.revision ? store.revision : revision;
 }
 
-/** The progress of a scan, which goes on by itself, also without scripts. */
+/** Shows the progress of a scan and continues it automatically, even without JavaScript. */
 export function Scanning({
   progress,
   href,
@@ -127,7 +127,7 @@ export function Scanning({
   );
 }
 
-/** Stands in for a page that can show nothing before its scan has ended. */
+/** The placeholder page that is shown until a scan has finished. */
 export function scanningContent(title: string, scanning: Parameters<typeof Scanning>[0]): PageContent {
   return {
     title,

@@ -43,14 +43,14 @@ export function Marked({
   );
 }
 
-/** The text around the first match. It ends at control bytes, which in protobuf is about one string. */
+/** The text around the first match, up to the nearest control bytes. In protobuf that is roughly one string field. */
 export function excerptOf(value: Uint8Array, patterns: readonly RegExp[]): Html | undefined {
   const [match] = matchesOf(value, patterns);
   if (match === undefined) return undefined;
   let { start, end } = match;
   while (start > match.start - contextBytes && (value[start - 1] ?? 0) >= 0x20) start--;
   while (end < match.end + contextBytes && (value[end] ?? 0) >= 0x20) end++;
-  // A string of protobuf has its length before it, and the tag behind it may look like a letter.
+  // Use a protobuf string's length prefix to find its end, because the next tag may look like a letter.
   const isProtobuf = toBinaryString(value.subarray(0, 4)) === "k8s\0";
   for (let at = match.start; at >= start; at--) {
     const stringEnd = at + (value[at - 1] ?? 0);

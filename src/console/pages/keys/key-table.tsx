@@ -47,7 +47,7 @@ export function KeyTable({
   readonly request: PageRequest;
   readonly place: KeysPlace;
   readonly lines: readonly Line[];
-  /** Whether the level has no other page. Only then can its groups be sorted. */
+  /** Whether this level of the key tree fits on one page. Only then can its prefixes be sorted. */
   readonly isWhole: boolean;
 }): Html {
   return (
@@ -61,7 +61,7 @@ export function KeyTable({
       sorting={{
         by: place.sort ?? "key",
         descending: place.sort !== undefined && !place.ascending,
-        // The first click on a column of figures shows the largest.
+        // The first click on a numeric column sorts in descending order.
         href: (by) =>
           keysHref(place, {
             sort: by === "key" ? undefined : (by as KeysPlace["sort"]),

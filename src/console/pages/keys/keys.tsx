@@ -51,7 +51,7 @@ interface List {
   readonly lines: readonly Line[];
   readonly next: Position | undefined;
   readonly count: number | undefined;
-  /** Set where all keys below the prefix have to be read. */
+  /** The scan's progress, if the list requires reading all keys below the prefix. */
   readonly scan?: Progress;
 }
 
@@ -59,7 +59,7 @@ interface Shown {
   readonly request: PageRequest;
   readonly place: KeysPlace;
   readonly list: List;
-  /** Why nothing can be written. */
+  /** The reason why writing is disabled, if it is. */
   readonly off: string | undefined;
 }
 
@@ -271,7 +271,7 @@ function Filter({
   );
 }
 
-/** For a user who may read only some of the keys: the prefixes that he can browse by level. */
+/** Lists the prefixes that a user with partial read permission can browse. */
 function Permitted({ request: { may } }: Shown): Html {
   const prefixes = new Set(
     may

@@ -25,7 +25,7 @@ import { writesSome } from "./rights";
 const rowsMax = 50;
 const trail = [{ text: "Leases", href: "/ui/leases" }];
 
-/** To the second below an hour. */
+/** Formats a duration, with a precision of seconds if it is below an hour. */
 function secondsText(seconds: number): string {
   return seconds < 60 || seconds >= 3_600 || seconds % 60 === 0
     ? written(spanOf(seconds * 1_000))

@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** Locks and elections: who holds each, who waits in which order, and the revisions that fence them. */
+/** Locks and elections, with their holders, waiters and fencing revisions. */
 import { emptyBytes, fromBinaryString, toBinaryString } from "../../../bytes";
 import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
 import { prefixBounds } from "../../../service/key-scanner";
@@ -29,7 +29,7 @@ const placesMax = 10;
 interface Queue {
   readonly name: string;
   readonly length: number;
-  /** The holder is first. */
+  /** The keys of the holder and the waiters, in queue order. */
   readonly places: readonly KeyValue[];
 }
 
@@ -43,7 +43,7 @@ async function queuesOf(request: PageRequest, names: readonly string[]): Promise
   for (const name of names) {
     await pace();
     const bounds = prefixBounds(`${name}/`);
-    // Asked at its last change, a quiet queue is not scanned again each second.
+    // Query at the revision of the queue's last change, so that an unchanged queue reuses the cached scan.
     const at = Math.min(
       store.revision,
       Math.max(store.compactedRevision, browser.scans.stamp(bounds, call).revision),

@@ -1,4 +1,4 @@
-/** What the palette finds beyond the menu: members, actions and keys, as JSON. */
+/** Search results for the command palette as JSON: members, actions and keys. */
 import { fromBinaryString, toBinaryString } from "../../../bytes";
 import { keyBounds, prefixBounds } from "../../../service/key-scanner";
 import { patternsOf } from "../../../service/key-search";

@@ -1,4 +1,4 @@
-/** Plans what an import, a copy, a rename or an undo would write. A plan is kept until it is confirmed. */
+/** Computes the writes of an import, copy, rename or undo, and keeps this plan until the user confirms it. */
 import { randomBytes } from "node:crypto";
 import { Problem } from "../../../transport/http/problem";
 import type { ConsoleServices, StoreAccess } from "../../page";
@@ -34,7 +34,7 @@ export interface WritePlan {
   readonly writes: readonly Write[];
 }
 
-/** Without `base`, the write is guarded by what the comparison finds. */
+/** A requested write. `base` is the mod revision that the key must still have; by default its current one. */
 type Wanted = Omit<Write, "base"> & { readonly base?: bigint };
 
 /** Compares keys with their newest values. Keys with equal values are not written. */
@@ -58,7 +58,7 @@ export async function planWrites(
         : kv !== undefined && Buffer.compare(kv.value, value) === 0 && (lease ?? kv.lease) === kv.lease;
     if (isSame) {
       same++;
-      // A rename still has to remove the old name.
+      // The target already has this value, but a rename must still delete the source key.
       if (source === undefined) continue;
     } else {
       const kind = value === undefined ? "deleted" : kv === undefined ? "new" : "changed";
@@ -80,22 +80,22 @@ export async function planWrites(
   return { revision, created, changed, deleted, same, skipped, bytes, first, writes };
 }
 
-/** What is written, and how the result is told. */
+/** The writes to perform, and how to report their result. */
 export interface Work {
   readonly writes: readonly Write[];
-  /** Such as "renamed from a/ to b/". */
+  /** The text for the success message, such as "renamed from a/ to b/". */
   readonly done: string;
-  /** The page that shows the result of one transaction. Without it the work is always a job. */
+  /** The URL to redirect to if the writes ran as one transaction. If absent, they always run as a background job. */
   readonly to?: string;
 }
 
-/** What the preview of a plan says about it. */
+/** The details shown on a plan's confirmation page. */
 export interface About extends Omit<Work, "writes"> {
   readonly verb: string;
   readonly fresh: boolean;
   readonly warning?: string | undefined;
   readonly facts: Html;
-  /** The protected prefixes from which keys would go. */
+  /** The protected prefixes from which keys would be deleted. */
   readonly guards?: readonly string[];
 }
 
@@ -114,7 +114,7 @@ class Plans {
   readonly #kept = new Map<string, Kept>();
   readonly #starters = new Map<string, string>();
 
-  /** Remembers who started a job, because he may follow it without being root. */
+  /** Records which user started a job. That user may see its progress without the root role. */
   started(jobId: string, user: string): void {
     this.#starters.set(jobId, user);
     if (this.#starters.size > keptPlansMax) this.#starters.delete(this.#starters.keys().next().value!);

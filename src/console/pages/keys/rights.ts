@@ -1,4 +1,4 @@
-/** What the pages about keys demand of their reader. Links to a page are only shown to those who pass. */
+/** Permission checks for the key pages. They also decide whether links to these pages are shown. */
 import { toBinaryString } from "../../../bytes";
 import type { KeyAccess, Rights } from "../../../service/rights";
 import type { Query } from "../../query";
@@ -11,7 +11,10 @@ export function mayAll(may: Rights, access: KeyAccess, prefix: Uint8Array): bool
   return may[access](key, rangeEnd);
 }
 
-/** Whether any key with this prefix is permitted: the first one, or one at which a permission begins. */
+/**
+ * Whether the user may access any key with this prefix. Tests the first such key and the start of each
+ * permission.
+ */
 export function maySome(may: Rights, access: KeyAccess, prefix: Uint8Array): boolean {
   const start = toBinaryString(prefix);
   return (
@@ -27,7 +30,10 @@ export const readsSome = (may: Rights, query: Query): boolean =>
   prefixOf(query).length === 0 || maySome(may, "read", prefixOf(query));
 export const writesSome = (may: Rights, query: Query): boolean => maySome(may, "write", prefixOf(query));
 
-/** A search finds only what its user may read, so a part of the prefix is enough for it. */
+/**
+ * Whether the user may access the selected keys. A search skips unreadable keys, so partial access suffices
+ * for it.
+ */
 function maySelection(may: Rights, access: KeyAccess, query: Query): boolean {
   const selection = selectionOf(query);
   if (selection.search !== undefined) return maySome(may, access, selection.prefix);

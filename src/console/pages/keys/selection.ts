@@ -99,7 +99,7 @@ export function selectionText({ prefix, search, ticked }: Selection): string {
   return `keys${below} with “${plainLine(fromBinaryString(search.text))}” in ${search.inValues ? "key or value" : "the key"}`;
 }
 
-/** The hits at a revision. With the default of `rowsMax` the scan is remembered. */
+/** Runs the selection's search at a revision. With the default `rowsMax`, the scan is cached. */
 export function hitsOf(
   { services, call }: StoreAccess,
   { prefix, search }: Selection,
@@ -110,7 +110,7 @@ export function hitsOf(
   return services.browser.scans.search({ bounds: boundsOf(prefix), search, at, rowsMax }, effortMs, call);
 }
 
-/** A search is counted at this revision, anything else as it is now. */
+/** Counts the selected keys: search hits at the given revision, other selections at the current one. */
 export async function countSelected(
   access: StoreAccess,
   selection: Selection,

@@ -1,4 +1,4 @@
-/** The two sides of a comparison. A side is a retained revision, or a named moment that has outlived its revision. */
+/** The two sides of a comparison. Each is an uncompacted revision, or a named moment whose revision was compacted. */
 import { fromBinaryString, toBinaryString } from "../../../bytes";
 import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
 import type { ChangeKind, Progress } from "../../../service/key-scanner";
@@ -16,7 +16,7 @@ const heldBytesMax = 64 * 1024 ** 2;
 
 export interface Side {
   readonly revision: number;
-  /** Set when only this moment has the keys. */
+  /** The name of the moment to read from, if the revision was compacted. */
   readonly moment?: string;
 }
 
@@ -29,7 +29,7 @@ export interface Sides {
 interface Difference {
   readonly key: string;
   readonly kind: ChangeKind;
-  /** The key on the first side, if it was read anyway. Single keys of a moment are slow to read. */
+  /** The key's old version, if it was already read. Saves a slow lookup in a named moment. */
   readonly old?: KeyValue | undefined;
 }
 
@@ -65,7 +65,7 @@ export async function keyAt(
   return (await request.services.moments.range(moment, { ...oneKey(key), limit: 1 }, request.call)).kvs[0];
 }
 
-/** A key on the first side, without reading what its difference already tells. */
+/** Returns a key's version on the `before` side. Reads it only if the difference does not include it. */
 export async function oldOf(
   request: PageRequest,
   before: Side,

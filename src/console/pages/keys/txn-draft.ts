@@ -40,7 +40,7 @@ export const operations: readonly string[] = ["put", "get", "get prefix", "delet
 
 export const fieldNames = ["kind", "key", "sign", "value", "lease"] as const;
 export type FieldName = (typeof fieldNames)[number];
-/** As typed. `kind` is the target of a condition, or an operation. */
+/** One row of the form, unparsed. `kind` is the compare target or the operation. */
 export type Row = Readonly<Record<FieldName, string>> & { readonly part: Part };
 
 export function blankRow(part: Part): Row {
@@ -76,7 +76,7 @@ export function rowsOf(form: Form): Row[] {
   return rows;
 }
 
-/** What is wrong with a row in itself. */
+/** Validates a single row. Returns the invalid field and its error message. */
 export function slipOf({ part, kind, key, value, lease }: Row): readonly [FieldName, string] | undefined {
   const isId = (text: string): boolean => /^[0-7]?[\da-f]{1,15}$/i.test(text);
   const noId = "Write the id of a lease in hexadecimal.";
@@ -153,7 +153,7 @@ function lineOf(row: Row): string | undefined {
   return `${kind.slice(0, 3)}${kind.endsWith("prefix") ? " --prefix" : ""} -- ${key}`;
 }
 
-/** `guards` are the protected prefixes to confirm, which etcdctl cannot. */
+/** The equivalent shell commands. `guards` are protected prefixes to confirm, which etcdctl cannot do. */
 export function commandsOf(origin: string, rows: readonly Row[], guards: readonly string[]): Command[] {
   const [compare, success, failure] = parts.map((part) => rowsIn(rows, part).map(jsonOf));
   const byCurl = curlTxn(origin, { compare, then: success, else: failure }, guards);

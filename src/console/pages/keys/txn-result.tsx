@@ -63,7 +63,7 @@ function overlaps(a: Row, b: Row): boolean {
   return a.key === b.key || covers(a, b) || covers(b, a);
 }
 
-/** Has the store judge each condition and read each key, in one transaction that writes nothing. */
+/** Evaluates each condition and reads each key in one read-only transaction. */
 export async function dryRun({ services, call, may }: PageRequest, rows: readonly Row[]): Promise<Html> {
   const conditions = rowsIn(rows, "if");
   const readable = rows.filter((row) => may.read(rangeOf(row).key, rangeOf(row).rangeEnd));

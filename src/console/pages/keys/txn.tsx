@@ -179,7 +179,7 @@ export const txnPage: Page = {
 const guardsOf = (request: PageRequest, rows: readonly Row[]): string[] =>
   protectedIn(request, rows.filter(({ kind }) => kind === "delete prefix").map(rangeOf));
 
-/** The form with what keeps these rows from running. Undefined if nothing does. */
+/** Returns the form with error messages if the transaction is invalid, otherwise undefined. */
 async function refusalOf(request: PostRequest, rows: readonly Row[]): Promise<PageContent | undefined> {
   const { services, call, form } = request;
   const refused = (title: string): PageContent =>
@@ -285,6 +285,6 @@ export const txnActions: readonly Action[] = [
     permission: "read",
     run: async (request) => ({ kind: "page", content: await edited(request) }),
   },
-  // A reader may run one that only reads. The store judges each operation.
+  // Read permission is enough for a read-only transaction. The store checks each operation.
   { path: "/txn/run", section: "txn", permission: "read", run },
 ];

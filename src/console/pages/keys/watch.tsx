@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /**
- * The live watch. A page has the newest events of a span of revisions, and the script asks for the span behind
- * it whenever the keys change. So a paused or slow browser holds nothing on the server.
+ * The live watch page. It shows the newest events of a revision range, and the browser fetches the next range
+ * when the keys change. So the server buffers nothing for a paused or slow browser.
  */
 import { fromBinaryString, toBinaryString } from "../../../bytes";
 import { Problem } from "../../../transport/http/problem";

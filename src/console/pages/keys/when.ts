@@ -58,7 +58,7 @@ export async function revisionOfText(
     : revision;
 }
 
-/** What the URL has for the point in history. */
+/** The revision or time parameter of the URL, unparsed. */
 export function whenOf({ query }: PageRequest): string {
   return query.text("rev") ?? query.text("at") ?? query.text("time") ?? "";
 }

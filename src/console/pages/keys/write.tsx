@@ -44,7 +44,7 @@ function operationJson({ key, value, lease }: Write): { readonly put?: object; r
   };
 }
 
-/** Shell commands for the writes. They have no guards, whose revisions would fit no later run. */
+/** Shell commands for the writes. They omit the mod revision checks, which would fail in any later run. */
 export function scriptOf(origin: string, writes: readonly Write[]): string {
   if (!fitsCommand(writes))
     return `# Left out, as too large or secret: the writes to ${plural(writes.length, "key")}`;

@@ -28,7 +28,7 @@ function momentOf({ services, query, call }: PageRequest): MomentInfo {
   return services.moments.get(query.text("name") ?? "", call);
 }
 
-/** `badUntil` is what was typed for its end, if that is no time in the future. */
+/** Renders the page of a named moment. `badUntil` is a rejected expiry time to show again. */
 async function content(request: PageRequest, moment: MomentInfo, badUntil?: string): Promise<PageContent> {
   const { nowMs, may, query } = request;
   const asked = queryBytes(query, "prefix") ?? emptyBytes;

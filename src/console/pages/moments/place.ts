@@ -1,4 +1,4 @@
-/** The addresses of a moment, and the field that says when it ends. */
+/** The URLs of a named moment, and the form field for its expiry. */
 import { fromBinaryString } from "../../../bytes";
 import type { MomentInfo } from "../../../service/moments";
 import { address, escapeBytes } from "../../query";

@@ -11,7 +11,7 @@ import { plainLine } from "../../values/visible";
 import { curl } from "../keys/commands";
 import { parameter, queryBytes } from "../keys/place";
 
-/** A snapshot has every value and every password hash. */
+/** These pages require root, because a snapshot contains all values and password hashes. */
 export const forRoot = { section: "restore", permission: "root" } as const;
 export const home = { text: "Restore", href: "/ui/restore" } as const;
 

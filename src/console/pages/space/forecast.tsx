@@ -21,7 +21,7 @@ export function spaceHref(prefix: string): string {
   return address("/ui/space", parameter("prefix", fromBinaryString(prefix)));
 }
 
-/** A forecast does not deserve more than one unit. */
+/** Formats a duration in a single unit, because forecasts are imprecise. */
 function roughly(ms: number): string {
   if (ms < 2 * hourMs) return `${Math.max(1, Math.floor(ms / 60_000))} min`;
   if (ms < 48 * hourMs) return `${Math.floor(ms / hourMs)} h`;
@@ -29,7 +29,7 @@ function roughly(ms: number): string {
   return days > 365 ? "more than a year" : `${days} d`;
 }
 
-/** The short form, behind the label "Full in". */
+/** The time until the database is full, as shown after the label "Full in". */
 export function FullIn({ sizes }: { readonly sizes: Sizes }): Html {
   const full = fullIn(sizes);
   const span = written(spanOf(sizes.growthSpanMs ?? 0));
@@ -46,7 +46,7 @@ export function FullIn({ sizes }: { readonly sizes: Sizes }): Html {
   );
 }
 
-/** `cause` is that of the whole store. */
+/** The full forecast. `cause` explains the growth of the whole store, not of one prefix. */
 export function Forecast({
   sizes,
   cause,

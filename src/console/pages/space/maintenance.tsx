@@ -18,10 +18,10 @@ import { curlJson } from "../curl-json";
 import { curl, etcdctl } from "../keys/commands";
 import { revisionOfText } from "../keys/when";
 
-/** How long a page waits for a survey. After that its live cells bring the figures. */
+/** How long rendering waits for the space scan. Later results arrive as live updates. */
 export const patienceMs = 30;
 const trail = [{ text: "Space", href: "/ui/space" }];
-/** The preview begins with the first of these before which there is history. */
+/** Default compaction points. The preview uses the first that has history to remove. */
 const suggestions = ["1 h ago", "5 min ago", "now"];
 
 export function Counting(): Html {
@@ -117,7 +117,7 @@ async function preview(request: PageRequest, given: string | undefined): Promise
   };
 }
 
-/** The live cell of the preview. Its revision stays the same, while "5 min ago" would move. */
+/** Supplies the live updates of the compaction preview. It takes a revision, because "5 min ago" would drift. */
 const compactGain: Page = {
   path: "/space/compact/gain",
   section: "space",
@@ -227,7 +227,7 @@ const compact: Action = {
   async run(request) {
     const { form, services, call, origin } = request;
     const revision = form.text("revision");
-    // Somebody who types another time and skips its preview must not lose the history that he wants to keep.
+    // If the time was edited after the preview, show a new preview instead of compacting to the old revision.
     if (revision === undefined || form.text("to") !== form.text("previewed")) {
       return { kind: "page", content: await preview(request, form.text("to")) };
     }

@@ -22,7 +22,7 @@ interface KubernetesObject {
 const managersMax = 50;
 const depthMax = 40;
 
-/** JSON counts only as the API server writes it: without spaces, and with these fields. */
+/** Detects a Kubernetes object. JSON is recognized only in the compact form that the API server writes. */
 export function isKubernetes(value: Uint8Array): boolean {
   const start = toBinaryString(value.subarray(0, 16));
   if (/^k8s(?:\0|:enc:)/.test(start)) return true;
@@ -31,7 +31,7 @@ export function isKubernetes(value: Uint8Array): boolean {
   return ['"apiVersion":"', '"kind":"', '"metadata":{'].every((field) => text.includes(field));
 }
 
-/** Reads an object, or returns a sentence that says why the value is none. */
+/** Decodes a Kubernetes object, or returns a message that says why it cannot. */
 export async function readObject(value: Uint8Array): Promise<KubernetesObject | string> {
   const start = toBinaryString(value.subarray(0, 8));
   if (start === "k8s:enc:") return "The API server has encrypted it. Only kubectl can show it.";

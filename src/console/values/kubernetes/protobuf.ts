@@ -8,7 +8,7 @@ import schemasPath from "./schemas.json.gz" with { type: "file" };
 
 const schemas = JSON.parse(gunzipSync(readFileSync(schemasPath)).toString()) as Schemas;
 const magicBytes = 4;
-/** Decoding blocks the event loop, and anybody may store anything behind the four bytes. */
+/** Limits on decoding, which blocks the event loop. Any client can store arbitrary data after "k8s\0". */
 const fieldsMax = 20_000;
 const depthMax = 40;
 
@@ -119,7 +119,7 @@ class Decoder {
     }
   }
 
-  /** A field of a newer or foreign kind: text, a message or bytes, whichever it can be. */
+  /** Decodes a field without a schema, by guessing whether it is text, a message or bytes. */
   #guessed(raw: Raw, depth: number): unknown {
     if (typeof raw === "bigint") return numberOf(raw);
     const text = utf8Text(raw);

@@ -1,4 +1,4 @@
-/** What clients do in the whole cluster. Members are asked for it only while somebody looks. */
+/** Client activity across the cluster. It is fetched from the members only on demand. */
 import { Type } from "@sinclair/typebox";
 import type { Call } from "../../../api/call";
 import { refuse } from "../../../errors";
@@ -91,12 +91,12 @@ export class Activity {
     const nowMs = this.#member.monotonicMs();
     const name = `${id} ${windowMs}`;
     let asked = this.#asked.get(name);
-    // Long windows change slowly.
+    // Reports for long windows change slowly, so they are cached longer.
     if (asked === undefined || nowMs - asked.atMs >= (windowMs <= windowsMs["1m"] ? 900 : 2_900)) {
       for (const [other, { atMs }] of this.#asked) if (nowMs - atMs > 10_000) this.#asked.delete(other);
       this.#asked.set(name, (asked = { atMs: nowMs, report: this.#ask(id, windowMs) }));
     }
-    // Nobody waits for a member that did not answer last time.
+    // Wait only briefly for a member that did not answer last time.
     return this.#silent.has(id)
       ? Promise.race([asked.report, this.#member.pause(50).then(() => undefined)])
       : asked.report;
@@ -109,7 +109,7 @@ export class Activity {
       this.#silent.delete(id);
       return decodeJson(ReportShape, answer);
     } catch {
-      // Members of the first release do not know the question either.
+      // The member is unreachable, or runs an older release without this call.
       this.#silent.add(id);
       return undefined;
     }

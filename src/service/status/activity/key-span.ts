@@ -1,8 +1,8 @@
-/** Names the keys of a request in a few bytes. Keys are binary strings here. */
+/** Summarizes a request's key range as one short key or prefix. Keys are binary strings here. */
 import { toBinaryString } from "../../../bytes";
 import type { TracedKeys } from "../../../trace";
 
-/** Longer keys are cut, and then stand for all keys that begin like this. */
+/** Longer keys are truncated and treated as prefixes. */
 export const keyBytesMax = 200;
 const prefixLevels = 2;
 
@@ -22,7 +22,7 @@ export function spanOfKeys({ key, rangeEnd }: TracedKeys): KeySpan {
   const high = cut(rangeEnd);
   let shared = 0;
   while (shared < low.length && low[shared] === high[shared]) shared++;
-  // The prefix is read from the end, because further pages of a list begin in the middle of it.
+  // Derive the prefix from the range end, because later pages of a list start in the middle of the prefix.
   const endsPrefix = shared === rangeEnd.length - 1 && key[shared]! + 1 === rangeEnd[shared];
   const toLastKey = high === "\0";
   return { key: toLastKey ? "" : low.slice(0, endsPrefix ? shared + 1 : shared), isPrefix: true };

@@ -20,7 +20,7 @@ export interface ActivitySources {
   takeStallMs(): number;
 }
 
-/** A key that a few samples met by chance is not hot, though each of them stands for many requests. */
+/** Whether a row is reliable. With very few samples, a key could look hot by chance. */
 const isTelling = ({ samples, requests }: Row): boolean => samples >= 3 || samples === requests;
 
 export function ownReport(

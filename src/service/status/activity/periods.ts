@@ -1,7 +1,7 @@
-/** The tallies of the last 24 hours in bounded memory: the older, the longer the period of one tally. */
+/** Request statistics of the last 24 hours in bounded memory. Older data is kept at a coarser resolution. */
 import { Tally } from "./tally";
 
-/** Rows per table of a period that has ended. One that still grows has more, so that newcomers can rise. */
+/** Row limits per table for finished and open periods. Open ones keep more, so that new rows can reach the top. */
 const endedRowsMax = 48;
 const openRowsMax = 192;
 

@@ -1,9 +1,9 @@
-/** What a member tells about its clients. Members exchange this, so later fields must be optional. */
+/** A member's report of client activity. It is sent between members, so new fields must be optional. */
 import { type Static, Type } from "@sinclair/typebox";
 
 const span = { key: Type.Optional(Type.String()), isPrefix: Type.Optional(Type.Boolean()) };
 const client = {
-  /** An address. In rows that add requests up it has no port. */
+  /** The client's address. Aggregated rows omit the port. */
   client: Type.Optional(Type.String()),
   user: Type.Optional(Type.String()),
   /** The first word of the User-Agent header. */
@@ -15,7 +15,7 @@ const SubjectShape = Type.Object({
   method: Type.Optional(Type.String()),
   ...client,
   ...span,
-  /** Set for a load of requests that each have one key below the prefix, and not a range. */
+  /** Set if each request accessed a single key below the prefix, not a range. */
   oneByOne: Type.Optional(Type.Boolean()),
 });
 export type Subject = Readonly<Static<typeof SubjectShape>>;
@@ -23,14 +23,14 @@ export type Subject = Readonly<Static<typeof SubjectShape>>;
 export const RowShape = Type.Object({
   of: SubjectShape,
   requests: Type.Number(),
-  /** How many of the requests were looked at. The other figures are estimates if these are fewer. */
+  /** Number of sampled requests. If it is less than `requests`, the other figures are estimates. */
   samples: Type.Number(),
   writes: Type.Number(),
   failed: Type.Number(),
   found: Type.Number(),
   bytes: Type.Number(),
   busyMs: Type.Number(),
-  /** The requests whose duration counts: not streams, and not waits for a lock. */
+  /** Number of requests included in the latencies. Streams and lock waits are excluded. */
   timed: Type.Number(),
   totalMs: Type.Number(),
   longestMs: Type.Number(),

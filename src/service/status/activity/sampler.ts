@@ -1,6 +1,6 @@
 /**
- * Counts the requests of all doors, and looks closely at some. For most requests under load, that is one
- * subtraction and three comparisons. `README.md` in this folder says which ones are looked at.
+ * Counts the requests of all APIs, and samples some in detail. An unsampled request costs one subtraction and
+ * three comparisons. See `README.md` in this folder for the sampling rules.
  */
 import type { TracedCall } from "../../../api/call";
 import type { Clock } from "../../../ports";
@@ -12,7 +12,7 @@ import type { Row, SlowRequest, Subject } from "./report";
 /** Samples per second and method: this many, and one more for each `requestsPerExtraSample`. */
 const samplesPerSecond = 20;
 const requestsPerExtraSample = 500;
-/** A request that is busy for this long is always looked at, which adds less than a hundredth to it. */
+/** Requests with this much processing time are always sampled, which adds less than 1 % to their cost. */
 const costlyMs = 1;
 const slowPerSecondMax = 4;
 const nameCharactersMax = 64;
@@ -32,14 +32,14 @@ interface Sample {
   weight: number;
 }
 
-/** The sampling of one method. Each has its own, so that a flood of one does not hide the others. */
+/** The sampling state of one method. Methods are sampled separately, so that a busy one does not hide the others. */
 export class MethodCounter {
-  /** Requests until the next sample, and how many that were after the last one. */
+  /** `left` counts down the requests until the next sample, starting from `gap`. */
   left = 1;
   gap = 1;
-  /** The mean of the gaps. */
+  /** The mean number of requests per sample. */
   stride = 1;
-  /** In this second. */
+  /** Requests in the current second. */
   requests = 0;
   samplesLeft = 2 * samplesPerSecond;
   last: Sample | undefined;
@@ -109,11 +109,11 @@ export class Sampler {
     method.requests += method.gap;
     this.#samples.push(method.last);
     if (--method.samplesLeft <= 0) {
-      // The load has risen within this second.
+      // This second's sample budget is used up, so halve the sampling rate.
       method.stride *= 2;
       method.samplesLeft = samplesPerSecond;
     }
-    // Gaps are random, because clients repeat themselves: a fixed one might always meet the same key.
+    // Randomize the gap: with a periodic workload, a fixed one might always sample the same key.
     const random = this.#options.random ?? Math.random;
     method.left = method.gap = 1 + Math.floor(random() * (2 * method.stride - 1));
   }
@@ -137,7 +137,7 @@ export class Sampler {
       responseBytes: sizes.answerBytes + trace.streamedBytes,
       ...(error === undefined ? {} : { error }),
     });
-    // In an overload all requests are slow. Then only those that are clearly slower still are kept.
+    // Under overload all requests are slow, so raise the threshold for recording them.
     if (this.#slow.length >= slowPerSecondMax) this.#slowFloorMs = 1.25 * durationMs;
   }
 
@@ -176,7 +176,7 @@ export class Sampler {
 /** The first word of a User-Agent header. Clients choose it, so only a few harmless characters are kept. */
 export function agentName(header: string | undefined): string {
   const word = /^[\w.+/-]{1,40}/.exec(header ?? "")?.[0] ?? "";
-  // A part of a string keeps all of it in memory, so that of a long header is copied.
+  // Copy the word from a long header, because a substring would keep the whole header in memory.
   return header !== undefined && header.length > 256 ? Buffer.from(word).toString() : word;
 }
 

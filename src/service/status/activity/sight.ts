@@ -8,7 +8,7 @@ import type { Subject } from "./report";
 export interface Sight {
   /** True for root, and for everybody while authentication is off. */
   readonly seesAll: boolean;
-  /** Others see their own requests only, and keys and prefixes that they may read whole. */
+  /** Whether the caller may see a row. Without root, its user must be the caller and its keys all readable. */
   sees(subject: Subject): boolean;
 }
 

@@ -43,8 +43,8 @@ const byRequests = (a: Row, b: Row): number => b.requests - a.requests;
 export const byBusyTime = (a: Row, b: Row): number => b.busyMs - a.busyMs;
 
 /**
- * The rows that matter most, the most frequent first. A third of the places goes to those that took the most
- * time, because a few large lists can outweigh thousands of puts.
+ * Selects the top rows by request count. A third are selected by time spent instead, because a few large
+ * ranges can cost more than thousands of puts.
  */
 export function leading<Kept extends Row>(rows: Iterable<Kept>, rowsMax: number): Kept[] {
   const sorted = [...rows].sort(byRequests);

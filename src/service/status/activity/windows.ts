@@ -1,4 +1,4 @@
-/** How far back activity can be asked for. */
+/** The time windows for which activity can be queried. */
 export const windowsMs = {
   "10s": 10_000,
   "1m": 60_000,
