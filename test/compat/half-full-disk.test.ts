@@ -67,8 +67,11 @@ test.skipIf(calibrating)(
     // One that stays has to have room.
     const kept = await fetch(`${first.clientUrl}/api/v1/snapshots`, { method: "POST" });
     const { id } = (await kept.json()) as { id: string };
-    await Bun.sleep(500);
-    const job = (await (await fetch(`${first.clientUrl}/api/v1/jobs/${id}`)).json()) as { error?: string };
+    let job: { state: string; error?: string };
+    do {
+      await Bun.sleep(100);
+      job = (await (await fetch(`${first.clientUrl}/api/v1/jobs/${id}`)).json()) as typeof job;
+    } while (job.state === "running");
     expect(job.error).toContain("no room for a snapshot");
 
     const second = await placeFor(cluster);

@@ -75,6 +75,8 @@ async function grow(kind: ServerKind, servers: Server[]) {
     const promote = () => call(first!, Cluster.method.memberPromote, { ID: added ? added.ID : 0n });
     if (added) {
       expect(added).toMatchObject({ ...learner, name: "" });
+      // etcd makes ids of URL and second, so within that second it would complain of the id instead.
+      await Bun.sleep(1_100);
       answers.push(
         await call(first, Cluster.method.memberAdd, learner).catch(messageOf),
         await promote().catch(messageOf),
