@@ -1,7 +1,7 @@
 /** Scheduled backups with real members and a real S3 server. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { randomBytes } from "node:crypto";
-import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { Destinations } from "../../src/backup/destinations";
@@ -20,7 +20,7 @@ import {
 import { startCluster } from "../tools/cluster";
 import { ensureEtcd } from "../tools/etcd";
 import { runToEnd } from "../tools/install";
-import { manualBlock, markedBlocks, pageText } from "../tools/manual";
+import { manualBlock, manualPath, markedBlocks, pageText } from "../tools/manual";
 import { type S3Server, startS3 } from "../tools/s3";
 import { freePorts, keelsonCommand, keelsonFlags, scratchDir, Server, startKeelson } from "../tools/server";
 import { until } from "../tools/until";
@@ -284,11 +284,7 @@ test("every block of the manual's page runs", async () => {
   const folder = scratchDir("manual-backups");
   const [port = 0, peerPort = 0] = await freePorts(2);
   const url = `http://127.0.0.1:${port}`;
-  mkdirSync(join(folder, "bin"));
-  writeFileSync(join(folder, "bin/keelson"), `#!/bin/sh\nexec '${keelsonCommand().join("' '")}' "$@"\n`, {
-    mode: 0o755,
-  });
-  const env = { PATH: `${folder}/bin:${process.env["PATH"]}` };
+  const env = { PATH: manualPath() };
   const used: string[] = [];
   let moment = "";
   const block = (mark: string): string => {

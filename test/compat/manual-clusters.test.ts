@@ -2,27 +2,24 @@
 import { expect, test } from "bun:test";
 import { spawn } from "node:child_process";
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import { parse as parseYaml } from "yaml";
 import { parseCommandLine } from "../../src/command/parse";
-import { ensureEtcd } from "../tools/etcd";
 import { ensureDebianProgram } from "../tools/install";
-import { manualBlock } from "../tools/manual";
+import { manualBlock, manualPath } from "../tools/manual";
 import { freePorts, keelsonCommand, scratchDir } from "../tools/server";
 
 const calibrating = process.env["KEELSON_TEST_SUBJECT"] === "etcd";
 
-/** Runs a script in a folder of its own, which may hold its programs; the processes that it leaves in the background are ended. */
+/** Runs a script in a folder of its own; the processes that it leaves in the background are ended. */
 async function run(
   script: string,
   folder: string,
   timeoutMs: number,
 ): Promise<{ code: number | null; output: string }> {
   const pids = join(folder, "pids");
-  const { etcdctl } = await ensureEtcd();
   const child = spawn("bash", ["-c", `trap 'jobs -p > ${pids}' EXIT\n${script}`], {
     cwd: folder,
-    env: { ...process.env, PATH: `${folder}:${dirname(etcdctl)}:${process.env["PATH"]}`, ETCDCTL_API: "3" },
     stdio: ["ignore", "pipe", "pipe"],
   });
   let output = "";
@@ -50,11 +47,7 @@ async function run(
 async function runOnOneMachine(memberCount: number, ...blocks: readonly string[]): Promise<string> {
   const ports = await freePorts(memberCount * 2);
   const folder = scratchDir("manual-cluster");
-  // The program may be more than one word.
-  writeFileSync(join(folder, "keelson"), `#!/bin/sh\nexec ${keelsonCommand().join(" ")} "$@"\n`, {
-    mode: 0o755,
-  });
-  const script = `set -e\n${blocks.join("\n")}`
+  const script = `set -e\nPATH=${manualPath()}\n${blocks.join("\n")}`
     .replaceAll(/:\$\{n\}23(79|80)/g, (_, kind: string) => `:$(eval echo \\$PORT_\${n}_${kind})`)
     .replaceAll(
       /127\.0\.0\.1:([1-4])23(79|80)/g,
@@ -68,6 +61,7 @@ async function runOnOneMachine(memberCount: number, ...blocks: readonly string[]
     const logs = readdirSync(folder).filter((name) => name.endsWith(".log"));
     throw new Error([output, ...logs.map((name) => readFileSync(join(folder, name), "utf8"))].join("\n"));
   }
+  expect(output).not.toContain("command not found");
   expect(output).toContain("OK\n");
   return output;
 }
@@ -92,9 +86,9 @@ test.skipIf(calibrating)(
     const checks = [
       "keelson health --endpoints $ETCDCTL_ENDPOINTS",
       "keelson snapshot save one.db --endpoints $ETCDCTL_ENDPOINTS",
-      "echo members: $(etcdctl member list | grep -c started)",
+      "echo members: $(keelson ctl member list | grep -c started)",
       "unset ETCDCTL_CERT ETCDCTL_KEY",
-      "etcdctl --command-timeout=2s get greeting 2> /dev/null || echo refused",
+      "keelson ctl --command-timeout=2s get greeting 2> /dev/null || echo refused",
     ];
     const output = await runOnOneMachine(4, manualBlock("tls cluster"), manualBlock("tls join"), ...checks);
     expect(output.match(/ is healthy$/gm)?.length).toBe(3);
@@ -184,9 +178,10 @@ function onThreeMachines(commands: readonly (readonly string[])[], folder: strin
     "trap 'kill $(jobs -p); wait' EXIT",
     "ip link set lo up",
     "for n in 1 2 3; do ip address add 10.0.0.$n/32 dev lo; done",
+    `PATH=${manualPath()}`,
     ...members,
     "export ETCDCTL_ENDPOINTS=10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379",
-    "until etcdctl endpoint health 2> /dev/null; do sleep 0.3; done",
+    "until keelson ctl endpoint health 2> /dev/null; do sleep 0.3; done",
     then,
   ];
   writeFileSync(join(folder, "inside.sh"), inside.join("\n"));
@@ -206,7 +201,7 @@ for (const [what, command] of [
       const probes = [container.livenessProbe, container.startupProbe].map(
         ({ httpGet: { host, port, path } }) => `curl -sf http://${host}:${port}${path}`,
       );
-      const then = ["etcdctl put greeting hello", ...(what === "pods" ? probes : [])].join(" && ");
+      const then = ["keelson ctl put greeting hello", ...(what === "pods" ? probes : [])].join(" && ");
       const script = onThreeMachines([1, 2, 3].map(command), folder, then);
       const { code, output } = await run(script, folder, 60_000);
       if (code !== 0) throw new Error(`${output}\n${readFileSync(join(folder, "m1.log"), "utf8")}`);

@@ -1,8 +1,7 @@
 /** The manual's curl examples for the JSON gateway and for probes, run as they stand there; only the address is another. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
-import { ensureDebianProgram } from "../tools/install";
-import { manualPages, markedBlocks } from "../tools/manual";
+import { manualPages, manualPath, markedBlocks } from "../tools/manual";
 import { startKeelson, type Server } from "../tools/server";
 
 const calibrating = process.env["KEELSON_TEST_SUBJECT"] === "etcd";
@@ -16,9 +15,10 @@ const commands = manualPages
   .filter((line) => line !== "" && !line.startsWith("#"));
 
 let server: Server;
+let path: string;
 
 beforeAll(async () => {
-  ensureDebianProgram("curl", "curl");
+  path = manualPath();
   server = await startKeelson();
 });
 afterAll(async () => {
@@ -39,6 +39,7 @@ for (const command of commands) {
         .replaceAll("localhost:2379", `127.0.0.1:${server.port}`);
       expect(address).not.toBe(command);
       const result = spawnSync("bash", ["-c", `${address} -w '\\n%{http_code}'`], {
+        env: { ...process.env, PATH: path },
         encoding: "utf8",
         timeout: 30_000,
       });

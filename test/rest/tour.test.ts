@@ -1,11 +1,9 @@
 /** The tours of the README and the manual, run one page after the other as a reader would; only the address is another. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
-import { dirname, join } from "node:path";
-import { ensureEtcd } from "../tools/etcd";
-import { ensureDebianProgram } from "../tools/install";
-import { manualBlock, markedBlocks } from "../tools/manual";
-import { keelsonCommand, scratchDir, type Server, startKeelson } from "../tools/server";
+import { join } from "node:path";
+import { manualBlock, manualPath, markedBlocks } from "../tools/manual";
+import { scratchDir, type Server, startKeelson } from "../tools/server";
 
 const folder = scratchDir("tour");
 const pages = ["README.md", "web/docs/rest.md", "web/docs/import-export.md", "web/docs/snapshots.md"];
@@ -38,30 +36,19 @@ let restored: Server | undefined;
 let shell: (script: string) => { readonly stdout: string; readonly stderr: string };
 
 beforeAll(async () => {
-  ensureDebianProgram("curl", "curl");
-  const { etcdctl } = await ensureEtcd();
   server = await startKeelson();
-  const program = keelsonCommand()
-    .map((part) => `'${part}'`)
-    .join(" ");
-  const prelude = [
-    // Without a terminal it would tell its progress.
-    `curl() { command curl -sS "$@"; }`,
-    `keelson() { ${program} "$@"; }`,
-  ].join("\n");
+  const env = { ...process.env, PATH: manualPath(), ETCDCTL_ENDPOINTS: server.url };
+  // Without a terminal it would tell its progress.
+  const prelude = `curl() { command curl -sS "$@"; }`;
   shell = (script) =>
     spawnSync("bash", ["-c", `${prelude}\n${script}`], {
       cwd: folder,
-      env: {
-        ...process.env,
-        PATH: `${dirname(etcdctl)}:${process.env["PATH"]}`,
-        ETCDCTL_ENDPOINTS: server.url,
-      },
+      env,
       encoding: "utf8",
       timeout: 60_000,
     });
   const watch = manualBlock("tour, second terminal").trim().replace("http://127.0.0.1:2379", server.url);
-  watching = spawn("bash", ["-c", `exec ${watch}`], { stdio: ["ignore", "pipe", "ignore"] });
+  watching = spawn("bash", ["-c", `exec ${watch}`], { env, stdio: ["ignore", "pipe", "ignore"] });
   watching.stdout!.on("data", (piece: Buffer) => (watched += piece.toString("utf8")));
   while (!watched.includes("event: progress")) await Bun.sleep(10);
 });

@@ -3,18 +3,16 @@
  * folder and a network of its own, so the addresses are those in the text.
  */
 import { expect, test } from "bun:test";
-import { symlinkSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { treeOf } from "../../src/command/completion/complete";
 import { splitLine } from "../../src/command/completion/shell-words";
 import { CommandLine } from "../../src/command/ctl/grammar";
-import { ensureDebianProgram, which } from "../tools/install";
-import { manualBlock, manualPages, pageText } from "../tools/manual";
+import { ensureDebianProgram } from "../tools/install";
+import { manualBlock, manualPages, manualPath, pageText } from "../tools/manual";
 import { scratchDir } from "../tools/server";
 import { programFolder, shell, waitingFunctions } from "./programs";
 
-const tools =
-  "base64 cat chmod cp curl cut date echo grep head ln ls mkdir mv rm sed sleep tail tr which".split(" ");
 /** Blocks with another `test:` mark need more around them, which the test of that mark sets up. */
 const marksRunHere = new Set([undefined, "test: tour", "test: cluster", "test: join"]);
 
@@ -52,11 +50,9 @@ keelson --data-dir default.keelson`;
 test.each(manualPages.filter((page) => runnable(page).length > 0))(
   "%s",
   async (page) => {
-    ensureDebianProgram("curl", "curl");
     const ip = ensureDebianProgram("ip", "iproute2");
-    const [programs, folder] = [scratchDir("path"), scratchDir("manual")];
-    for (const tool of tools) symlinkSync(which(tool)!, join(programs, tool));
-    symlinkSync(join(programFolder(), "keelson"), join(programs, "keelson"));
+    const programs = manualPath([join(programFolder(), "keelson")]);
+    const folder = scratchDir("manual");
     writeFileSync(join(folder, "keelson.yaml"), manualBlock("configuration file"));
     const blocks = runnable(page).map((text) =>
       text.replace(/\/(?:etc|var\/lib|var\/backups)\//g, `${folder}/`),

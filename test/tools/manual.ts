@@ -2,10 +2,11 @@
  * Reads the README and the manual for tests. These use the code blocks after marks
  * such as `<!-- test: cluster -->`.
  */
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
+import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { join, resolve } from "node:path";
 import { Glob } from "bun";
-import { repositoryDir } from "./install";
+import { ensureDebianProgram, repositoryDir, which } from "./install";
+import { keelsonCommand, scratchDir } from "./server";
 
 interface MarkedBlock {
   readonly mark: string;
@@ -36,4 +37,20 @@ export function manualBlock(mark: string): string {
   const found = manualPages.flatMap(markedBlocks).filter((block) => block.mark === mark);
   if (found.length !== 1) throw new Error(`${found.length} blocks of the manual are marked "${mark}"`);
   return found[0]!.text;
+}
+
+const basicTools =
+  "base64 bash cat chmod cp curl cut date echo grep head ln ls mkdir mv rm sed sh sleep tail tr which".split(
+    " ",
+  );
+
+/** Makes the PATH for blocks: one folder with `keelson` and basic tools, so that a block fails if it needs more. */
+export function manualPath(keelson: readonly string[] = keelsonCommand()): string {
+  ensureDebianProgram("curl", "curl");
+  const folder = scratchDir("path");
+  for (const tool of basicTools) symlinkSync(which(tool)!, join(folder, tool));
+  const program = join(folder, "keelson");
+  if (keelson.length === 1) symlinkSync(resolve(keelson[0]!), program);
+  else writeFileSync(program, `#!/bin/sh\nexec '${keelson.join("' '")}' "$@"\n`, { mode: 0o755 });
+  return folder;
 }

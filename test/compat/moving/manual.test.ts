@@ -1,11 +1,11 @@
 /** Runs every command block of the manual's page on moving, with free ports in place of those that it names. */
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { cpSync, symlinkSync, writeFileSync } from "node:fs";
+import { cpSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { etcdFixture } from "../../fixtures/etcd/fixtures";
 import { ensureEtcd } from "../../tools/etcd";
-import { markedBlocks, pageText } from "../../tools/manual";
-import { freePorts, keelsonCommand, startEtcd } from "../../tools/server";
+import { manualPath, markedBlocks, pageText } from "../../tools/manual";
+import { freePorts, startEtcd } from "../../tools/server";
 import { untilAnswered } from "../../tools/until";
 import { hashOf, put, Stage, valuesOf } from "./support";
 
@@ -20,16 +20,14 @@ test("the page on moving does what it says", async () => {
   symlinkSync(data, join(folder, "etcd-data"));
   symlinkSync((await ensureEtcd()).etcdutl, join(folder, "etcdutl"));
   cpSync(snapshot, join(folder, "etcd.db"));
-  writeFileSync(join(folder, "keelson"), `#!/bin/sh\nexec "${keelsonCommand().join('" "')}" "$@"\n`, {
-    mode: 0o755,
-  });
+  const path = manualPath();
   const free = await freePorts(5);
   const port = (named: string) => free[["2379", "2380", "12379", "12380", "22379"].indexOf(named)]!;
   const url = (named: string) => `http://127.0.0.1:${port(named)}`;
   const run = (mark: string, before = "") => {
     const text = blocks.get(mark)!.replaceAll(/(?<=127\.0\.0\.1:)\d+/g, (named) => String(port(named)));
     blocks.delete(mark);
-    return stage.start(["bash", "-ec", `PATH=${folder}:$PATH\n${before}${text}`], folder);
+    return stage.start(["bash", "-ec", `PATH=${path}\n${before}${text}`], folder);
   };
   const serving = async (named: string) => {
     await untilAnswered("the member serves", async () => (await fetch(`${url(named)}/health`)).ok);
@@ -49,7 +47,8 @@ test("the page on moving does what it says", async () => {
   expect(await moving.output()).toContain(String(expected.hashkv.hash));
 
   await put(keelson, "before the snapshot");
-  await run("moving back: the snapshot").output();
+  // Only this block needs etcdutl, which makes the directory for etcd.
+  await run("moving back: the snapshot", `PATH=$PATH:${folder}\n`).output();
   await put(keelson, "after the snapshot");
   const back = stage.client(
     (await stage.own(startEtcd({ dataDir: join(folder, "etcd-again"), port: port("22379") }))).url,
