@@ -3,7 +3,7 @@ import { prefixRangeEnd } from "../../bytes";
 import type { CallOptions, RequestOf } from "../../client/grpc-client";
 import type { DeleteRangeResponse, PutResponse, RangeResponse } from "../../proto/gen/etcd/rpc_pb";
 import { bytesOf } from "../terminal/byte-text";
-import { complain, isTerminal, print, printBytes, printLines } from "../terminal/output";
+import { complain, isTerminal, print, printBytesAsync, printLines } from "../terminal/output";
 import { badArguments, exit, Failure } from "./failure";
 import { goJson } from "./go-json";
 import { parseInteger, quote } from "./go-text";
@@ -175,7 +175,7 @@ export async function get(session: Session): Promise<void> {
   const newline = bytesOf("\n");
   for await (const part of parts) {
     if (isVerbatim)
-      printBytes(
+      await printBytesAsync(
         Buffer.concat(
           part.kvs.flatMap(({ key, value }) =>
             valuesOnly ? [value, newline] : [key, newline, value, newline],

@@ -1,5 +1,4 @@
 /** What etcdctl and etcdutl share: from the words to the command, help, and from errors to the exit code. */
-import { readFileSync } from "node:fs";
 import { etcdLevel } from "../../version";
 import { withoutPasswords } from "../passwords";
 import { textOf } from "../terminal/byte-text";
@@ -37,7 +36,7 @@ export function commonCommands(original: "etcdctl" | "etcdutl"): Record<string, 
 /** The runtime replaces bytes that are not UTF-8 in arguments, which would name another key. Linux still has them. */
 function exactWords(words: readonly string[]): readonly string[] {
   if (process.platform !== "linux" || !words.some((word) => word.includes("\ufffd"))) return words;
-  return textOf(readFileSync("/proc/self/cmdline"))
+  return textOf(process.getBuiltinModule("node:fs").readFileSync("/proc/self/cmdline"))
     .split("\0")
     .slice(-words.length - 1, -1);
 }

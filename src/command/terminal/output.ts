@@ -3,7 +3,6 @@
  * runs. Writes block, so a slow reader slows the command and nothing piles up. A pipe gets the exact bytes, a terminal
  * nothing that it would obey.
  */
-import { fstatSync, statSync, writeSync } from "node:fs";
 import { bytesOf, harmless, textOf } from "./byte-text";
 
 /** Standard output cannot be written. */
@@ -15,15 +14,12 @@ export class OutputFailed extends Error {
   }
 }
 
+/** What `node:tty` asks too. That module would load the streams. */
+const { isTTY } = (process as unknown as { binding(name: "tty_wrap"): { isTTY: (descriptor: number) => boolean } }).binding("tty_wrap");
 const terminals: (boolean | undefined)[] = [];
 
 export function isTerminal(descriptor: 1 | 2): boolean {
-  if (terminals[descriptor] === undefined) {
-    const stats = fstatSync(descriptor);
-    terminals[descriptor] =
-      stats.isCharacterDevice() && stats.rdev !== statSync("/dev/null", { throwIfNoEntry: false })?.rdev;
-  }
-  return terminals[descriptor];
+  return (terminals[descriptor] ??= isTTY(descriptor));
 }
 
 /** Stands for the escape character in our own colours. No key or value can contain it; see `byte-text.ts`. */
@@ -50,6 +46,7 @@ function write(descriptor: 1 | 2, text: string): void {
 }
 
 function writeBytes(descriptor: 1 | 2, bytes: Uint8Array): void {
+  const { writeSync } = process.getBuiltinModule("node:fs");
   for (let at = 0; at < bytes.length;) {
     try {
       at += writeSync(descriptor, bytes, at);
@@ -71,6 +68,25 @@ export function print(text: string): void {
 export function printBytes(bytes: Uint8Array): void {
   if (isTerminal(1)) print(textOf(bytes));
   else writeBytes(1, bytes);
+}
+
+/** Every pipe takes this much whole or not at all (POSIX's PIPE_BUF). */
+const atomicBytes = process.platform === "linux" ? 4096 : 512;
+
+/**
+ * As {@link printBytes}, but a few bytes for a pipe or file do without `node:fs`, which takes 3 ms to load. Nothing else
+ * may be printed until it resolves.
+ */
+export async function printBytesAsync(bytes: Uint8Array): Promise<void> {
+  if (bytes.length === 0) return;
+  if (bytes.length > atomicBytes || isTerminal(1)) return printBytes(bytes);
+  try {
+    await Bun.write(Bun.stdout, bytes);
+  } catch (error) {
+    const { code = "EIO" } = error as NodeJS.ErrnoException;
+    if (code !== "EAGAIN") throw new OutputFailed(code);
+    printBytes(bytes);
+  }
 }
 
 export function printLines(lines: readonly string[]): void {
