@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { join } from "node:path";
+import { ensureEtcd } from "../tools/etcd";
 import { manualBlock, manualPath, markedBlocks } from "../tools/manual";
 import { scratchDir, type Server, startKeelson } from "../tools/server";
 
@@ -63,7 +64,8 @@ test("most commands say what they answer", () => {
   expect(answers.filter(({ expected }) => expected !== undefined).length).toBeGreaterThan(25);
 });
 
-test.each(pages)("each command of %s answers what stands behind it", (page) => {
+test.each(pages)("each command of %s answers what stands behind it", async (page) => {
+  const { etcdutl } = await ensureEtcd();
   const all = markedBlocks(page)
     .filter(({ mark }) => mark === "tour")
     .flatMap(({ text }) => steps(text));
@@ -72,6 +74,8 @@ test.each(pages)("each command of %s answers what stands behind it", (page) => {
   const script = all
     .map(({ command }) =>
       command
+        // Makes a directory for etcd, so it must be the original.
+        .replace(/^etcdutl(?= snapshot restore)/, etcdutl)
         .replaceAll("http://127.0.0.1:2379", server.url)
         .replaceAll("keelson snapshot save", `keelson snapshot save --endpoints ${server.url}`),
     )
