@@ -140,11 +140,8 @@ test("5,000 idle TLS connections, and handshakes that stop halfway", async () =>
   ).toBe(200);
   await put();
   expect(sockets.slice(0, 5_000).filter(({ destroyed }) => destroyed).length).toBe(0);
-  // The runtime handles all closes that have arrived in one turn, so closing all at once would test the machine's speed.
-  while (sockets.length > 0) {
-    for (const socket of sockets.splice(0, 250)) socket.destroy();
-    await put();
-  }
+  for (const socket of sockets) socket.destroy();
+  for (let round = 0; round < 20; round++) await put();
 }, 180_000);
 
 test("renegotiation ends the connection", async () => {

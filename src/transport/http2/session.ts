@@ -6,6 +6,7 @@
 import type { Duplex } from "node:stream";
 import { AnswerHeaders } from "./answer-headers";
 import { connectionWindowBytes, Http2Connection, periodMs } from "./connection";
+import { closeWhenEnded } from "./ended-sockets";
 import { ConnectionError } from "../../proto/http2/connection-error";
 import { writeGoAway, writePing, writeReset, writeSettings, writeWindowUpdate } from "./control-frames";
 import { FrequencyLimit } from "./frequency-limit";
@@ -104,7 +105,7 @@ export class Http2Session extends Http2Connection<Http2Stream> implements Stream
     const socket = this.socket;
     socket.on("data", (chunk: Buffer) => this.#receive(chunk));
     socket.on("drain", () => this.#drained());
-    socket.on("end", () => this.destroy());
+    closeWhenEnded(socket, () => this.destroy());
     socket.on("error", (error: Error) => {
       this.#options.failed(error.message);
       this.destroy();
