@@ -90,6 +90,14 @@ describe.each(["keelson", "etcd"])("on %s", (kind) => {
     ).toBe("large\n0\n1000007\nError: the output cannot be written (ENOSPC)\n6\n");
   }, 60_000);
 
+  test("a short value is added to a file, and waits for a full pipe", async () => {
+    await run("q put short v");
+    expect(await run("{ echo a; k get short; echo b; } >f; k get short >>f; cat f")).toBe(
+      "a\nshort\nv\nb\nshort\nv\n",
+    );
+    expect(await run("{ head -c 65536 /dev/zero; k get short; } | { sleep 0.3; wc -c; }")).toBe("65544\n");
+  });
+
   test("-w json gives JSON where etcdctl prints text, and elect runs a command", async () => {
     const lines = await run(
       "for c in version defrag 'snapshot save f' 'get a --count-only' 'compaction 7'; do k $c -w json; done",

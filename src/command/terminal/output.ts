@@ -15,7 +15,9 @@ export class OutputFailed extends Error {
 }
 
 /** What `node:tty` asks too. That module would load the streams. */
-const { isTTY } = (process as unknown as { binding(name: "tty_wrap"): { isTTY: (descriptor: number) => boolean } }).binding("tty_wrap");
+const { isTTY } = (
+  process as unknown as { binding(name: "tty_wrap"): { isTTY: (descriptor: number) => boolean } }
+).binding("tty_wrap");
 const terminals: (boolean | undefined)[] = [];
 
 export function isTerminal(descriptor: 1 | 2): boolean {
