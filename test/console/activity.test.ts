@@ -2,10 +2,11 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import type { Page } from "playwright-core";
 import { KV } from "../../src/proto/gen/etcd/rpc_pb";
-import { fillRegistry, hottestKey, listInALoop, workSteadily } from "../tools/busy-registry";
+import { hottestKey, listInALoop, workSteadily } from "../tools/busy-registry";
 import { type Cluster, startCluster } from "../tools/cluster";
 import { GrpcClient } from "../tools/grpc-client";
 import { accessFindings, TestBrowser } from "./browser";
+import { fillRegistry } from "./registry";
 
 const hostileKey = "<img src=x onerror=alert(1)>\u{202e}/";
 let cluster: Cluster;

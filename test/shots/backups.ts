@@ -29,6 +29,7 @@ export async function backups(camera: Camera): Promise<void> {
       "backups-status": "/ui/backups",
       "backups-schedule": "/ui/backups/schedule",
       "backups-list": "/ui/backups/list",
+      "backups-stop": "/ui/backups/stop",
     });
   } finally {
     await page.context().close();

@@ -1,5 +1,6 @@
 /** A cluster at work, and then with a client that lists all pods in a loop. */
-import { fillRegistry, listInALoop, workSteadily } from "../tools/busy-registry";
+import { fillRegistry } from "../console/registry";
+import { listInALoop, workSteadily } from "../tools/busy-registry";
 import { startCluster } from "../tools/cluster";
 import { GrpcClient } from "../tools/grpc-client";
 import type { Camera } from "./camera";

@@ -1,4 +1,5 @@
 /** The pages of a restore, from the comparison to the confirmation. */
+import { follow } from "../console/signing-in";
 import { RestoreClient } from "../tools/restores";
 import { startKeelson } from "../tools/server";
 import type { Camera } from "./camera";
@@ -35,6 +36,8 @@ export async function restore(camera: Camera): Promise<void> {
       "restore-copied": `${opened}/progress?job=${id}`,
       "restore-choose": "/ui/restore",
     });
+    await follow(page, "Confirm the restore");
+    await camera.take("restore-confirm", page);
   } finally {
     await page.context().close();
     await server.kill();

@@ -1,40 +1,11 @@
-/** Keys as Kubernetes keeps them, and clients that use them well and badly. */
+/** Clients that use the keys of `fillRegistry` well and badly. */
 import { create, toBinary } from "@bufbuild/protobuf";
 import { prefixRangeEnd } from "../../src/bytes";
 import { KV, RangeRequestSchema } from "../../src/proto/gen/etcd/rpc_pb";
 import { frame, GrpcClient, methodPath } from "./grpc-client";
 
 export const hottestKey = "/registry/leases/kube-system/kube-scheduler";
-const kinds = [
-  "pods",
-  "pods",
-  "pods",
-  "events",
-  "events",
-  "configmaps",
-  "secrets",
-  "deployments",
-  "replicasets",
-  "services",
-];
-const keyOf = (at: number): Buffer => Buffer.from(`/registry/${kinds[at % 10]}/team-${at % 37}/web-${at}`);
 const value = Buffer.alloc(64, "v");
-
-/** Three of ten keys are pods. */
-export async function fillRegistry(client: GrpcClient, keys: number): Promise<void> {
-  const hundred = (first: number) =>
-    client.call(
-      KV.method.txn,
-      {
-        success: Array.from({ length: 100 }, (_, at) => ({
-          request: { case: "requestPut" as const, value: { key: keyOf(first + at), value } },
-        })),
-      },
-      { timeoutMs: 60_000 },
-    );
-  for (let first = 0; first < keys; first += 1_000)
-    await Promise.all(Array.from({ length: 10 }, (_, at) => hundred(first + 100 * at)));
-}
 
 /** Repeats `work` on a connection of its own until the returned function is called. */
 function repeat(
@@ -60,7 +31,7 @@ export function workSteadily(url: string): () => Promise<void> {
     Promise.all([
       client.call(KV.method.put, { key: Buffer.from(hottestKey), value }, options),
       client.call(KV.method.put, { key: Buffer.from(`/registry/minions/node-${round % 6}`), value }, options),
-      client.call(KV.method.range, { key: keyOf((7 * round) % 1_000) }, options),
+      client.call(KV.method.range, { key: Buffer.from(`/registry/configmaps/team-0/web-${round % 100}`) }, options),
       Bun.sleep(20),
     ]),
   );
