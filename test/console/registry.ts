@@ -62,7 +62,7 @@ export async function fillRegistry(client: GrpcClient, count: number): Promise<v
             },
           },
         }));
-        await client.call(KV.method.txn, { success });
+        await client.call(KV.method.txn, { success }, { timeoutMs: 60_000 });
       }
     }),
   );

@@ -31,7 +31,11 @@ export function workSteadily(url: string): () => Promise<void> {
     Promise.all([
       client.call(KV.method.put, { key: Buffer.from(hottestKey), value }, options),
       client.call(KV.method.put, { key: Buffer.from(`/registry/minions/node-${round % 6}`), value }, options),
-      client.call(KV.method.range, { key: Buffer.from(`/registry/configmaps/team-0/web-${round % 100}`) }, options),
+      client.call(
+        KV.method.range,
+        { key: Buffer.from(`/registry/configmaps/team-0/web-${round % 100}`) },
+        options,
+      ),
       Bun.sleep(20),
     ]),
   );

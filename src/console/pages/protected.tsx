@@ -66,11 +66,13 @@ function content(request: PageRequest, typed: string, problem?: string): PageCon
                   cell: (prefix) => countOf(services.space.usage(prefix, call).keys),
                 },
                 {
-                  head: "Action",
+                  head: "Actions",
+                  priority: 1,
+                  headContent: <span class="unseen">Actions</span>,
                   bare: true,
                   numeric: true,
                   cell: (prefix) => (
-                    <Form request={request} action="/protected/remove" class="bare">
+                    <Form request={request} action="/protected/remove" class="bare row-form">
                       <input type="hidden" name="prefix64" value={base64Url(fromBinaryString(prefix))} />
                       <Button>End protection</Button>
                     </Form>

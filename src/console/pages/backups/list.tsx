@@ -186,10 +186,11 @@ function BackupTable({ request, from, listing: { backups, problems } }: Shown): 
           { head: "Series", cell: (one) => <code>{one.series}</code> },
           {
             head: "Actions",
+            priority: 1,
             bare: true,
             headContent: <span class="unseen">Actions</span>,
             cell: ({ name }) => (
-              <Form request={request} action="/backups/open" class="bare">
+              <Form request={request} action="/backups/open" class="bare row-form">
                 <input type="hidden" name="from" value={from} />
                 <input type="hidden" name="name" value={name} />
                 <Button>Preview</Button>

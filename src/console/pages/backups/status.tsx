@@ -91,7 +91,7 @@ function NoSchedule(): Html {
 
 function ScheduleFacts({ of: { when, keep, logInterval, maxAge } }: { readonly of: BackupSchedule }): Html {
   return (
-    <Facts>
+    <Facts class="key-facts">
       <Fact label="When">{parseDurationMs(when) === undefined ? <code>{when}</code> : `Every ${when}`}</Fact>
       <Fact label="Kept">{keep.replaceAll("=", " ").replaceAll(",", ", ")}</Fact>
       <Fact label="Log archive">{logInterval === "off" ? "Off" : `Every ${logInterval}`}</Fact>
@@ -110,7 +110,7 @@ function DestinationFacts({ of, nowMs }: { readonly of: DestinationStatus; reado
           <p>The leader keeps trying. Reads and writes are not affected.</p>
         </NoticeBox>
       )}
-      <Facts>
+      <Facts class="key-facts">
         <Fact label="State">{stateOf(of)}</Fact>
         {newest !== undefined && (
           <Fact

@@ -4,6 +4,7 @@
  * that its data may be out of date.
  */
 import { NoticeBox } from "../../components/boxes";
+import { LinkButton } from "../../components/button";
 import { Icon } from "../../components/icon";
 import { Time } from "../../components/values";
 import type { Html } from "../../html";
@@ -106,6 +107,17 @@ export function RegistryWarning({ keys }: { readonly keys: readonly Uint8Array[]
       <p>
         Its API server checks, converts and caches what it writes there. A change behind its back can break
         objects or the whole cluster. Use kubectl, unless you repair by hand.
+      </p>
+    </NoticeBox>
+  );
+}
+
+/** Stands in for the value of a secret. `target` is the address of the page, with its query. */
+export function HiddenSecret({ target }: { readonly target: string }): Html {
+  return (
+    <NoticeBox tone="warn" title="This is a Kubernetes secret: its value is hidden">
+      <p>
+        <LinkButton href={`${target}&show`}>Show the secret</LinkButton>
       </p>
     </NoticeBox>
   );

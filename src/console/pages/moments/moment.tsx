@@ -16,8 +16,10 @@ import { bytesOf, written } from "../../text";
 import { plainLine } from "../../values/visible";
 import { plainText } from "../../words";
 import { curlJson } from "../curl-json";
+import { HiddenSecret } from "../keys/banners";
 import { bytesParameter, curl } from "../keys/commands";
 import { keyOf, parameter, queryBytes } from "../keys/place";
+import { kubernetesPart } from "../keys/store";
 import { momentsPage, nameMoment } from "./moments";
 import { compareHref, dateText, momentHref, momentPath, untilOf, untilProblem } from "./place";
 
@@ -53,7 +55,7 @@ async function content(request: PageRequest, moment: MomentInfo, badUntil?: stri
     body: (
       <>
         <div class="stack">
-          <Facts>
+          <Facts class="key-facts">
             <Fact label="Revision">{moment.revision}</Fact>
             <Fact label="Named">
               <Time atMs={moment.namedAtMs} nowMs={nowMs} />
@@ -216,14 +218,18 @@ const momentKey: Page = {
       ),
       body: (
         <div class="stack">
-          <Facts>
+          <Facts class="key-facts">
             <Fact label="Mod revision">{String(modRevision)}</Fact>
             <Fact label="Version">{String(version)}</Fact>
             <Fact label="Size">
               <Amount of={bytesOf(value.length)} />
             </Fact>
           </Facts>
-          <Content of={value} label="The value at this moment" />
+          {kubernetesPart(key) === "secret" && !request.query.has("show") ? (
+            <HiddenSecret target={request.target} />
+          ) : (
+            <Content of={value} label="The value at this moment" />
+          )}
         </div>
       ),
     };

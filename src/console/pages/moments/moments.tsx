@@ -76,7 +76,7 @@ function List({ request: { services, call, nowMs } }: { readonly request: PageRe
           },
         ]}
       />
-      <p class="muted">{`Moments take ${written(bytesOf(keptBytes))} of ${written(bytesOf(services.moments.bytesMax))}. Beyond that, the largest one is given up.`}</p>
+      <p class="muted note">{`Moments take ${written(bytesOf(keptBytes))} of ${written(bytesOf(services.moments.bytesMax))}. Beyond that, the largest one is given up.`}</p>
     </div>
   );
 }

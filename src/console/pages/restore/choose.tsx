@@ -119,11 +119,12 @@ function Opened({ request }: { readonly request: PageRequest }): Html {
           { head: "Revision", numeric: true, cell: ({ facts }) => facts?.revision ?? "being opened" },
           {
             head: "Actions",
+            priority: 1,
             bare: true,
             headContent: <span class="unseen">Actions</span>,
             cell: ({ id }) => (
-              <Form request={request} action={`/restore/${id}/close`} class="bare">
-                <Button kind="quiet">Close</Button>
+              <Form request={request} action={`/restore/${id}/close`} class="bare row-form">
+                <Button>Close</Button>
               </Form>
             ),
           },

@@ -7,7 +7,7 @@ import { countsQuery } from "../../../service/restore/previews";
 import type { Answer } from "../../../transport/http/answer";
 import { byteField } from "../../../transport/http/byte-fields";
 import { Problem } from "../../../transport/http/problem";
-import { NoticeBox, Section } from "../../components/boxes";
+import { Section } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
 import { Content, DiffView } from "../../components/content";
 import { Checkbox, Form } from "../../components/form";
@@ -18,6 +18,7 @@ import type { Action, Outcome, Page, PageContent } from "../../page";
 import { bytesOf, plural } from "../../text";
 import { diffOf } from "../../values/line-diff";
 import { plainLine } from "../../values/visible";
+import { HiddenSecret } from "../keys/banners";
 import { base64Url, formBytes, keyHref, keyOf, parameter } from "../keys/place";
 import { getKey, kubernetesPart } from "../keys/store";
 import { LevelTable } from "./browse";
@@ -56,11 +57,7 @@ export const snapshotKeyPage: Page = {
           </p>
           <KeyFacts of={old} />
           {kubernetesPart(key) === "secret" && !query.has("show") ? (
-            <NoticeBox tone="warn" title="This is a Kubernetes secret: its value is hidden">
-              <p>
-                <LinkButton href={`${request.target}&show`}>Show the secret</LinkButton>
-              </p>
-            </NoticeBox>
+            <HiddenSecret target={request.target} />
           ) : now === undefined || isSame ? (
             <Section title="Its value in the snapshot">
               <Content of={old.value} label="The value in the snapshot" />
