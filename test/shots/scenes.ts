@@ -6,7 +6,7 @@ import type { Page } from "playwright-core";
 import { AlarmType, KV, Lease, Maintenance } from "../../src/proto/gen/etcd/rpc_pb";
 import { Cluster, startCluster } from "../tools/cluster";
 import { GrpcClient } from "../tools/grpc-client";
-import { scratchDir } from "../tools/server";
+import { freePorts, scratchDir } from "../tools/server";
 import { backups } from "./backups";
 import { restore } from "./restore";
 import { busy } from "./busy";
@@ -225,7 +225,7 @@ async function treading(camera: Camera, page: Page, origin: string, client: Grpc
     await page.goto(`${origin}/ui/keys?prefix=config/`);
     await page.check("tbody input >> nth=0");
     await page.check("tbody input >> nth=2");
-    await submit(page, "Delete chosen");
+    await submit(page, "Delete selected");
     await camera.take("three-flow-delete-chosen", page);
     await submit(page, "Delete 2 keys");
     await camera.take("three-flow-delete-done", page);
@@ -290,7 +290,7 @@ async function waiting(camera: Camera, page: Page, origin: string): Promise<void
   await page.getByLabel("Peer URL").fill("nonsense");
   await submit(page, "Show effect");
   await camera.take("three-flow-member-wrong", page);
-  await page.getByLabel("Peer URL").fill("http://10.0.0.4:2380");
+  await page.getByLabel("Peer URL").fill(`http://127.0.0.1:${(await freePorts(1))[0]}`);
   await submit(page, "Show effect");
   await camera.take("three-flow-member-preview", page);
   await submit(page, "Add learner");
