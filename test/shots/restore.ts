@@ -36,6 +36,7 @@ export async function restore(camera: Camera): Promise<void> {
       "restore-copied": `${opened}/progress?job=${id}`,
       "restore-choose": "/ui/restore",
     });
+    await page.goto(`${server.url}/ui/restore`);
     await follow(page, "Confirm the restore");
     await camera.take("restore-confirm", page);
   } finally {
