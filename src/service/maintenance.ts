@@ -45,7 +45,6 @@ import { checkRoot } from "./permissions";
 const hashSliceRows = 2_000;
 /** The bytes of the database in one message of a snapshot stream, and the bytes read from disk at once. */
 const blobBytes = 32 * 1024;
-const pieceBytes = 32 * blobBytes;
 const digestBytes = 32;
 /** The fields 2, 3 and 4 of a SnapshotResponse. */
 const [remainingBytesTag, blobTag] = [0x10, 0x1a];
@@ -235,13 +234,10 @@ export class MaintenanceService {
       snapshot = await this.#member.snapshots.pin((listener) => call.onCancel(listener));
       const taken = { takenAtMs: Date.now(), revision: snapshot.revision };
       const databaseBytes = snapshot.bytes - digestBytes;
-      let next = snapshot.read(0, pieceBytes);
       let offset = 0;
       const stalled = this.#whenStalled(() => offset, call);
-      while (offset < databaseBytes) {
-        const piece = (await next).subarray(0, databaseBytes - offset);
-        next = snapshot.read(offset + piece.length, pieceBytes);
-        next.catch(() => {});
+      // Both transports have copied a blob when they take the next, so its piece may be overwritten.
+      for await (const piece of snapshot.pieces(databaseBytes)) {
         for (let at = 0; at < piece.length; at += blobBytes) {
           const blob = piece.subarray(at, at + blobBytes);
           offset += blob.length;

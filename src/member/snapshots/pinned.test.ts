@@ -49,6 +49,18 @@ const failureOf = (work: Promise<unknown>) =>
     (error: unknown) => error,
   );
 
+test("a piece stays whole while its reader has it, however far the Worker is ahead", async () => {
+  fill(10);
+  const snapshot = await pinned.pin();
+  let offset = 0;
+  for await (const piece of snapshot.pieces(snapshot.bytes - 5)) {
+    // The Worker answers this after all that it reads ahead.
+    expect(Buffer.compare(await snapshot.read(offset, piece.length), piece)).toBe(0);
+    offset += piece.length;
+  }
+  expect(offset).toBe(snapshot.bytes - 5);
+});
+
 test("a snapshot has the state of its entry, whatever is written and compacted, and holds no transaction", async () => {
   fill(10);
   apply(state, { case: "leaseGrant", value: { ID: 5n, TTL: 60n } });

@@ -45,8 +45,15 @@ export class SnapshotWriter {
   /** Reads up to `length` bytes, fewer only at the end. */
   read(offset: number, length: number): Uint8Array<ArrayBuffer> {
     const target = Buffer.allocUnsafeSlow(Math.max(0, Math.min(length, this.facts.bytes - offset)));
+    this.readInto(offset, target);
+    return target;
+  }
+
+  /** Fills `target`, or its start if the file ends before. */
+  readInto(offset: number, target: Uint8Array): void {
+    const length = Math.min(target.length, this.facts.bytes - offset);
     const digestAt = this.facts.bytes - digestBytes;
-    for (let done = 0; done < target.length;) {
+    for (let done = 0; done < length;) {
       const from = offset + done;
       if (from >= digestAt) done += Buffer.from(this.digest()).copy(target, done, from - digestAt);
       else {
@@ -54,7 +61,6 @@ export class SnapshotWriter {
         done += this.#make(at).copy(target, done, from - this.#parts[at]!.offset);
       }
     }
-    return target;
   }
 
   #partAt(offset: number): number {
@@ -96,10 +102,12 @@ export class SnapshotWriter {
   /** Writes and syncs a new file that only its owner can read. Leaves none after a failure. */
   writeFile(path: string, progress?: ReportProgress): Uint8Array {
     const { bytes } = this.facts;
+    const piece = Buffer.allocUnsafeSlow(Math.min(bytes, syncBytes));
     const file = openSync(path, "wx", 0o600);
     try {
       for (let offset = 0; offset < bytes; offset += syncBytes) {
-        writeFileSync(file, this.read(offset, syncBytes));
+        this.readInto(offset, piece);
+        writeFileSync(file, piece.subarray(0, bytes - offset));
         fdatasyncSync(file);
         progress?.(Math.min(bytes, offset + syncBytes), bytes);
       }

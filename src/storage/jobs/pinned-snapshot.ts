@@ -4,9 +4,18 @@ import type { WrittenFacts } from "../etcd-files/snapshot-writer";
 import { JobThread } from "./job-thread";
 import type { SnapshotJob } from "./snapshot-worker";
 
+const pieceBytes = 1024 ** 2;
+/** The Worker fills the others while the reader has one. */
+const pieceCount = 4;
+
 export interface PinnedSnapshot extends WrittenFacts {
   /** Reads up to `length` bytes from any offset. There are fewer only at the end. */
   read(offset: number, length: number): Promise<Uint8Array>;
+  /**
+   * The file up to `end`, in order. A piece is overwritten once the next is asked for, because fresh memory
+   * costs more than filling it.
+   */
+  pieces(end: number): AsyncIterable<Uint8Array>;
   /** The SHA-256 with which the file ends. */
   digest(progress?: ReportProgress): Promise<Uint8Array>;
   /** The SHA-256 of the whole file, in hexadecimal. */
@@ -37,6 +46,7 @@ export function beginSnapshot(
   const ready = worker.run<WrittenFacts>({ kind: "open", path }).then((facts): PinnedSnapshot => ({
     ...facts,
     read: (offset, length) => worker.run({ kind: "read", offset, length }),
+    pieces: (end) => piecesOf(worker, Math.min(end, facts.bytes)),
     digest: (progress) => worker.run({ kind: "digest" }, progress),
     fileSha256: () => worker.run({ kind: "file-sha256" }),
     writeFile: (to, progress) => worker.run({ kind: "write", to }, progress),
@@ -44,4 +54,24 @@ export function beginSnapshot(
   }));
   ready.catch(() => close());
   return { ready, close };
+}
+
+async function* piecesOf(worker: JobThread<SnapshotJob>, end: number): AsyncGenerator<Uint8Array> {
+  const coming: Promise<Uint8Array<SharedArrayBuffer>>[] = [];
+  let offset = 0;
+  const fill = (target: SharedArrayBuffer): void => {
+    if (offset === end) return;
+    const piece = new Uint8Array(target, 0, Math.min(pieceBytes, end - offset));
+    const filled = worker.run({ kind: "read-into", offset, target }).then(() => piece);
+    // The reader may have left before it comes to this piece.
+    filled.catch(() => {});
+    coming.push(filled);
+    offset += piece.length;
+  };
+  for (let at = 0; at < pieceCount; at++) fill(new SharedArrayBuffer(pieceBytes));
+  while (coming.length > 0) {
+    const piece = await coming.shift()!;
+    yield piece;
+    fill(piece.buffer);
+  }
 }

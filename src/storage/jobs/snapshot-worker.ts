@@ -9,6 +9,7 @@ import { lowerPriority, Pace } from "./pace";
 export type SnapshotJob =
   | { readonly kind: "open"; readonly path: string }
   | { readonly kind: "read"; readonly offset: number; readonly length: number }
+  | { readonly kind: "read-into"; readonly offset: number; readonly target: SharedArrayBuffer }
   | { readonly kind: "digest" | "file-sha256" }
   | { readonly kind: "write"; readonly to: string }
   | { readonly kind: "close" };
@@ -38,6 +39,8 @@ function perform(job: SnapshotJob, tell: ReportProgress): unknown {
       return writer.facts;
     case "read":
       return new Moved(writer!.read(job.offset, job.length));
+    case "read-into":
+      return writer!.readInto(job.offset, new Uint8Array(job.target));
     case "digest":
       return writer!.digest(tell);
     case "file-sha256":
