@@ -234,7 +234,7 @@ test("at a terminal a member says where it is and who can reach it, once it serv
     { cwd: folder, terminal: { data: (_, piece) => void (shown += Buffer.from(piece).toString()) } },
   );
   try {
-    while (!shown.includes("this release has no users") && child.exitCode === null) await Bun.sleep(20);
+    while (!shown.includes("authentication is off") && child.exitCode === null) await Bun.sleep(20);
     expect(shown).toContain(`Data     ${join(folder, "m1.keelson")}`);
     expect(shown.indexOf(ready)).toBeLessThan(shown.indexOf(`Console  ${url}/ui/`));
     expect((await fetch(`${url}/ui/`)).status).toBe(200);
