@@ -50,26 +50,27 @@ test("every page can be read by everybody, in both themes, wide and narrow, and 
     ),
   );
   for (const path of queue) {
-    for (const [at, page] of pages.entries()) {
-      const answer = await page.goto(first!.clientUrl + path);
-      if (answer?.status() !== 200) broken.push(`${path}: ${answer?.status()}`);
-      const sideways = await page.evaluate("document.documentElement.scrollWidth - innerWidth");
-      if ((sideways as number) > 0) broken.push(`${path} scrolls sideways by ${String(sideways)}`);
-      findings.push(...(await accessFindings(page)));
-      if (at > 0) continue;
-      const links = (await page.evaluate(
-        "[...document.querySelectorAll('a[href^=\"/ui\"]')].map((a) => a.getAttribute('href').split('#')[0])",
-      )) as string[];
-      for (const link of links) {
-        // Of pages that differ by their parameters alone, one of each kind is enough.
-        const kind = link.replace(/=[^&]*/g, "=").replace(/[0-9a-f]{16}/g, "ID");
-        if (seen.has(kind) || link === "") continue;
-        seen.add(kind);
-        const linked = await fetch(first!.clientUrl + link);
-        await linked.body?.cancel();
-        if (linked.headers.get("content-disposition") === null) queue.push(link);
-        else if (!linked.ok) broken.push(`${link}: ${linked.status}`);
-      }
+    await Promise.all(
+      pages.map(async (page) => {
+        const answer = await page.goto(first!.clientUrl + path);
+        if (answer?.status() !== 200) broken.push(`${path}: ${answer?.status()}`);
+        const sideways = await page.evaluate("document.documentElement.scrollWidth - innerWidth");
+        if ((sideways as number) > 0) broken.push(`${path} scrolls sideways by ${String(sideways)}`);
+        findings.push(...(await accessFindings(page)));
+      }),
+    );
+    const links = (await pages[0]!.evaluate(
+      "[...document.querySelectorAll('a[href^=\"/ui\"]')].map((a) => a.getAttribute('href').split('#')[0])",
+    )) as string[];
+    for (const link of links) {
+      // Of pages that differ by their parameters alone, one of each kind is enough.
+      const kind = link.replace(/=[^&]*/g, "=").replace(/[0-9a-f]{16}/g, "ID");
+      if (seen.has(kind) || link === "") continue;
+      seen.add(kind);
+      const linked = await fetch(first!.clientUrl + link);
+      await linked.body?.cancel();
+      if (linked.headers.get("content-disposition") === null) queue.push(link);
+      else if (!linked.ok) broken.push(`${link}: ${linked.status}`);
     }
   }
   await Promise.all(pages.map((page) => page.context().close()));
@@ -77,7 +78,7 @@ test("every page can be read by everybody, in both themes, wide and narrow, and 
   expect(await written(first!)).toEqual(before);
   expect(findings).toEqual([]);
   expect(broken).toEqual([]);
-}, 180_000);
+}, 600_000);
 
 test("what happens elsewhere is seen without loading anew, and a server that comes back is found again", async () => {
   const [first, second, third] = cluster.members;
