@@ -398,7 +398,8 @@ export class Snapshots {
   ): Promise<{ digest: Uint8Array; fileSha256: string }> {
     this.#writingBytes += snapshot.bytes;
     try {
-      refuseWithoutRoom(this.#directory, this.#writingBytes);
+      // Writes are refused when the next checkpoint has no room, so the file must leave that free too.
+      refuseWithoutRoom(this.#directory, this.#writingBytes + this.#member.housekeeping.checkpointBytes);
       const digest = await snapshot.writeFile(path, (done, total) => context.progress(done, total));
       return { digest, fileSha256: await snapshot.fileSha256() };
     } finally {
