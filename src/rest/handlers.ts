@@ -115,7 +115,7 @@ export class KeyRequestHandler implements LaneHandler {
         const { needsUser } = this.access;
         if (request.caller !== undefined && !needsUser) return request.caller;
         const caller = this.access.callerOf({ remoteAddress, httpVersion: "1.1", headers, remote, socket });
-        // The login of a user may end before the connection does.
+        // A user is not cached, because a login can expire while the connection is open.
         if (!needsUser) request.admit(caller);
         return caller;
       });
@@ -128,7 +128,7 @@ export class KeyRequestHandler implements LaneHandler {
   }
 }
 
-/** Asks when it is known who calls, which is at once almost always. */
+/** Calls `ask` once the caller is identified. If `waiting` rejects, responds with that error. */
 function settled(
   api: RestApi,
   waiting: Promise<void> | undefined,

@@ -36,7 +36,7 @@ interface RestOptions {
   readonly requestBytesMax?: number;
   readonly requestsMax?: number;
   readonly streamsMax?: number;
-  /** Begins the request ids of this process, so that they differ from those of others. */
+  /** Prefix that makes request ids unique across processes. */
   readonly requestIdPrefix?: string;
   /** Called after an internal error after which the process must end. */
   readonly onFatal?: (error: Error) => void;

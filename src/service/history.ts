@@ -10,7 +10,7 @@ import { checkRead } from "./permissions";
 
 export type { Writer };
 
-/** An answer ends with the version that brings it above this many bytes. */
+/** Soft size limit of a response. The version that exceeds it is the last one included. */
 const answerBytesMax = 4 * 1024 ** 2;
 
 interface KeyHistory {

@@ -7,7 +7,7 @@ import type { Trace } from "../../trace";
 import type { Command } from "../../proto/gen/keelson/command_pb";
 import { hostOf, ipv4Of } from "./client-address";
 
-/** Who makes a write. Services pass the call. */
+/** The author of a write. A `Call` fits this interface, so services pass theirs. */
 export interface Author {
   readonly caller: Identity & { readonly kind?: string };
   readonly remote?: string | undefined;

@@ -7,7 +7,7 @@ type Write = (writer: Writer, message: Message) => void;
 
 const writes = new Map<DescMessage, Write>();
 
-/** The results of one encoder share buffers. So use it for messages that stay in memory about equally long. */
+/** Its results share buffers, and each keeps its buffer alive. So use one encoder for similar lifetimes only. */
 export class Encoder {
   readonly #writer = new Writer();
 

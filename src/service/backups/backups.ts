@@ -31,7 +31,7 @@ export type DestinationStatus = DestinationHealth & Pick<Activity, "running" | "
 
 export interface BackupStatus {
   readonly schedule: BackupSchedule | undefined;
-  /** Changes with the schedule. */
+  /** The version of the schedule, which changes with each edit. */
   readonly version: number;
   readonly destinations: readonly DestinationStatus[];
 }

@@ -5,7 +5,7 @@ import type { TLSSocket } from "node:tls";
 import { type Logger, OncePerMinute } from "../../log";
 import { altNames } from "./client-check";
 
-/** The part of a server that a connection was for, as etcd calls it. */
+/** The listener on which a connection arrived, by etcd's name for it. */
 export type EndpointKind = "client" | "peer";
 
 /** A connection, as far as it is known. */

@@ -23,11 +23,11 @@ export function timeOfText(text: string, nowMs: number): number | undefined {
   if (day === undefined && hours === undefined) return undefined;
   const timeMs = Date.parse(`${day ?? "1970-01-01"}T${hours?.replace(/^\d:/, "0$&") ?? "00:00"}${zone}`);
   if (Number.isNaN(timeMs)) return undefined;
-  // A time without a day is its last occurrence.
+  // A time without a date is today or yesterday.
   return day === undefined ? nowMs - ((nowMs - timeMs) % dayMs) : timeMs;
 }
 
-/** The revision that a text means. Undefined for now. A Problem says what is wrong with it. */
+/** The revision that a text means. Undefined for the present. A Problem says what is wrong with it. */
 export async function revisionOfText(
   { services, call, nowMs }: PageRequest,
   given: string,
