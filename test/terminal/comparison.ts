@@ -91,10 +91,13 @@ async function play(
   if (error.includes("syntax error")) throw new Error(error);
   // As latin1, so that bytes which are not UTF-8 are compared too.
   const read = (at: number, part: string) =>
-    readFileSync(join(folder, `.${at}.${part}`), "latin1").replaceAll("\xc2\xb5s", "µs");
+    readFileSync(join(folder, `.${at}.${part}`), "latin1")
+      .replaceAll("\xc2\xb5s", "µs")
+      // The original logs calls that a signal has cancelled. Scripts show such output of background commands too.
+      .replace(/^\{"level":"(?:warn|info)".*\n/gm, "");
   return lines.map((_, at) => ({
     out: read(at, "out"),
-    error: read(at, "error").replace(/^\{"level":"(?:warn|info)".*\n/gm, ""),
+    error: read(at, "error"),
     code: read(at, "code"),
   }));
 }
