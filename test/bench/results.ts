@@ -49,7 +49,7 @@ export function rowResult(row: Row, outcomes: Readonly<Record<Side, readonly Out
 
 /** A row whose two values are known already. */
 export function compared(row: Row, ours: number | undefined, theirs: number | undefined): RowResult {
-  const ratio = ours === undefined || theirs === undefined ? undefined : ours / theirs;
+  const ratio = ours === undefined || theirs === undefined || theirs === 0 ? undefined : ours / theirs;
   return {
     row,
     ours,

@@ -194,7 +194,8 @@ for (const scenario of chosen) {
       try {
         const outcome = await sample(scenario, subjects[side], values.quick);
         outcomes[side].push(outcome);
-        stalls[side] = Math.max(stalls[side] ?? 0, outcome.stallMs);
+        // Rows without a probe report 0.
+        if (outcome.stallMs > 0) stalls[side] = Math.max(stalls[side] ?? 0, outcome.stallMs);
         for (const failure of outcome.failures) failures.push(`${scenario.name}, ${name}: ${failure}`);
         const said = Object.values(outcome.measures).map(({ value }) => shown(value));
         process.stderr.write(` ${said.join(" ")}\n`);
