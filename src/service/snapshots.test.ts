@@ -28,6 +28,7 @@ function members(takeSnapshotFile: TakeSnapshotFile, ids: readonly bigint[]): Sn
       state: { members: () => ids.map((ID) => ({ ID })) },
       calls: { answer: (_method: string, answer: Answer) => answers.set(id, answer) },
       call: (to: bigint, _method: string, body: Uint8Array) => answers.get(to)!(id, body),
+      housekeeping: { checkpointBytes: 0 },
       snapshots: {
         pin: async (onCancel: OnCancel) => ({
           bytes: 0,
