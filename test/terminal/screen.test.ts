@@ -53,7 +53,7 @@ async function openTerminal(name: keyof typeof shells, columns: number) {
       cwd,
       env,
     }).stdout.toString();
-  /** Types, and waits until the screen fits. */
+  /** Types the keys, and waits until the screen matches `wanted`. */
   const type = async (keys: string, wanted: RegExp) => {
     tmux("send-keys", "-l", keys);
     const screen = () => tmux("capture-pane", "-p").trimEnd();

@@ -24,7 +24,7 @@ const batchBytes = 512 * 1024;
 const partBytes = 768 * 1024;
 const rowOverheadBytes = 64;
 const batchLeases = 2_000;
-/** Above the sub revisions that a real transaction has. */
+/** Versions that the move adds get sub revisions from here on, higher than those of any transaction. */
 const firstAddedSub = 2 ** 31;
 
 export class KeelsonTarget implements Target {

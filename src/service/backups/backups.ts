@@ -182,6 +182,7 @@ export class Backups {
    * writes it as a snapshot file. Throws if it cannot be restored.
    */
   async find(destination: string, point: RestorePoint, _call: Call): Promise<FoundPoint> {
+    // A restore must work without a leader too. It then reaches only as far as what is archived already.
     if (point.name === undefined && this.#stored?.schedule?.to.includes(destination) === true)
       await askLeader(this.parts.member, "archive").catch(() => {});
     const plan = await this.#using((destinations) => destinations.plan(destination, point));

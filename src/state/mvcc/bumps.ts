@@ -6,7 +6,7 @@ import type { Revision } from "../../ids";
 
 export const bumpsSetting = "bumps";
 
-/** The revisions in the setting's value, ascending. */
+/** Parses the stored list of bumped revisions, which is in ascending order. */
 export function bumpsOf(value: string | undefined): Revision[] {
   return value === undefined ? [] : value.split(" ").map(Number);
 }
