@@ -30,8 +30,8 @@ export function campaign(core: Core, kind: CampaignKind): void {
     lastTerm: core.log.lastTerm,
     transfer: kind === "transfer",
   };
-  // The log and the term must be on disk before a vote request leaves. Otherwise a crash could lose the last
-  // entries, and a vote granted because of them would still elect this member.
+  // Vote requests are sent only after the log and the term are on disk. Voters judge a candidate by its last
+  // entry, so a request must not claim entries that a crash could lose.
   const outbox = kind === "pre-vote" ? core.sendNow : core.sendAfterPersist;
   for (const set of [core.voters.incoming, core.voters.outgoing]) {
     for (const to of set) {
@@ -77,7 +77,7 @@ export function onVoteAnswer(core: Core, message: MessageOf<"pre-vote-answer" | 
   count(core);
 }
 
-/** Takes over the voter's commit index if both logs have the same term there. */
+/** Adopts the voter's commit index if this log has an entry of the same term at that index. */
 function learnCommit(core: Core, message: MessageOf<"pre-vote-answer" | "vote-answer">): void {
   const { log } = core;
   if (message.commit <= log.commit || message.commit > log.lastIndex) return;

@@ -36,8 +36,8 @@ export function changed(
 }
 
 /**
- * The sets of voters; a decision needs a majority of each. Changes of one member at a time need no outgoing
- * set.
+ * The voters in the form that `quorum.ts` takes. `outgoing` is empty: only joint consensus needs it, and
+ * members change one at a time here.
  */
 export function voterSets(configuration: Configuration): VoterSets {
   return { incoming: configuration.voters, outgoing: [] };

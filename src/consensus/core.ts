@@ -21,11 +21,14 @@ export class Core {
   /** For whom this member voted in `term`. */
   vote: MemberId;
   leader: MemberId = noMember;
-  /** The last entry that this member has acknowledged since it follows this leader. */
+  /** The index of the last entry that this follower acknowledged to its current leader. */
   acknowledged: LogIndex = 0;
   /** Present only while this member leads. */
   leadership: Leadership | undefined;
-  /** Votes received in the current campaign. The member's own vote is added once it counts. */
+  /**
+   * Votes received in the current campaign. The member's own vote is added once it is on disk, or at once in a
+   * pre-vote.
+   */
   votes = new Map<MemberId, boolean>();
 
   configuration: Configuration;
@@ -44,14 +47,14 @@ export class Core {
    */
   installing: SnapshotPosition | undefined;
 
-  // Collected for the next Ready, which takes everything.
+  // Output that is collected here until the next Ready takes it.
   sendNow: Message[] = [];
   sendAfterPersist: Message[] = [];
   confirmedReads: ConfirmedRead[] = [];
   abandonedReads: number[] = [];
   installOffered = false;
 
-  /** The hard state that the driver was last told to write. */
+  /** The hard state that was last returned in a Ready, to be written to disk. */
   handedHardState: HardState;
   /**
    * True when the commit index is to be written on its own: it has moved, and no batch was written for a
@@ -72,7 +75,8 @@ export class Core {
     this.id = options.id;
     this.log = new Log(initial, options.tailBytesMax);
     // A crash can leave entries on disk without the hard state of their batch, so that the log has a higher
-    // term than the hard state. No message of that term has left, so no vote was given in it.
+    // term than the hard state. Votes are sent only after the hard state is on disk, so this member has not
+    // voted in that term.
     const behind = this.log.lastTerm > hardState.term;
     this.term = behind ? this.log.lastTerm : hardState.term;
     this.vote = behind ? noMember : hardState.vote;
@@ -95,7 +99,7 @@ export class Core {
     return isVoter(this.voters, this.id) && !this.log.hasUnappliedConfiguration;
   }
 
-  /** R11: a leader was heard within the shortest election timeout, so there is no reason to replace it. */
+  /** True if a leader was heard within the minimum election timeout. Vote requests are then ignored (R11). */
   get hearsLeader(): boolean {
     return (
       this.options.checkQuorum &&
@@ -148,8 +152,8 @@ export class Core {
   }
 
   /**
-   * Usually the commit index is written together with entries. When none are written, it gets a write of its
-   * own after a heartbeat interval, without a sync.
+   * Sets `commitDue` when a new commit index has not been written for a heartbeat interval. Usually it is
+   * written sooner, together with entries.
    */
   tickCommit(): void {
     if (this.log.durableCommit <= this.handedHardState.commit) return;

@@ -1,4 +1,4 @@
-/** The follower: takes over the leader's log, and notices when the leader is gone. */
+/** The follower: replicates the leader's log, and notices when the leader is gone. */
 import { assert } from "../assert";
 import { hexId, noMember, type LogIndex } from "../ids";
 import { campaign, startCampaign } from "./candidate";
@@ -7,8 +7,8 @@ import type { MessageOf } from "./messages";
 import type { SnapshotPosition } from "./types";
 
 /**
- * One tick of a follower or candidate: it campaigns after the election timeout. A single voter need not wait
- * for that.
+ * One tick of a follower or candidate: it campaigns after the election timeout. The only voter of a cluster
+ * campaigns at once.
  */
 export function tickWithoutLead(core: Core): void {
   core.electionElapsed++;
@@ -25,15 +25,16 @@ const successionTicks = 3;
 
 /**
  * R17: the leader's process has ended, so there is no need to wait for the election timeout. The voters
- * campaign in the order of their ids. If the report is wrong, the others ignore the pre-vote (R11).
+ * campaign in the order of their ids. If the leader is in fact alive, the other voters still hear it and ignore
+ * the pre-vote (R11).
  */
 export function onLeaderEnded(core: Core): void {
   const { leader, options } = core;
   if (core.role !== "follower" || leader === noMember || !options.preVote) return;
   const rank = core.voters.incoming.filter((id) => id !== leader && id < core.id).length;
   core.becomeFollower(core.term, noMember);
-  // Advances the elapsed time instead of shortening the timeout, so that a leader's message undoes the
-  // change.
+  // Brings the campaign forward by advancing `electionElapsed`. If the leader is alive after all, its next
+  // message resets that counter, and the full timeout applies again.
   core.electionElapsed = Math.max(0, core.electionTimeout - 1 - rank * successionTicks);
 }
 
@@ -48,7 +49,7 @@ export function onAppend(core: Core, message: MessageOf<"append">): void {
   const { log } = core;
   const { previousIndex, previousTerm, entries } = message;
   if (previousIndex < log.commit) {
-    // An old or repeated message. Up to the commit index all logs are equal, so that much can be
+    // An old or repeated message. Up to the commit index all logs are equal, so the commit index can be
     // acknowledged.
     answerAppend(core, message.from, true, log.commit, 0, 0);
     return;
@@ -62,17 +63,18 @@ export function onAppend(core: Core, message: MessageOf<"append">): void {
   const commit = Math.min(message.commit, lastIndex);
   const isCommitNotice = entries.length === 0 && commit > log.commit && lastIndex <= core.acknowledged;
   log.commitTo(commit);
-  // An append that only updates the commit index needs no response: it would repeat the previous one. If that
-  // was lost, the leader retries after each heartbeat.
+  // An append that only updates the commit index needs no response, which would repeat the last
+  // acknowledgement. If that acknowledgement was lost, the leader sends another append after the next
+  // heartbeat.
   if (isCommitNotice) return;
   core.acknowledged = lastIndex;
   answerAppend(core, message.from, true, lastIndex, 0, 0);
 }
 
 /**
- * Refuses an append and tells the leader where the two logs may match: at the last entry, not after the
- * refused position, whose term is not higher than the leader's term there. All later entries conflict, so one
- * answer skips a whole term (paper §5.3, end).
+ * Refuses an append, with a hint at where the logs may match: the last entry up to `previousIndex` whose term
+ * is at most `previousTerm`. Entries with higher terms must conflict, so the leader can skip them all at once
+ * (paper §5.3, end).
  */
 function refuseAppend(core: Core, message: MessageOf<"append">): void {
   const { log } = core;
@@ -82,7 +84,7 @@ function refuseAppend(core: Core, message: MessageOf<"append">): void {
   answerAppend(core, message.from, false, message.previousIndex, hintIndex, hintTerm);
 }
 
-/** Leaves after the persist, because acknowledged entries must be on disk (R8). */
+/** Queues the answer until pending log writes are synced, because acknowledged entries must be on disk (R8). */
 function answerAppend(
   core: Core,
   to: bigint,
@@ -107,8 +109,8 @@ export function onHeartbeat(core: Core, message: MessageOf<"heartbeat">): void {
   core.follow(message.from);
   if (core.installing === undefined) {
     const { lastIndex } = core.log;
-    // A leader sends at most the index that this member acknowledged to it. Those entries were on disk, so
-    // the log must still have them.
+    // A heartbeat's commit index never exceeds what this member has acknowledged. Acknowledged entries were on
+    // disk, so the log must still have them.
     assert(
       message.commit <= lastIndex,
       `this member acknowledged log entry ${message.commit} and its log ends at ${lastIndex}: its disk lost what the ` +
@@ -116,8 +118,8 @@ export function onHeartbeat(core: Core, message: MessageOf<"heartbeat">): void {
     );
     core.log.commitTo(message.commit);
   }
-  // The answer reveals the term (R7) but nothing about the log. So it waits until the term is on disk, but
-  // not for entries, and reads that depend on it are not delayed.
+  // The answer carries the term, so the term must be on disk first (R7). The answer acknowledges no entries and
+  // does not wait for their sync, which would delay linearizable reads.
   const { persistedTerm } = core.log.unstable;
   const outbox = persistedTerm === core.term ? core.sendNow : core.sendAfterPersist;
   outbox.push({

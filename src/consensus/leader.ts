@@ -109,8 +109,8 @@ export function proposeCommands(core: Core, payloads: readonly Uint8Array[]): Pr
 }
 
 /**
- * Whether proposals fit into the limit for uncommitted bytes. When nothing is uncommitted, they always do, so
- * that a large proposal is not refused forever.
+ * Whether the proposals fit within `uncommittedBytesMax`. Always true when nothing is uncommitted, so that a
+ * proposal larger than the limit is not refused forever.
  */
 function admits(core: Core, leadership: Leadership, payloads: readonly Uint8Array[]): boolean {
   if (leadership.uncommittedBytes === 0) return true;
@@ -155,8 +155,9 @@ export function requestRead(core: Core, context: number): ReadResult {
 }
 
 /**
- * R13: a follower requests a read index after its reads began, so the request counts as a heartbeat response.
- * If follower and leader form a quorum, no later term had a leader when the reads began.
+ * Returns a read index without a round of heartbeats, if the leader and the asking follower form a quorum
+ * (R13). The request proves that the follower was still in `term` after its reads began, as a heartbeat
+ * response would. So no newer leader existed when the reads began.
  */
 export function readIndexWith(core: Core, follower: MemberId, term: Term): LogIndex | undefined {
   if (term !== core.term || !committedInTerm(core)) return undefined;
@@ -196,8 +197,8 @@ export function leaderOnAppendAnswer(core: Core, message: MessageOf<"append-answ
   const { log } = core;
   leadership.flushDue = true;
   if (!message.accepted) {
-    // The follower names the last entry of its log that may match. Entries of this log with a higher term
-    // than that one cannot match either, and are skipped too.
+    // The hint is the follower's last entry that may match. The leader's entries with a term above `hintTerm`
+    // cannot match at or before it, so they are skipped too.
     const hint =
       message.hintTerm > 0 ? log.lastAtMost(message.hintIndex, message.hintTerm) : message.hintIndex;
     follower.refused(message.index, hint);
@@ -227,8 +228,8 @@ export function leaderOnHeartbeatAnswer(core: Core, message: MessageOf<"heartbea
   const follower = leadership.progress.get(message.from);
   if (follower === undefined) return;
   follower.recentlyActive = true;
-  // The answer shows that messages arrive again. Another append may now be sent, which reveals whether
-  // earlier ones were lost.
+  // The follower is reachable, so another probe may be sent. Its answer shows whether earlier appends were
+  // lost.
   follower.probeSent = false;
   if (follower.state === "probe" || follower.match < core.log.lastIndex) {
     follower.appendDue = true;
@@ -284,7 +285,7 @@ export function flushLeader(core: Core): void {
   for (const follower of leadership.progress.values()) flushAppends(core, leadership, follower);
 }
 
-/** The driver has a snapshot. Offers it to every follower that waits for one. */
+/** Offers the snapshot at `position` to every follower that waits for one. */
 export function offerSnapshot(core: Core, position: SnapshotPosition): void {
   const { leadership } = core;
   if (leadership === undefined) return;
@@ -305,8 +306,8 @@ export function offerSnapshot(core: Core, position: SnapshotPosition): void {
 }
 
 /**
- * Sending a snapshot has ended, well or not. The next append shows what the follower has. It is sent once the
- * follower answers a heartbeat.
+ * Called when a snapshot transfer has succeeded or failed. The follower returns to the probe state, and gets
+ * the next append after it answers a heartbeat.
  */
 export function snapshotSent(core: Core, to: MemberId, ok: boolean): void {
   const follower = core.leadership?.progress.get(to);

@@ -23,11 +23,11 @@ export class Leadership {
   heartbeatElapsed = 0;
   /** Bytes of entries that are appended and not committed. */
   uncommittedBytes = 0;
-  /** Set when followers may need a message. The next Ready contains it. */
+  /** True if appends or heartbeats may be due. `flushLeader` then creates them for the next Ready. */
   flushDue = false;
-  /** The driver was asked for a snapshot and has not offered one yet. */
+  /** True from when a follower needs a snapshot until `Raft.snapshotAvailable` supplies one. */
   snapshotAwaited = false;
-  /** Set when the next Ready must ask the driver for a snapshot. */
+  /** Set when the next Ready must request a snapshot for a follower. */
   snapshotWanted = false;
   /** Ranges of entries that the next Ready asks storage for. */
   wanted: { low: LogIndex; high: LogIndex; bytesMax: number }[] = [];

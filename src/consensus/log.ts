@@ -13,7 +13,7 @@ import { TermRuns } from "./term-runs";
 import type { Entry, EntryKind, HardState, SnapshotPosition } from "./types";
 import { Unstable } from "./unstable";
 
-/** Where the bytes of entries are limited, each entry counts its data and this number. */
+/** Added to the size of each entry's data when entries are counted against a byte limit. */
 const entryOverheadBytes = 32;
 
 export function entryBytes(entry: Entry): number {
@@ -48,7 +48,10 @@ export class Log {
   #applied: LogIndex;
   /** Unapplied configuration entries, oldest first. */
   #configurations: LogIndex[] = [];
-  /** Entries up to this index were not loaded at the start, so any of them may be a membership change. */
+  /**
+   * Entries up to this index were not read from disk at startup. Their kind is unknown, so any of them may be a
+   * membership change.
+   */
   readonly #unseenThrough: LogIndex;
   /**
    * For committed entries that must be read from storage before they can be applied: the first index asked
@@ -154,10 +157,9 @@ export class Log {
   }
 
   /**
-   * A second membership change in the log proves that the one before is committed, because a leader proposes
-   * a change only after it applied the one before (R9). R10 depends on this, also after a restart with an old
-   * commit index. Otherwise this member could campaign with a configuration that is two changes old, whose
-   * majorities need not overlap with those of today.
+   * Records a membership change in the log, and commits the previous one: a leader proposes a change only after
+   * it has applied the previous one (R9). Otherwise a member with a stale commit index could campaign with a
+   * configuration that is two changes old, whose majorities need not overlap with the current ones (R10).
    */
   #noteConfiguration(index: LogIndex): void {
     const before = this.#configurations[this.#configurations.length - 1];
@@ -240,8 +242,8 @@ export class Log {
   }
 
   /**
-   * The last entry that may be applied: committed, and on this member's own disk. Otherwise a crash could
-   * leave the state ahead of the log, and the next start would take that for damage.
+   * The last entry that may be applied: committed, and on this member's own disk. Otherwise a crash could leave
+   * the state ahead of the log, and the next start would report that as corruption.
    */
   get #deliverable(): LogIndex {
     return Math.min(this.#commit, this.unstable.persisted);
@@ -380,8 +382,8 @@ export class Log {
   }
 
   /**
-   * The commit index that may be written to disk. It covers only entries that are already there, so a batch
-   * that is written in part never leaves a log that ends before its commit index.
+   * The commit index to store in the hard state, capped at the last entry on disk. So after a torn write the
+   * stored commit index never points past the end of the log.
    */
   get durableCommit(): LogIndex {
     return this.#deliverable;

@@ -5,14 +5,12 @@ import type { Configuration, Entry, HardState } from "./types";
 
 export interface ConsensusOptions {
   readonly id: MemberId;
-  /**
-   * A follower that hears no leader campaigns after a random number of ticks, from this up to twice as many.
-   */
+  /** The minimum election timeout, in ticks. Each actual timeout is random, between this value and twice as much. */
   readonly electionTicks: number;
   readonly heartbeatTicks: number;
   readonly preVote: boolean;
   readonly checkQuorum: boolean;
-  /** The entries of one append message have at most about this many bytes. A larger entry travels alone. */
+  /** The entries of one append message have at most about this many bytes. A larger entry is sent alone. */
   readonly appendBytesMax: number;
   /** How much may be sent to one follower before it acknowledges: in bytes, and in messages. */
   readonly inflightBytesMax: number;
@@ -68,7 +66,7 @@ export interface ProgressStatus {
   readonly recentlyActive: boolean;
 }
 
-/** The consensus status of a member, without what a leader knows about the others. */
+/** The consensus status of a member, without the replication progress of followers. */
 export interface BriefStatus {
   readonly id: MemberId;
   readonly role: Role;

@@ -16,8 +16,8 @@ export class Progress {
   /** The next entry to send. */
   next: LogIndex;
   /**
-   * The highest commit index sent to this member, counted only as far as it has the entries or got them in
-   * the same message.
+   * The highest commit index that this follower can have learned. A sent commit index counts only up to the
+   * last entry that its message covers.
    */
   sentCommit: LogIndex = 0;
   /** In state "probe": an append was sent and is not answered yet. */
@@ -26,11 +26,11 @@ export class Progress {
   appendDue = true;
   /** True when the member sent something since the last check for a quorum. */
   recentlyActive: boolean;
-  /** Number of the newest read round that this member answered. */
+  /** The newest round of read confirmations (`ReadIndexQueue`) whose heartbeat this follower has answered. */
   readRound = 0;
   /** In state "snapshot": index of the snapshot that is being sent, or 0 while there is none yet. */
   snapshotIndex: LogIndex = 0;
-  /** First index of the entries that storage was asked for on behalf of this member, or 0. */
+  /** The first index of the entries that are being read from storage for this follower, or 0 if there are none. */
   wantedLow: LogIndex = 0;
   /**
    * Index and term of the last entry or snapshot sent to this member. The next append must name that term,
@@ -104,7 +104,7 @@ export class Progress {
     this.next = lastIndex + 1;
   }
 
-  /** The member acknowledged everything up to `index`. Returns false when that was known. */
+  /** The member acknowledged everything up to `index`. Returns false if `match` did not advance. */
   acknowledged(index: LogIndex): boolean {
     if (index >= this.next) this.next = index + 1;
     if (index <= this.match) return false;

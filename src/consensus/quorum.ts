@@ -49,7 +49,7 @@ export function voteResult(voters: VoterSets, voteOf: (id: MemberId) => boolean 
   return incoming === "won" && outgoing === "won" ? "won" : "pending";
 }
 
-/** Without voters the election is lost, because nobody may win without a vote. */
+/** The result of an election within one set of voters. An empty set gives "lost". */
 function majorityVote(set: readonly MemberId[], voteOf: (id: MemberId) => boolean | undefined): VoteResult {
   const needed = majority(set.length);
   let granted = 0;

@@ -1,4 +1,4 @@
-/** Raft as a function of ticks, messages and proposals; see README.md for what its driver must do. */
+/** Raft as a deterministic state machine. README.md says what its caller, the driver, must do. */
 import { assert } from "../assert";
 import { noMember, type LogIndex, type MemberId, type Term } from "../ids";
 import { candidateAfterChange, onVoteAnswer, ownVotePersisted, startCampaign } from "./candidate";
@@ -60,7 +60,10 @@ function impossible(core: Core, message: Message): void {
   assert(false, `${message.kind} from ${message.from} to the leader of the same term ${core.term}`);
 }
 
-/** The handlers that followers and candidates share. `step` has already dealt with other terms. */
+/**
+ * The handlers that followers and candidates share. `step` has already handled messages with a lower or higher
+ * term.
+ */
 const withoutLead: Handlers = {
   "pre-vote": onVoteRequest,
   vote: onVoteRequest,
@@ -138,8 +141,8 @@ export class Raft {
   }
 
   /**
-   * Asks for a read index; only a leader can. It comes in `Ready.reads`, or the context in
-   * `Ready.abandonedReads`. Never use a context twice.
+   * Requests a read index; only a leader can. `context` is a unique id of the request. It comes back with the
+   * index in `Ready.reads`, or in `Ready.abandonedReads` if leadership is lost.
    */
   readIndex(context: number): ReadResult {
     return requestRead(this.#core, context);
@@ -162,7 +165,7 @@ export class Raft {
     return requestTransfer(this.#core, to);
   }
 
-  /** Campaigns now, with a pre-vote if so configured. Does nothing where that is not allowed. */
+  /** Campaigns now, with a pre-vote if so configured. Does nothing unless `Core.mayCampaign` is true. */
   campaign(): void {
     if (this.#core.mayCampaign) startCampaign(this.#core);
   }
@@ -258,14 +261,14 @@ export class Raft {
   }
 
   /**
-   * The log was cut up to and including `index`. `term` is the term of that entry, in case it is no longer
-   * known here.
+   * The log was cut up to and including `index`. `term` is the term of that entry, used if Raft does not have
+   * it in memory.
    */
   compactTo(index: LogIndex, term?: Term): void {
     this.#core.log.compactTo(index, term);
   }
 
-  /** The status without what a leader knows about the others. Cheap enough to be called often. */
+  /** The status without the replication progress of followers. Cheap enough to be called often. */
   briefStatus(): BriefStatus {
     const core = this.#core;
     const { leadership, log } = core;
@@ -345,7 +348,7 @@ function enterTerm(core: Core, message: Message): boolean {
     case "pre-vote":
       return !core.hearsLeader;
     case "vote":
-      // R11: a leader that is heard is not replaced, unless it hands over itself.
+      // R11: while the current leader is heard, vote requests are ignored, except those of a leader transfer.
       if (core.hearsLeader && !message.transfer) return false;
       core.becomeFollower(message.term, noMember);
       return true;

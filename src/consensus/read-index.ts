@@ -15,7 +15,7 @@ export class ReadIndexQueue {
   #index: LogIndex = 0;
   #round = 0;
 
-  /** Number of the newest round, which heartbeats carry; 0 before the first round. */
+  /** Number of the newest round of read confirmations. Heartbeats carry this number. 0 before the first round. */
   get round(): number {
     return this.#round;
   }
@@ -30,7 +30,10 @@ export class ReadIndexQueue {
     this.#waiting.push(context);
   }
 
-  /** Begins a round with everything that waits. The previous one must be over. */
+  /**
+   * Begins a confirmation round for all waiting reads, with `commit` as read index. No other round may be under
+   * way.
+   */
   begin(commit: LogIndex): void {
     this.#confirming = this.#waiting;
     this.#waiting = [];

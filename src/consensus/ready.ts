@@ -1,4 +1,4 @@
-/** Collects what the driver must do; `Ready` in types.ts describes it. */
+/** Builds each `Ready` (types.ts): what the caller of Raft must persist, send and apply next. */
 import type { MemberId, Term } from "../ids";
 import type { Core } from "./core";
 import { flushLeader } from "./leader";
@@ -51,7 +51,8 @@ export function takeReady(core: Core, announced: Announced): Ready {
   if (mustPersist || (sendAfterPersist.length > 0 && log.unstable.anyInFlight)) {
     persist = log.unstable.begin(log.lastIndex, log.lastTerm, core.term, core.vote);
   } else if (sendAfterPersist.length > 0) {
-    // Everything that these messages reveal is already on disk.
+    // No write is pending, so the term, vote and entries that these messages report are on disk. They can be
+    // sent now.
     sendNow = sendNow.length === 0 ? sendAfterPersist : [...sendNow, ...sendAfterPersist];
     sendAfterPersist = noMessages;
   }
@@ -100,8 +101,8 @@ function take(core: Core, outbox: "sendNow" | "sendAfterPersist"): readonly Mess
 }
 
 /**
- * The hard state to write now, if any. The commit index is written with every batch, and on its own when
- * there was none for a while.
+ * The hard state to write now, if any. The commit index is written with every batch, and on its own when no
+ * batch was written for a heartbeat interval (`commitDue`).
  */
 function takeHardState(core: Core, mustPersist: boolean): HardState | undefined {
   const commit = Math.max(core.log.durableCommit, core.handedHardState.commit);

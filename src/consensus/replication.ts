@@ -16,7 +16,10 @@ export function flushAppends(core: Core, leadership: Leadership, follower: Progr
   while (sendNext(core, leadership, follower, noEntries));
 }
 
-/** Takes the entries that storage returned for a follower. An empty list means that they no longer exist. */
+/**
+ * Sends a follower the entries that were read from storage for it. An empty `block` means that they were
+ * compacted, so the follower needs a snapshot.
+ */
 export function feedFollower(
   core: Core,
   leadership: Leadership,
@@ -31,7 +34,7 @@ export function feedFollower(
   while (sendNext(core, leadership, follower, block));
 }
 
-/** One append message, with entries from memory or from `block`. True when more may follow at once. */
+/** Sends one append, with entries from memory or `block` (read from storage). True if another may follow at once. */
 function sendNext(core: Core, leadership: Leadership, follower: Progress, block: readonly Entry[]): boolean {
   const { log } = core;
   const { next } = follower;
@@ -45,8 +48,8 @@ function sendNext(core: Core, leadership: Leadership, follower: Progress, block:
     else want(core, leadership, follower, previousIndex);
     return false;
   }
-  // When the follower's limits are reached, an append without entries may still be sent. If earlier ones were
-  // lost, the follower refuses it, which shows the loss.
+  // A follower that flow control has paused still gets an empty append. If earlier appends were lost, it
+  // refuses this one, and the leader learns that it must send them again.
   const entries = follower.paused ? noEntries : entriesFrom(core, next, block);
   if (entries === undefined) {
     want(core, leadership, follower, next);
@@ -111,10 +114,7 @@ function want(core: Core, leadership: Leadership, follower: Progress, low: LogIn
   leadership.wanted.push({ low, high: log.tailFirst, bytesMax: options.appendBytesMax });
 }
 
-/**
- * The follower needs a snapshot. It gets one only if it answers, because making and sending a snapshot is
- * expensive.
- */
+/** Requests a snapshot for the follower, but only if it was recently active, because snapshots are expensive. */
 function needSnapshot(leadership: Leadership, follower: Progress): void {
   if (!follower.recentlyActive) return;
   follower.becomeSnapshot();

@@ -1,4 +1,4 @@
-/** The types of consensus: what it is given, and what its driver must do. */
+/** The input and output types of Raft: entries, configurations, messages and `Ready`. */
 import type { LogIndex, MemberId, Term } from "../ids";
 
 export type EntryKind = "command" | "configuration";
@@ -21,7 +21,7 @@ export interface Configuration {
 export interface ConfigurationChange {
   readonly type: "add-voter" | "add-learner" | "remove";
   readonly memberId: MemberId;
-  /** Not used by consensus: what the state stores about the member, such as its addresses. */
+  /** Opaque to Raft: the data that the state machine stores about the member, such as its URLs. */
   readonly context: Uint8Array;
 }
 
@@ -107,25 +107,25 @@ export interface WantedRange {
 }
 
 /**
- * What the driver must do. Write `hardState` and `entries` as one batch with one sync. Send `sendNow` at any
- * time, also before the sync. Send `sendAfterPersist` only once the batch is on disk, then call `persisted`.
- * `committed` entries may be applied at once: they are on disk here and on a quorum. A new Ready may be taken
- * while older batches are being written.
+ * What the caller of Raft must do next. Write `hardState` and `entries` as one batch with one sync. Send
+ * `sendNow` at any time, also before the sync. Send `sendAfterPersist` only once the batch is on disk, then
+ * call `persisted`. `committed` entries may be applied at once: they are on disk here and on a quorum. A new
+ * Ready may be taken while older batches are being written.
  */
 export interface Ready {
   /**
    * Written in the same batch as `entries`. When `mustSync` is false, only the commit index has changed, and
-   * `persist` is undefined. It may then be written at any time or not at all, because the member learns it
-   * again.
+   * `persist` is undefined. Writing the hard state is then optional, because a restarted member learns the
+   * commit index from the leader.
    */
   readonly hardState: HardState | undefined;
   /** True exactly when `persist` is present. */
   readonly mustSync: boolean;
   readonly entries: readonly Entry[];
   /**
-   * Names the last entry of the batch, or of the log when the batch has no entries. Pass it to `persisted`
-   * when this batch and all earlier ones are on disk. The messages of an empty batch only wait for the
-   * earlier ones.
+   * Identifies this batch. Pass it to `Raft.persisted` when this batch and all earlier ones are on disk. `term`
+   * and `index` are those of the log's last entry. A batch may be empty: it then only makes `sendAfterPersist`
+   * wait for the earlier batches.
    */
   readonly persist: { readonly term: Term; readonly index: LogIndex; readonly sequence: number } | undefined;
   readonly sendNow: readonly Message[];

@@ -1,11 +1,11 @@
 /**
- * Which log entries and which hard state are on disk, which are being written, and which were not handed out
+ * Tracks which entries and hard state are on disk, which are being written, and which no Ready has returned
  * yet.
  *
- * A completion names its batch by sequence number, term and index. Batches become durable in order, so one
- * completion covers all earlier ones. When the log is overwritten while a batch is being written, the batch
- * no longer counts for the overwritten entries. Even if entries with the same index and term are appended
- * later, the old completion does not count for them (the ABA problem of asynchronous log writes).
+ * A `Completion` reports that a batch is on disk. Batches become durable in order, so it covers all earlier
+ * batches too. If a new leader overwrites entries while their batch is being written, the completion does not
+ * mark those indexes as persisted. This holds even if entries with the same index and term are appended again
+ * (the ABA problem).
  */
 import { assert } from "../assert";
 import type { LogIndex, MemberId, Term } from "../ids";
@@ -17,14 +17,14 @@ export interface Completion {
 }
 
 interface Batch extends Completion {
-  /** The last log entry that is on disk once this batch is. Lowered when the log is overwritten meanwhile. */
+  /** The index up to which this batch makes the log durable. Lowered if entries are overwritten during the write. */
   covers: LogIndex;
   readonly hardTerm: Term;
   readonly hardVote: MemberId;
 }
 
 export class Unstable {
-  /** The last entry handed out for persisting. */
+  /** The index of the last entry that a Ready has returned to be written. */
   handed: LogIndex;
   /** The last entry known to be on disk. */
   persisted: LogIndex;
@@ -54,9 +54,7 @@ export class Unstable {
     return completion;
   }
 
-  /**
-   * Takes the completion of a batch. Returns false when it is outdated or unknown, and then changes nothing.
-   */
+  /** Records that a batch is on disk. Returns false, and changes nothing, if the batch is not in flight. */
   complete(completion: Completion): boolean {
     const batches = this.#inFlight;
     const at = batches.findIndex((batch) => batch.sequence === completion.sequence);

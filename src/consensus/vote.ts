@@ -16,7 +16,7 @@ export function refuseStaleVote(core: Core, message: MessageOf<"pre-vote" | "vot
 /**
  * Grants one vote per term, to the first candidate that asks with a log at least as complete as this member's
  * (paper §5.2, §5.4.1). A pre-vote for a later term may be granted to several candidates, because it changes
- * nothing here.
+ * neither this member's term nor its vote.
  */
 export function onVoteRequest(core: Core, message: MessageOf<"pre-vote" | "vote">): void {
   const free =
@@ -32,17 +32,18 @@ export function onVoteRequest(core: Core, message: MessageOf<"pre-vote" | "vote"
 }
 
 /**
- * Leaves after the persist, because the answer reveals term and vote (R7). It also tells what is committed,
- * from which the candidate may learn of a membership change. Without that, a two-member cluster whose leader
- * was removed could be stuck: the other member would still need the removed one's vote, and would not get it,
- * because its log is shorter.
+ * Queues the answer until term and vote are on disk (R7).
+ *
+ * The answer carries the commit index, so that the candidate learns of committed membership changes. Suppose
+ * the leader of two members has removed itself, and the other member does not know that this is committed. That
+ * member would need the old leader's vote forever, and not get it if its own log is shorter.
  */
 function answerVote(core: Core, message: MessageOf<"pre-vote" | "vote">, granted: boolean): void {
   core.sendAfterPersist.push({
     kind: message.kind === "vote" ? "vote-answer" : "pre-vote-answer",
     from: core.id,
     to: message.from,
-    // A granted pre-vote names the coming term, which the voter itself has not entered.
+    // A granted pre-vote echoes the candidate's proposed term, although the voter stays in its own term.
     term: granted ? message.term : core.term,
     granted,
     commit: core.log.commit,

@@ -19,7 +19,7 @@ export function entry(index: LogIndex, term: Term, text = ""): Entry {
 export class LoneMember {
   readonly raft: Raft;
   hardState: HardState;
-  /** The log, made of all entries that were to be written. */
+  /** The log as it would be on disk, built from the `entries` of each Ready. */
   log: Entry[];
   applied: Entry[] = [];
   sent: Message[] = [];
@@ -62,7 +62,7 @@ export class LoneMember {
     );
   }
 
-  /** Takes each Ready and does all of it at once. Returns the messages that were sent. */
+  /** Processes every Ready, with disk writes that complete at once. Returns the messages that were sent. */
   settle(): Message[] {
     const before = this.sent.length;
     while (this.raft.hasReady()) {
@@ -95,7 +95,7 @@ export class LoneMember {
     return ready;
   }
 
-  /** Delivers a message and does all that follows from it. Returns the messages that were sent. */
+  /** Delivers a message and processes every resulting Ready. Returns the messages that were sent. */
   hear(message: Said): Message[] {
     this.raft.step({ ...message, to: 1n } as Message);
     return this.settle();

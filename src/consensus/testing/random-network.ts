@@ -1,5 +1,6 @@
 /**
- * A small cluster under a random schedule, all drawn from one seed. A referee checks the rules at each step.
+ * Runs a small cluster through random actions and faults from one seed. `Referee` checks Raft's safety rules at
+ * each step.
  */
 import { assert } from "../../assert";
 import type { MemberId } from "../../ids";
@@ -22,8 +23,8 @@ export interface RunSummary {
 const membersMax = 7;
 
 /**
- * Runs one seed. First there are faults, and only the rules must hold. Then the faults end, and the cluster
- * must make progress.
+ * Runs one seed. First there are faults, and only the safety rules are checked. Then the faults end, and the
+ * cluster must make progress.
  */
 export function runSeed(seed: number, steps = 3_000): RunSummary {
   const network = new RandomNetwork(seed);
@@ -33,8 +34,8 @@ export function runSeed(seed: number, steps = 3_000): RunSummary {
 }
 
 /**
- * The actions of a schedule and their relative frequency. Drawn for each seed, some of them as zero, so that
- * rare combinations occur too.
+ * The relative frequency of each random action. Each seed has its own weights and turns some actions off, so
+ * that rare combinations occur too.
  */
 interface Weights {
   readonly deliver: number;
@@ -78,7 +79,7 @@ class RandomNetwork implements Surroundings {
     const rng = new SeededRng(seed);
     this.#rng = rng;
     const often = (weight: number): number => (rng.below(2) === 0 ? 0 : weight);
-    // Some schedules consist mostly of membership changes and frequent new leaders.
+    // One run in four consists mostly of membership changes and leader changes.
     const storm = rng.below(4) === 0;
     const electionTicks = 4 + rng.below(8);
     this.#options = {
@@ -174,7 +175,7 @@ class RandomNetwork implements Surroundings {
     this.#snapshots.set(state.applied, state);
   }
 
-  // The schedule.
+  // The fault phase: one random action per step, chosen by weight.
 
   disturb(steps: number): void {
     const actions = Object.entries(this.#weights) as [keyof Weights, number][];
@@ -231,7 +232,7 @@ class RandomNetwork implements Surroundings {
         member.raft.tick();
         break;
       case "lapse":
-        // Long enough without a message that the member campaigns.
+        // Lets the longest possible election timeout pass, so that the member campaigns.
         for (let i = 0; i < 2 * this.#options.electionTicks; i++) member.raft.tick();
         break;
       case "take":
@@ -292,7 +293,7 @@ class RandomNetwork implements Surroundings {
 
   #take(member: SimulatedMember): boolean {
     this.#mirrorLast = member.mirror.lastIndex;
-    // The referee must see a new leader before it sees that leader's entries.
+    // The referee checks a newly elected leader's log before the next Ready adds that leader's own entries.
     this.#watch(member);
     const ready = member.takeReady();
     this.#watch(member);

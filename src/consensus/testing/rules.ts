@@ -1,6 +1,6 @@
 /**
- * A referee that checks the rules R1–R8, R9, R13 and R15. It is told of everything that members do, and fails
- * at the first step that breaks a rule. It looks only at what a member sends and at its disk.
+ * A referee that checks the rules R1–R9, R13 and R15 of `../rules.md`. It is told of everything that members
+ * do, and fails at the first step that breaks a rule. It looks only at what a member sends and at its disk.
  */
 import { assert } from "../../assert";
 import type { LogIndex, MemberId, Term } from "../../ids";
@@ -19,7 +19,7 @@ export class Referee {
   readonly #members: ReadonlyMap<MemberId, SimulatedMember>;
   /** R1: which member leads each term, and in which of its process runs. */
   readonly #leaders = new Map<Term, string>();
-  /** R3: for each (index, term) its content and the term before it. */
+  /** For log matching (R3): by "index/term", the entry's digest and the term of the entry before it. */
   readonly #known = new Map<string, string>();
   /** R5: the committed entry at each index, which is the same on all members. */
   readonly #golden = new Map<LogIndex, GoldenEntry>();
@@ -82,7 +82,8 @@ export class Referee {
   }
 
   #termAt(member: SimulatedMember, status: Status, index: LogIndex): Term | undefined {
-    // Entries that a leader has not handed out yet are of its own term.
+    // Entries after the end of `mirror` were appended by this leader since its last Ready, so they have its
+    // term.
     return index > member.mirror.lastIndex ? status.term : member.mirror.term(index);
   }
 
@@ -97,7 +98,7 @@ export class Referee {
     }
   }
 
-  /** Called when a member commits entries before all others. By R8 a quorum must have them on disk. */
+  /** Records entries that no member had committed before, and checks that a quorum has them on disk (R8). */
   #extend(member: SimulatedMember, status: Status): void {
     const index = status.commit;
     const term = this.#termAt(member, status, index);
@@ -119,7 +120,7 @@ export class Referee {
     this.#goldenLast = index;
   }
 
-  /** A Ready was taken, and its entries were added to `mirror`. */
+  /** Checks the entries of a Ready. `mirrorLastBefore` is the member's last log index before they were added. */
   taken(member: SimulatedMember, ready: Ready, mirrorLastBefore: LogIndex): void {
     const status = member.raft.status();
     const first = ready.entries[0];

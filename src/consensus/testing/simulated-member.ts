@@ -1,6 +1,6 @@
 /**
- * Drives a consensus core as its contract demands, but the test decides each step: when batches reach the
- * disk, when entries are applied, and what a crash leaves behind.
+ * Drives a `Raft` instance as a real member does, but the test decides each step: when batches reach the disk,
+ * when entries are applied, and what a crash leaves behind.
  */
 import { assert } from "../../assert";
 import type { LogIndex, MemberId, Term } from "../../ids";
@@ -28,10 +28,7 @@ export interface SimulatedState {
   readonly configuration: Configuration;
 }
 
-/**
- * A batch that is being written, with the messages that wait for it, or the moment at which a snapshot
- * becomes the state.
- */
+/** A pending disk write: a log batch with the messages to send after it, or the installation of a snapshot. */
 type Write =
   | {
       readonly kind: "batch";
@@ -62,7 +59,7 @@ export type MemberOptions = Omit<ConsensusOptions, "id" | "rng">;
 
 export class SimulatedMember {
   raft: Raft;
-  /** Keeps its content when the member crashes. */
+  /** The log on disk, which survives a crash. */
   readonly disk: SimulatedLog;
   durableState: SimulatedState;
   /** The log as it will be once all writes are on disk. */
