@@ -1,17 +1,17 @@
-/** All limits of the hub. Each name says what is counted. */
+/** The limits of the watch hub. A scan is one read of history, shared by unsynced watchers. */
 
-/** Revisions that one shared scan of history reads. One catch-up response spans no more. */
+/** The most revisions that one scan of history reads for unsynced watchers, and so the most in one response. */
 export const scanRevisionsMax = 1_000;
 /**
- * Bytes of records that one shared scan reads, and bytes of events that it gives one watcher. The revision
- * that passes the limit is still complete.
+ * The most bytes that one scan of history reads, and that it sends to one watcher. A revision is never split,
+ * so the last one may exceed the limit.
  */
 export const scanBytesMax = 1024 ** 2;
-/** Number of watchers that one shared scan serves. */
+/** The most unsynced watchers that are served from one scan of history. */
 export const scanWatchersMax = 512;
 /**
- * A shared scan compares each watcher with each change. This limits the number of comparisons, so that a scan
- * takes a few milliseconds at most.
+ * A scan of history compares each watcher with each change. This limits the number of comparisons, so that a
+ * scan takes a few milliseconds at most.
  */
 export const scanComparisonsMax = 200_000;
 /** When more events than this wait for the next flush, they are sent at once. */

@@ -1,7 +1,7 @@
 /**
  * Checks what the client of one watch stream received against the full history: promises P7–P13 of
- * `test/check/promises.md`, and what must hold for each single response. Shares no code with the hub, so that
- * a fault there cannot hide itself here.
+ * `test/check/promises.md`, and what must hold for each single response. Shares no code with the hub, so that a
+ * bug in the hub is not repeated in its check.
  */
 import { toBinary } from "@bufbuild/protobuf";
 import { assert } from "../assert";
@@ -43,7 +43,7 @@ export interface ReceivedEvent {
 interface Watched {
   readonly request: WatchCreateRequest;
   readonly floor: Revision;
-  /** Index in the log of the next revision to compare. */
+  /** The index in `Truth.log` of the next revision to compare with this watcher's events. */
   position: number;
   /** The newest revision that this watcher got events of, or that a progress notification covered. */
   reached: Revision;
@@ -138,7 +138,7 @@ export class StreamChecker {
     });
   }
 
-  /** The log index of the first revision that is not below the given one. */
+  /** The index in `Truth.log` of the first revision at or above `revision`. */
   #positionOf(revision: Revision): number {
     const { log } = this.truth;
     let low = 0;
@@ -289,7 +289,7 @@ function wants(request: WatchCreateRequest, change: Change): boolean {
 
 const zeroKey = Uint8Array.of(0);
 
-/** Compares a key, a string with one character per byte, with bytes. */
+/** Compares `key` (a string with one character per byte) with `bytes`, in byte order. */
 function compare(key: string, bytes: Uint8Array): number {
   const shared = Math.min(key.length, bytes.length);
   for (let at = 0; at < shared; at++) {

@@ -3,9 +3,7 @@
  * below it. A lookup visits O(log n + hits) nodes; insert and remove take O(log n).
  */
 
-/**
- * The end of a range that has no end. Sorts after every key, because a key's characters go up to 0xff only.
- */
+/** The upper bound of an open-ended range. Sorts after every key, because a key's characters go up to 0xff only. */
 export const endOfKeys = "\uffff";
 
 interface Node<Value> {
@@ -13,7 +11,7 @@ interface Node<Value> {
   readonly end: string;
   readonly values: Value[];
   /**
-   * Random, and never below the priorities of the children. This keeps the tree flat whatever the order of
+   * Random, and never below the priorities of the children. This keeps the treap balanced whatever the order of
    * inserts.
    */
   readonly priority: number;

@@ -10,7 +10,10 @@ import { eventField } from "./wire";
 export class RevisionEvents {
   readonly revision: Revision;
   readonly changes: readonly Change[];
-  /** The tail that holds these changes. It is told when previous values make them take more memory. */
+  /**
+   * The cache of recent revisions (`Tail`) that holds this object. `grew` tells it the size of loaded previous
+   * values.
+   */
   keeper: { grew(revision: Revision, bytes: number): void } | undefined;
   #bytes = 0;
   readonly #history: History;
@@ -35,8 +38,8 @@ export class RevisionEvents {
    */
   event(index: number, withPrevious: boolean): Uint8Array {
     const change = this.changes[index]!;
-    // The previous value belongs to the revision before this one. Once that is compacted, etcd sends none, so
-    // an event encoded earlier with its previous value must not be used any more.
+    // etcd omits `prev_kv` once the preceding revision is compacted. This is checked on every call, because an
+    // event with `prev_kv` may have been cached before the compaction.
     if (withPrevious && !change.created && this.revision - 1 >= this.#history.compactedRevision) {
       return (this.#withPrevious[index] ??= this.#encodeWithPrevious(change));
     }
@@ -44,8 +47,8 @@ export class RevisionEvents {
   }
 
   /**
-   * Reports the previous record's size, because it may be far larger than the change: the record of a delete
-   * has only a few bytes.
+   * Encodes an event with `prev_kv`. The previous value counts as memory in use, because it may be far larger
+   * than the change itself, as for a delete.
    */
   #encodeWithPrevious({ type, key, record }: Change): Uint8Array {
     const previous = this.#history.before(key, this.revision);

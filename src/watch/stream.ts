@@ -25,7 +25,7 @@ export interface StreamHub {
   createWatcher(stream: WatchStream, request: WatchCreateRequest): void;
   /** Answers a create request with one response: created, canceled and the reason. */
   rejectWatcher(stream: WatchStream, reason: string): void;
-  /** Ends a watcher and sends the canceled response, with the reason if the server wants it to end. */
+  /** Ends a watcher and sends the canceled response, with `reason` if the server is the one that cancels. */
   cancelWatcher(stream: WatchStream, watchId: bigint, reason?: string): void;
   /**
    * Sends one progress response for the whole stream if every watcher has all its events; otherwise nothing.
@@ -33,23 +33,23 @@ export interface StreamHub {
   answerProgress(stream: WatchStream): void;
   /** The client does not keep up. Watchers of this stream become unsynced when their next events come. */
   streamPaused(stream: WatchStream): void;
-  /** The sink takes messages again. */
+  /** Backpressure has ended, so the stream's unsynced watchers can be served again. */
   streamResumed(stream: WatchStream): void;
   /** Forgets a stream and its watchers. */
   closeStream(stream: WatchStream): void;
 }
 
 /**
- * One watch stream; the client's requests arrive here. While it is {@link paused}, the owner must not read
- * further requests. So the outbox never holds more than one batch of events and one answer.
+ * One watch stream; the client's requests arrive here. While it is {@link paused}, the RPC handler must not
+ * read further requests. So the outbox never holds more than one batch of events and one answer.
  */
 export class WatchStream {
   readonly watchers = new Map<bigint, Watcher>();
   /** Watchers that are behind and read history. The first one is served next. */
   readonly unsynced = new Set<Watcher>();
   /**
-   * True from when the client takes messages again until a watcher that is behind was served. Meanwhile live
-   * events wait: they would fill the connection again, and watchers that are behind would never get a turn.
+   * True from the end of a pause until one of the stream's unsynced watchers was served. Meanwhile synced
+   * watchers get no new events, which could fill the connection again and starve the unsynced ones.
    */
   catchUpFirst = false;
   /** Watchers with periodic progress notifications. */
@@ -93,7 +93,7 @@ export class WatchStream {
     if (!this.closed) this.#hub.cancelWatcher(this, watchId, reason);
   }
 
-  /** Ends the watchers for whose keys `reasonOf` returns a reason. It is sent to the client. */
+  /** Ends the watchers for whose keys `reasonOf` returns a reason. The client gets it as `cancel_reason`. */
   cancelWhere(reasonOf: (range: WatchedRange) => string | undefined): void {
     for (const [watchId, { group }] of this.watchers) {
       const { start, end } = group.interest;
@@ -107,7 +107,7 @@ export class WatchStream {
     if (!this.closed) this.#hub.answerProgress(this);
   }
 
-  /** The sink accepts messages again. */
+  /** Call this when backpressure ends. Sends the queued messages and resumes the stream. */
   drained(): void {
     if (this.closed || !this.#paused) return;
     this.#paused = false;

@@ -14,7 +14,7 @@ export class Tail {
     this.#from = from;
   }
 
-  /** Every change from this revision on is held. */
+  /** The revision from which on all changes are in memory. */
   get from(): Revision {
     return this.#from;
   }

@@ -102,7 +102,10 @@ export class ModelStore implements History {
    */
   sweptRevision: Revision = 0;
 
-  /** Compacts. Without `sweep` the rows stay for a while, as in the real store. */
+  /**
+   * Compacts. If `sweep` is false, physical compaction stays unfinished, as it does for a while in the real
+   * store.
+   */
   compact(revision: Revision, sweep = true): void {
     if (sweep) this.sweptRevision = revision;
     assert(revision > this.compactedRevision && revision <= this.revision, "compaction out of range");
@@ -122,7 +125,8 @@ export class ModelStore implements History {
         break;
       }
       for (const change of entry.changes) bytes += change.record.length;
-      // A half-done sweep leaves every other compacted revision.
+      // Simulates an unfinished physical compaction: the even compacted revisions are gone, the odd ones
+      // remain.
       if (entry.revision < this.compactedRevision && entry.revision % 2 === 0) continue;
       revisions.push(entry);
     }
@@ -144,7 +148,7 @@ export class ModelStore implements History {
   }
 }
 
-/** A client that takes `capacity` messages and then refuses until {@link makeRoom} is called. */
+/** A client that takes `capacity` messages and then signals backpressure until {@link makeRoom} is called. */
 export class Reader implements WatchSink {
   readonly encoded: EncodedMessage[] = [];
   readonly messages: WatchResponse[] = [];

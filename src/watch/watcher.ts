@@ -6,14 +6,14 @@ import type { WatchStream } from "./stream";
 /** What a watcher wants to see. */
 export interface Interest {
   readonly start: string;
-  /** Exclusive; undefined for a single key. */
+  /** The exclusive end of the key range. Undefined for a single key. */
   readonly end: string | undefined;
   readonly noPut: boolean;
   readonly noDelete: boolean;
   readonly previous: boolean;
 }
 
-/** A name that is the same for equal interests and different for all others. */
+/** A map key that is equal exactly for watchers with the same key range, filters and `prev_kv` option. */
 export function interestName(interest: Interest): string {
   const flags = (interest.noPut ? 1 : 0) | (interest.noDelete ? 2 : 0) | (interest.previous ? 4 : 0);
   const end = interest.end === undefined ? "" : `+${interest.end}`;
@@ -29,13 +29,13 @@ export function wantsType(interest: Interest, change: Change): boolean {
   return change.type === "put" ? !interest.noPut : !interest.noDelete;
 }
 
-/** An encoded event that waits for the flush. */
+/** An encoded event that waits to be sent by `WatchHub.flush`. */
 export interface PendingEvent {
   readonly revision: Revision;
   readonly bytes: Uint8Array;
 }
 
-/** All watchers with the same interest. Their events are matched and encoded once. */
+/** All watchers with the same key range, filters and `prev_kv` option. Their events are matched and encoded once. */
 export class Group {
   /** Number of watchers, including unsynced ones. */
   members = 0;

@@ -50,12 +50,12 @@ export function watchIdField(watchId: bigint): Uint8Array {
   return int64Field(2, watchId);
 }
 
-/** The `header` field around an encoded ResponseHeader. */
+/** Wraps an encoded ResponseHeader as the `header` field of a WatchResponse. */
 export function headerField(header: Uint8Array): Uint8Array {
   return bytesField(1, header);
 }
 
-/** One `events` field: an mvccpb.Event around the stored records. */
+/** Encodes one item of `WatchResponse.events`. `record` and `previous` are already encoded KeyValue messages. */
 export function eventField(
   type: "put" | "delete",
   record: Uint8Array,
