@@ -1,6 +1,6 @@
 /**
- * Keeps the cluster's record of this member's peer URLs correct. Flags may date from the first start. So they
- * only replace the recorded URLs when those no longer reach this member and the URLs in the flags do.
+ * Keeps the cluster's record of this member's peer URLs correct. The URLs in the flags may be outdated. So they
+ * replace the recorded URLs only if they reach this member and the recorded ones do not.
  */
 import { isIP } from "node:net";
 import { GrpcCode, messageOf, StoreError } from "../errors";
@@ -17,7 +17,7 @@ interface AddressIo {
   report(level: "info" | "warn", message: string, fields: Readonly<Record<string, unknown>>): void;
 }
 
-/** By this time after the start, the other members have connected if they can. */
+/** The delay between the start and the check of the peer URLs. It gives the other members time to connect. */
 const settleMs = 3_000;
 /** An address can only be changed while there is a leader. A failed attempt is repeated after this time. */
 const retryMs = 5_000;
@@ -51,7 +51,7 @@ async function isSettled(
 ): Promise<boolean> {
   const members = member.state.members();
   const known = members.find(({ ID }) => ID === member.id)?.peerURLs;
-  // A member that is joining only finds its own entry when it has applied the log up to there.
+  // A joining member is not in its own member list until it has applied the entry that added it.
   if (known === undefined) return false;
   const others = members.filter(({ ID }) => ID !== member.id);
   const differs = given !== undefined && new Set(given).symmetricDifference(new Set(known)).size > 0;

@@ -1,7 +1,7 @@
 /**
- * Decides how a member without data starts. It founds a cluster, takes the place that an operator has added
- * for it (`existing`), or adds itself (`--join`). Running clusters are asked first, so that a mistake is
- * found before anything is written.
+ * Decides how a member without data starts. It bootstraps a new cluster, joins after an operator's `member add`
+ * (--initial-cluster-state=existing), or adds itself (`--join`). Running clusters are asked first, so that a
+ * mistake is found before anything is written.
  */
 import { join } from "node:path";
 import { type ClusterId, hexId } from "../ids";
@@ -28,9 +28,9 @@ export interface BeginningOptions {
   readonly listenClientEndpoints: readonly { readonly url: string }[];
   readonly joinAsLearner: boolean;
   readonly forceNewCluster?: boolean;
-  /** The error in flags that only matter to a member without data, if there is one. */
+  /** The error message if the bootstrap flags are invalid. Only a member without data fails with it. */
   readonly beginningProblem?: string | undefined;
-  /** Where each setting was made, under etcd's name of the flag. */
+  /** The source of each setting that the user gave, such as a flag or a variable, by flag name. */
   readonly settingOrigins: Readonly<Record<string, string>>;
 }
 
@@ -48,19 +48,19 @@ export { askPeers };
 export class BadBeginning extends Error {}
 
 /**
- * How long to wait for other founders. They start at the same time, so it is
- * normal that some do not answer yet.
+ * How long to wait for an answer from the other initial members. They start at the same time, so it is normal
+ * that some do not answer yet.
  */
 const newTimeoutMs = 2_000;
-/** Pause before founders that run another cluster are asked again. */
+/** The pause before asking again while other initial members still belong to a different cluster. */
 const foundersPauseMs = 1_000;
 /** How long to wait for members of a running cluster. */
 const existingTimeoutMs = 5_000;
 const checkTimeoutMs = 2_000;
 
 /**
- * Returns the plan with which this member joins a running cluster. Undefined for a founder, for a
- * member with data, and when an earlier start has already saved a plan. Rejects with an
+ * Returns the plan with which this member joins a running cluster. Undefined for an initial member of a new
+ * cluster, for a member with data, and when an earlier start has already saved a plan. Rejects with an
  * explanation when the flags do not fit.
  */
 export async function decideBeginning(
@@ -80,8 +80,8 @@ export async function decideBeginning(
   }
   const before = readJoinPlan(dataDirectory, io.disk);
   const etcdDefaultDirectory = before === undefined && usesDefault ? `${options.name}.etcd` : undefined;
-  // The plan of a member that joined stays in its data directory. So it exists even
-  // when only the log is missing.
+  // Checked even if there is a saved join plan (`before`). That file remains after a join, so it does not prove
+  // that the member is new: its log may be missing because of a wrong --wal-dir.
   refuseOtherData({ dataDirectory, walDirectory, etcdDefaultDirectory }, io.disk);
   if (before === undefined && options.beginningProblem !== undefined)
     throw new BadBeginning(options.beginningProblem);
@@ -90,7 +90,8 @@ export async function decideBeginning(
       io.report("goes on with a join that was cut short", { memberId: hexId(before.memberId) });
       return undefined;
     }
-    // This member has never run, so it can start again from nothing.
+    // The cluster no longer lists the member of the saved plan. That member never ran, so it is safe to join
+    // anew.
     removeJoinPlan(dataDirectory, io.disk);
   }
   if (joinEndpoints.length > 0) {
@@ -116,7 +117,7 @@ export async function decideBeginning(
 }
 
 /**
- * The URLs of --join, without those of this member itself. They are in the list when all machines have the
+ * The URLs of --join, without those of this member itself. Its own URLs are listed when all machines have the
  * same flags, and nothing answers there until the member has joined.
  */
 async function urlsOfOthers(
@@ -170,8 +171,9 @@ function requireSpace(directory: string, disk: Disk): void {
 }
 
 /**
- * Warns when the flags name members of another cluster than the data belongs to. The data decides, but the
- * user may have chosen the wrong directory. Members that do not answer are ignored.
+ * Warns when the flags name members of another cluster than the data belongs to. The member stays in the
+ * cluster of its data, but the user may have chosen the wrong directory. Members that do not answer are
+ * ignored.
  */
 export async function warnOfOtherCluster(
   clusterId: ClusterId,
@@ -193,8 +195,8 @@ export async function warnOfOtherCluster(
   ]);
   const known = [...joined.flat(), ...answers.map((answer) => ({ ...answer, url: answer.peerUrl }))];
   const [other] = known;
-  // One member of the right cluster is enough: flags may be old, and another
-  // cluster may use an address by now.
+  // No warning if any answer has the expected cluster id. The other URLs may be outdated, and reused by another
+  // cluster.
   if (other === undefined || known.some((answer) => answer.clusterId === clusterId)) return;
   io.waiting("the flags name a member of another cluster than the data are of: the data count", {
     dataDirectory: options.dataDirectory,
@@ -222,8 +224,8 @@ async function stillWanted(
 }
 
 /**
- * For `existing`: the cluster runs and already has an entry for this member.
- * --initial-cluster must match its members.
+ * For --initial-cluster-state=existing: an operator has already added this member to the running cluster.
+ * --initial-cluster must match that cluster's member list.
  */
 async function joinAsAdded(options: BeginningOptions, io: BeginningIo): Promise<JoinPlan> {
   const self = options.initialCluster.find(({ name }) => name === options.name)!;
@@ -343,9 +345,9 @@ async function comparisonOf(
 }
 
 /**
- * For `new`: checks that running peers do not know this member as one that was started before. Waits while at
- * least half of the founders run another cluster. When a cluster is replaced machine by machine, the new one
- * so starts by itself. After a mistake in the flags nothing has been written.
+ * For --initial-cluster-state=new: throws if a running peer reports that this member was removed or has run
+ * before. Waits, without writing anything, while at least half of the initial members belong to another
+ * cluster. That happens with wrong flags, or while an old cluster is being replaced machine by machine.
  */
 async function awaitFounders(options: BeginningOptions, io: BeginningIo): Promise<void> {
   const { name, initialCluster, initialClusterToken, dataDirectory } = options;

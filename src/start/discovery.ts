@@ -24,15 +24,15 @@ interface DiscoveryWish {
   readonly domain: string;
   /** Suffix of the service name, which tells several clusters in a domain apart. May be empty. */
   readonly serviceName: string;
-  /** The name of this member. Its record is found by its peer URLs. */
+  /** The name of this member. SRV records have no member names, so its own record is recognised by `peerUrls`. */
   readonly name: string;
   readonly peerUrls: readonly string[];
 }
 
 /**
- * The members listed in `_etcd-server._tcp.<domain>`, each with the URL from its SRV record, or those in
- * `_etcd-server-ssl` when this member has a peer URL with https. So all founders compute the same ids. Rejects when this
- * member is not among them.
+ * Returns the members in the SRV records of `_etcd-server._tcp.<domain>`, or of `_etcd-server-ssl` if this
+ * member has an https peer URL. All URLs come from the records, so that all initial members compute the same
+ * ids. Rejects if this member is not listed.
  */
 export async function discoverMembers(
   wish: DiscoveryWish,
@@ -82,7 +82,8 @@ async function recordsOf(
 }
 
 /**
- * Each IP address of the URL's host, with the port. If the host has no address yet, its name and the port.
+ * Returns "host port" strings for the URL's host name and each of its IP addresses. Two URLs that share such a
+ * string reach the same endpoint.
  */
 export async function placesOf(url: string, io: Pick<DiscoveryIo, "addresses">): Promise<string[]> {
   const path = socketPathOf(url);

@@ -15,7 +15,8 @@ export function callsAs(login: JoinLogin | undefined, tls: ClientTls): JoinIo["c
   return async (url, method, request, timeoutMs) => {
     let token: string | undefined;
     if (login !== undefined) {
-      // Read late and once: the file may be a pipe, and a member that has joined starts without it.
+      // The password file is read only once, because it may be a pipe. It is read only at the first call, so
+      // that a member that has already joined can start without the file.
       password ??= passwordOf(login);
       const credentials = create(AuthenticateRequestSchema, { name: login.user, password });
       try {

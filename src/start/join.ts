@@ -73,8 +73,9 @@ interface View {
 }
 
 /**
- * Adds this member to the cluster, and resolves with the plan for its start. Waits while the cluster cannot
- * be reached or has another learner. Rejects without having changed anything when waiting would not help.
+ * Adds this member to the cluster, and resolves with its ids and the other members (`JoinPlan`). Waits while
+ * the cluster cannot be reached or has another learner. Rejects without having changed anything when waiting
+ * would not help.
  */
 export async function joinCluster(wish: JoinWish, io: JoinIo): Promise<JoinPlan> {
   /**
@@ -126,10 +127,7 @@ export async function joinCluster(wish: JoinWish, io: JoinIo): Promise<JoinPlan>
   }
 }
 
-/**
- * Throws when the cluster runs etcd. Its client API looks the same: it would add this
- * member, but could never reach it.
- */
+/** Throws if the cluster runs etcd. MemberAdd would succeed there, but etcd cannot replicate to a Keelson member. */
 async function refuseEtcd({ clusterId, members }: View, url: string, io: JoinIo): Promise<void> {
   const peerUrls = members.flatMap(({ peerURLs }) => peerURLs);
   const answers = await io.askPeers(peerUrls, peersTimeoutMs);
@@ -137,7 +135,8 @@ async function refuseEtcd({ clusterId, members }: View, url: string, io: JoinIo)
   const own = answers.filter((answer) => answer.clusterId === clusterId);
   if (own.some(({ isEtcd }) => isEtcd)) throw new Error(cannotMix(url));
   if (own.length === 0 && peerUrls.some((peerUrl) => peerUrl.startsWith("https:"))) {
-    // Without the right certificates, this member would never catch up, and nobody knows yet whether they are of etcd.
+    // No peer answered over TLS, probably because of wrong certificates. Joining must wait: this member could
+    // not catch up, and the cluster may still turn out to be etcd.
     throw new StoreError(
       GrpcCode.unavailable,
       `no member lets this one in at ${peerUrls.join(", ")}; check --peer-cert-file and --peer-trusted-ca-file`,
@@ -175,7 +174,7 @@ function adviceOn({ message }: StoreError): string {
 
 function isTemporary({ code, message }: StoreError): boolean {
   if (temporaryErrors.has(message)) return true;
-  // Another start of this member was faster. The next attempt sees its result.
+  // A concurrent request has already added or removed this member. The next attempt reads the new member list.
   if (message === refusals.peerURLExist.text || message === refusals.memberNotFound.text) return true;
   return code === GrpcCode.unavailable || code === GrpcCode.deadlineExceeded || code === GrpcCode.canceled;
 }

@@ -14,8 +14,8 @@ interface DataPlaces {
   readonly dataDirectory: string;
   readonly walDirectory: string | undefined;
   /**
-   * The directory in which an etcd with default flags keeps its data. Undefined when
-   * this member's directory was set.
+   * The directory in which an etcd with default flags keeps its data. Undefined if it need not be checked, as
+   * when --data-dir was given.
    */
   readonly etcdDefaultDirectory: string | undefined;
 }
@@ -101,8 +101,8 @@ function holdsLogOfEtcd(directory: string, disk: Disk): boolean {
 }
 
 /**
- * Like {@link Disk.list}, but empty when the path is a file, because other programs may use the names of
- * etcd's folders.
+ * Like {@link Disk.list}, but empty when the path is a file, because an unrelated file may have the name of an
+ * etcd folder, such as `member`.
  */
 function namesIn(directory: string, disk: Disk): string[] {
   try {

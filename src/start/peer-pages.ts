@@ -22,7 +22,7 @@ interface RunningCluster {
 /** The answer of one running member. */
 export interface PeerAnswer extends RunningCluster {
   readonly peerUrl: string;
-  /** Whether it is a member of etcd. Its client API is the same, but it cannot talk to our members. */
+  /** True if the answering member runs etcd, whose peer protocol is not compatible with Keelson's. */
   readonly isEtcd?: boolean;
 }
 
@@ -38,7 +38,8 @@ async function askPeer(peerUrl: string, timeoutMs: number, tls: ClientTls): Prom
   );
   const headers: Record<string, string> = isSocket ? {} : { host: new URL(peerUrl).host };
   const init: RequestInit = { signal, redirect: "error", headers };
-  // The member is reached by its address, and its certificate may have the name alone.
+  // The request goes to an IP address, but the certificate may list only the host name, so TLS verifies the
+  // name.
   const named = isSocket ? tls : { ...tls, serverName: new URL(peerUrl).hostname.replace(/^\[|\]$/g, "") };
   for (const url of await Promise.race([addressUrls(peerUrl), expired])) {
     try {
@@ -57,10 +58,7 @@ async function askPeer(peerUrl: string, timeoutMs: number, tls: ClientTls): Prom
   return undefined;
 }
 
-/**
- * Whether the page exists at which members of etcd ask their leader about leases.
- * Members of Keelson do not have it.
- */
+/** Detects etcd: its peer port answers `GET /leases` with 405, while Keelson has no such path. */
 function hasLeasePage(url: string, init: RequestInit, tls: ClientTls): Promise<boolean> {
   return fetchMember(url, "/leases", init, tls).then(
     ({ status }) => status === 405,
@@ -69,8 +67,8 @@ function hasLeasePage(url: string, init: RequestInit, tls: ClientTls): Promise<b
 }
 
 /**
- * One URL for each IP address of the host. With the host name, `fetch` would block a thread of the pool that
- * also syncs the log.
+ * One URL for each IP address of the host. Given a host name, `fetch` would do a blocking DNS lookup in the
+ * thread pool that also syncs the Raft log.
  */
 async function addressUrls(peerUrl: string): Promise<readonly string[]> {
   if (socketPathOf(peerUrl) !== undefined) return [peerUrl];

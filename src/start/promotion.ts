@@ -1,4 +1,4 @@
-/** Promotes a member that has joined by itself to a voter. */
+/** Promotes this member from learner to voter after `--join`. */
 import { refusals, StoreError } from "../errors";
 import { hexId } from "../ids";
 import type { Member } from "../member/member";
@@ -36,8 +36,8 @@ export async function becomeVoter(
       io.report("info", "is a voter of the cluster", { memberId: hexId(member.id) });
       return;
     }
-    // Until this member has applied its own entry, the leader would refuse anyway, because
-    // the learner is too far behind.
+    // `own` is undefined until this member has applied the entry that added it. Until then it is too far behind
+    // to be promoted.
     if (own !== undefined) {
       try {
         await member.promoteMember(member.id);

@@ -21,7 +21,10 @@ export type Report = (message: string, fields: Record<string, unknown>) => void;
 
 const reportIntervalMs = 2_000;
 
-/** The member keeps etcd's member id. Rejects, and leaves no data, unless it gets every acknowledged write. */
+/**
+ * Imports the etcd data directory `from`, and keeps etcd's member id. Rejects, and creates no data, if
+ * acknowledged writes could be missing.
+ */
 export async function takeOver(from: string, options: TakeOverOptions, report: Report): Promise<void> {
   try {
     using directory = new EtcdDirectory(from, options.walDirectory);
@@ -35,13 +38,15 @@ export async function takeOver(from: string, options: TakeOverOptions, report: R
     const identity = new Bun.CryptoHasher("sha256").update(hexId(directory.log.clusterId));
     if (members.length > 1) addContents(identity, directory);
     const sha256 = identity.digest("hex");
-    // Members that were restored from different snapshots get different cluster ids, and never take each other's entries.
+    // With several members, the cluster id is a hash of the data. So members that were restored from different
+    // snapshots cannot form one cluster by mistake.
     const clusterId = members.length > 1 ? BigInt(`0x${sha256.slice(0, 16)}`) : directory.log.clusterId;
     let droppedAlarms = 0;
     const { revision, keys, leases, users } = await createMember(options, (path) => {
       droppedAlarms = directoryToDatabase(directory, path, progressLog(report)).alarms;
       writeTakenNote(options.dataDirectory, from);
-      // Clients such as Patroni distrust a cluster whose term falls.
+      // Continues from etcd's Raft term, because clients such as Patroni treat a lower term as a sign of stale
+      // data.
       const founding = foundingOf(members, { clusterId, memberId }, term);
       return { founding, sha256, bumpRevision: 0, markCompacted: false };
     });
