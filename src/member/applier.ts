@@ -28,7 +28,7 @@ interface ApplierHost {
   configurationChanged(): void;
   /** Users, roles or permissions changed, or somebody logged in. */
   authChanged(result: AuthResult): void;
-  /** Starts or continues replacing the state with a restored one. Wakes the loop when that is done. */
+  /** Starts or continues replacing the state with a restored one. Wakes the consensus loop when that is done. */
   restore(entry: RestoreEntry): void;
   /** Applying an entry took longer than `warningApplyMs`. */
   slow(fields: SlowApplyFields): void;
@@ -57,8 +57,8 @@ interface ApplierParts {
   readonly observer: ApplyObserver | undefined;
   readonly warningApplyMs: number;
   /**
-   * The id and incarnation of this member. A follower finds its own proposals by them
-   * among the entries from the leader.
+   * This member's id, and the random id of this process run. Request ids contain both, so a follower can
+   * recognise its own proposals among the leader's entries.
    */
   readonly self: MemberId;
   readonly incarnation: bigint;
@@ -75,7 +75,7 @@ interface ApplyInProgress {
 /** Applies entries in log order, one at a time. */
 export class Applier {
   readonly #parts: ApplierParts;
-  /** An entry that is being applied in several slices. */
+  /** A long-running entry that is partly applied. It continues in a later turn of the event loop. */
   #long: ApplyInProgress | undefined;
   /** Counts slow entries, for metrics. */
   slowCount = 0;
@@ -115,13 +115,15 @@ export class Applier {
   }
 
   /**
-   * Applies a restore entry. The whole state is replaced by one whose applied index is already this entry's.
+   * Applies an entry that restores a snapshot into the running cluster. Returns "hold" until the host has
+   * swapped in the restored database, whose applied index is this entry's index.
    */
   #restore(work: ApplyInProgress, command: Command): "done" | "again" | "hold" {
     const { state, leases, host } = this.#parts;
     const { index, term } = work.entry;
     if (state.appliedIndex === index) {
-      // The result of an empty entry makes a leader start the lease timers, as at the start of its term.
+      // The restore is complete. The result "nothing" makes a leader restart its lease timers (see
+      // `#notifyParts`).
       return this.#finish(work, {
         pending: false,
         result: { kind: "nothing", revision: state.revision },
@@ -149,7 +151,7 @@ export class Applier {
     const change = decodeConfigurationChange(entry.data);
     const applied = state.applyConfiguration(entry.index, entry.term, change);
     assert(!applied.pending, "a membership change is applied at once");
-    // The state accepts or refuses a change by the entries before it, so all members decide alike.
+    // Whether a change is refused depends only on earlier log entries, so all members decide alike.
     const isMade = applied.result.kind !== "refused";
     if (isMade) raft.applyConfiguration(change);
     proposals.take(entry.index, entry.term)?.resolve(applied.result);
@@ -181,8 +183,8 @@ export class Applier {
   }
 
   /**
-   * Called before a snapshot replaces the state. The entry that is being applied may be part of
-   * it, so its outcome is unknown.
+   * Called before a snapshot replaces the state. The entry that is being applied may be included in the
+   * snapshot, so its caller gets a timeout (outcome unknown).
    */
   drop(): void {
     this.#long?.proposal?.reject(refuse("timeoutDueToConnectionLost"));
@@ -205,10 +207,11 @@ export class Applier {
       if (ttlSeconds > 0n) leases.granted(id, Number(ttlSeconds));
       else leases.revoked(id);
     }
-    // Clients could not renew leases here during the move, so all TTLs restart, as after an election.
+    // The live migration has ended. Clients could not renew leases here during it, so all TTLs restart.
     if (isLast && leases.term !== undefined) leases.promote(leases.term, leaseSourceOf(state));
     if (auth === undefined) return;
-    // The logins of the replaced users end, as when authentication is switched off.
+    // The migration has replaced all users. Reporting this as AuthDisable invalidates the simple tokens of the
+    // old users.
     const change = { case: "disable", value: { $typeName: "etcdserverpb.AuthDisableRequest" } } as const;
     host.authChanged({ kind: "auth", revision: state.revision, change });
   }
@@ -220,7 +223,8 @@ export class Applier {
     const { state, raft, hub, leases, host } = this.#parts;
     switch (result.kind) {
       case "nothing": {
-        // This is the first entry of a term. All leases that were granted in earlier terms are known now.
+        // A leader's first entry in its term is empty. Once it is applied, all earlier lease grants are too, so
+        // the leader can start to expire leases.
         const { role, term } = raft.briefStatus();
         if (role === "leader" && term === entry.term) leases.promote(term, leaseSourceOf(state));
         return;
@@ -266,7 +270,7 @@ function leaseSourceOf(state: StateMachine): LeaseSource {
 }
 
 function timingOf({ id, grantedTtlSeconds, remainingTtlSeconds }: LeaseInfo): LeaseTiming {
-  // Without a checkpoint the state has the full TTL as the remaining time.
+  // For a lease without a checkpoint, the state reports the full TTL as remaining, but the lessor expects 0.
   const checkpointedSeconds = remainingTtlSeconds < grantedTtlSeconds ? remainingTtlSeconds : 0;
   return { id, ttlSeconds: grantedTtlSeconds, remainingTtlSeconds: checkpointedSeconds };
 }

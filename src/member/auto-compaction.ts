@@ -1,4 +1,4 @@
-/** Automatic compaction. It keeps either a number of revisions or those of a period (rule E20). */
+/** Automatic compaction. It retains history either by number of revisions or by age (rule E20). */
 import { isRefusal } from "../errors";
 import type { Revision } from "../ids";
 import type { CancelTimer, Clock } from "../ports";
@@ -21,8 +21,8 @@ const revisionModeIntervalMs = 5 * 60_000;
 const hourMs = 3_600_000;
 
 /**
- * Starts the schedule, and returns a function that ends it. All members run one, but only the leader's
- * compacts, so a new leader continues without delay.
+ * Starts the schedule, and returns a function that ends it. Only the leader compacts, but the schedule runs on
+ * all members, so that a new leader continues without delay.
  */
 export function startAutoCompaction(
   options: AutoCompaction,
@@ -44,8 +44,8 @@ function startByRevision(retained: number, clock: Clock, target: CompactionTarge
 }
 
 /**
- * Reads the revision ten times per period, and compacts to the one from a period ago. It does so once per
- * period, but at least every hour. A failed attempt is repeated at the next reading.
+ * Compacts to the revision that was current `periodMs` ago: once per period, but at least every hour. The
+ * revision is sampled ten times in that interval. A failed compaction is retried at the next sample.
  */
 function startByPeriod(periodMs: number, clock: Clock, target: CompactionTarget): CancelTimer {
   const intervalMs = Math.min(periodMs, hourMs);

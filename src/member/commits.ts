@@ -1,7 +1,7 @@
 /**
- * Commits the state database on a disk that may be full. If a commit finds no space, its transaction stays
- * open. Committed entries are still applied and read, in memory and up to a limit. Nothing is lost, because
- * the log keeps them until there is space again.
+ * Handles SQLite commits that fail because the disk is full. Their rows are written into a new open
+ * transaction, so entries can still be applied and read, up to a memory limit. Nothing is lost, because the
+ * Raft log keeps the entries until a commit succeeds.
  */
 import { waitingCommitBytesMax } from "../limits";
 import type { StateMachine } from "../state/state-machine";
@@ -20,16 +20,16 @@ interface CommitsParts {
   readonly changed: (refused: boolean) => void;
   /** Calls `work` after pending I/O has been handled, unless the member has stopped. */
   readonly defer: (work: () => void) => void;
-  /** Apply may continue. */
+  /** Wakes the consensus loop when entries may be applied again. */
   readonly wake: () => void;
 }
 
 /** The shortest time between two checks whether a failed commit may be tried again. */
 const retryMs = 1_000;
 /**
- * A failed commit is tried again after this long, even if there seems to be no space. SQLite may have started
- * its WAL from the beginning, which frees space but cannot be seen from outside. Each failure causes the
- * waiting rows to be written again, so the time doubles after each one, up to a minute.
+ * A failed commit is retried after this long even if the disk still looks full, because SQLite may be able to
+ * reuse its WAL file by then. Each failure means writing all uncommitted rows again, so the delay doubles up to
+ * a minute.
  */
 const retryAnywayMs = 10_000;
 const retryAnywayMsMax = 60_000;
@@ -38,14 +38,14 @@ export class Commits {
   readonly #parts: CommitsParts;
   readonly #clock: Clock;
   #refused = false;
-  /** When it was last checked whether a commit may be tried, and when one was last tried. */
+  /** When `#mayTry` last checked for disk space, and when a commit last failed, in monotonic time. */
   #lookedAtMs = 0;
   #triedAtMs = 0;
   #anywayMs = retryAnywayMs;
   #coveredIndex = 0;
   /**
-   * Whether the disk seemed to have enough space at the last try. If the commit failed nevertheless, free
-   * space is ignored until a commit succeeds.
+   * Whether the disk seemed to have enough space at the last try. If the commit failed nevertheless,
+   * `#isDeceived` is set, and reported free space triggers no retry until a commit succeeds.
    */
   #seemedRoomy = false;
   #isDeceived = false;
@@ -61,7 +61,10 @@ export class Commits {
     });
   }
 
-  /** If a disk quota is used up, SQLite only reports that a write failed. So the disk is checked too. */
+  /**
+   * Whether a commit failed for lack of space; if so, prepares the retry. SQLite reports an exhausted file
+   * system quota only as SQLITE_IOERR, so for that code the disk is tested too.
+   */
   #isRefusal(error: unknown): boolean {
     const code = String((error as { code?: unknown }).code);
     if (code !== "SQLITE_FULL" && !(code.startsWith("SQLITE_IOERR") && this.#parts.diskIsFull()))

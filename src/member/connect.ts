@@ -37,11 +37,11 @@ interface ConnectParts {
 /**
  * Starts the transport.
  *
- * A voter that lost its data must not return under its old id, because it no longer knows how it voted
- * and which entries it acknowledged. It cannot tell this by itself: without data it looks like a founder
- * that starts for the first time. But the other members know. A member publishes its client URLs only
- * when it has entries of a leader on disk (`membership/publication.ts`). So a member without data whose
- * URLs are published has lost its data.
+ * A voter that lost its data must not return under its old id, because it no longer knows how it voted and
+ * which entries it acknowledged. It cannot tell this by itself: without data it looks like an initial member
+ * that starts for the first time. But the other members know. A member publishes its client URLs only when it
+ * has entries of a leader on disk (`membership/publication.ts`). So a member without data whose URLs are
+ * published has lost its data.
  */
 export function connect(
   peers: Peers,
@@ -69,7 +69,8 @@ export function connect(
       removed,
       hasLived: (id) => state.members().some(({ ID, clientURLs }) => ID === id && clientURLs.length > 0),
       lostData(by) {
-        // Meanwhile it may have received entries, and is no longer without data.
+        // A peer reports that this member has lost its data. The report is stale if entries have arrived since
+        // the handshake.
         if (!isFresh()) return;
         const id = hexId(memberId);
         fatal(

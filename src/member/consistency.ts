@@ -22,7 +22,7 @@ import type { StateMachine } from "../state/state-machine";
 export const hashMethod = "hash-kv";
 const HashQuestion = Type.Object({ revision: Type.Integer({ minimum: 1 }) });
 export const HashAnswerShape = Type.Object({ hash: Type.Integer(), compactRevision: Type.Integer() });
-/** If a member has not applied the requested revision yet, it waits for this long. */
+/** How long a member that is asked for a hash waits to reach the requested revision. */
 const reachTimeoutMs = 3_000;
 const reachPollMs = 25;
 /** The timeout of a request. This is enough to hash a few million rows. */
@@ -190,7 +190,8 @@ export class Consistency {
     await member.linearizable();
     const first = await this.#hashes(revision ?? member.revision);
     let verdict = compareHashes(first, members);
-    // Compares again before an alarm is raised, because a real difference does not go away.
+    // A mismatch must show twice before an alarm is raised. Real corruption is still there in a second
+    // comparison.
     if (verdict.kind !== "equal") verdict = compareHashes(await this.#hashes(member.revision), members);
     this.checks++;
     if (verdict.kind === "equal") {
@@ -268,7 +269,7 @@ export class Consistency {
     for (;;) {
       if (outcome !== undefined) return outcome.hash;
       if (member.stopping) throw refuse("stopped");
-      // After --force-new-cluster the log removes the other members.
+      // The peer may be removed meanwhile, for example when the entries of --force-new-cluster are applied.
       const isMember = member.state.members().some(({ ID }) => ID === id);
       if (isOver() || !isMember || peers.isAbsent?.(id) === true) return undefined;
       const nowMs = clock.monotonicMs();
@@ -317,8 +318,8 @@ export class Consistency {
   }
 
   /**
-   * Concurrent requests for the same revision share one hash. When a whole cluster
-   * starts, all members ask each other.
+   * Concurrent requests for the same revision share one computation. They are common when a whole cluster
+   * starts, because all members ask each other.
    */
   #hash(revision: Revision): Promise<HashAnswer> {
     const running = this.#hashing.get(revision);

@@ -28,7 +28,7 @@ interface DataDirectoryOptions {
   readonly initialClusterState: "new" | "existing";
   /** How a member without data joins a running cluster. Absent if it founds a new one. */
   readonly joining?: JoinPlan;
-  /** Makes this member the only one of its cluster, once, without asking the others. */
+  /** --force-new-cluster: removes all other members without a quorum. Ignored if an earlier start had the flag. */
   readonly forceNewCluster?: boolean;
   /** Only used by a member without data. Later the names and URLs come from the log. */
   readonly name: string;
@@ -56,8 +56,8 @@ export interface OpenedData {
   readonly clusterId: ClusterId;
   readonly memberId: MemberId;
   /**
-   * The plan with which this member joined, until the state lists the member. Before that the state may
-   * not know the other members yet.
+   * The ids and peers that this member got when it joined. Undefined once the state lists this member, because
+   * the state then knows the peers too.
    */
   readonly joining: JoinPlan | undefined;
 }
@@ -127,8 +127,8 @@ async function openDataDirectory(options: DataDirectoryOptions, ports: Ports): P
   if (recovered.repaired !== undefined) {
     options.report("cut an unsynced tail off the log", { ...recovered.repaired });
   }
-  // A member that its own state lists needs no plan. So the plan is not read then,
-  // and a damaged one does no harm.
+  // The join plan (`join.json`) is needed only until the state lists this member. After that it is not read, so
+  // a damaged file cannot prevent a start.
   const isKnown = state.members().some(({ ID }) => ID === recovered.identity.memberId);
   const joining = isKnown ? undefined : readJoinPlan(options.dataDirectory, disk);
   // Earlier releases created the log before they wrote its first entries, so a
@@ -177,7 +177,7 @@ function reservesOf({ dataDirectory, logDirectory, bounds }: MemberOptions): [Se
   ];
 }
 
-/** Creates the reserve files for the next start. */
+/** Creates placeholder files whose space the next start releases, so that it succeeds on a full disk. */
 export function keepRoomForStart(options: MemberOptions, disk: Disk): void {
   keepStartReserve(...reservesOf(options), disk);
 }
@@ -244,14 +244,12 @@ async function founding(options: DataDirectoryOptions): Promise<Founding> {
   return foundCluster(options.name, members, options.clusterToken);
 }
 
-/**
- * This file shows that the membership has been rewritten. While it exists, --force-new-cluster is ignored.
- */
+/** A marker file that shows that --force-new-cluster was used before. While it exists, the flag is ignored. */
 const forcedFileName = "forced-new-cluster";
 
 /**
- * Like etcd, a member without data ignores the flag. It still counts as done, because the flag may stay in a
- * unit file. Otherwise the next start would throw the other members out of the cluster that begins now.
+ * Handles --force-new-cluster on a member without data, where it has no effect, as in etcd. The marker file is
+ * still written. Otherwise a flag left in a systemd unit would remove all other members at the next start.
  */
 async function forceNothing(options: DataDirectoryOptions, disk: Disk): Promise<void> {
   const { dataDirectory, report } = options;
@@ -290,8 +288,8 @@ async function forceNewCluster(
   if (rewritten === undefined) {
     options.report("--force-new-cluster: this member is alone already; take the flag away", {});
   } else if (done) {
-    // The flag was left in a unit file, and other members have joined since. Doing it
-    // again would split the cluster.
+    // The flag is left over from an earlier start, and other members have joined since. Removing them without a
+    // quorum would split the cluster.
     options.report(
       "--force-new-cluster is ignored: it counts once, an earlier start had it, and there are other members now; take " +
         "the flag away, or remove the file named here if it really has to happen",
@@ -344,10 +342,7 @@ function openState(options: DataDirectoryOptions, findings: LogFindings, ports: 
   return { ...opened, state };
 }
 
-/**
- * Returns the newest entries of the log, from the first one on that is neither committed nor
- * applied. Raft needs these in memory.
- */
+/** Returns the log's tail, extended back to include all uncommitted entries. Raft needs these in memory. */
 function tailForConsensus(
   log: DurableLog,
   recovered: RecoveredLog,

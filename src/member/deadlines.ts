@@ -1,6 +1,6 @@
 /**
- * On the leader, proposes to roll back unconfirmed puts and to delete named moments when they expire. The
- * deadlines are replicated, so they survive a change of leader.
+ * On the leader: proposes to undo puts with automatic rollback that were not confirmed in time, and to delete
+ * expired moments (named revisions). The deadlines are replicated, so they survive a change of leader.
  */
 import { create } from "@bufbuild/protobuf";
 import { type Command, EndRollbackSchema, RecordChangeSchema } from "../proto/gen/keelson/command_pb";

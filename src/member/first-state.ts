@@ -1,6 +1,7 @@
 /**
- * Creates the data of a member of a new cluster from a state that came from elsewhere: a snapshot, or etcd.
- * The files are prepared in a subfolder and renamed at the end, so an interruption leaves nothing that starts.
+ * Creates the data of a member of a new cluster from a state that came from elsewhere: a snapshot, or etcd. The
+ * files are prepared in a subfolder and renamed at the end, so an interruption never leaves partial data that a
+ * member would start from.
  */
 import {
   closeSync,
@@ -29,9 +30,15 @@ import { createLog } from "../storage/wal/open-log";
 import type { Founding } from "./membership/bootstrap";
 import { databasePathOf, unfinishedName } from "./snapshots/generations";
 
-/** The highest first revision. Numbers are exact up to twice this value, so enough revisions are left. */
+/**
+ * The highest revision that a restored cluster may start at. Numbers are exact up to 2^53, which leaves room to
+ * grow.
+ */
 const revisionMax = 2 ** 52;
-/** This file in the unfinished folder has the path at which the log is being created. */
+/**
+ * A file in the temporary folder that holds the path of the new log, so that an interrupted restore can be
+ * cleaned up.
+ */
 const logNoteName = "log-directory";
 const segmentPattern = /^[0-9a-f]{16}\.wal/;
 
@@ -43,15 +50,15 @@ export interface MemberPlaces {
 
 export interface FirstState {
   readonly founding: Founding;
-  /** A SHA-256 that stands for the state, in hexadecimal. */
+  /** A SHA-256 that identifies the imported data, in hexadecimal. The log stores it as the snapshot's digest. */
   readonly sha256: string;
   readonly bumpRevision: number;
   readonly markCompacted: boolean;
 }
 
 /**
- * Creates the member in a locked directory that has none. `fill` makes a state database at the path that it
- * is given, and closes it. Nothing is left after an error.
+ * Creates a member's database and log. The data directory must be locked and hold no member. `fill` makes a
+ * state database at the path that it is given, and closes it. Nothing is left after an error.
  */
 export async function createMember(
   places: MemberPlaces,
@@ -71,7 +78,8 @@ export async function createMember(
     writeFileSync(join(unfinished, logNoteName), logDirectory, { mode: 0o600, flush: true });
     syncFile(database);
     for (const folder of [dirname(database), unfinished, dataDirectory]) disk.syncDirectory(folder);
-    // The log comes first. With a log but no state, the member refuses to start.
+    // The log is created before the database is moved into place. A crash in between leaves a log without a
+    // database, with which the member refuses to start.
     await beginLog(logDirectory, state);
     for (const made of [unfinished, join(dataDirectory, lockFileName), logDirectory])
       handOver(made, dataDirectory);
@@ -140,8 +148,8 @@ function rebase(path: string, { founding: { first }, bumpRevision, markCompacted
 }
 
 /**
- * The log begins after the entries that add the founders, as if the state had come from a leader's snapshot.
- * So members that join later get the whole state. Entries alone would lack the keys.
+ * Creates a log that starts with a snapshot record instead of entries. The imported keys are in no log entry,
+ * so members that join later must be sent a snapshot.
  */
 async function beginLog(directory: string, { founding, sha256 }: FirstState): Promise<void> {
   const { index, term } = founding.first.entries.at(-1)!;

@@ -64,8 +64,8 @@ const checkpointIntervalMs = 60_000;
  */
 const shortDiskIntervalMs = 3_000;
 /**
- * The shortest time between two checkpoints that are made because of `checkpointEntries`. To start its WAL
- * anew, SQLite syncs on the event loop, which takes some 60 ms on a busy disk.
+ * The minimum time between two checkpoints that `checkpointEntries` triggers. After each checkpoint SQLite
+ * restarts its WAL with an fsync, which blocks the event loop for about 60 ms on a busy disk.
  */
 const checkpointPauseMs = 30_000;
 /** Pages that one step of a defragmentation returns to the file system. */
@@ -73,13 +73,16 @@ const vacuumPages = 64;
 const vacuumPauseMs = 1;
 /** Rows that one step of a compaction scans, which takes about 0.2 ms. */
 const compactionStepRows = 64;
-/** Time between two attempts while a read still needs compacted rows. */
+/** How long physical compaction pauses while an open read still needs the rows that it would remove. */
 const pinnedPauseMs = 200;
 /** Compaction and defragmentation pause for this long while commits find no disk space. */
 const noRoomPauseMs = 1_000;
-/** Reads leave a transaction open until the next commit. So there is a commit at least this often. */
+/**
+ * The interval of commits while nothing is written. Reads also open a SQLite transaction, which only a commit
+ * ends.
+ */
 const idleFlushMs = 1_000;
-/** While a checkpoint keeps entries from being applied, its end is checked for this often. */
+/** How often to poll for the end of a checkpoint that blocks the applying of entries. */
 const holdPollMs = 1;
 
 /** The caller of long work. It is told the progress, and may cancel the work. */
@@ -123,7 +126,7 @@ export class Housekeeping {
   /** Callers that wait until all compacted rows are removed. */
   readonly #compactionWaiters: Waiter[] = [];
   #compactedRows = 0;
-  /** Ids of the named moments that were already logged as lost. */
+  /** Ids of the moments (named revisions) that were given up for lack of space, so that each is logged only once. */
   #lostMoments: readonly number[] = [];
   #vacuuming = false;
   /** True if a compaction requested the defragmentation. It then continues even if no caller waits for it. */
@@ -187,7 +190,8 @@ export class Housekeeping {
   }
 
   /**
-   * True while no entry may be applied, because the database must not be written. Wakes the loop afterwards.
+   * True while no entry may be applied, because the database must not be written. The consensus loop is woken
+   * when applying may continue.
    */
   get holding(): boolean {
     const { wake } = this.#parts;
@@ -207,8 +211,8 @@ export class Housekeeping {
     if (this.#flushTimer !== undefined) return;
     const { member } = this.#parts;
     this.#flushTimer = this.#clock.after(member.options.applyCommitIntervalMs, () => {
-      // If a turn of the consensus loop is scheduled already, it runs first: it passes new entries to the log, which
-      // syncs them while the database commits.
+      // Deferred, so that an already scheduled turn of the consensus loop runs first. That turn starts the sync
+      // of new log entries, which then overlaps with the blocking database commit.
       this.#clock.defer(() => {
         this.#flushTimer = undefined;
         this.#runOrFail(() => this.#flush());
@@ -244,8 +248,8 @@ export class Housekeeping {
       const pauseMs = bounds?.checkpointPauseMs ?? checkpointPauseMs;
       const manyEntries = entries >= checkpointEntries && ageMs >= pauseMs;
       const intervalMs = member.space.isShort ? shortDiskIntervalMs : checkpointIntervalMs;
-      // After a failed commit, a checkpoint lets SQLite use its WAL from the beginning
-      // again, which needs no more space.
+      // A checkpoint also helps when a commit has failed on a full disk: SQLite can then reuse its WAL file
+      // instead of growing it.
       const isWanted = entries > 0 || member.state.commitRefused;
       if (manyEntries || (isWanted && ageMs >= intervalMs)) this.#runCheckpoint();
       this.#watchCheckpoint();
@@ -292,7 +296,10 @@ export class Housekeeping {
     this.#compactionStep(0);
   }
 
-  /** Spreads each batch over its pause in small steps, because every step delays writes. */
+  /**
+   * Runs one step of physical compaction after `pauseMs`. A step blocks writes, so the configured batch and
+   * pause are both scaled down: steps are short, and the rate of rows stays the same.
+   */
   #compactionStep(pauseMs: number): void {
     const { member } = this.#parts;
     const { compactionBatchRows, compactionPauseMs } = member.options;
@@ -400,8 +407,8 @@ export class Housekeeping {
   }
 
   /**
-   * Opens an image of the current database without copying it, see
-   * {@link DatabaseJobs.holdImage}. The caller must close it.
+   * Opens a point-in-time view of the database file without copying it, see {@link DatabaseJobs.holdImage}. The
+   * caller must close it.
    */
   holdImage(behindAllowed = false): Promise<DatabaseImage> {
     return this.#withRefusals(() => this.#jobs.holdImage(behindAllowed));
@@ -415,8 +422,8 @@ export class Housekeeping {
       if (error instanceof DatabaseFullError) {
         throw new StoreError(GrpcCode.resourceExhausted, `no room for a snapshot: ${error.message}`);
       }
-      // Any other error means that a commit failed and its transaction is lost. The process
-      // must end and apply the log again.
+      // An error other than DatabaseJobError means that a commit failed and its transaction is lost. The
+      // process must end and apply the log again.
       if (!(error instanceof DatabaseJobError)) this.#parts.fatal(error);
       throw error;
     }

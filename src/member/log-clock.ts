@@ -1,20 +1,17 @@
 /**
- * Log time: the time that commands carry. It follows the wall clock, but not at once if that is set back
- * or jumps ahead by more than 30 days. Then log time continues at its old pace for at least an hour, and
- * while results of idempotent writes are stored. These expire by log time, so a jump would remove them
- * too early or keep them too long.
+ * Log time is the timestamp in proposed commands. Stored results of idempotent writes expire by it, so it must
+ * not jump. It normally equals the wall clock. If the wall clock is set back, or ahead by more than 30 days,
+ * log time advances by the monotonic clock instead: for at least an hour, and until all stored results have
+ * expired.
  */
 import { idempotencyKeptMs } from "../limits";
 import type { Clock } from "../ports";
 
 /** Clocks that differ by less than this count as equal. */
 export const toleranceMs = 10_000;
-/**
- * The largest jump ahead that is accepted at once. A suspended machine or a time
- * without writes can explain it.
- */
+/** The largest forward jump of the wall clock that is followed at once. A suspended machine can cause such a jump. */
 const aheadMaxMs = 30 * 24 * 3_600_000;
-/** A larger jump is accepted if it lasts for this long. */
+/** The minimum time before a backward jump of the wall clock, or one above `aheadMaxMs`, is followed. */
 const acceptedAfterMs = 3_600_000;
 
 export class LogClock {
@@ -24,7 +21,7 @@ export class LogClock {
   /** The last log time, and the monotonic time at which it was read. */
   #lastMs: number;
   #lastAtMs: number;
-  /** The monotonic time since when the wall clock has differed too much. */
+  /** The monotonic time at which a jump of the wall clock was noticed. Undefined while the wall clock is followed. */
   #deviatesSinceMs: number | undefined;
 
   constructor(clock: Clock, newestKeptMs: () => number) {
@@ -34,7 +31,10 @@ export class LogClock {
     this.#lastAtMs = clock.monotonicMs();
   }
 
-  /** Called when this member becomes the leader. Log time must not fall behind the times in the log. */
+  /**
+   * Called when this member becomes the leader. Advances this clock to at least `loggedMs`, the newest applied
+   * timestamp.
+   */
   lead(loggedMs: number): void {
     this.#set(Math.max(loggedMs, this.nowMs()), this.#clock.monotonicMs());
   }

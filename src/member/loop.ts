@@ -14,14 +14,14 @@ import type { Clock, Peers } from "../ports";
 
 /** What the loop calls at each step. */
 export interface LoopHost {
-  /** Called at the start of each turn. Passes queued proposals and reads to Raft. */
+  /** Called at the start of each iteration of the loop. Passes queued proposals and reads to Raft. */
   submitQueued(): void;
   /**
    * Applies a committed entry. "again" means that the entry is applied in slices: call again with the same
    * entry. "hold" means that nothing may be applied now. The host wakes the loop when it may continue.
    */
   apply(entry: Entry): "done" | "again" | "hold";
-  /** Called when all entries up to this index are applied, once for several entries. */
+  /** Called once after each run of applied entries, with the index of the last one. */
   applied(index: LogIndex): void;
   reads(reads: readonly ConfirmedRead[]): void;
   /** This member lost its leadership before these reads were confirmed. */
@@ -40,7 +40,10 @@ export interface LoopHost {
 
 interface PendingBatch {
   readonly batch: LogBatch;
-  /** Absent if the batch is the record of a snapshot. Raft is told when the snapshot is installed. */
+  /**
+   * What to pass to `Raft.persisted` after the write. Undefined for a snapshot record, which is reported
+   * through `Raft.snapshotInstalled` instead.
+   */
   readonly persist: Ready["persist"];
   readonly sendAfterPersist: readonly Message[];
   readonly done?: () => void;
@@ -49,8 +52,8 @@ interface PendingBatch {
 }
 
 /**
- * Entries are applied for at most this long before other work gets a turn. Sending the responses takes about
- * three times as long as applying.
+ * Entries are applied for at most this long before other work gets a turn. The limit is low because sending the
+ * responses afterwards takes about three times as long as applying.
  */
 const applySliceMs = 3;
 /** Time between two attempts to write to a full disk. */
@@ -92,17 +95,17 @@ export class ConsensusLoop {
     return this.#queue.length - this.#queueHead;
   }
 
-  /** True if the disk has no space for the oldest batch. It is tried again. */
+  /** True while a log write has failed for lack of disk space and is being retried. */
   get logIsFull(): boolean {
     return this.#logIsFull;
   }
 
-  /** When the oldest batch was appended that is not on disk yet. Undefined if there is none. */
+  /** The monotonic time at which the oldest unfinished log write was queued. Undefined if there is none. */
   get unpersistedSinceMs(): number | undefined {
     return this.#unpersisted[0]?.givenAtMs;
   }
 
-  /** Schedules a turn after pending input has been read. */
+  /** Schedules one iteration (turn) of the loop. It runs after pending I/O, so that requests are batched. */
   wake(): void {
     if (this.#scheduled || this.#stopped) return;
     this.#scheduled = true;
@@ -133,7 +136,10 @@ export class ConsensusLoop {
     }
   };
 
-  /** A follower has sent a request and waits for its entry to be committed. */
+  /**
+   * Notes that a follower has forwarded a proposal or a read. For a while it then gets new commit indexes
+   * without delay.
+   */
   requestedBy(follower: MemberId): void {
     this.#commitNotices.requestedBy(follower);
   }
@@ -196,8 +202,8 @@ export class ConsensusLoop {
     let bytes = 0;
     for (const { data } of pending.batch.entries) bytes += data.length;
     this.#olderEntries.logged(bytes);
-    // The log is written after this turn. Flushing the messages at its end lets
-    // followers write at the same time.
+    // The disk write starts after this turn. Messages are flushed before that, so that followers write in
+    // parallel with the leader.
     this.#flushDue = true;
     this.#log.append(pending.batch).then(
       () => this.#persisted(pending),
@@ -210,7 +216,8 @@ export class ConsensusLoop {
     if (this.#logIsFull) {
       this.#logIsFull = false;
       this.#host.logFull(false);
-      // After `stop` the log accepts nothing more. The remaining batches were never acknowledged.
+      // After `stop` the log accepts nothing more. Dropping the waiting batches is safe, because they were
+      // never acknowledged.
       if (!this.#stopped) for (const waiting of this.#unpersisted) this.#append(waiting);
     }
     if (pending.sendAfterPersist.length > 0) {
@@ -269,8 +276,8 @@ export class ConsensusLoop {
       if (outcome !== "done") break;
       appliedIndex = entry.index;
       this.#queueHead++;
-      // Reads the clock after each entry, which takes 40 ns, because some entries take a
-      // thousand times as long as others.
+      // The time per entry varies a thousandfold, so the clock is checked after every entry. A check costs only
+      // 40 ns.
       outOfTime = this.#clock.monotonicMs() - startedAtMs >= applySliceMs;
     }
     if (appliedIndex > 0) {

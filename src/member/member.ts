@@ -50,7 +50,7 @@ import { Timers } from "./timers";
 import { watchHubOf } from "./watch-feed";
 import { Writes } from "./requests/writes";
 
-/** How long a request that needs a newer feature level waits for the members to connect, and how often it looks. */
+/** How long a request that needs a newer feature level waits for the members to connect, and its polling interval. */
 const levelPatienceMs = 3_000;
 const levelPollMs = 20;
 
@@ -69,7 +69,7 @@ export class Member {
   readonly housekeeping: Housekeeping;
   readonly snapshots: Snapshots;
   readonly consistency: Consistency;
-  /** Calls between members. The parts of this member register here what they answer. */
+  /** Calls between members. The parts of this member register their handlers here. */
   readonly calls: PeerCalls;
   /** Timeout of proposals and linearizable reads (E1). */
   readonly requestTimeoutMs: number;
@@ -333,7 +333,8 @@ export class Member {
     state.moments.bytesMax = Math.floor(
       (options.quotaBytes < 0 ? quotaBytesDefault : options.quotaBytes) / 10,
     );
-    // Deleting a named moment leaves rows that physical compaction must remove.
+    // A moment is a named revision whose rows survive compaction. When one is deleted, those rows must be
+    // removed.
     state.onRecordChange(() => {
       if (state.compactionPending) this.housekeeping.compact();
     });
@@ -398,9 +399,8 @@ export class Member {
   }
 
   /**
-   * Refuses what the caller may not do, so that it takes no place in the log. This member may not know the
-   * newest permissions, so it catches up before it refuses. All members judge the write again when they
-   * apply it.
+   * Throws if the caller lacks permission, so that the write never enters the log. Local permissions may be
+   * stale, so a linearizable read comes first. Permitted writes are checked again when they are applied.
    */
   async #refuseForbidden(operation: Command["operation"], { caller }: Author): Promise<void> {
     await this.linearizable();
@@ -422,8 +422,8 @@ export class Member {
     return this.#loop.logIsFull || this.housekeeping.waitsForRoom;
   }
   /**
-   * True if there is a leader and this member applies its entries. If not,
-   * other members serve streams better.
+   * True if there is a leader and this member applies its entries. If false, clients with open streams should
+   * move to another member.
    */
   get keepsUp(): boolean {
     return this.#leader !== noMember && (this.isLeader || !this.isStuck);
@@ -493,26 +493,27 @@ export class Member {
   }
 
   /**
-   * Transfers leadership to `to`. Resolves when this member sees that `to` leads. Refusals:
-   * `notLeader` if this member does not lead, `badLeaderTransferee` if `to` is no voter, and etcd's
-   * text if the transfer took too long.
+   * Transfers leadership to `to`. Resolves when this member sees that `to` leads. Refusals: `notLeader` if this
+   * member does not lead, `badLeaderTransferee` if `to` is no voter, and etcd's timeout error if the transfer
+   * took too long.
    */
   transferLeader(to: MemberId): Promise<void> {
     return this.#leaderTransfer.transferTo(to);
   }
 
   /**
-   * Renews a lease through the leader. Returns its TTL in seconds, or 0 if it is unknown or
-   * expired. Returns no promise if this is the only member of its cluster. Rejects with
-   * `noLeader`, `timeout` or `leaderChanged`.
+   * Renews a lease through the leader. Returns its TTL in seconds, or 0 if it is unknown or expired. The result
+   * can be synchronous if this is the only member of its cluster. Rejects with `noLeader`, `timeout` or
+   * `leaderChanged`.
    */
   renewLease(id: LeaseId): number | Promise<number> {
     return this.#renewals.renew(id);
   }
 
   /**
-   * Asks the leader for the remaining TTL of a lease. Undefined if there is no such lease. The local state is
-   * then at least as recent, so the keys of the lease can be read from it. Rejects like {@link renewLease}.
+   * Asks the leader for the remaining TTL of a lease. Undefined if there is no such lease. Includes a
+   * linearizable read, so the lease's keys can then be read from the local state. Rejects like
+   * {@link renewLease}.
    */
   leaseTimeToLive(id: LeaseId): Promise<LeaseTimeToLive | undefined> {
     return this.#renewals.timeToLive(id);
@@ -563,15 +564,15 @@ export class Member {
 
   /**
    * Calls `listener` after each change of users, roles or permissions, and after each login, before the next
-   * entry is applied. Without a result, the whole state was replaced.
+   * entry is applied. `result` is undefined if a snapshot has replaced the whole state.
    */
   onAuthChange(listener: (result: AuthResult | undefined) => void): void {
     this.#authListeners.add(listener);
   }
 
   /**
-   * Resolves when all members support this feature level. False if one of them is older, or if they do not
-   * tell in time.
+   * Resolves with true once the cluster has reached this feature level. False if a member's release is too old
+   * for it, or after `levelPatienceMs`.
    */
   async reachesLevel(level: number): Promise<boolean> {
     const untilMs = this.monotonicMs() + levelPatienceMs;
@@ -615,8 +616,8 @@ export class Member {
   }
 
   /**
-   * A leader only applies entries that are on its own disk. With a full or hanging disk
-   * it would stop the whole cluster.
+   * Transfers leadership if a log write has taken an election timeout. A leader applies only entries that are
+   * on its own disk, so its full or hanging disk would stall the cluster.
    */
   #stepDownIfDiskStalls(nowMs: number): void {
     const sinceMs = this.#loop.unpersistedSinceMs;
@@ -678,7 +679,10 @@ export class Member {
     };
   }
 
-  /** The raised alarms, and a NOSPACE alarm for each member for which writes are refused at the moment. */
+  /**
+   * The replicated alarms. While low disk space blocks writes, also a NOSPACE alarm for each member that lacks
+   * space.
+   */
   alarms(): AlarmMember[] {
     return this.#shortage.alarmsWith(this.state.alarms());
   }

@@ -9,8 +9,8 @@ import type { WorkObserver } from "./work-observer";
 export interface MemberOptions {
   readonly name: string;
   /**
-   * False if `name` is only for a new member, and a member that the cluster knows
-   * keeps its name. Absent means true.
+   * False if --name was not given. An existing member then keeps the name that the cluster has for it. Absent
+   * means true.
    */
   readonly nameGiven?: boolean;
   readonly dataDirectory: string;
@@ -26,7 +26,7 @@ export interface MemberOptions {
   readonly clusterToken: string;
   /** How a member without data joins a running cluster. Absent if it founds a new one. */
   readonly joining?: JoinPlan;
-  /** Makes this member the only one of its cluster, once, without asking the others. */
+  /** --force-new-cluster: removes all other members without a quorum. Ignored if an earlier start had the flag. */
   readonly forceNewCluster?: boolean;
   readonly heartbeatIntervalMs: number;
   readonly electionTimeoutMs: number;
@@ -40,7 +40,7 @@ export interface MemberOptions {
   readonly compactionBatchRows: number;
   readonly compactionPauseMs: number;
   readonly applyCommitIntervalMs: number;
-  /** A checkpoint is due after this many applied entries (etcd's --snapshot-count). */
+  /** A SQLite checkpoint is due after this many applied entries (etcd's --snapshot-count). */
   readonly checkpointEntries: number;
   /** The number of entries that stay in the log after a checkpoint, for followers that are behind. */
   readonly catchupEntries: number;
@@ -64,8 +64,8 @@ export interface MemberOptions {
    */
   readonly corruptCheckIntervalMs?: number;
   /**
-   * How often the leader checks whether there was a compaction, at whose revision all members must be
-   * compared. Absent or 0 means never.
+   * How often the leader looks for a new compaction, and compares all members' hashes at its revision. Absent
+   * or 0 means never.
    */
   readonly compactHashCheckIntervalMs?: number;
   /** The size of the log's segment files. Absent for the default. */
@@ -77,14 +77,17 @@ export interface MemberOptions {
   readonly newestLevel?: number;
   /** Receives events about the member's work, for metrics. */
   readonly observer?: WorkObserver;
-  /** Tests use these smaller limits to reach them. */
+  /** Overrides of internal limits, so that tests can reach them with little data. */
   readonly bounds?: Partial<MemberBounds>;
 }
 
 export interface MemberBounds {
-  /** The shortest time between two checkpoints that are due because of applied entries. */
+  /** The minimum time between two database checkpoints that `checkpointEntries` triggers. */
   readonly checkpointPauseMs: number;
-  /** The size of the reserve file that gives the next start space on a full disk. */
+  /**
+   * The size of a placeholder file whose space is released at startup, so that the member can start on a full
+   * disk.
+   */
   readonly startReserveBytes: number;
   /** For these limits see `ConsensusOptions`. */
   readonly logTailBytes: number;

@@ -6,8 +6,8 @@ import type { Clock, Rng } from "../ports";
 const timerMsMax = 2 ** 31 - 1;
 
 /**
- * The real clock. `soon` runs its callback after pending I/O, so that requests are handled
- * between the slices of long work.
+ * The real clock. `defer` runs its callback after pending I/O, so that requests are handled between the slices
+ * of long work.
  */
 export const systemClock: Clock = {
   monotonicMs: () => performance.now(),

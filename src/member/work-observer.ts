@@ -18,7 +18,7 @@ export interface WorkObserver {
   defragmentationBegins(): () => void;
   /** A checkpoint has updated and synced the database file. */
   checkpointEnded(tookMs: number): void;
-  /** The database was copied for a snapshot. */
+  /** A snapshot in etcd's format was closed. `tookMs` is how long it was open. */
   snapshotTaken(tookMs: number): void;
   /** All data was hashed, either at a given revision (HashKV) or in its current state. */
   hashed(tookMs: number, atRevision: boolean): void;

@@ -1,6 +1,6 @@
 /**
- * A binary min-heap of values, ordered by time. An entry cannot be moved. Its user adds a new one instead,
- * and ignores the old one when it comes up.
+ * A binary min-heap of values, ordered by time. An entry's time cannot be changed. The caller pushes a new
+ * entry instead, and ignores the old one when it is popped.
  */
 
 interface DeadlineEntry<Value> {

@@ -1,11 +1,11 @@
 /**
- * Spreads the deadlines of leases, so that not too many of them expire in the same second. Each deadline gets
- * the first free time that is not earlier than itself. They can come in any order.
+ * Spreads the deadlines of leases, so that not too many of them expire in the same second. A deadline may be
+ * postponed, but never brought forward. Deadlines can be added in any order.
  */
 
 /**
- * At most this many deadlines per second. 1,000 leases can be revoked per second, so
- * some capacity remains for others.
+ * The most deadlines in one second. The lessor revokes up to 1,000 leases per second, which leaves capacity for
+ * leases that are granted or renewed later.
  */
 const perSecond = 750;
 
@@ -13,7 +13,7 @@ export class DeadlineSpread {
   readonly #originMs: number;
   /** The number of deadlines in each second since the origin. */
   readonly #taken = new Map<number, number>();
-  /** Leads from a full second towards the next one with free places. */
+  /** Maps each second that has `perSecond` deadlines to a later second to try instead. */
   readonly #onwards = new Map<number, number>();
 
   constructor(originMs: number) {
@@ -21,8 +21,8 @@ export class DeadlineSpread {
   }
 
   /**
-   * Returns a deadline at `atMs` or less than a second later. If that second is full, the deadline is in
-   * the next one with free places.
+   * Returns the adjusted deadline: at or after `atMs`, in the first second that has fewer than `perSecond`
+   * deadlines.
    */
   place(atMs: number): number {
     const wanted = Math.floor((atMs - this.#originMs) / 1_000);
@@ -39,7 +39,7 @@ export class DeadlineSpread {
     for (let next = this.#onwards.get(second); next !== undefined; next = this.#onwards.get(second)) {
       second = next;
     }
-    // Shortens the way for the next search.
+    // Path compression: points every visited second at the result, so that the next search is shorter.
     for (let on = from; on !== second;) {
       const next = this.#onwards.get(on)!;
       this.#onwards.set(on, second);

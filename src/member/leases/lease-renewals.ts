@@ -1,8 +1,8 @@
 /**
- * Renews leases, and reads their remaining time, on any member. The leader does the work (`rules.md`
- * L13–L15). A leader may have lost its leadership without knowing it. So after a renewal it confirms
- * that it still leads, and only then answers. If it does not, there may already be another leader
- * that does not know of the renewal.
+ * Renews leases, and reads their remaining time, on any member. The leader does the work (`rules.md` L13–L15).
+ * A leader may have lost its leadership without knowing it. So after a renewal it confirms that it still leads,
+ * and only then answers. Otherwise a newer leader, which knows nothing of the renewal, could expire the lease
+ * earlier than the client was told.
  */
 import { isRefusal, refuse } from "../../errors";
 import { type LeaseId, type MemberId, noMember, type Term } from "../../ids";
@@ -41,15 +41,15 @@ interface LeaseRenewalsParts {
 }
 
 /**
- * Calls that the leader answers: to renew many leases, to renew one lease that may have to wait,
- * and to read the remaining TTL.
+ * Peer calls that the leader answers: renew a batch of leases, renew one lease that must first wait for log
+ * entries to be applied, and read a remaining TTL.
  */
 const renewMany = "renew-leases";
 const renewOne = "renew-lease";
 const timeToLive = "lease-time-to-live";
 /**
- * In the answer to `renewMany`: the renewal of this lease may have to wait, so it
- * must be requested with `renewOne`.
+ * Stands for the TTL in the answer to `renewMany` if a lease cannot be renewed at once (it is unknown, expired
+ * or checkpointed). The caller then uses `renewOne`, so that the batch is not delayed.
  */
 const mustWait = -1n;
 
@@ -84,8 +84,8 @@ export class LeaseRenewals {
   }
 
   /**
-   * Renews a lease and returns its TTL in seconds, or 0 if it is unknown or expired. Returns no promise if
-   * this is the only member of its cluster.
+   * Renews a lease and returns its TTL in seconds, or 0 if it is unknown or expired. The result can be
+   * synchronous if this is the only member of its cluster.
    */
   renew(id: LeaseId): number | Promise<number> {
     const { lessor, clock, alone, requestTimeoutMs } = this.#parts;
@@ -172,8 +172,8 @@ export class LeaseRenewals {
   }
 
   /**
-   * Runs on the leader. Renews all leases that need not wait, and confirms the
-   * leadership once for all of them.
+   * Runs on the leader. Renews a batch of leases with one confirmation of leadership. Answers `mustWait` for
+   * those that cannot be renewed at once.
    */
   async #answerMany(body: Uint8Array): Promise<Uint8Array> {
     const { lessor } = this.#parts;
@@ -190,9 +190,9 @@ export class LeaseRenewals {
   }
 
   /**
-   * Returns the TTL after the confirmation, which waited for committed entries to be applied. If one of them
-   * revoked the lease, the TTL is 0. If the lease was then granted again with another TTL, the result is
-   * undefined, and it must be renewed again.
+   * Checks a renewed lease again, because entries may have been applied while leadership was being confirmed.
+   * Returns its TTL, or 0 if it was revoked. Undefined if it was granted anew with another TTL and must be
+   * renewed again.
    */
   #ttlAfterConfirmation(id: LeaseId, ttlSeconds: number): bigint | undefined {
     const now = this.#parts.lessor.ttlSeconds(id);
@@ -231,8 +231,8 @@ export class LeaseRenewals {
     if (lessor.term !== term || outcome === "notLeader") throw refuse("notLeader");
     if (outcome === "unknown") return 0;
     if (outcome === "expired") {
-      // TTL 0 may only be reported when the revoke is applied. Before that a
-      // new leader would restart the TTL.
+      // TTL 0 may only be reported when the revoke is applied. Until then, a new leader could revive a lease
+      // that the client believes expired.
       if ((await lessor.whenRevoked(id)) === "notLeader") throw refuse("notLeader");
       return 0;
     }
@@ -242,9 +242,8 @@ export class LeaseRenewals {
   }
 
   /**
-   * Returns the TTLs of a lease, or undefined if there is no such lease. This member's state is
-   * then at least as recent, so the keys of the lease can be read from it. Rejects with
-   * `leaderChanged`, `noLeader` or `timeout`.
+   * Returns the TTLs of a lease, or undefined if there is no such lease. Includes a linearizable read, so the
+   * lease's keys can then be read from the local state. Rejects with `leaderChanged`, `noLeader` or `timeout`.
    */
   async timeToLive(id: LeaseId): Promise<LeaseTimeToLive | undefined> {
     const { calls, leader, linearizable, requestTimeoutMs } = this.#parts;

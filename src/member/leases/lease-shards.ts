@@ -1,6 +1,6 @@
 /**
- * A map by lease id that consists of 256 small maps. A map that grows copies all its entries, which would
- * block the event loop for 100 ms at a million leases.
+ * A map by lease id that consists of 256 small maps. A single Map rehashes all its entries when it grows, which
+ * would block the event loop for 100 ms at a million leases.
  */
 import type { LeaseId } from "../../ids";
 

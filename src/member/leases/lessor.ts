@@ -1,10 +1,10 @@
 /**
- * Expires leases on the leader, like etcd's lessor (`rules.md`). The leases are replicated, but their
- * deadlines are only in the leader's memory. A new leader restarts them.
+ * Expires leases on the leader, like etcd's lessor (`rules.md`). The leases are replicated, but their deadlines
+ * are only in the leader's memory. A new leader restarts them.
  *
- * A renewal only changes the deadline in the lease. The heap keeps the old entry, which is earlier. When it
- * comes up, it is replaced by one with the current deadline. So a renewal only costs a map lookup, and the
- * cost of a scan depends on the leases that come up in it.
+ * The heap of deadlines is updated lazily. A renewal only sets `Lease.deadlineMs`. When the lease's old heap
+ * entry is due, the scan for expired leases replaces it with one for the new deadline. So a renewal costs only
+ * a map lookup.
  */
 import type { LeaseId, Term } from "../../ids";
 import { DeadlineHeap } from "./deadline-heap";
@@ -22,7 +22,7 @@ const revokesBurstMax = 500;
 const revokesInFlightMax = 16;
 /** A revoke that is not applied after this time is proposed again. */
 const revokeRetryMs = 3_000;
-/** A new leader recovers this many leases before other work gets a turn. This takes about 1 ms. */
+/** A new leader sets the deadlines of this many leases before other work gets a turn. This takes about 1 ms. */
 const recoverySlice = 512;
 /** The most leases in one LeaseCheckpoint command. */
 const checkpointBatchMax = 1_000;
@@ -82,15 +82,22 @@ interface Lease {
   readonly id: LeaseId;
   readonly ttlSeconds: number;
   deadlineMs: number;
-  /** The time of the lease's only valid heap entry. Others are outdated. */
+  /**
+   * The time of this lease's valid entry in the deadline heap. Its entries with other times are stale and
+   * ignored.
+   */
   entryAtMs: number;
   checkpointAtMs: number;
   checkpointEntryAtMs: number;
-  /** The lease has a checkpoint, or one is proposed. A renewal must clear it first. */
+  /**
+   * True if a checkpoint of the remaining TTL is stored or proposed. A renewal must clear it first, or a new
+   * leader would use that shorter TTL.
+   */
   checkpointed: boolean;
   /**
-   * The number of proposals to clear the checkpoint that are not applied yet. No new checkpoint may be
-   * proposed meanwhile: when the clearing is applied, the lease counts as one without a checkpoint.
+   * The number of proposals to clear the checkpoint that are not applied yet. No new checkpoint may be proposed
+   * meanwhile, because applying the clear would reset `checkpointed` while the new checkpoint is still in
+   * flight.
    */
   pendingClears: number;
   /** The lease has expired and must be revoked. */
@@ -101,7 +108,7 @@ interface Lease {
   waiting: ((outcome: "revoked" | "notLeader") => void)[] | undefined;
 }
 
-/** The leases that a new leader has not recovered yet. */
+/** A new leader's progress in loading the leases from the state and setting their deadlines. */
 interface Recovery {
   readonly source: LeaseSource;
   readonly remaining: Iterator<LeaseTiming>;
@@ -129,7 +136,7 @@ export class Lessor {
   #expiredQueue: Lease[] = [];
   /** Expired leases whose revoke has been proposed but not applied yet. */
   readonly #inFlight = new Set<Lease>();
-  /** Leases for whose revoke calls are waiting. */
+  /** Leases with pending {@link whenRevoked} calls. */
   readonly #awaited = new Set<Lease>();
   /** The token bucket that limits the rate of revokes. */
   #tokens = 0;
@@ -155,7 +162,7 @@ export class Lessor {
     return this.#term;
   }
 
-  /** The number of leases with a deadline. A new leader has not recovered all leases yet. */
+  /** The number of leases with a deadline. Below the total while a new leader is still loading them. */
   get size(): number {
     return this.#leases.size;
   }
@@ -167,8 +174,8 @@ export class Lessor {
 
   /**
    * Called when the first entry of a term led by this member is applied. Each lease gets its full TTL, or the
-   * remaining TTL of its checkpoint, plus the election timeout, counted from now. Leases are recovered in
-   * slices. One that is needed earlier is recovered at once.
+   * remaining TTL of its checkpoint, plus the election timeout, counted from now. Leases are loaded from
+   * `source` in background steps, or on demand when a request needs one.
    */
   promote(term: Term, source: LeaseSource): void {
     this.demote();
@@ -265,15 +272,15 @@ export class Lessor {
     lease.checkpointed = remainingTtlSeconds > 0;
     if (lease.checkpointed) return;
     lease.pendingClears = Math.max(0, lease.pendingClears - 1);
-    // The checkpoint was cleared so that the lease can be renewed. The time of the next one is counted from
-    // now. Otherwise it might be proposed before that renewal.
+    // A renewal is waiting for this clear. The checkpoint interval restarts, so that a new checkpoint does not
+    // block that renewal again.
     this.#scheduleCheckpoint(lease, this.#clock.monotonicMs());
   }
 
   /**
    * Must be called before a checkpoint of 0 is proposed. Until that is applied, the lease gets no other
-   * checkpoint. If the proposal is lost, the lease gets no more checkpoints in this term. A later leader then
-   * gives it more time, never less.
+   * checkpoint. If the proposal is lost, the lease gets no more checkpoints in this term. That is safe: a
+   * missing checkpoint only makes a later leader expire the lease later.
    */
   clearingCheckpoint(id: LeaseId): void {
     const lease = this.#leases.get(id);
@@ -442,7 +449,7 @@ export class Lessor {
     if (batch.length > 0) this.#checkpoint(batch, term);
   }
 
-  /** Removes outdated heap entries before there are more of them than leases. */
+  /** Removes stale heap entries once they clearly outnumber the leases, which bounds the heaps' memory. */
   #prune(): void {
     const bound = 2 * this.#leases.size + 1_000;
     if (this.#deadlines.size > bound) {

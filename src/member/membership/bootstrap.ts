@@ -1,6 +1,6 @@
 /**
- * Creates the first entries of a log: the members of a new cluster. Also creates the entries that leave
- * only one member after a disaster.
+ * Creates the first entries of a log: the members of a new cluster. Also creates the entries with which
+ * --force-new-cluster removes all other members.
  */
 import { create, toBinary } from "@bufbuild/protobuf";
 import { assert } from "../../assert";
@@ -12,16 +12,16 @@ import { MemberSchema } from "../../proto/gen/etcd/rpc_pb";
 import type { LogIdentity } from "../../storage/wal/types";
 import { clusterIdOf, memberIdOf } from "./identity";
 
-/** The term of the first entries in the log of every founder. Every leader has a later one. */
+/** The term of the bootstrap entries, which add the initial members. Every elected leader has a higher term. */
 export const foundingTerm = 1;
 
-/** One of the members that found a cluster. */
+/** One of the members that bootstrap a new cluster (a founder). */
 export interface InitialMember {
   readonly name: string;
   readonly peerUrls: readonly string[];
   /**
-   * True if only this member was given this name. The cluster then learns the
-   * name when the member publishes it.
+   * True if the other initial members do not know this name, as with DNS discovery. The name is then left out
+   * of the bootstrap entries, which must be equal on all members, and is published later.
    */
   readonly isNameLocal?: boolean;
 }
@@ -53,7 +53,10 @@ export function foundCluster(
   return foundingOf(members, { clusterId: clusterIdOf(members.map(({ id }) => id)), memberId: own.id });
 }
 
-/** Like {@link foundCluster}, for members that have their ids. The first election is for a term after `term`. */
+/**
+ * Like {@link foundCluster}, for members whose ids are already known. The first election is for a term after
+ * `term`.
+ */
 export function foundingOf(
   founders: Founding["members"],
   identity: LogIdentity,
@@ -93,9 +96,9 @@ interface LogEnd {
 }
 
 /**
- * For --force-new-cluster: returns entries that remove all members except `self`. They are appended to the
- * log, in a new term. All earlier entries of the log then count as committed, because the lost members may
- * have acknowledged them. Undefined if `self` is the only member already.
+ * For --force-new-cluster: returns entries that remove all members except `self`. They are appended to the log,
+ * in a new term. All earlier entries of the log then count as committed, because the old leader may have
+ * acknowledged them to clients. Undefined if `self` is the only member already.
  */
 export function standAlone(
   self: MemberId,

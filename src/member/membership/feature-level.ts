@@ -56,7 +56,7 @@ export class FeatureLevel {
     });
   }
 
-  /** Whether this member, or one that is connected, does not know this level. */
+  /** Whether this member, or one that is connected, runs a release too old for this feature level. */
   isTooNew(level: number): boolean {
     if (this.#parts.newest < level) return true;
     return this.#others().some((id) => (this.#parts.peers.newestLevel(id) ?? level) < level);

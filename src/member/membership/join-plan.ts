@@ -1,7 +1,8 @@
 /**
- * The plan by which a member without data joins a running cluster. It is the first thing that is written to
- * disk. If the start is interrupted, the next one continues with the same plan and needs no flags. Until the
- * member's own state lists the members of the cluster, it knows them only from the plan.
+ * The join plan (`join.json`) holds the ids and peers that a new member got from the running cluster. It is
+ * written before the log and the database. If the start is interrupted, the next one continues with the same
+ * plan and needs no flags. Until the member's own state lists the members of the cluster, it knows them only
+ * from the plan.
  */
 import { join } from "node:path";
 import { type ClusterId, hexId, type MemberId } from "../../ids";

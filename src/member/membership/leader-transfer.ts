@@ -22,8 +22,8 @@ interface PendingTransfer {
 }
 
 /**
- * How long to wait for a new leader. Raft cancels a transfer after one election timeout. If it takes longer,
- * an election is in progress and has no winner yet.
+ * How long to wait for a transfer, in election timeouts. Raft cancels a transfer after one. The extra half lets
+ * an election finish that has already begun.
  */
 const electionTimeouts = 1.5;
 
@@ -38,7 +38,7 @@ export class LeaderTransfer {
 
   /**
    * Resolves when this member sees that `to` leads. Rejects with `notLeader`, with `badLeaderTransferee` if
-   * `to` is no voter, or with etcd's text if the transfer was canceled.
+   * `to` is no voter, or with etcd's timeout error if the transfer was canceled.
    */
   transferTo(to: MemberId): Promise<void> {
     const { self, raft, clock, electionTimeoutMs, wake } = this.#parts;

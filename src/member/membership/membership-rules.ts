@@ -60,7 +60,7 @@ function votersOf(view: MembershipView): MemberRecord[] {
   return view.members.filter(({ isLearner }) => !isLearner);
 }
 
-/** Whether a member has ever started. It publishes its name then, so one without a name never has. */
+/** Whether a member has ever started. An added member has no name until it publishes one at its first start. */
 function isStarted({ name }: MemberRecord): boolean {
   return name !== "";
 }
@@ -85,8 +85,8 @@ function additionRefusal(
   const voters = votersOf(view);
   if (strict) {
     const started = voters.filter(isStarted).length;
-    // The new voter counts for the quorum before it has started. If the only voter has
-    // started, it may always add another.
+    // A new voter raises the quorum before it has started, so the started voters alone must reach the new
+    // quorum. A cluster with one voter is exempt, or it could never grow.
     const lone = voters.length === 1 && started === 1;
     if (!isLearner && !lone && started < quorumOf(voters.length + 1)) return "memberNotEnoughStarted";
     if (voters.length > 1 && connected(voters, view) < quorumOf(voters.length + 1)) return "unhealthy";
@@ -131,7 +131,7 @@ function removalRefusal(
     const isDown = id !== view.self && view.activeSinceMs(id) === undefined;
     if (!isDown && connected(voters, view) - 1 < 1 + Math.floor((voters.length - 1) / 2)) return "unhealthy";
   }
-  // The last voter can never be removed, not even with the checks turned off.
+  // The last voter can never be removed, not even with --strict-reconfig-check=false.
   if (member !== undefined && !member.isLearner && votersOf(view).length === 1)
     return "memberNotEnoughStarted";
   return member === undefined ? "memberNotFound" : undefined;

@@ -74,7 +74,7 @@ export async function refusalByLeader(
 
 export class Membership {
   readonly #parts: MembershipParts;
-  /** The last change in the queue. The next one is checked when this one is applied. */
+  /** Settles when the last queued change has ended. The next change is chained to it, so they run one at a time. */
   #last: Promise<unknown> = Promise.resolve();
   #queued = 0;
   /**
@@ -101,8 +101,8 @@ export class Membership {
   }
 
   /**
-   * Called when this member was removed. If it requested that itself, the request succeeds here: it gets no
-   * answer, because the other members no longer send it anything.
+   * Called when this member was removed. Resolves its own pending requests for that removal. The leader's
+   * answer would never arrive, because nothing is sent to a removed member.
    */
   removed(): void {
     const { self } = this.#parts;
@@ -141,7 +141,8 @@ export class Membership {
    */
   async change(change: MembershipChange): Promise<readonly MemberRecord[]> {
     const { state } = this.#parts;
-    // The change has been made already, so only the leader's answer counts: it refuses the change.
+    // The local state already looks as if the change were made, so it cannot show whether this request
+    // succeeds. Only the leader's answer can, which is usually an error.
     if (this.#isApplied(change)) return this.#requestFromLeader(change);
     const { promise, resolve: seen } = Promise.withResolvers<undefined>();
     const request = { change, seen: () => seen(undefined) };
@@ -182,8 +183,8 @@ export class Membership {
     if (this.#queued >= queuedMax) throw refuse("requestTooManyRequests");
     this.#queued++;
     const { clock, requestTimeoutMs } = this.#parts;
-    // The caller gets a timeout at this time, which says that the change was not made. So
-    // it must not be proposed later.
+    // By this deadline the caller has received a timeout. A change that is still queued then must not be
+    // proposed.
     const endMs = clock.monotonicMs() + requestTimeoutMs;
     const mine = this.#last.then(() => this.#runObserved(change, endMs));
     this.#last = mine.catch(() => {});
@@ -228,7 +229,7 @@ export class Membership {
         return state.members();
       }
       if (outcome.reason === "no-leader" || outcome.reason === "not-leader") throw refuse("notLeader");
-      // A change by an earlier leader or a leader transfer is in progress.
+      // Raft cannot take the change yet, for example during another change or a leader transfer. Try again.
       await this.#pause();
     }
   }

@@ -5,10 +5,10 @@ import type { JoinPlan } from "./join-plan";
 import type { PeerMessage } from "../requests/peer-message";
 import type { PeerAddress } from "../../ports";
 
-/** The most unknown members that may be connected. Others have to wait until the log contains them. */
+/** The most peers that may be connected although they are not in this member's configuration yet. */
 const unknownMax = 32;
 
-/** Messages that leaders and candidates send. Unknown members may send no others. */
+/** Messages that leaders and candidates send. Only these are accepted from peers outside the known configuration. */
 const acceptedFromUnknown: ReadonlySet<PeerMessage["kind"]> = new Set([
   "pre-vote",
   "vote",
@@ -22,13 +22,14 @@ const acceptedFromUnknown: ReadonlySet<PeerMessage["kind"]> = new Set([
 ]);
 
 /**
- * The members of the applied configuration, and two other groups that it may not contain yet.
+ * Lists the peers to connect to: the members of the applied configuration, and two other groups.
  *
- * A joining member applies old configurations first. Meanwhile it needs the members in its join plan.
+ * A joining member replays old configurations first. Meanwhile it uses the member list that it got when it was
+ * added (`JoinPlan`).
  *
- * A member that was away for long may find that all others have been replaced. So while there is no leader,
- * it accepts unknown members that introduce themselves. Anybody who knows the cluster id can do that, so they
- * are removed as soon as a known member leads.
+ * A member that was down for long may find that all others have been replaced. So while it knows no leader, it
+ * accepts unknown peers that connect to it. They need only know the cluster id, so they are dropped as soon as
+ * a known member leads.
  */
 export class PeerDirectory {
   readonly #self: MemberId;
@@ -43,8 +44,8 @@ export class PeerDirectory {
   }
 
   /**
-   * Called when an unknown member introduces itself. Adds it and returns true if
-   * there is no leader (`noMember`).
+   * Called when a peer outside the known configuration connects. It is added only while no leader is known.
+   * Returns true if it was added.
    */
   introduce(member: PeerAddress, leader: MemberId): boolean {
     const { id } = member;

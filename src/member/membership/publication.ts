@@ -7,7 +7,7 @@ import { etcdClusterVersion } from "../../version";
 import { foundingTerm } from "./bootstrap";
 import type { MemberOptions } from "../options";
 
-/** The member that publishes itself. */
+/** What publishing its name and client URLs needs from a member. */
 interface PublishingMember {
   readonly id: MemberId;
   readonly options: Pick<MemberOptions, "name" | "nameGiven" | "clientUrls">;
@@ -31,9 +31,11 @@ const retryMs = 500;
 const replayPollMs = 20;
 
 /**
- * Resolves when the cluster has a version and this member has published itself. Tries again until a leader
- * accepts. Rejects only if the member stops. A member that has published itself counts as one with data
- * (`member/connect.ts`), so it first waits for entries from a leader.
+ * Sets the cluster version if there is none, and publishes this member's name and client URLs. Retries until
+ * that succeeds, and rejects only if the member stops.
+ *
+ * Waits for entries from a leader before it publishes. Peers take published URLs as proof that a member once
+ * had such entries, and so detect a lost data directory (`member/connect.ts`).
  */
 export async function publishOnStart(
   member: PublishingMember,
@@ -54,15 +56,14 @@ export async function publishOnStart(
       if (member.stopping) throw error;
       failed(error);
     }
-    // The pause is needed because a refusal may come at once.
+    // An attempt may fail immediately, so without a pause this would be a busy loop.
     await member.pause(retryMs);
   }
 }
 
 /**
- * Resolves when all entries up to `index` are applied, and rejects if the member stops. A
- * member that starts without a leader serves its own state. That must contain everything that
- * its log knows to be committed (P6).
+ * Resolves when all entries up to `index` are applied, and rejects if the member stops. A member that starts
+ * without a leader serves serializable reads. It must first apply its log up to the stored commit index (P6).
  */
 export async function replayed(member: ReplayingMember, index: LogIndex): Promise<void> {
   while (member.state.appliedIndex < index) {

@@ -27,8 +27,8 @@ export function encodeCommand(command: Command): Uint8Array {
 const timeTag = 0x30;
 
 /**
- * Returns a follower's encoded command with the leader's time, if the follower's time differs too much. A
- * command that cannot be read is returned unchanged. Its error is reported when it is applied.
+ * Sets `proposed_at_ms` in a follower's encoded command to `leaderMs`, if the two differ by more than
+ * `toleranceMs`. A malformed command is returned unchanged, and fails when it is applied.
  */
 export function stampedAgain(bytes: Uint8Array, leaderMs: number): Uint8Array {
   let at = 0;

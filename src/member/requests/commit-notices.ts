@@ -10,11 +10,14 @@ import type { CancelTimer, Clock } from "../../ports";
 type Append = Extract<Message, { readonly kind: "append" }>;
 
 /**
- * How long such a message may be held back. Watches and serializable reads on
+ * How long an append that only carries a new commit index may be held back. Watches and serializable reads on
  * followers are delayed by this time.
  */
 const holdMs = 1;
-/** A follower that sent requests within this time waits for their commit, so it is told at once. */
+/**
+ * A follower that forwarded a request within this time gets new commit indexes at once, because its clients
+ * wait for them.
+ */
 const recentRequestMs = 1_000;
 
 export class CommitNotices {
@@ -36,8 +39,8 @@ export class CommitNotices {
   }
 
   /**
-   * Returns the messages that must be sent now, in the same order, and holds the others back. Held messages
-   * are dropped if one of the new ones says the same.
+   * Returns the messages that must be sent now, in the same order, and holds the others back. Held messages are
+   * dropped if a newer append makes them redundant.
    */
   filter(messages: readonly Message[]): readonly Message[] {
     if (this.#held.size === 0 && !messages.some(isNotice)) return messages;
@@ -65,7 +68,7 @@ export class CommitNotices {
     this.#held.clear();
   }
 
-  /** Without this the old timer would send the next held message too early. */
+  /** Cancels the timer when nothing is held. Left running, it would release the next held message too early. */
   #cancelTimer(): void {
     this.#cancel?.();
     this.#cancel = undefined;

@@ -7,13 +7,12 @@ import type { MemberId } from "../../ids";
  */
 const gapsMax = 4_096;
 /**
- * The most incarnations that are remembered for each sender. When a newer incarnation has connected,
- * the transport delivers no messages of older ones. So a duplicate could only be accepted if it is
- * delayed by this many restarts.
+ * The most process runs (incarnations) that are remembered for each sender. A duplicate could only be accepted
+ * after this many restarts of its sender. The transport also drops messages of earlier runs.
  */
 const incarnationsMax = 64;
 
-/** The received sequence numbers of one incarnation of a sender. */
+/** The received sequence numbers of one process run of a sender. */
 class Window {
   #highest = 0;
   readonly #gaps = new Set<number>();
@@ -32,7 +31,7 @@ class Window {
   }
 }
 
-/** Accepts each sequence number at most once per incarnation, in whatever order messages arrive. */
+/** Accepts each sequence number at most once per process run of a sender, in whatever order messages arrive. */
 export class DuplicateFilter {
   /** The received numbers by sender and incarnation. The newest incarnation is last. */
   readonly #windows = new Map<MemberId, Map<bigint, Window>>();

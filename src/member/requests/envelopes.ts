@@ -7,7 +7,7 @@ import type { Trace } from "../../trace";
 import type { Command } from "../../proto/gen/keelson/command_pb";
 import { hostOf, ipv4Of } from "./client-address";
 
-/** The author of a write. A `Call` fits this interface, so services pass theirs. */
+/** The author of a write. Services pass the request's `Call` object, which has these fields. */
 export interface Author {
   readonly caller: Identity & { readonly kind?: string };
   readonly remote?: string | undefined;
@@ -30,7 +30,10 @@ export class Envelopes {
     this.#level = level;
   }
 
-  /** Returns a command. `wallMs` is the only time that is known when the command is applied. */
+  /**
+   * Wraps `operation` in a command. `wallMs` becomes its timestamp, which the state machine uses in place of a
+   * clock.
+   */
   wrap(operation: Command["operation"], wallMs: number, author?: Author): Command {
     const raisedTo = operation.case === "clusterVersion" ? operation.value.featureLevel : 0;
     const remote = author?.remote ?? "";

@@ -11,9 +11,12 @@ import type { Clock } from "../../ports";
 
 type OlderEntriesReader = Pick<Raft, "supplyEntries" | "status">;
 
-/** The token bucket holds at most what is earned in this time. */
+/** The capacity of the token bucket, as milliseconds of reading at `catchUpBytesPerSecond`. */
 const burstMs = 100;
-/** Writes count as waiting for a follower that is behind if no entry has been committed for this long. */
+/**
+ * If entries are pending and none was committed for this long, the quorum is assumed to need a lagging
+ * follower. The rate limit is then lifted.
+ */
 const stalledMs = 100;
 
 export class OlderEntries {
@@ -46,8 +49,8 @@ export class OlderEntries {
   }
 
   /**
-   * Called when the log has grown. Followers that are behind may then read twice as much in addition. So they
-   * catch up even if clients write faster than the rate limit.
+   * Called when `bytes` were appended to the log. Adds twice as many tokens to the rate limiter, so that
+   * lagging followers catch up even if clients write faster than the base rate.
    */
   logged(bytes: number): void {
     if (this.#forFollowers.length > 0) this.#tokens += 2 * bytes;
@@ -89,8 +92,8 @@ export class OlderEntries {
   }
 
   /**
-   * True if no write can be committed until a follower has caught up. The rate limit
-   * would only delay all clients then.
+   * True if commits have stalled, probably because the quorum needs a lagging follower. Limiting that
+   * follower's rate would then delay all clients.
    */
   #isStalled(): boolean {
     const { commit, lastIndex } = this.#raft.status();

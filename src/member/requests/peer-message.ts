@@ -16,13 +16,13 @@ export type MemberMessage = Envelope &
     | {
         /**
          * Forwards encoded commands to the leader of `term`. The leader accepts them only while it leads in
-         * that term, and accepts each batch only once. So when an entry of a later term is applied first, the
-         * commands will certainly never be.
+         * that term, and accepts each batch only once. So if the sender applies an entry of a later term before
+         * these commands, it knows that they are lost.
          */
         readonly kind: "propose";
         readonly term: Term;
         readonly incarnation: bigint;
-        /** Number of the batch, counted from 1 in each incarnation of the sender. */
+        /** Number of the batch, counted from 1 in each process run (`incarnation`) of the sender. */
         readonly batch: number;
         readonly payloads: readonly Uint8Array[];
       }
@@ -35,11 +35,17 @@ export type MemberMessage = Envelope &
         readonly reason: "not-leader" | "overloaded";
       }
     | {
-        /** Requests a read index. An incarnation of the sender uses each `context` only once. */
+        /**
+         * Requests a read index. `context` identifies the request within the sender's process run
+         * (`incarnation`).
+         */
         readonly kind: "read-index";
         readonly incarnation: bigint;
         readonly context: number;
-        /** The sender's term (R13). Absent while the cluster has members that cannot read it. */
+        /**
+         * The sender's term, which can save the leader a round of heartbeats (R13). Absent while members of
+         * older releases may be in the cluster.
+         */
         readonly term?: Term;
       }
     | {
@@ -62,7 +68,10 @@ export type MemberMessage = Envelope &
       }
     | {
         readonly kind: "call-answer";
-        /** The incarnation of the member that made the call. */
+        /**
+         * The id of the caller's process run, copied from the call, so that a restarted caller ignores old
+         * answers.
+         */
         readonly incarnation: bigint;
         readonly id: number;
         /**

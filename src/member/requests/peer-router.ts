@@ -88,7 +88,8 @@ export class PeerRouter {
       case "call-answer":
         return this.calls.receive(message);
       case "pre-vote":
-        // The candidate may have noticed before this member that the leader has exited.
+        // The leader may have exited. Check that first, because Raft ignores pre-votes while it believes in a
+        // live leader.
         this.checkLeader();
         return raft.step(message);
       default:
@@ -97,7 +98,8 @@ export class PeerRouter {
   }
 
   /**
-   * Called at the start of a turn. Passes queued proposals and reads to Raft, or sends them to the leader.
+   * Called at the start of each turn of the consensus loop. Passes queued proposals and reads to Raft, or sends
+   * them to the leader.
    */
   submitQueued(): void {
     const { self: from, incarnation, clock, peers, raft, proposals, reads } = this.#parts;

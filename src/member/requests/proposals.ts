@@ -14,7 +14,7 @@ import type { ApplyResult } from "../../state/results";
 import type { Trace } from "../../trace";
 import { encodeCommand } from "./command-codec";
 
-/** A proposal that has no result yet. Its times are monotonic. */
+/** A proposal that has no result yet. `submittedAtMs` is from the monotonic clock. */
 export interface Proposal {
   /**
    * The decoded command, so that it need not be decoded again to be applied.
@@ -23,7 +23,7 @@ export interface Proposal {
   readonly command: Command | undefined;
   readonly submittedAtMs: number;
   readonly trace?: Trace | undefined;
-  /** The term in which it was proposed. It can be committed only in this term. */
+  /** The term of the leader that was given this proposal. Its log entry, if there is one, has this term. */
   term: Term;
   resolve(result: ApplyResult): void;
   reject(error: Error): void;
@@ -65,7 +65,8 @@ export type SendBatch = (
 export type TimeoutReason = "timeout" | "timeoutDueToLeaderFail" | "timeoutDueToConnectionLost";
 
 /**
- * Collects proposals, proposes them together once per turn, and resolves them when their entries are applied.
+ * Collects proposals, proposes them together once per turn of the consensus loop, and resolves them when their
+ * entries are applied.
  */
 export class Proposals {
   readonly #requestBytesMax: number;
@@ -138,8 +139,8 @@ export class Proposals {
   }
 
   /**
-   * Proposes the queued proposals. The leader appends all of them. A follower forwards as many as are allowed
-   * at the same time. Without a leader they stay in the queue.
+   * Proposes the queued proposals. The leader appends all of them. A follower forwards as many as its in-flight
+   * limits allow. Without a leader they stay in the queue.
    */
   proposeQueued(raft: Raft, send: SendBatch): void {
     if (this.#anyBound) this.#refuseOutsideTerm(raft);
@@ -175,8 +176,8 @@ export class Proposals {
   }
 
   /**
-   * Limits the forwarded proposals without a result, because a connection drops
-   * messages when its queue is full.
+   * Whether more proposals may be forwarded. The amount in flight is limited, because a peer connection drops
+   * messages when its send queue is full.
    */
   #mayForward(): boolean {
     return this.#forwardedBytes < forwardedBytesMax && this.#batches.size < forwardedBatchesMax;
@@ -297,8 +298,8 @@ export class Proposals {
   }
 
   /**
-   * Called when a snapshot has replaced the state. It contains entries up to one of `term`. Proposals from
-   * that term and earlier may be among them, so their outcome is unknown.
+   * Called when a snapshot has replaced the state. `term` is the term of its last entry. It may include
+   * proposals of that term or earlier, so they fail with a timeout (outcome unknown).
    */
   skipped(term: Term): void {
     const unknown: Proposal[] = [];
@@ -367,7 +368,8 @@ function isQueued(proposal: Proposal): proposal is Queued {
 }
 
 /**
- * A command's size without the fields on its origin, so that the request limit is the same for all clients.
+ * A command's size without the client's address and the admin token flag, so that the request limit is the same
+ * for all clients.
  */
 function bytesWithoutOrigin(command: Command): number {
   return encodeCommand({ ...command, clientIpv4: 0, clientAddress: "", byAdminToken: false }).length;

@@ -15,8 +15,8 @@ interface ReadIndexRequestsParts {
   readonly self: MemberId;
   readonly raft: Raft;
   /**
-   * Returns the next number for a request to Raft. This member's own reads use the
-   * same numbers, so each is unique.
+   * Returns a unique context (request id) for `Raft.readIndex`. The counter is shared with this member's own
+   * reads.
    */
   readonly nextContext: () => number;
   readonly send: (message: MemberMessage) => void;
@@ -24,7 +24,7 @@ interface ReadIndexRequestsParts {
 
 export class ReadIndexRequests {
   readonly #parts: ReadIndexRequestsParts;
-  /** The waiting requests by the number that Raft has for them. */
+  /** The followers' unanswered requests, by the context that was passed to `Raft.readIndex`. */
   readonly #pending = new Map<number, ReadIndexRequest>();
 
   constructor(parts: ReadIndexRequestsParts) {
@@ -45,14 +45,17 @@ export class ReadIndexRequests {
     }
   }
 
-  /** Answers the follower. Returns false if the number belongs to one of this member's own reads. */
+  /**
+   * Sends the read index to the follower that asked. Returns false if `context` belongs to one of this member's
+   * own reads.
+   */
   confirmed(context: number, index: LogIndex): boolean {
     return this.#finish(context, index);
   }
 
   /**
-   * Like {@link confirmed}, but called when this member lost its leadership before. The
-   * follower then asks the next leader.
+   * Tells the follower that leadership was lost before its read was confirmed, so that it asks the next leader.
+   * Returns false if `context` is not a follower's.
    */
   abandoned(context: number): boolean {
     return this.#finish(context, undefined);

@@ -1,6 +1,6 @@
 /**
- * Makes reads linearizable with read indexes (Raft thesis, 6.4). All reads that wait share one. The leader
- * gets the read index from Raft, a follower gets it from the leader.
+ * Makes reads linearizable with read indexes (Raft thesis, 6.4). Concurrent reads share one read index. The
+ * leader gets the read index from Raft, a follower gets it from the leader.
  */
 import type { Raft } from "../../consensus/raft";
 import { refuse, type StoreError } from "../../errors";
@@ -18,7 +18,10 @@ interface Round {
   readonly promise: Promise<void>;
   readonly resolve: () => void;
   readonly reject: (error: StoreError) => void;
-  /** The first and the last number of its requests. An answer to any of them is enough. */
+  /**
+   * The ids of the first and the last read index request for this round. An answer to any attempt confirms the
+   * round.
+   */
   firstContext: number;
   lastContext: number;
   /** The leader to which the last request was sent, and its term. `noMember` if this member leads. */
@@ -27,7 +30,7 @@ interface Round {
   retryAtMs: number;
   /** The read index. Undefined until it is confirmed. */
   index: LogIndex | undefined;
-  /** The number of reads that wait for it. */
+  /** The number of reads that share this round's read index. */
   readers: number;
 }
 
@@ -66,12 +69,12 @@ export class Reads {
     return { readsFailed: this.#failed, readsSlow: this.#slow, readsWaiting };
   }
 
-  /** A number that is unique in this process run. */
+  /** Returns an id for a read index request, unique in this process run. */
   nextContext(): number {
     return ++this.#lastContext;
   }
 
-  /** Resolves when the local state contains everything that any client was told before this call. */
+  /** Resolves when the local state contains every write that any client had seen before this call. */
   confirm(clock: Pick<Clock, "monotonicMs">): Promise<void> {
     if (this.#collecting === undefined) {
       const { promise, resolve, reject } = Promise.withResolvers<void>();
@@ -115,8 +118,8 @@ export class Reads {
     if (round.firstContext === 0) round.firstContext = context;
     round.lastContext = context;
     if (outcome.ok) {
-      // Raft answers every request of its own member, even if it loses leadership. So
-      // there is no need to repeat it.
+      // This member leads, so no message can be lost and no retry timer is needed. Raft always reports the read
+      // as confirmed or abandoned.
       round.sentTo = noMember;
       round.retryAtMs = Infinity;
       return true;

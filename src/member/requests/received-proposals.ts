@@ -20,7 +20,7 @@ interface ReceivedProposalsParts {
   readonly logClock: Pick<LogClock, "nowMs">;
   /** True if too many proposals are waiting already. No more are accepted then. */
   readonly overloaded: () => boolean;
-  /** True if the log's disk is full. This leader then tries to hand over, so batches wait. */
+  /** True if the log's disk is full. This leader then tries to transfer leadership, and forwarded batches wait. */
   readonly stuck: () => boolean;
   /** The longest time that batches wait because of `stuck`. */
   readonly stuckMaxMs: number;
@@ -35,7 +35,7 @@ export class ReceivedProposals {
   /** Batches that are not in the log yet. */
   #held: ForwardedBatch[] = [];
   #heldBytes = 0;
-  /** When the oldest of them was received, in monotonic milliseconds. */
+  /** When the oldest batch in `#held` was received, in monotonic milliseconds. */
   #heldSinceMs = 0;
 
   constructor(parts: ReceivedProposalsParts) {
@@ -44,8 +44,9 @@ export class ReceivedProposals {
 
   receive(batch: ForwardedBatch): void {
     this.#noticeLeadership();
-    // A batch for an earlier term may be in the log already, perhaps from before a restart. So it gets no
-    // answer. The sender learns what happened when it applies an entry of a later term.
+    // A duplicate, or a batch for another term, may be in the log already. A refusal would make the sender
+    // propose it twice, so it gets no answer. The sender learns what happened when it applies an entry of a
+    // later term.
     if (batch.term !== this.#ledTerm || !this.#received.accept(batch.from, batch.incarnation, batch.batch))
       return;
     if (!this.#leads()) return this.#refuse(batch, "not-leader");
@@ -69,7 +70,10 @@ export class ReceivedProposals {
     return role === "leader" && term === this.#ledTerm;
   }
 
-  /** Appends the received batches to the log. They wait during a leader transfer, because it may fail. */
+  /**
+   * Appends the received batches to the log. During a leader transfer they are held instead of refused, because
+   * this member stays the leader if the transfer fails.
+   */
   propose(): void {
     if (this.#held.length === 0) return;
     const { raft, clock, logClock, overloaded, stuck, stuckMaxMs } = this.#parts;

@@ -52,8 +52,8 @@ export class Writes {
 
   constructor(parts: WritesParts) {
     this.#parts = parts;
-    // The command gets the leader's time if the follower's differs too much, as for forwarded proposals.
-    // Otherwise a wrong clock would change log time.
+    // As for forwarded proposals, a timestamp far from the leader's clock is replaced. Otherwise a follower's
+    // wrong clock would shift the expiry times that all members compute from the log.
     parts.member.calls.answer(method, (_from, body) =>
       this.#writeForFollower(decodeCommand(stampedAgain(body, parts.logClock.nowMs()))),
     );

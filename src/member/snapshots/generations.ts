@@ -1,8 +1,9 @@
 /**
- * The folders `state-N` of a data directory, one for each generation of the state database. One of them has
- * the current state. While a snapshot is being received, it gets the next number. The folder that it replaces
- * may still exist for a while. After a crash the log tells which one counts: a received state does as soon as
- * the log has a record of its snapshot. A restored one counts as soon as the one before it is moved aside.
+ * Manages the folders `state-N` of a data directory. Each holds one generation of the state database, and one
+ * of them is current. A received or restored snapshot is built in the folder with the next number.
+ *
+ * After a crash, a received generation is current if the log has the record of its snapshot. A restored
+ * generation is current if the previous folder has been moved away.
  */
 import type { Database } from "bun:sqlite";
 import { dirname, join } from "node:path";
@@ -33,7 +34,7 @@ export function databasePathOf(dataDirectory: string, generation: number): strin
   return join(folderOf(dataDirectory, generation), databaseName);
 }
 
-/** The path at which a snapshot is received that may become this generation. */
+/** The path to which a snapshot is downloaded before it becomes this generation's database. */
 export function incomingPathOf(dataDirectory: string, generation: number): string {
   return join(folderOf(dataDirectory, generation), incomingName);
 }
@@ -53,13 +54,12 @@ function foldersIn(dataDirectory: string, disk: Disk): number[] {
   return numbers.sort((a, b) => a - b);
 }
 
-/** What the log says about the state that belongs to it. */
+/** The log's start and its last snapshot record. The state database must have applied at least up to both. */
 export type LogFindings = Pick<RecoveredLog, "start" | "snapshot">;
 
 /**
- * Opens the database that belongs to the log. This is the oldest generation that contains all entries
- * that the log no longer has. Older ones lack the entries of the last snapshot. A newer one was being
- * received and has no record in the log.
+ * Opens the current database: the oldest `state-N` whose applied index reaches the log's start and its last
+ * snapshot record. Older folders were replaced by that snapshot. A newer one is an unfinished installation.
  */
 export function openGeneration(
   dataDirectory: string,
@@ -90,8 +90,7 @@ export function openGeneration(
   }
   const path = databasePathOf(dataDirectory, firstGeneration);
   disk.makeDirectory(dirname(path));
-  // The log drops entries that the database contains, so the database must still
-  // be found after a power failure.
+  // Makes the new folder durable. Once the log is truncated, the database in it is the only copy of the data.
   disk.syncDirectory(dataDirectory);
   return { database: ports.openDatabase(path), path };
 }
@@ -112,8 +111,8 @@ export async function removeOtherGenerations(
 }
 
 /**
- * Builds the key index in slices, so that other work can run in between. `check` may end it by throwing. The
- * database is closed after an error.
+ * Builds the key index in slices, so that other work can run in between. `check` is called between slices, and
+ * may throw to abort. The database is closed after an error.
  */
 export async function loadInSlices(
   database: Database,
@@ -149,8 +148,8 @@ export async function discardGeneration(
 export async function removeGeneration(dataDirectory: string, generation: number, disk: Disk): Promise<void> {
   const folder = folderOf(dataDirectory, generation);
   const names = disk.list(folder);
-  // The database goes first. If its WAL were removed first and the process ended then, the rest
-  // would look like a valid state.
+  // The database file is removed before its WAL. In the other order, a crash could leave a database that looks
+  // valid but lacks its last commits.
   if (names.includes(databaseName)) {
     await disk.removeLater(join(folder, databaseName));
     await disk.syncDirectoryLater(folder);
@@ -184,8 +183,8 @@ export async function removeOpenGeneration(
       await pause();
     }
   } finally {
-    // SQLite closes the file first. When a process closes one descriptor of a file, it loses all
-    // of SQLite's locks on that file.
+    // SQLite must close before `file` does. Closing any descriptor of a file releases all POSIX locks of the
+    // process on that file, including SQLite's.
     close();
     file?.close();
   }

@@ -1,6 +1,6 @@
 /**
- * The names of the files of a snapshot, and its manifest, which describes it to
- * followers before they download it.
+ * The manifest of a snapshot (its position, size and hash), and the names by which followers request manifest
+ * and data.
  */
 import { fromBinary } from "@bufbuild/protobuf";
 import { Type } from "@sinclair/typebox";
@@ -12,7 +12,7 @@ import type { DatabaseImage } from "../../ports";
 
 /** The version of the manifest's format, and of the database that it describes. */
 const manifestVersion = 1;
-/** Larger than any manifest. */
+/** The bytes to request so that a whole manifest arrives in one piece. */
 export const manifestBytesMax = 4_096;
 
 const ManifestShape = Type.Object({
@@ -39,8 +39,8 @@ export function manifestName({ term, index }: Pick<SnapshotPosition, "term" | "i
 }
 
 /**
- * The name of the snapshot's data. It contains the hash, because the databases of two members
- * can differ at the same position.
+ * The name by which followers request the snapshot's data. It contains the hash instead of the log position,
+ * because database files at the same position can differ in their bytes.
  */
 export function dataName(digest: Uint8Array): string {
   return `snapshot-${Buffer.from(digest).toString("hex")}`;

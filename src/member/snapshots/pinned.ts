@@ -16,7 +16,7 @@ interface PinnedParts {
   readonly fatal: (error: unknown) => void;
 }
 
-/** Pinning this revision, which is below all others, also pauses a physical compaction in progress. */
+/** A revision below all real ones. While it is pinned, no rows are removed, not even by a compaction in progress. */
 const beforeAll = -1;
 
 export class PinnedSnapshots {
@@ -64,14 +64,18 @@ export class PinnedSnapshots {
     return new Promise((resolve) => void this.#parts.clock.after(1, resolve));
   }
 
-  /** The Worker has a connection of its own, and sees only what is committed. */
+  /**
+   * Commits the open transaction, and keeps compaction from removing rows. The commit is needed because
+   * snapshots are read through another SQLite connection, which sees only committed rows.
+   */
   #commitAndPin(): Pin {
     const { state, fatal } = this.#parts;
     if (this.#stopped) throw refuse("stopped");
     try {
       if (!state.pending) state.flush();
     } catch (error) {
-      // The transaction is lost, so the log must be applied again.
+      // The failed commit has lost applied entries. The process must end, so that a restart replays them from
+      // the log.
       fatal(error);
       throw error;
     }

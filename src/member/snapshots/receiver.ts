@@ -1,8 +1,7 @@
 /**
- * Installs a snapshot on a follower. It downloads the snapshot into the folder of the next
- * generation, verifies it, loads it, adds a record of it to the log, and then replaces the state with
- * it. Until the record is on disk, the old state and log are unchanged. After that a restart
- * completes the rest (`generations.ts`).
+ * Installs a snapshot on a follower. It downloads the snapshot into the next `state-N` folder, verifies it,
+ * loads it, adds a record of it to the log, and then replaces the state with it. Until the record is on disk,
+ * the old state and log are unchanged. After that a restart completes the rest (`generations.ts`).
  */
 import type { Database } from "bun:sqlite";
 import { dirname } from "node:path";
@@ -42,14 +41,14 @@ interface SnapshotReceiverParts {
   readonly examine: (path: string) => Promise<SnapshotFile>;
   /** The leader that this member knows now. */
   readonly leader: () => MemberId;
-  /** The number of the current generation. */
+  /** The N of the folder `state-N` that holds the current database. */
   readonly generation: () => number;
   /**
-   * Appends the record of the snapshot to the log, after which the snapshot
-   * counts. Resolves when it is on disk.
+   * Records the snapshot in the Raft log, and resolves when the record is on disk. This is the commit point:
+   * from then on, a restart uses the received database.
    */
   readonly commit: (snapshot: NonNullable<LogBatch["snapshot"]>) => Promise<void>;
-  /** Replaces the state with the received one. Called when the record is on disk. */
+  /** Replaces the state with the received one. Called after `commit` has resolved. */
   readonly become: (received: ReceivedState) => Promise<void>;
   /** The snapshot could not be received. The member continues with its old state. */
   readonly failed: (position: SnapshotPosition) => void;
@@ -171,13 +170,13 @@ export class SnapshotReceiver {
         tookMs: Math.round(clock.monotonicMs() - startedAtMs),
       });
     } catch (error) {
-      // The record may be on disk, so the old state may no longer be used. A
-      // restart finds out which one counts.
+      // The log may already have recorded the snapshot, so continuing with the old state is unsafe. A restart
+      // reads the log and opens the right database.
       if (!this.#stopped) fatal(error);
     }
   }
 
-  /** Receives, verifies and loads the snapshot. An error here does no harm. */
+  /** Receives, verifies and loads the snapshot. The current state and log are not touched, so a failure is safe. */
   async #prepare(
     from: MemberId,
     position: SnapshotPosition,
@@ -272,7 +271,8 @@ export class SnapshotReceiver {
       } catch (error) {
         this.#check();
         const led = leader() === from;
-        // There is another leader, which offers its own snapshot.
+        // Gives up after too long without an answer, or if there is a new leader, which will offer its own
+        // snapshot.
         if ((!led && leader() !== 0n) || clock.monotonicMs() - startedAtMs >= 2 * snapshotSilenceMs)
           throw error;
       }
@@ -309,7 +309,7 @@ export class SnapshotReceiver {
     }
   }
 
-  /** Removes what an earlier attempt left. */
+  /** Removes the files of a failed or interrupted installation. */
   async #discard(): Promise<void> {
     const { disk, dataDirectory, generation, report } = this.#parts;
     const next = generation() + 1;

@@ -1,6 +1,7 @@
 /**
- * Applies a restore entry: builds the next state database from the staged file, while later entries wait. The
- * entry is already committed, so failures are retried until it succeeds.
+ * Applies the log entry that restores a snapshot into a running cluster. Builds the next state database from
+ * this member's copy of the snapshot (`StagedFiles`), while later entries wait. The entry is already committed,
+ * so failures are retried until it succeeds.
  */
 import { dirname } from "node:path";
 import type { Ports } from "../../ports";
@@ -17,7 +18,7 @@ interface RestorerParts {
   readonly databasePath: () => string;
   /** Resolves when the synced database file has everything that is applied. */
   readonly checkpoint: () => Promise<void>;
-  /** Replaces the state, and moves the old one to `aside`. */
+  /** Switches the member to the database at `path`, and moves the old database's folder to `aside`. */
   readonly become: (loaded: LoadingState, path: string, aside: string) => Promise<void>;
   /** Wakes the member's loop, which then tries to apply the entry again. */
   readonly wake: () => void;
@@ -29,7 +30,7 @@ const firstRetryMs = 250;
 const retryMsMax = 10_000;
 
 export class Restorer {
-  /** The attempt that is under way. It uses the folder of the next generation. Never rejects. */
+  /** The running attempt to restore, if any. It writes to the next `state-N` folder. Never rejects. */
   attempt: Promise<void> | undefined;
   readonly #parts: RestorerParts;
   readonly #stop = new AbortController();
@@ -40,12 +41,16 @@ export class Restorer {
     this.#parts = parts;
   }
 
-  /** Called in each turn of the loop until the entry is applied. */
+  /**
+   * Starts an attempt to restore, unless one is running or backing off. Called repeatedly until the entry is
+   * applied.
+   */
   apply(entry: RestoreEntry): void {
     if (this.attempt !== undefined || this.#pausing) return;
     this.attempt = this.#try(entry)
       .catch((error: unknown) => {
-        // After a restart, recovery determines which generation is current.
+        // The switch of databases may be half done, so the process must end. The next start finds the current
+        // one.
         if (!this.#stop.signal.aborted) this.#parts.fatal(error);
       })
       .finally(() => {

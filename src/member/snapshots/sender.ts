@@ -1,8 +1,8 @@
 /**
- * Sends snapshots to followers that need entries which the log no longer has. The leader keeps an image
- * of its database at one moment, and announces it through Raft. The followers download it, each at a
- * limited rate. All of them share one image. It is kept for a while after the last read, so that a
- * follower whose connection broke can resume.
+ * Sends snapshots to followers that need entries which the log no longer has. The leader opens an image (a
+ * point-in-time view) of its database file, and announces it through Raft. The followers download it, each at a
+ * limited rate. All of them share one image. It is kept for a while after the last read, so that a follower
+ * whose connection broke can resume.
  */
 import type { Raft } from "../../consensus/raft";
 import type { SnapshotPosition } from "../../consensus/types";
@@ -22,7 +22,7 @@ interface SnapshotSenderParts {
   readonly clock: Clock;
   readonly disk: Disk;
   readonly dataDirectory: string;
-  /** Opens an image of the current database. */
+  /** Opens a point-in-time view of the database file, which later writes do not change. */
   readonly hold: () => Promise<DatabaseImage>;
   /** The first entry that the log still contains. */
   readonly firstIndex: () => LogIndex;
@@ -31,7 +31,7 @@ interface SnapshotSenderParts {
   readonly report: (level: "info" | "warn", message: string, fields?: Record<string, unknown>) => void;
 }
 
-/** An image that followers may download. */
+/** A snapshot that followers may download. */
 interface Offer {
   readonly position: SnapshotPosition;
   readonly image: DatabaseImage;
@@ -41,7 +41,7 @@ interface Offer {
   usedAtMs: number;
 }
 
-/** A follower to which the image was announced. */
+/** The transfer of a snapshot to one follower. */
 interface Sending {
   readonly index: LogIndex;
   readonly startedAtMs: number;
@@ -61,17 +61,17 @@ const nothing = new Uint8Array(0);
 const tickMs = 250;
 const firstRetryMs = 1_000;
 /**
- * How long an image is kept that is not being read. A follower whose connection
- * broke can resume within this time.
+ * How long a snapshot stays available after its last read. A follower whose connection broke can resume within
+ * this time.
  */
 const keepUnusedMs = 30_000;
 
 export class SnapshotSender {
   readonly #parts: SnapshotSenderParts;
   #offer: Offer | undefined;
-  /** True if a follower waits for an image that has not been announced to it. */
+  /** True from Raft's request for a snapshot until one is announced. */
   #wanted = false;
-  /** While an image is being prepared, the log must keep all entries after this one. */
+  /** Set while a snapshot is being prepared: the index after which the log must keep all entries. */
   #preparingFrom: LogIndex | undefined;
   #retryMs = firstRetryMs;
   #notBeforeMs = 0;
@@ -101,9 +101,7 @@ export class SnapshotSender {
     this.#serve();
   }
 
-  /**
-   * Called when a follower could not install the snapshot. The next attempt uses a new image, after a pause.
-   */
+  /** Called when a follower could not install the snapshot. The next attempt uses a new snapshot, after a pause. */
   refusedBy(from: MemberId): void {
     const sending = this.#sending.get(from);
     if (sending === undefined) return;
@@ -120,8 +118,8 @@ export class SnapshotSender {
   get keepFrom(): LogIndex | undefined {
     const keep = this.#preparingFrom ?? (this.#sending.size > 0 ? this.#offer?.position.index : undefined);
     if (keep === undefined) return undefined;
-    // When disk space is short, the log may drop them. The follower then has to start again, but a
-    // full disk would stop all writes.
+    // When disk space is short, the log may be truncated past the snapshot. The follower then needs a new
+    // snapshot, but a full disk would stop all writes.
     return this.#diskIsTight ? undefined : keep;
   }
 
@@ -130,7 +128,7 @@ export class SnapshotSender {
     try {
       return disk.freeBytes(dataDirectory) < 2 * diskReserveBytes;
     } catch {
-      // The check is only a precaution, so an error does not matter.
+      // If the free space cannot be measured, assume that there is enough.
       return false;
     }
   }
@@ -147,9 +145,9 @@ export class SnapshotSender {
   }
 
   /**
-   * Returns a piece of the manifest or the data, see `PeerHandler` in `ports.ts`. Waits as long as the follower's
-   * rate limit requires. The result is empty if the snapshot is no longer offered. The follower notices
-   * this, because it knows the size.
+   * Returns a piece of the manifest or the data, see `PeerHandler` in `ports.ts`. Waits as long as the
+   * follower's rate limit requires. The result is empty if the snapshot is no longer offered. The follower
+   * knows the size from the manifest, so it does not mistake that for the end of the file.
    */
   async readPiece(from: MemberId, name: string, offset: number, bytesMax: number): Promise<Uint8Array> {
     const offer = this.#offer;
@@ -172,10 +170,7 @@ export class SnapshotSender {
     }
   }
 
-  /**
-   * Called when the image cannot be read to its end. The followers that are downloading it learn that it is
-   * no longer offered, and ask for another.
-   */
+  /** Withdraws a snapshot after a read error. Its downloads fail, and the followers are later offered a new one. */
   #lost(offer: Offer, error: unknown): void {
     if (this.#offer !== offer) return;
     this.#dropOffer();
@@ -256,14 +251,17 @@ export class SnapshotSender {
     else report("warn", "a member did not install the snapshot that it was sent", { to, doneBytes, tookMs });
   }
 
-  /** Announces the current image, or prepares a new one if that is too old. */
+  /**
+   * If Raft wants a snapshot, announces the current one. Prepares a new one if there is none, or if the log no
+   * longer has the entries after it.
+   */
   #serve(): void {
     const { clock, firstIndex } = this.#parts;
     if (!this.#wanted || this.#stopped || this.#preparingFrom !== undefined) return;
     const offer = this.#offer;
     if (offer !== undefined && offer.position.index >= firstIndex() - 1) return this.#announce(offer);
     if (clock.monotonicMs() < this.#notBeforeMs) return;
-    // A follower may still be downloading the old image. It will get the new one.
+    // A download of the old snapshot fails here. Its follower is offered the new one later.
     this.#dropOffer();
     this.#preparingFrom = firstIndex() - 1;
     this.#prepare().finally(() => {
@@ -278,7 +276,8 @@ export class SnapshotSender {
     try {
       image = await hold();
       const digest = await image.digest();
-      // The follower checks all rows too, but should not have to find errors that this member can find.
+      // Finds corrupt rows before the transfer. The follower checks them too, but only after the whole
+      // download.
       await image.checkRows();
       if (this.#stopped) return image.close();
       const position = {

@@ -115,7 +115,7 @@ export class Snapshots {
       clock,
       disk,
       dataDirectory,
-      // The image may be older than the newest applied entry, because the follower continues with the log.
+      // The snapshot may be older than the newest applied entry, because the follower continues with the log.
       hold: () => member.housekeeping.holdImage(true),
       // Raft may have dropped entries that the log on disk still contains, because the
       // log is truncated by whole files.
@@ -153,7 +153,7 @@ export class Snapshots {
     return this.#pinned.pin(onCancel);
   }
 
-  /** Like {@link pin}, for the state that a restore has replaced. */
+  /** Begins a snapshot in etcd's format of the old database that the restore with this id has replaced. */
   pinBefore(restore: string, onCancel: OnCancel): Promise<PinnedSnapshot> {
     const snapshot = beginSnapshot(join(this.staged.pathOf(restore, "before"), databaseName), () => {});
     onCancel(() => snapshot.close());
@@ -161,14 +161,17 @@ export class Snapshots {
   }
 
   /**
-   * Lets another connection read all that is applied from the database at `path`. No row is removed until
-   * `read` is settled.
+   * Commits all applied entries, then calls `read` with the database's path, for use by another SQLite
+   * connection. Compaction removes no rows until `read` settles.
    */
   whilePinned<Outcome>(read: (path: string) => Promise<Outcome>): Promise<Outcome> {
     return this.#pinned.during(read);
   }
 
-  /** Works on the entry of a restore, unless a snapshot that is being received makes that needless. */
+  /**
+   * Starts or continues applying a restore entry. Does nothing while a snapshot from the leader is being
+   * received, because that snapshot already includes the restore.
+   */
   restore(entry: RestoreEntry): void {
     if (this.receiver.status === undefined) this.#restorer.apply(entry);
   }
@@ -179,7 +182,7 @@ export class Snapshots {
     return () => this.#replacedListeners.delete(listener);
   }
 
-  /** The first entry that this member could still apply or send, also after a restart. */
+  /** The index of the oldest entry in the log on disk. */
   get firstLoggedIndex(): LogIndex {
     return this.#parts.log.firstIndex;
   }
@@ -205,7 +208,7 @@ export class Snapshots {
       : Promise.resolve(staged);
   }
 
-  /** The log must keep all entries after this one. */
+  /** The index after which the log must keep all entries, for followers that are receiving a snapshot. */
   get keepFrom(): LogIndex | undefined {
     return this.sender.keepFrom;
   }
@@ -218,8 +221,8 @@ export class Snapshots {
   }
 
   /**
-   * Replaces the state, after the record of the snapshot is on disk. All parts of the member switch to the
-   * new state in the same turn of the event loop.
+   * Replaces the state with a received snapshot, once the Raft log has durably recorded that snapshot. All
+   * parts of the member switch to the new state in the same turn of the event loop.
    */
   async #become({ position, loaded, path }: ReceivedState): Promise<void> {
     const { member, raft, loop, applier, proposals, reads } = this.#parts;
@@ -242,9 +245,9 @@ export class Snapshots {
   }
 
   /**
-   * Switches to the restored state. The old generation is moved aside before the log can drop the restore
-   * entry: while it is in place, a restart opens it and needs that entry. Reads in progress on the old state
-   * fail.
+   * Switches to the restored state. The old database's folder is moved away before log truncation resumes.
+   * Until that move, a restart would open the old database and need the restore entry again. Reads in progress
+   * on the old state fail.
    */
   async #becomeRestored(loaded: LoadingState, path: string, aside: string): Promise<void> {
     const { member, ports } = this.#parts;
@@ -309,7 +312,8 @@ export class Snapshots {
   async #remove(state: RetiredState, path: string): Promise<void> {
     const { member, ports, report } = this.#parts;
     const { disk } = ports;
-    // The remaining reads must fail before the file is shortened. Otherwise they would take it for damaged.
+    // The remaining reads must fail before the file is shortened. Otherwise they would report a corrupt
+    // database.
     state.refuseReaders();
     try {
       await removeOpenGeneration(
@@ -336,7 +340,7 @@ export class Snapshots {
     retired.state.close();
   }
 
-  /** Stops all transfers. The next start removes what they leave. */
+  /** Stops all transfers. The next start removes their partial files. */
   stop(): void {
     this.#stopped = true;
     this.#pinned.stop();

@@ -1,6 +1,7 @@
 /**
- * The folder `restores` of a data directory. `ID.db` is the staged file of a restore, which members fetch from
- * each other. `ID.before` is the generation that the restore has replaced.
+ * Manages the folder `restores` of a data directory. `ID.db` is the staged file: the snapshot to restore,
+ * converted to a state database. Members fetch it from each other. `ID.before` is the folder of the database
+ * that the restore replaced.
  */
 import { join } from "node:path";
 import { emptyBytes } from "../../bytes";

@@ -20,7 +20,7 @@ import type { SpaceGuard } from "./space-guard";
 
 /** From this share of the quota on, old history is compacted. */
 const compactShare = 0.8;
-/** NOSPACE ends below this share. At the quota itself, the next write would raise it again. */
+/** NOSPACE is disarmed below this share of the quota. Without the margin, the next write would raise it again. */
 const roomShare = 0.95;
 /** The pause between compactions is a tenth of the retention time, but at most this. */
 const pauseMsMax = 60_000;
@@ -75,7 +75,7 @@ export class QuotaHealer {
   check(): void {
     const { options, space, leader, state } = this.#parts.member;
     const share = options.quotaBytes < 0 ? 0 : space.usedBytes / options.quotaBytes;
-    // A large write may be refused well below the quota.
+    // New refusals count too, because a large write can exceed the quota while usage is below `compactShare`.
     const isTight = share >= compactShare || space.quotaRefusals > this.#refusalsAnswered;
     this.#noteAlarms(isTight);
     if (leader === noMember) return;
@@ -87,8 +87,8 @@ export class QuotaHealer {
   #noteAlarms(isTight: boolean): void {
     const { member, recoveredIndex } = this.#parts;
     const { state, space } = member;
-    // The cause of an alarm raised before this member restarted is unknown. Usually the restart has raised
-    // the quota.
+    // This member's alarm from before its restart has no known cause. It is treated as a quota alarm that may
+    // be disarmed, because operators usually restart with a larger quota.
     const restarted = this.#isRecovering ? member.id : undefined;
     const isExplained = isTight || space.quotaRefusals > this.#refusalsExplained;
     if (state.appliedIndex >= recoveredIndex) this.#isRecovering = false;
@@ -101,14 +101,14 @@ export class QuotaHealer {
     }
   }
 
-  /** A failure is only logged. The next check tries again. */
+  /** Starts `work` unless the same step is still running. A failure is only logged; the next `check` tries again. */
   #run(step: string, work: () => Promise<void>): void {
     if (this.#busy.has(step)) return;
     this.#busy.add(step);
     const { member, report } = this.#parts;
     void work()
       .catch((error: unknown) => {
-        // "compacted" means that another member was faster.
+        // "compacted" means that another member has already compacted this revision.
         if (!member.stopping && !isRefusal(error, "compacted"))
           report("warn", "could not make room within the quota", { step, error: messageOf(error) });
       })
@@ -129,7 +129,7 @@ export class QuotaHealer {
     const keep = keepMs === undefined ? "off" : formatDurationMs(keepMs);
     const revision = keepMs === undefined ? 0 : this.#revisionBefore(keepMs);
     if (revision <= Math.max(1, state.compactedRevision)) {
-      // A shutdown may have interrupted defragmentation.
+      // Nothing can be compacted, but an interrupted defragmentation may have left free pages to release.
       if (databaseBytes - inUseBytes > quotaBytes / 100) return housekeeping.defragment();
       if (!this.#warned)
         report("warn", "the database is near its quota, and no history may be compacted now", {
@@ -159,17 +159,18 @@ export class QuotaHealer {
     });
   }
 
-  /** The newest revision that is certainly this old, or 0. */
+  /** The newest revision that is known to be at least `ageMs` old, or 0. */
   #revisionBefore(ageMs: number): Revision {
     const { member, logTimeMs } = this.#parts;
-    // Revisions that came from etcd have no times, but are older than this process.
+    // Revisions imported from etcd have no timestamps. But all that existed at startup are at least as old as
+    // the uptime.
     const byUptime = member.monotonicMs() - this.#start.atMs >= ageMs ? this.#start.revision : 0;
     return Math.max(byUptime, member.state.revisionAt(logTimeMs() - ageMs) ?? 0);
   }
 
   /**
-   * Disarms NOSPACE. The leader also does so for members that are gone, whose alarms would block writes
-   * forever.
+   * Disarms this member's NOSPACE alarm. The leader also does so for unreachable or removed members, whose
+   * alarms would block writes forever.
    */
   async #disarm(): Promise<void> {
     const { member, isReachable, report } = this.#parts;

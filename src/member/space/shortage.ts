@@ -33,7 +33,7 @@ const shortMethod = "short-of-room";
  */
 const refuseMethod = "refuse-writes";
 const MemberIds = Type.Array(HexId);
-/** A report is valid for this long, so two of them may be lost in a row. */
+/** How long a message about low disk space stays valid. It is repeated every second, so two in a row may be lost. */
 const reportValidMs = 3_500;
 const callTimeoutMs = 1_000;
 const nothing = new Uint8Array(0);
@@ -42,7 +42,7 @@ export class Shortage {
   readonly #parts: ShortageParts;
   /** On the leader: when each member last reported that it is short of space. */
   readonly #reportedAtMs = new Map<MemberId, number>();
-  /** The members for which writes are refused. Empty if writes are accepted. */
+  /** The members whose lack of disk space makes the cluster refuse writes. Empty if writes are accepted. */
   #refusedFor: readonly MemberId[] = [];
   /** When `#refusedFor` was last set. */
   #refusedAtMs = 0;
@@ -71,8 +71,8 @@ export class Shortage {
   }
 
   /**
-   * Returns the raised alarms, and a NOSPACE alarm for each member in `#refusedFor`. The
-   * latter end without being disarmed.
+   * Returns `raised`, plus a NOSPACE alarm for each member whose lack of disk space blocks writes. The added
+   * alarms are not replicated, and disappear when there is space again.
    */
   alarmsWith(raised: readonly AlarmMember[]): AlarmMember[] {
     const isRaised = (id: MemberId) =>

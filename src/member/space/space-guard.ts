@@ -15,7 +15,7 @@ import { isFromClient, operationCost } from "./write-cost";
  * checkpoint, in the database file.
  */
 const copiesOfWrite = 3;
-/** On a small disk the reserve is limited to this share of its size. */
+/** The space that is kept free (`diskReserveBytes`) is capped at this share of the disk's size, for small disks. */
 const reserveShare = 1 / 8;
 
 interface SpaceGuardOptions {
@@ -40,16 +40,20 @@ interface SpaceGuardOptions {
 
 /**
  * The quota is checked by the member that receives a write, not when the write is applied. The sizes of the
- * database files differ between members, but all members must apply a write with the same result. So only the
- * replicated alarm counts there. Deletes and compactions are always accepted, because they free space.
+ * database files differ between members, but all members must apply a write with the same result. So applying
+ * checks only the replicated NOSPACE alarm. The quota never refuses deletes and compactions, because they free
+ * space.
  */
 export class SpaceGuard {
   /** Counts the writes that the quota has refused. */
   quotaRefusals = 0;
   readonly #options: SpaceGuardOptions;
-  /** Free bytes at the last measurement, without the reserve and without what the next checkpoint needs. */
+  /** Free disk bytes at the last measurement, minus the reserve and minus what the next checkpoint needs. */
   #spareBytes = Number.POSITIVE_INFINITY;
-  /** The disk space that writes accepted since then need, all their copies included. */
+  /**
+   * The estimated disk space for the writes accepted since the last measurement, in log, WAL and database
+   * together.
+   */
   #writtenBytes = 0;
   /** The size of the database at the last measurement, and of the writes accepted since then. */
   #usedBytes = 0;
@@ -79,7 +83,7 @@ export class SpaceGuard {
       throw refuse("noSpace");
     }
     const written = copiesOfWrite * cost;
-    // The estimate says that there is not enough space. Measures before a write is refused.
+    // The running estimate may be too pessimistic, so measure again before refusing a write.
     if (this.#isShort || this.#spareBytes - this.#writtenBytes < written) this.#measureDisks(written);
     if (this.#options.shortage.refusesWrites) throw refuse("noSpace");
     this.#admittedBytes += cost;
@@ -89,12 +93,12 @@ export class SpaceGuard {
   #fitsQuota(cost: number): boolean {
     const { quotaBytes } = this.#options;
     if (quotaBytes < 0 || this.#usedBytes + this.#admittedBytes + cost <= quotaBytes) return true;
-    // The estimate says that there is not enough space. Measures before a write is refused.
+    // The running estimate may be too pessimistic, so measure again before refusing a write.
     this.measureDatabase();
     return this.#usedBytes + cost <= quotaBytes;
   }
 
-  /** If the measurement fails, the previous one remains valid. */
+  /** Measures the free disk space and updates `#isShort`. If measuring fails, the previous value is used. */
   #measureDisks(neededBytes: number): void {
     const { directories, checkpointBytes, state, warn, shortage } = this.#options;
     try {
@@ -111,7 +115,7 @@ export class SpaceGuard {
     shortage.check();
   }
 
-  /** The free bytes without the reserve. That is kept for commits, deletes and starts. */
+  /** The free bytes of the directory's disk, minus a reserve that keeps commits, deletes and restarts possible. */
   #spareOf(directory: string): number {
     const { disk } = this.#options;
     return disk.freeBytes(directory) - Math.min(diskReserveBytes, disk.sizeBytes(directory) * reserveShare);
@@ -137,8 +141,8 @@ export class SpaceGuard {
    * commit and not before each write.
    */
   measureDatabase(): void {
-    // An empty database does not count. It is three times as large as etcd's, and
-    // quotas may be as small as 50 kB.
+    // The size of an empty database is subtracted. It is three times etcd's, and would use up a small quota
+    // such as 50 kB.
     this.#usedBytes = this.#options.state.fileBytes - emptyStateBytes;
     this.#admittedBytes = 0;
   }
@@ -149,7 +153,7 @@ export class SpaceGuard {
     this.#measureDisks(0);
   }
 
-  /** What counts for the quota, at the last measurement. */
+  /** The database size that is compared with the quota, as last measured. */
   get usedBytes(): number {
     return this.#usedBytes;
   }
