@@ -17,10 +17,10 @@ export interface ClientMetadata {
   readonly hasLeader: boolean;
 }
 
-/** The number of different client versions that the metrics show. */
+/** The most distinct client versions that get their own metric label. Further ones count as "unknown". */
 const versionLabelsMax = 64;
 
-/** For members without users. */
+/** The default when the member has no authentication: every caller is anonymous. */
 const everybody: Identification = { enabled: false, identify: () => nobody, settle: () => undefined };
 
 const loneVoter: MemberView = { leaderKnown: () => true, isLearner: () => false };
@@ -36,12 +36,15 @@ export class Admission {
     this.callers = member.callers ?? everybody;
   }
 
-  /** What has to be awaited before it is known who shows these credentials. Undefined almost always. */
+  /**
+   * Returns a promise to await before {@link callerOf} if this member may not have applied the token's login
+   * yet. Otherwise returns undefined.
+   */
   settle(credentials: Credentials): Promise<void> | undefined {
     return this.callers.enabled ? this.callers.settle(credentials) : undefined;
   }
 
-  /** Who shows these credentials. */
+  /** Returns the caller that these credentials identify, or `nobody` while authentication is off. */
   callerOf(credentials: Credentials): Caller {
     return this.callers.enabled ? this.callers.identify(credentials) : nobody;
   }
@@ -71,7 +74,9 @@ export class Admission {
     if (learner !== "serializable" || !serializable) throw refuse("notSupportedForLearner");
   }
 
-  /** Permissions on single keys depend on the request, so services have to check those. */
+  /**
+   * Checks the permission that the method requires. Permissions on keys are checked later, by the services.
+   */
   #judgeCaller({ permission }: Rules, caller: Caller): void {
     const refusal = this.member.refusal?.(caller, permission);
     if (refusal !== undefined) throw refusal;

@@ -1,6 +1,6 @@
 /**
- * The interface between the APIs and the services. A service gets a message and a call, which says who the caller is and
- * whether it still waits. Nothing here depends on HTTP.
+ * The interface between the APIs and the services. A service method gets the request and a `Call`, which says
+ * who the caller is and whether the request was canceled. Nothing here depends on HTTP.
  */
 import { type DescMessage, fromBinary, type MessageShape } from "@bufbuild/protobuf";
 import { concatBytes } from "../bytes";
@@ -27,11 +27,14 @@ export interface Call {
   readonly remote?: string | undefined;
   /** The User-Agent header. */
   readonly userAgent?: string | undefined;
-  /** Where services note what the request has done. Absent for the member's own calls. */
+  /** Collects the keys and timings of the request, for statistics. Absent for the member's own calls. */
   readonly trace?: Trace | undefined;
   /** The header `keelson-confirm`: the protected prefixes in which the call may delete ranges. */
   readonly confirm?: string | undefined;
-  /** A write with this key is applied only once, even if it is sent again. */
+  /**
+   * The idempotency key and request hash. A write that has them is applied only once, even if it is sent
+   * again.
+   */
   readonly idempotency?: Idempotency | undefined;
   /** True after the caller cancelled, its deadline passed, its connection closed, or the server stops. */
   readonly canceled: boolean;

@@ -1,23 +1,25 @@
 /** Who makes a call, as far as the server knows. */
 export interface Caller {
-  /** `member` is this server itself, which needs no permission. */
+  /** `admin` has sent the admin token. `member` is this server itself, which needs no permission. */
   readonly kind: "nobody" | "user" | "admin" | "member";
   /** The user name, which is stored in the log with each write. Empty while authentication is off. */
   readonly user: string;
-  /** The revision of users and roles at the login. Absent without a login. */
+  /**
+   * The auth revision (version of the users and roles) at which the login is valid. Absent without a login.
+   */
   readonly authRevision?: bigint;
-  /** True for a client whose token is not valid. It is only served where no login is needed. */
+  /** True if the client sent an invalid token. The client may then only call methods that need no login. */
   readonly hasBadToken?: boolean;
 }
 
-/** What a client shows to prove who it is. */
+/** What a client sends to authenticate. */
 export interface Credentials {
   readonly token: string | undefined;
-  /** The common name of the verified client certificate. Only set where it stands for a user. */
+  /** The common name of the verified client certificate. Only set if it is used as the user name. */
   readonly commonName?: string | undefined;
 }
 
-/** The token in the metadata of an RPC. Clients send it as `token`, programs that use the gateway as `authorization`. */
+/** Returns the auth token of an RPC. gRPC clients send it as `token`, gateway clients as `authorization`. */
 export function tokenIn(metadata: (name: string) => string | undefined): string | undefined {
   return (metadata("token") ?? metadata("authorization"))?.replace(/^Bearer /, "");
 }

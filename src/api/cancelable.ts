@@ -1,4 +1,6 @@
-/** Something that can be canceled. Every gRPC call is one, so it allocates nothing until there is a listener. */
+/**
+ * A cancellation flag with listeners. Every gRPC call has one, so the listener array is allocated on demand.
+ */
 export class Cancelable {
   canceled = false;
   #listeners: (() => void)[] | undefined;

@@ -7,7 +7,9 @@ type Waiting = Pick<Call, "canceled" | "onCancel">;
 /** Limits how many tasks run at the same time, and how many may wait for their turn. */
 export class Gate {
   #running = 0;
-  /** In the order of arrival. A set, because a canceled caller is removed from the middle. */
+  /**
+   * Callbacks that start the waiting tasks, oldest first. A set, so that a canceled task is cheap to remove.
+   */
   readonly #waiting = new Set<() => void>();
 
   constructor(
@@ -32,7 +34,7 @@ export class Gate {
     try {
       return await task();
     } finally {
-      // The next waiting task takes over the place directly, so that no later one can get it first.
+      // Hand the free slot directly to the oldest waiting task, so that a new task cannot jump the queue.
       const [next] = this.#waiting;
       if (next === undefined) this.#running--;
       else {

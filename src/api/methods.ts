@@ -27,7 +27,7 @@ import type { StreamHandler, UnaryHandler } from "./call";
  * - `alarm`: any logged-in user may list, only root may change;
  * - `inner`: no check of its own, because the call only makes other calls, which are checked (lock, election);
  * - `root`: holders of the role root;
- * - `auth`: the same for users and roles. The service checks it, after it has caught up with the newest ones.
+ * - `auth`: like `root`, but checked by the Auth service against the latest users and roles.
  */
 export type Permission =
   | "open"

@@ -16,13 +16,16 @@ export interface HandledCall {
   readonly answerBytes: number;
 }
 
-/** A request to REST or the console that has ended. */
+/** A finished request to the REST API or the console. */
 export interface HttpRequest extends TracedCall {
   readonly requestBytes: number;
   readonly answerBytes: number;
 }
 
-/** `durationMs` is undefined for streams and waits, because the client decides how long they last. */
+/**
+ * Called when an HTTP request ends. `durationMs` is undefined for streams and lock waits, whose duration
+ * depends on clients.
+ */
 export type HttpObserver = (
   operation: string,
   request: HttpRequest,
@@ -35,10 +38,10 @@ export interface ConnectionFacts {
   readonly remote: string;
   readonly userAgent: string | undefined;
   readonly ageMs: number;
-  /** Calls since it was opened. */
+  /** The number of calls started since the connection was opened. */
   readonly callsBegun: number;
   readonly activeCalls: number;
-  /** Bytes of responses that wait for the client. */
+  /** Bytes of responses that are queued because the client has not read them yet. */
   readonly unreadBytes: number;
 }
 

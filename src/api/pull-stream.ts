@@ -1,6 +1,6 @@
 /**
- * A stream between a REST operation and a service. The operation takes the service's messages one by one. If
- * it is slow, the service has to wait.
+ * An in-process stream through which a REST operation calls a streaming RPC. The operation pulls responses
+ * one by one, and the service gets backpressure if the operation is slow.
  */
 import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
 import { decodeAnswer } from "./call";
@@ -23,7 +23,9 @@ export class PullStream<Input extends DescMessage, Output extends DescMessage> i
   #wakeSender: (() => void) | undefined;
   #wakeRequests: (() => void) | undefined;
 
-  /** With `keepOpen` the service may get more requests, until {@link close} is called. */
+  /**
+   * `requests` are delivered first. With `keepOpen`, {@link ask} can add more until {@link close} is called.
+   */
   constructor(
     output: Output,
     requests: readonly MessageShape<Input>[],
