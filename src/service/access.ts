@@ -1,4 +1,4 @@
-/** Who calls, and what the method alone demands of a caller, while authentication is on. */
+/** Authenticates callers, and checks the permissions that depend only on the method, not on the request. */
 import { randomBytes } from "node:crypto";
 import { type Audit, noAudit } from "../api/audit";
 import type { Call } from "../api/call";
@@ -18,7 +18,7 @@ import { SimpleTokens, type Tokens } from "./tokens";
 export interface AccessOptions {
   /** How long a simple token lives after its last use. */
   readonly tokenTtlMs: number;
-  /** Set if tokens are signed instead of remembered. */
+  /** Set to issue JWTs instead of simple tokens. */
   readonly jwt: JwtOptions | undefined;
   readonly audit?: Audit;
 }
@@ -34,7 +34,9 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
   readonly #tokens: Tokens;
   readonly #audit: Audit;
   readonly #throttle = new LoginThrottle(systemClock);
-  /** Users and roles as they were known last. A snapshot from the leader brings another table. */
+  /**
+   * The current auth table, kept so that `#replaced` can compare it with the one that a snapshot installs.
+   */
   #auth: AuthTable;
 
   constructor(member: Member, options: AccessOptions) {
@@ -51,13 +53,13 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
     return this.#member.state.auth.enabled;
   }
 
-  /** A token wins over the name in a client certificate. */
+  /** If the client sends both a token and a certificate, the token identifies it. */
   identify({ token, commonName }: Credentials): Caller {
     if (token !== undefined) return this.#tokens.holderOf(token) ?? unknownToken;
     return commonName === undefined ? nobody : this.userOf(commonName);
   }
 
-  /** Another member may just have given out the token. Its log entry is applied here in a moment. */
+  /** Waits for this member to catch up if the token was issued by a log entry that it has not applied yet. */
   settle({ token }: Credentials): Promise<void> | undefined {
     if (token === undefined) return undefined;
     const index = this.#tokens.createdBy?.(token) ?? 0;
@@ -103,7 +105,7 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
         this.#jwt === undefined
           ? await this.#remembered(name)
           : { token: this.#jwt.sign(name, revision), revision: member.revision };
-      // The password may have changed while it was compared.
+      // Retry if users or roles changed during the check, because the password may no longer be valid.
       if (member.state.auth.revision === revision) return login;
     }
   }
@@ -155,20 +157,20 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
     return this.#member.write({ case: "auth", value: { $typeName: "keelson.AuthChange", change } }, "login");
   }
 
-  /** Who has this name, without a login of its own. */
+  /** Returns the `Caller` for a user name. Checks no credentials. */
   userOf(user: string): Caller {
     const member = this.#member;
     return {
       kind: "user",
       user,
-      // A simple token stays valid when users or roles change.
+      // Always the current revision, so that the login stays valid when users or roles change, unlike a JWT.
       get authRevision() {
         return member.state.auth.revision;
       },
     };
   }
 
-  /** The root user, as which the holder of the admin token acts. */
+  /** The caller for requests with the admin token, which act as the user root. */
   get root(): Caller {
     return { kind: "admin", user: "root", authRevision: this.#member.state.auth.revision };
   }
@@ -183,7 +185,10 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
     }
   }
 
-  /** Ends the logins that the log entries would have ended in whose place the snapshot came. */
+  /**
+   * Called after a snapshot has replaced the auth table. This member skipped the log entries in between, so
+   * it now drops the tokens of users who were deleted or whose password changed.
+   */
   #replaced(): void {
     const before = this.#auth;
     const { auth } = this.#member.state;
@@ -201,7 +206,7 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
 function randomLetters(): string {
   let text = "";
   while (text.length < tokenLetters) {
-    // Bytes above the largest multiple of the number of letters would make some letters more likely.
+    // Skip bytes of 208 (4 × 52 letters) and above, to avoid modulo bias.
     for (const byte of randomBytes(tokenLetters)) {
       if (byte < 4 * letters.length && text.length < tokenLetters) text += letters[byte % letters.length];
     }

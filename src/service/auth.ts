@@ -107,7 +107,7 @@ export class AuthService {
     return create(AuthUserAddResponseSchema, await this.#change({ case: "userAdd", value }, call));
   }
 
-  /** A user may read its own roles, everything else only holders of the role root. */
+  /** Users may look up themselves. Looking up another user requires the role root. */
   async userGet({ name }: AuthUserGetRequest, call: Call): Promise<AuthUserGetResponse> {
     const auth = await this.#newest(call, ({ user }) => user === name);
     const user = auth.user(name);
@@ -180,7 +180,10 @@ export class AuthService {
     return this.#member.headers.message(revision);
   }
 
-  /** Users and roles with all changes so far. Throws if the caller may not see them. */
+  /**
+   * Returns the auth table after a linearizable read. Throws unless the caller is root or `isOwn` returns
+   * true.
+   */
   async #newest(call: Call, isOwn: (caller: Call["caller"]) => boolean = () => false) {
     await this.#member.linearizable();
     const { caller } = call;
@@ -188,7 +191,7 @@ export class AuthService {
     return this.#member.state.auth;
   }
 
-  /** Hashing takes long, so it is only done for those who may store the hash. */
+  /** Hashes a password. bcrypt is expensive, so the caller's permission is checked first. */
   async #hash(password: string, call: Call): Promise<string> {
     await this.#newest(call);
     return Buffer.from(await hashPassword(password, this.#bcryptCost)).toString("base64");
@@ -208,8 +211,8 @@ export class AuthService {
 }
 
 /**
- * The answer while a member of an earlier release takes part, which cannot follow changes: that of an etcd
- * whose authentication was never enabled. Only what would store something gets an error that etcd does not have.
+ * The error for an auth change while some member runs an older release that cannot apply it. Mimics an etcd
+ * without users or roles. Changes that would have to be stored get Keelson's own error `noUsers`.
  */
 function refusalOfOlder(change: Change, isEmpty: boolean): RefusalName | undefined {
   if (!isEmpty) return "noUsers";

@@ -28,9 +28,9 @@ export interface WatchBackend {
    * function removes the listener.
    */
   onStop(listener: () => void): () => void;
-  /** Returns an error if the caller may not watch this range. Absent where there are no users. */
+  /** Returns an error if the caller may not watch this range. If absent, every watch is allowed. */
   refusal?(request: WatchCreateRequest, call: Call): StoreError | undefined;
-  /** Calls `listener` when permissions may have changed. Absent where there are no users. */
+  /** Calls `listener` when permissions may have changed. Absent in backends without authentication. */
   onAuthChange?(listener: () => void): void;
   /** Returns an error if the caller of an open watch may no longer see these keys. */
   refusalNow?(range: WatchedRange, caller: Caller): StoreError | undefined;

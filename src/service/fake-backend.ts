@@ -122,7 +122,7 @@ export class FakeBackend implements KvBackend, WatchBackend {
   readonly #stopListeners = new Set<() => void>();
   #lastLease = 0x1000n;
   stopping = false;
-  /** Runs before each operation; a test may throw or change the store in it. */
+  /** A hook that runs before each operation. Tests use it to throw an error or to change the store. */
   before: (operation: string) => void = () => {};
 
   monotonicMs(): number {

@@ -53,19 +53,21 @@ export class HistoryService {
     return this.#member.state.timeOf(Number(revision));
   }
 
-  /** Who wrote a revision. Undefined if that is not recorded. Show it only with a key that the caller has read. */
+  /**
+   * Who wrote a revision, if recorded. Checks no permission, so only use it for a key that the caller may
+   * read.
+   */
   writerOf(revision: bigint, _call: Call): Writer | undefined {
     return this.#member.state.writerOf(Number(revision));
   }
 
-  /** Resolves when this member has every write that was acknowledged before. */
+  /** Resolves when this member has applied every write that was acknowledged before this call. */
   catchUp(_call: Call): Promise<void> {
     return this.#member.linearizable();
   }
 
   /**
-   * The newest revision that was written until `timeMs`, exact to a second. Undefined for times
-   * before the first recorded one.
+   * The newest revision at `timeMs`, exact to a second. Undefined if `timeMs` is before all recorded times.
    */
   async revisionAt(timeMs: number, serializable: boolean, _call: Call): Promise<Revision | undefined> {
     if (!serializable) await this.#member.linearizable();

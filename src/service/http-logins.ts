@@ -15,7 +15,7 @@ export class HttpLogins {
   constructor(
     member: Member,
     access: Access,
-    /** Whether the common name of a client certificate stands for a user. */
+    /** Whether the common name of a client certificate is used as the user name. */
     readonly namesUsers = false,
   ) {
     this.#member = member;
@@ -27,14 +27,14 @@ export class HttpLogins {
     return this.#access.enabled;
   }
 
-  /** The root user, as which the holder of the admin token acts. */
+  /** The caller for requests with the admin token, which act as the user root. */
   get root(): Caller {
     return this.#access.root;
   }
 
   /**
-   * Checks a password for a session of the console, and returns its {@link stampOf}. Needs no leader, because
-   * operators sign in when the cluster is in trouble. Throws etcd's refusals.
+   * Checks the password of a console sign-in, and returns the user's password stamp ({@link stampOf}). Uses
+   * only local state, so that operators can sign in while there is no leader. Throws etcd's errors.
    */
   async signIn(user: string, password: string, remote: string | undefined): Promise<string> {
     const stamp = this.stampOf(user);
@@ -42,7 +42,10 @@ export class HttpLogins {
     return stamp!;
   }
 
-  /** A text that changes whenever the user's password is set. Undefined if there is no such user. */
+  /**
+   * The user's password hash as text, by which sessions notice a password change. Undefined for an unknown
+   * user.
+   */
   stampOf(user: string): string | undefined {
     const hash = this.#member.state.auth.user(user)?.password;
     return hash === undefined ? undefined : Buffer.from(hash).toString("latin1");
@@ -53,7 +56,9 @@ export class HttpLogins {
     return this.#member.state.auth.user(name) === undefined ? undefined : this.#access.userOf(name);
   }
 
-  /** Who sends this header. Undefined if nobody may log in with it. */
+  /**
+   * Returns the caller that an Authorization header identifies. Undefined if the credentials are not valid.
+   */
   callerOf(authorization: string, remote: string | undefined): Caller | undefined {
     const token = bearerOf(authorization);
     if (token !== undefined) {

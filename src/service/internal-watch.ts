@@ -1,4 +1,6 @@
-/** Watches that the lock and election services open while a client waits for its turn. */
+/**
+ * Watches that the lock and election services open internally, for example to wait until a lock is released.
+ */
 import { create, fromBinary } from "@bufbuild/protobuf";
 import { concatBytes } from "../bytes";
 import type { StoreError } from "../errors";
@@ -20,8 +22,8 @@ import type { WatchBackend } from "./backend";
 const waitingMax = 16;
 
 /**
- * Tells a waiting call when to stop waiting: when it is canceled or the member stops. It adds only one
- * listener to each, however many watches the call opens.
+ * An abort signal for a waiting call. It fires when the call is canceled or the member stops. All watches of
+ * the call share it, so that the call and the member get only one listener each.
  */
 export class Lifeline {
   #ended: StoreError | undefined;
@@ -33,12 +35,12 @@ export class Lifeline {
     call.onCancel(() => this.#end(refuse(backend.stopping ? "stopped" : "canceled")));
   }
 
-  /** Why the call must not wait any longer. Undefined while it may. */
+  /** The error `canceled` or `stopped` once the call has been aborted. Undefined until then. */
   get ended(): StoreError | undefined {
     return this.#ended;
   }
 
-  /** Throws if the call must not wait any longer. */
+  /** Throws if the call was canceled or the member is stopping. */
   check(): void {
     if (this.#ended !== undefined) throw this.#ended;
   }
@@ -97,8 +99,8 @@ export class InternalWatch {
   }
 
   /**
-   * The next response with events or a cancellation. Mere confirmations that a watch was created are skipped.
-   * Throws when the lifeline ends.
+   * Returns the next response with events or a cancellation, skipping those that only confirm a new watch.
+   * Throws if the call was canceled or the member is stopping.
    */
   async next(): Promise<WatchResponse> {
     for (;;) {

@@ -1,6 +1,5 @@
 /**
- * Jobs: long operations that a client starts, and whose progress and result it can
- * ask for. It can also cancel them.
+ * Jobs: long operations that run in the background. A client can start one, poll its progress and cancel it.
  */
 import type { Call } from "../api/call";
 import { PlainCall } from "../api/plain-call";
@@ -27,12 +26,14 @@ export interface JobView {
   readonly error: string | undefined;
 }
 
-/** The call of a running job. It has the caller that started the job, and is canceled only with the job. */
+/**
+ * The `Call` for a job's work. It has the caller that started the job, but outlives that caller's request.
+ */
 export interface JobContext extends Call {
   progress(done: number, total: number): void;
 }
 
-/** `work` is removed when the job ends, because ended jobs are kept for a while. */
+/** Finished jobs stay listed, so their `work` is cleared to free the memory that it references. */
 interface Job {
   view: JobView;
   work: Work | undefined;
@@ -52,16 +53,13 @@ class Work extends PlainCall implements JobContext {
   }
 }
 
-/** The jobs of one member. They end with its process, and are forgotten then. */
+/** The jobs of one member. They are kept only in memory, so a restart aborts and forgets them. */
 export class Jobs {
   readonly #jobs = new Map<string, Job>();
   #sequence = 0;
 
   constructor(
-    /**
-     * Begins the ids of this process's jobs, so that they differ from those of other
-     * members and earlier processes.
-     */
+    /** The prefix of job ids, which makes them unique across members and restarts. */
     readonly prefix: string,
     private readonly wallMs: () => number,
   ) {}

@@ -14,7 +14,7 @@ import { refuse } from "../errors";
 import type { Tokens } from "./tokens";
 
 export interface JwtOptions {
-  /** Such as RS256. */
+  /** The signing algorithm, such as "RS256". */
   readonly method: string;
   readonly publicKey: Uint8Array | undefined;
   readonly privateKey: Uint8Array | undefined;

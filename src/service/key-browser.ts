@@ -1,7 +1,4 @@
-/**
- * Lists keys page by page for the console. One request has a limited cost,
- * and works without a leader too.
- */
+/** Lists keys page by page for the console. Each page does a bounded amount of work, and needs no leader. */
 import type { Call } from "../api/call";
 import { fromBinaryString, prefixRangeEnd } from "../bytes";
 import { refuse } from "../errors";
@@ -19,7 +16,7 @@ export type { ListedKey, ListedPrefix, ListedRow } from "../state/mvcc/listing";
 
 /** Keys scanned in one slice, which takes a millisecond or two. Between two slices other work runs. */
 const sliceVisitsMax = 8_000;
-/** A page ends after this many scanned keys or after this time, and then says where the next one begins. */
+/** A page ends early after this many scanned keys or after `pageMs`. The next page continues from there. */
 const pageVisitsMax = 100_000;
 const pageMs = 20;
 /** A page scans at least this many keys, even if that takes longer than `pageMs`. */
@@ -27,12 +24,9 @@ const pageVisitsMin = 15_000;
 /** How many pages are read at the same time, and how many more requests may wait. */
 const pagesMax = 4;
 const waitingPagesMax = 100;
-/**
- * How long to wait for the leader's confirmation. After that the page shows this
- * member's data, which may be old.
- */
+/** How long to wait for a read index. After that the console shows this member's data, which may be stale. */
 const confirmMs = 1_500;
-/** The most operations of a rename or an undo in one transaction. */
+/** The most operations in a transaction that the console builds, such as for a rename or an undo. */
 const stepOperationsMax = 2_000;
 
 export interface KeyPage {
@@ -66,7 +60,9 @@ export class KeyBrowser {
     return operations <= stepOperationsMax && bytes <= this.#member.options.requestBytesMax;
   }
 
-  /** Runs a transaction that the console has built. It may have more operations than one of a client. */
+  /**
+   * Runs a transaction that the console has built. Its limit is `stepOperationsMax` instead of --max-txn-ops.
+   */
   async writeInOneStep(
     request: TxnRequest,
     call: Call,

@@ -35,7 +35,7 @@ export const keyBounds = (key: string): Bounds => ({ low: key, high: `${key}\0` 
 
 export interface Progress {
   readonly done: boolean;
-  /** From 0 to 1. */
+  /** The fraction of the scan that is done, from 0 to 1. */
   readonly share: number;
 }
 
@@ -106,13 +106,16 @@ export class KeyScanner {
       this.#filter(question, call),
       question,
     );
-    // Scans without a time limit are not cached: watch pages start one every second, and would evict
+    // Unlimited scans are not cached: the console's watch page starts one every second, which would evict
     // searches.
     const scan = effortMs === Infinity ? fresh : this.#resumed(question, call, fresh);
     return { ...(await this.#run(scan, effortMs, call)), ...scan.first.page() };
   }
 
-  /** The nearest retained revision at which a range differs from `at`. If there is none, `at` itself. */
+  /**
+   * The nearest uncompacted revision before or after `at` at which the range has other content. `at` if there
+   * is none.
+   */
   async neighbour({ bounds, at }: Question, side: "before" | "after", call: Call): Promise<Revision> {
     const scan = new Neighbours(bounds, at);
     const mayRead = this.#refusal(bounds, call) === undefined;
@@ -123,7 +126,10 @@ export class KeyScanner {
     return found >= Math.max(1, compactedRevision) && found <= revision ? found : at;
   }
 
-  /** A change marker for a range: its newest revision, and its key count, which reveals compacted deletions. */
+  /**
+   * Returns values that change whenever the range changes: its newest revision and its key count. The count
+   * is needed because a deletion leaves no revision behind once it is compacted.
+   */
   stamp(bounds: Bounds, call: Call): { readonly revision: Revision; readonly keys: number } {
     const { index, revision } = this.#member.state.store;
     // A caller who may not read the whole range gets only the store revision, which every response has

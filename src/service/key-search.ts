@@ -3,9 +3,12 @@ import { fromBinaryString, toBinaryString, utf8Text } from "../bytes";
 import type { KeyFilter } from "../state/mvcc/scans";
 
 export interface SearchText {
-  /** A binary string. All its words must occur, in any order. Words in double quotes count as one. */
+  /**
+   * The search text, as a binary string. All words must occur, in any order. A quoted phrase counts as one
+   * word.
+   */
   readonly text: string;
-  /** Whether a word may also be in the value. */
+  /** Whether values are searched as well as keys. */
   readonly inValues: boolean;
   readonly matchCase: boolean;
 }
@@ -18,8 +21,8 @@ const escaped = (binary: string): string =>
   binary.replace(/[^a-z\d]/gi, (byte) => `\\x${byte.charCodeAt(0).toString(16).padStart(2, "0")}`);
 
 /**
- * One pattern for each word, to be tried on binary strings. Each letter is spelled in both its cases, so
- * nothing has to be decoded, and text is found within protobuf too.
+ * Builds one regular expression per search word, for matching raw bytes. To ignore case, it lists the UTF-8
+ * bytes of both cases of each letter. So values need no decoding, and text inside binary values is found too.
  */
 export function patternsOf(search: SearchText): RegExp[] {
   return wordsOf(search).map((word) => {

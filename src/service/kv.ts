@@ -60,8 +60,8 @@ interface KvServiceOptions {
   readonly txnOpsMax: number;
   readonly requestBytesMax: number;
   /**
-   * When all large ranges that are being read have more bytes than this together, the one that needs more is
-   * refused. A range that is read alone may be larger.
+   * A memory limit for all large ranges being read. The range that exceeds it is refused, unless it is the
+   * only one.
    */
   readonly rangeBytesMax?: number;
   /** Called for reads that took longer than the member's `warningApplyMs`. */
@@ -114,7 +114,10 @@ export class KvService {
     return new EncodedMessage(chunks);
   }
 
-  /** Adds to the bytes read in this turn. Above the limit the counter is reset in the next turn. */
+  /**
+   * Counts bytes read in this event loop turn. Once they exceed `turnBytesMax`, schedules a reset for the
+   * next turn.
+   */
   #spend(bytes: number): void {
     this.#turnBytes += bytes;
     if (this.#turnBytes <= turnBytesMax) return;
@@ -125,20 +128,23 @@ export class KvService {
   }
 
   /**
-   * Waits for the next turn. Reads that waited longer may have used that one up too, so callers check again.
+   * Waits for the next event loop turn. Other reads may use up its `turnBytesMax` first, so call this in a
+   * loop.
    */
   async #turn(call: Call): Promise<void> {
     await this.#nextTurn;
     this.#checkWaiting(call);
   }
 
-  /** Undefined if the range is so large that it has to be read in slices. */
+  /**
+   * Reads a range synchronously. Returns undefined if the range is so large that it must be read in slices.
+   */
   #rangeAtOnce(request: RangeRequest, { trace }: Call): RangeAnswer | undefined {
     this.#member.consistency.refuseWhenDamaged();
     const beganAtMs = this.#meter.begins(request);
     try {
       const answer = this.#readAtOnce(request);
-      // A range that is read in slices is measured when it ends.
+      // Too large: `#rangeInSlices` will read the range and record its duration.
       if (answer === undefined) return undefined;
       const tookMs = this.#meter.ended(request, beganAtMs, answer);
       trace?.worked(beganAtMs, tookMs, answer.records.length);
@@ -155,13 +161,13 @@ export class KvService {
     const keys = state.rangeCost(request);
     if (keys > rangeAtOnceKeysMax) return undefined;
     if (keys * state.longestRecordBytes <= rangeAtOnceBytesMax) return state.range(request);
-    // Some records of the store are long. Whether this range contains them can
-    // only be found out by reading it.
+    // The store has some large values, so the range may exceed the byte limit. Read up to that limit to find
+    // out.
     const sliced = state.rangeSliced(request);
     try {
       const { records, done, more, count } = sliced.next(rangeAtOnceKeysMax, rangeAtOnceBytesMax);
       if (done) return { revision: sliced.revision, records, more, count };
-      // The result is dropped, but reading it took time, so it counts for this turn.
+      // The partial result is discarded, but reading it took time, so it counts towards `turnBytesMax`.
       this.#spend(rangeAtOnceBytesMax);
       return undefined;
     } finally {
@@ -322,7 +328,7 @@ export class KvService {
     return this.#withHeader(result.response, result.revision);
   }
 
-  /** A transaction with large ranges waits for its turn among the large ranges. */
+  /** Runs a read-only transaction. A large one shares the concurrency limit of large ranges. */
   async #readTxn(request: TxnRequest, call: Call): Promise<TxnResponse> {
     if (this.#keysOf(request) <= rangeAtOnceKeysMax) {
       const response = await this.#readTxnAtOnce(request, call);
@@ -341,7 +347,10 @@ export class KvService {
     return keys;
   }
 
-  /** Undefined if the transaction is so large that it has to be read in slices. */
+  /**
+   * Runs a read-only transaction in one step. Returns undefined if it is so large that it must be read in
+   * slices.
+   */
   async #readTxnAtOnce(request: TxnRequest, call: Call): Promise<TxnResponse | undefined> {
     while (this.#turnBytes > turnBytesMax) await this.#turn(call);
     checkReadTxn(this.#member, call, request);

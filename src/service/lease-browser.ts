@@ -13,14 +13,16 @@ const TimesQuestion = Type.Array(HexId, { maxItems: 1_000 });
 const TimesAnswer = Type.Array(Type.Union([Type.Number(), Type.Null()]));
 /** Number of leases and keys to visit before yielding to the event loop. */
 const sliceVisits = 10_000;
-/** Lock and election names are cached in proportion to their cost: 1 ms per this many leases and keys visited. */
+/**
+ * Finding lock and election names scans all leases. The result is cached 1 ms per this many leases and keys.
+ */
 const visitsPerMs = 20;
 
 export interface ListedLease {
   readonly id: LeaseId;
   readonly grantedTtlSeconds: number;
   readonly keyCount: number;
-  /** Some of its keys, as binary strings. */
+  /** A limited number of the lease's keys, as binary strings. */
   readonly keys: readonly string[];
 }
 
@@ -39,7 +41,7 @@ export class LeaseBrowser {
     );
   }
 
-  /** Undefined if there is no such lease. */
+  /** Returns a lease with at most `keysMax` of its keys. Undefined if the lease does not exist. */
   get(id: LeaseId, keysMax: number, call: Call): ListedLease | undefined {
     checkLease(this.#member, call, id, "read");
     const lease = this.#member.state.store.leases.get(id);
@@ -54,7 +56,9 @@ export class LeaseBrowser {
     return state.lease(id) !== undefined && state.refusalOfLease(caller, id, access) === undefined;
   }
 
-  /** Leases in the order of their grants, from a position on. `next` is the position of the next page. */
+  /**
+   * Returns a page of leases in grant order, starting at index `from`. `next` is the `from` of the next page.
+   */
   async page(
     from: number,
     rowsMax: number,
@@ -73,7 +77,7 @@ export class LeaseBrowser {
     return { rows };
   }
 
-  /** The time that leases have left. Only the leader knows it; without its answer the map is empty. */
+  /** Asks the leader for the remaining time of each lease. The map is empty if the leader does not answer. */
   async remainingMs(ids: readonly LeaseId[], _call: Call): Promise<ReadonlyMap<LeaseId, number | undefined>> {
     const { leader, calls } = this.#member;
     if (leader === noMember || ids.length === 0) return new Map();
@@ -89,7 +93,9 @@ export class LeaseBrowser {
     }
   }
 
-  /** The names of locks and elections, sorted. Their keys are the name, a slash, and the id of the key's own lease. */
+  /**
+   * The sorted names of locks and elections, recognised by keys of the form `<name>/<id of the key's lease>`.
+   */
   async queueNames({ caller }: Call): Promise<string[]> {
     const { state } = this.#member;
     if (this.#queues.revision !== state.revision && this.#member.monotonicMs() >= this.#queues.untilMs)

@@ -41,7 +41,9 @@ interface DescribedLease {
 
 export class LeaseService {
   readonly #member: Member;
-  /** Builds one long list of leases at a time, because each one uses time in every turn of the event loop. */
+  /**
+   * Only one list of all leases is built at a time, because building one takes time in every event loop turn.
+   */
   readonly #lists = new Gate(1, waitingRangesMax);
   readonly #ttlSecondsMin: number;
   /** The number of answered renewals, for metrics. */
@@ -156,10 +158,7 @@ export class LeaseService {
     return { ...left, keys: keys.map(fromBinaryString), moreKeys: all.length > keys.length };
   }
 
-  /**
-   * Lists all leases, those that expire first in front. As in etcd, the list comes from this member alone
-   * and may be behind the leader's.
-   */
+  /** Lists all leases, soonest expiry first. As in etcd, the list comes from local state and may be stale. */
   async leaseLeases(_request: unknown, call: Call): Promise<Answer<typeof LeaseLeasesResponseSchema>> {
     const header = this.#member.headers.message(this.#member.revision);
     const ids = await this.leaseIds(call);
@@ -176,7 +175,7 @@ export class LeaseService {
     return new EncodedMessage(chunks);
   }
 
-  /** Returns the ids of all leases that this member knows, those that expire first in front. */
+  /** Returns the ids of all leases that this member knows, soonest expiry first. */
   leaseIds(call: Call): Promise<bigint[]> {
     return this.#lists.pass(() => this.#leaseIds(call), call);
   }

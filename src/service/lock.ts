@@ -67,7 +67,8 @@ export class LockService {
       const place = { key, createRevision };
       const holder = foundBy(entered, 1)[0];
       if (holder === undefined || holder.createRevision === createRevision) {
-        // The caller was canceled while its key was written, so it will not learn that it holds the lock.
+        // Release the lock if the call was aborted during the put, because the client will never learn that
+        // it holds it.
         if (lifeline.ended !== undefined && entered.succeeded) await leaveQuietly(kv, place, call);
         lifeline.check();
         return create(LockResponseSchema, { header: entered.header!, key });
@@ -78,8 +79,8 @@ export class LockService {
         own = await waitForTurn(kv, this.#watch, prefix, place, call, lifeline);
       } catch (error) {
         const left = await leaveQuietly(kv, place, call);
-        // The key could not be deleted. It may still get the lock, which a caller that canceled and
-        // still reads the answer must know.
+        // The caller's key is still queued and may acquire the lock later. A plain "canceled" would hide that
+        // from a caller that still reads the response, such as a REST request whose wait has timed out.
         if (!left && error instanceof StoreError && error.code === GrpcCode.canceled) throw stillQueued();
         throw error;
       }

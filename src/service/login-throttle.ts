@@ -17,7 +17,7 @@ const forgetMs = 60_000;
 const rememberedMax = 10_000;
 /** How many wrong passwords and how many connections are remembered for one user and address. */
 const detailsMax = 64;
-/** How many attempts may wait. Further ones are refused at once. */
+/** The most refusals that are delayed at the same time. Further ones are sent without delay. */
 const waitingMax = 10_000;
 
 export interface Attempt {
@@ -38,7 +38,9 @@ class Failures {
   /** Known wrong passwords, each with the hash it failed against. Retrying one needs no hashing. */
   readonly wrong = new Map<string, Uint8Array>();
   readonly byConnection = new Map<string | undefined, number>();
-  /** The current round of waiting attempts. Only the password of `chosen` will be checked. */
+  /**
+   * Throttled attempts compete in rounds of one second. When the round is `over`, only `chosen` is checked.
+   */
   round: { readonly over: Promise<void>; chosen: Attempt } | undefined;
 }
 
@@ -59,12 +61,18 @@ export class LoginThrottle {
     this.#compare = compare;
   }
 
-  /** Whether this password was found right before. Programs that use REST send theirs with every request. */
+  /**
+   * Whether this password is cached as correct. The cache saves bcrypt work: REST clients send it with every
+   * request.
+   */
   knows(attempt: Attempt): boolean {
     return attempt.hash !== undefined && this.#right.get(this.#nameOf(attempt)) === attempt.hash;
   }
 
-  /** Whether the password is right. Throws `tooManyLogins` if it was not compared. */
+  /**
+   * Whether the password is correct. Throws `tooManyLogins` if throttling rejects the attempt without
+   * checking it.
+   */
   async check(attempt: Attempt): Promise<boolean> {
     if (this.knows(attempt)) return true;
     const { hash } = attempt;
@@ -75,7 +83,7 @@ export class LoginThrottle {
       if (failures.count > freeFailures) await this.#holdRefusal();
       return false;
     }
-    // Clients that start together send the same password, which is compared once.
+    // Concurrent attempts with the same host, user and password share one bcrypt comparison.
     const running = this.#running.get(name);
     if (running?.hash === hash) return running.fits;
     const fits = this.#judge(attempt, name, hash, failures).finally(() => this.#running.delete(name));
@@ -100,8 +108,8 @@ export class LoginThrottle {
   }
 
   /**
-   * Waits for the end of a one-second round. The attempt whose connection has tried least proceeds; the
-   * others throw.
+   * Lets one throttled attempt per second proceed: the one whose connection has the fewest tries. The others
+   * throw.
    */
   async #turn(attempt: Attempt, failures: Failures): Promise<void> {
     const tries = ({ remote }: Attempt): number => failures.byConnection.get(remote) ?? 0;

@@ -43,10 +43,12 @@ import { checkRoot } from "./permissions";
 
 /** Rows hashed before other work gets a turn. */
 const hashSliceRows = 2_000;
-/** The bytes of the database in one message of a snapshot stream, and the bytes read from disk at once. */
+/** The bytes of the database in one message of a snapshot stream. */
 const blobBytes = 32 * 1024;
 const digestBytes = 32;
-/** The fields 2, 3 and 4 of a SnapshotResponse. */
+/**
+ * The protobuf tags of `remaining_bytes` and `blob` in a SnapshotResponse, and its encoded `version` field.
+ */
 const [remainingBytesTag, blobTag] = [0x10, 0x1a];
 const versionField = Uint8Array.of(0x22, etcdClusterVersion.length, ...Buffer.from(etcdClusterVersion));
 /** The versions that etcd accepts as the target of a downgrade: "3.5", or a full version. */
@@ -56,8 +58,7 @@ const downgradeVersion = /^\d+\.\d+(\.\d+(-[\w.-]+)?(\+[\w.-]+)?)?$/;
 const snapshotsMax = 4;
 const waitingSnapshotsMax = 64;
 /**
- * A download fails if the client receives nothing for this long, because other
- * clients may wait for it to end.
+ * A download fails if the client reads nothing for this long, so that it frees its slot for waiting clients.
  */
 const stalledMsMax = 60_000;
 /** How many hashes may be computed at the same time. Each one reads the whole store. */
@@ -212,8 +213,8 @@ export class MaintenanceService {
   }
 
   /**
-   * Sends the current state as a database of etcd, in parts, and then its SHA-256. As in
-   * etcd, the headers are not set.
+   * Streams the current state as an etcd database file, then its SHA-256. As in etcd, the responses have no
+   * header.
    */
   async snapshot(
     stream: ServerStream<typeof SnapshotRequestSchema, typeof SnapshotResponseSchema>,
@@ -236,7 +237,8 @@ export class MaintenanceService {
       const databaseBytes = snapshot.bytes - digestBytes;
       let offset = 0;
       const stalled = this.#whenStalled(() => offset, call);
-      // Both transports have copied a blob when they take the next, so its piece may be overwritten.
+      // `pieces` reuses its buffers. That is safe: gRPC and the gateway copy each blob before they accept the
+      // next.
       for await (const piece of snapshot.pieces(databaseBytes)) {
         for (let at = 0; at < piece.length; at += blobBytes) {
           const blob = piece.subarray(at, at + blobBytes);
@@ -260,8 +262,8 @@ export class MaintenanceService {
   /** Rejects when `sentBytes` has not grown for `stalledMsMax`. Otherwise it never settles. */
   #whenStalled(sentBytes: () => number, call: Call): Promise<never> {
     const stalled = Promise.withResolvers<never>();
-    // Callers handle the rejection when they wait for the client. If none is waiting,
-    // it must not count as unhandled.
+    // The promise is only awaited while the client is slow. A rejection at another time must not count as
+    // unhandled.
     stalled.promise.catch(() => {});
     const look = async (before: number): Promise<void> => {
       await this.#member.pause(stalledMsMax);
@@ -280,7 +282,7 @@ export class MaintenanceService {
     blob: Uint8Array,
     remainingBytes: number,
   ): boolean {
-    // Put together by hand, so that the blob is not copied once more.
+    // The SnapshotResponse is encoded by hand, because the protobuf library would copy the blob.
     const remaining = remainingBytes === 0 ? [] : [remainingBytesTag, ...encodeInt64(BigInt(remainingBytes))];
     const head = Uint8Array.of(...remaining, blobTag, ...encodeInt64(BigInt(blob.length)));
     return stream.send(new EncodedMessage([head, blob, versionField]));

@@ -1,6 +1,6 @@
 /**
- * Named moments (`state/moments.ts`). Only root creates and deletes them. Reads are checked against current
- * permissions.
+ * Moments are named revisions that stay readable after compaction (`state/moments.ts`). Only root creates and
+ * deletes them. Reads are checked against current permissions.
  */
 import { create, fromBinary } from "@bufbuild/protobuf";
 import type { Call } from "../api/call";
@@ -18,7 +18,7 @@ import { checkRead } from "./permissions";
 import { RecordService } from "./records";
 
 export const momentKeptMsDefault = 7 * 86_400_000;
-/** An answer ends with the key that brings it above this many bytes. */
+/** Soft size limit of a response. The key that exceeds it is the last one included. */
 const answerBytesMax = 4 * 1024 ** 2;
 
 export interface MomentInfo extends Moment {
@@ -42,7 +42,10 @@ interface MomentRange {
   readonly limit: number;
 }
 
-/** Validates a moment's name. It must not resemble a revision or a time, because the same fields accept all three. */
+/**
+ * Returns why a moment's name is invalid, or undefined. A name must not look like a revision or a time,
+ * because some input fields accept any of the three.
+ */
 export function faultOfName(name: string): string | undefined {
   if (!/^\p{L}[^\p{C}\p{Zl}\p{Zp}]{0,79}$/u.test(name) || name !== name.trim()) {
     return "A name begins with a letter and has up to 80 visible characters, such as: before deploy 42.";
@@ -80,14 +83,16 @@ export class MomentService {
       .sort((a, b) => b.revision - a.revision);
   }
 
-  /** Throws the refusal `momentNotFound`. */
+  /** Returns the moment with this name, or throws `momentNotFound`. */
   get(name: string, call: Call): MomentInfo {
     const moment = this.list(call).find((one) => one.name === name);
     if (moment === undefined) throw refuse("momentNotFound");
     return moment;
   }
 
-  /** Refusals: `momentExists`, `compacted`, `futureRev`, `tooManyRecords`, `olderMembers`. */
+  /**
+   * Creates a moment. Throws `momentExists`, `compacted`, `futureRev`, `tooManyRecords` or `olderMembers`.
+   */
   async name(
     { name, untilMs, revision = 0n, prefix = emptyBytes }: NewMoment,
     call: Call,
@@ -101,7 +106,7 @@ export class MomentService {
     return this.get(name, call);
   }
 
-  /** Changes the time at which a moment ends. */
+  /** Changes when a named moment expires. */
   async keepUntil(name: string, untilMs: number, call: Call): Promise<MomentInfo> {
     this.#checkUntil(untilMs);
     const { value, version } = await this.#record(name);
@@ -131,8 +136,8 @@ export class MomentService {
   }
 
   /**
-   * The keys of a range as they were at a moment. There may be fewer than `limit` although `more` is true. A
-   * range that reaches beyond the moment's prefix is refused, because keys would seem not to have existed.
+   * Reads a range at a moment's revision. The size limit may end the page before `limit` keys. A moment only
+   * retains the keys under its prefix, so a wider range is refused instead of being answered incompletely.
    */
   range(name: string, range: MomentRange, call: Call): Promise<{ kvs: KeyValue[]; more: boolean }> {
     return this.#reads.pass(() => this.#range(name, range, call), call);

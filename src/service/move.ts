@@ -1,4 +1,4 @@
-/** The service through which `keelson migrate` fills a cluster; see `state/move-in.ts`. */
+/** The service through which `keelson migrate` imports another cluster's history; see `state/move-in.ts`. */
 import { create } from "@bufbuild/protobuf";
 import type { Audit } from "../api/audit";
 import type { Call } from "../api/call";

@@ -1,7 +1,7 @@
 /**
- * Snapshots that a client downloads and that are not kept. They are read from the database in the state that
- * it had when they were taken, so they need no copy on disk. They are removed on request, when nobody has
- * read them for a while, and when the process ends.
+ * Temporary snapshots that exist only to be downloaded. Each is read from a pinned state of the database, so
+ * it needs no copy on disk. It is released on request, after a minute without reads, or when the process
+ * ends.
  */
 import { GrpcCode, StoreError } from "../errors";
 import type { Member } from "../member/member";
@@ -33,9 +33,7 @@ export class PassingSnapshots {
     this.#member = member;
   }
 
-  /**
-   * Takes a snapshot. `describe` returns the name and the other properties of a snapshot with this digest.
-   */
+  /** Takes a temporary snapshot. `describe` builds its name and metadata once its SHA-256 is known. */
   async take(
     pin: () => Promise<PinnedSnapshot>,
     describe: (snapshot: PinnedSnapshot, digest: Uint8Array) => SnapshotInfo,

@@ -2,7 +2,7 @@
 import { refuse } from "../errors";
 import { Gate } from "../api/gate";
 
-/** bcrypt uses no further bytes of a password. */
+/** bcrypt ignores everything after the first 72 bytes of a password. */
 export const passwordBytesMax = 72;
 /**
  * How many passwords are hashed at the same time, and how many callers may wait. Each takes about 50 ms of
@@ -13,28 +13,29 @@ const waitingMax = 1_000;
 
 const gate = new Gate(hashesMax, waitingMax);
 
-/** Returns the hash that is stored. Throws `passwordTooLong` as etcd does. */
+/** Returns the bcrypt hash of a password. Throws `passwordTooLong` as etcd does. */
 export function hashPassword(password: string, cost: number): Promise<string> {
   if (Buffer.byteLength(password) > passwordBytesMax) throw refuse("passwordTooLong");
   return gate.pass(() => Bun.password.hash(bytesOf(password), { algorithm: "bcrypt", cost }));
 }
 
-/** Whether a stored hash was made of this password. */
+/** Whether a password matches a stored hash. */
 export function isPassword(password: string, hash: Uint8Array): Promise<boolean> {
   const text = Buffer.from(hash).toString("latin1");
   return gate.pass(async () => {
     try {
       return await Bun.password.verify(bytesOf(password), text, "bcrypt");
     } catch {
-      // A client may store any bytes as a hash. No password fits those.
+      // The stored hash is malformed, which is possible because clients can supply `hashedPassword`
+      // themselves.
       return false;
     }
   });
 }
 
 /**
- * Bun refuses an empty password. bcrypt ends each password with a zero byte and repeats it to 72 bytes, so an
- * empty one has the same hash as a zero byte.
+ * Returns the bytes to hash. Bun refuses an empty password, so "\0" is used instead. Both have the same hash,
+ * because bcrypt appends a zero byte and repeats the result to 72 bytes.
  */
 function bytesOf(password: string): Uint8Array {
   return Buffer.from(password === "" ? "\0" : password).subarray(0, passwordBytesMax);

@@ -1,6 +1,7 @@
 /**
- * Checks of permissions that depend on the request, such as on its keys. The admission checks what depends
- * on the method alone. Writes are not checked here: the member judges them before and when it applies them.
+ * Permission checks that depend on the request, such as on its keys. `api/admission.ts` checks those that
+ * depend only on the method. Writes are checked by `state/auth/judge.ts`, before they are proposed and when
+ * they are applied.
  */
 import type { Call } from "../api/call";
 import type { Caller } from "../api/caller";
@@ -55,13 +56,14 @@ export function checkLease(
 ): void {
   if (!state.auth.enabled) return;
   check(call, (caller) => {
-    // A lease without keys is open to every user.
+    // A lease without keys passes the key check, so anonymous callers are refused separately, by
+    // `refusalOfRoot`.
     const isUser = caller.authRevision !== undefined;
     return isUser ? state.refusalOfLease(caller, id, access) : state.auth.refusalOfRoot(caller);
   });
 }
 
-/** Throws if the caller is no holder of the role root. */
+/** Throws if authentication is on and the caller lacks the role root. */
 export function checkRoot({ state: { auth } }: Judge, call: Pick<Call, "caller">): void {
   if (auth.enabled) check(call, (caller) => auth.refusalOfRoot(caller));
 }

@@ -1,4 +1,7 @@
-/** Protected prefixes (`state/protected-prefixes.ts`). Prefixes are returned as binary strings. */
+/**
+ * Manages protected prefixes, in which range deletes need a confirmation (`state/protected-prefixes.ts`).
+ * Prefixes are returned as binary strings.
+ */
 import type { Call } from "../api/call";
 import { PlainCall } from "../api/plain-call";
 import { toBinaryString } from "../bytes";
@@ -36,7 +39,7 @@ export class ProtectionService {
     return this.#records.local(protectedKind).map(({ name }) => name);
   }
 
-  /** The prefixes that a deletion of this range has to confirm. */
+  /** The protected prefixes that a client must name in `keelson-confirm` to delete this range. */
   covering(key: Uint8Array, rangeEnd: Uint8Array, _call: Call): string[] {
     return protectedIn(this.#member.state.records, keyRange(key, rangeEnd));
   }
@@ -46,7 +49,7 @@ export class ProtectionService {
     await this.#records.put(protectedKind, toBinaryString(prefix), "", call);
   }
 
-  /** False if the prefix was not protected. */
+  /** Removes the protection of a prefix. Returns false if it was not protected. */
   async unprotect(prefix: Uint8Array, call: Call): Promise<boolean> {
     const record = await this.#records.get(protectedKind, toBinaryString(prefix));
     checkRoot(this.#member, call);

@@ -34,7 +34,9 @@ import { InternalWatch, Lifeline } from "./internal-watch";
 /** The TTL of the lease that the server grants to a caller without one. Nobody renews it. */
 const sessionTtlSeconds = 60n;
 
-/** Errors with these codes keep their code, because clients use it to decide whether to try again. */
+/**
+ * Codes that `runProgram` does not convert to Unknown, because clients use them to decide whether to retry.
+ */
 const codesKept: ReadonlySet<GrpcCode> = new Set<GrpcCode>([
   GrpcCode.unavailable,
   GrpcCode.canceled,
@@ -50,8 +52,8 @@ export function programError(text: string, refusal?: RefusalName): StoreError {
 }
 
 /**
- * Runs a call of the lock or election service. Its inner KV and lease calls may fail. The client then gets
- * etcd's error text, but the code Unknown, as from etcd. Only the codes in `codesKept` stay.
+ * Runs a call of the lock or election service. As in etcd, errors of its inner KV and lease calls keep their
+ * text but get the code Unknown, unless their code is in `codesKept`.
  */
 export async function runProgram<Result>(
   call: Call,
@@ -93,7 +95,7 @@ export async function sessionLease(kv: KvBackend, lease: LeaseId, call: Call): P
   if (lease !== 0n) return lease;
   const request = create(LeaseGrantRequestSchema, { TTL: sessionTtlSeconds });
   const granted = decodeAnswer(LeaseGrantResponseSchema, await kv.leaseGrant(request, call)).ID;
-  // A caller that was canceled meanwhile does not have to enter the queue.
+  // Stop if the call was canceled during the grant, before its key is put into the queue.
   if (call.canceled) throw refuse("canceled");
   return granted;
 }
@@ -183,10 +185,9 @@ export async function leaveQuietly(kv: KvBackend, place: Place, call: Call): Pro
 }
 
 /**
- * Waits until all older keys in the queue are deleted. It watches only the newest of them, so that
- * each deleted key wakes one waiting caller. Returns the response of the range that found the
- * caller's own key still there. Returns undefined at once if that key is deleted while waiting, which
- * happens when its lease expires.
+ * Waits until all older keys in the queue are deleted. Watches only the direct predecessor, so that each
+ * deletion wakes one waiter. Then reads the caller's own key and returns that response. Returns undefined as
+ * soon as the caller's key is deleted, for example because its lease expired.
  */
 export async function waitForTurn(
   kv: KvBackend,

@@ -3,7 +3,7 @@ import { type SlowApplyFields, slowRange } from "../member/slow-apply";
 import type { RangeRequest } from "../proto/gen/etcd/rpc_pb";
 import type { RangeAnswer } from "../state/mvcc/range";
 
-/** Of this many reads of a single key, one is timed. Must be a power of two. */
+/** One in this many single-key reads is timed. Must be a power of two. */
 const timedEvery = 64;
 
 /** The number of key-values that a range found, and their size. */
@@ -34,7 +34,10 @@ export class RangeMeter {
     return this.#member.monotonicMs();
   }
 
-  /** Returns the duration. */
+  /**
+   * Records a finished range in the metrics, logs it if it was slow, and returns its duration in
+   * milliseconds.
+   */
   ended(request: RangeRequest, beganAtMs: number | undefined, outcome: RangeAnswer | Found | Error): number {
     const tookMs = beganAtMs === undefined ? this.#keyMs : this.#member.monotonicMs() - beganAtMs;
     if (request.rangeEnd.length === 0) this.#keyMs = tookMs;

@@ -1,7 +1,7 @@
 /**
  * KV.RangeStream of etcd 3.7: a range whose response is sent in parts, all from one revision (E19). Only the
- * last part has the header, `more` and `count`. Kubernetes counts the keys of that part, so it must have
- * some. That is why each part is held back until it is known whether it is the last.
+ * last part has the header, `more` and `count`. Kubernetes counts the keys of that part, so it must not be
+ * empty. Therefore each part is held back until the next read shows whether it is the last.
  */
 import { GrpcCode, refuse, StoreError } from "../errors";
 import type { Revision } from "../ids";
@@ -28,8 +28,9 @@ import { Gate } from "../api/gate";
 const firstPartKeys = 10;
 const partKeysMax = 500;
 /**
- * A client that reads nothing for `stalledReaderMs` is refused if its revision has been compacted, because
- * the compacted rows are kept for it. This is checked every `stalledLookMs`.
+ * An open stream keeps compaction from removing the rows of its revision. So the stream fails if that
+ * revision is compacted and the client has read nothing for `stalledReaderMs`. This is checked every
+ * `stalledLookMs`.
  */
 const stalledReaderMs = 10_000;
 const stalledLookMs = 1_000;

@@ -1,4 +1,4 @@
-/** Reads and changes the named records of the cluster (`state/record-table.ts`), on any member. */
+/** Reads and writes named records: replicated values outside the key space (`state/record-table.ts`). */
 import type { Call } from "../api/call";
 import { refuse } from "../errors";
 import { recordsLevel } from "../feature-level";
@@ -7,10 +7,10 @@ import type { NamedRecord } from "../state/record-table";
 
 export type { NamedRecord };
 
-/** Who changes a record: root while authentication is on, or this member. */
+/** The call that changes a record. While authentication is on, its caller must be root or this member. */
 type Changer = Pick<Call, "caller">;
 
-/** Reads check no permission. That is up to the service that knows what the records mean. */
+/** Reads check no permission. The service that owns a kind of record must do that. */
 export class RecordService {
   readonly #member: Member;
 

@@ -29,7 +29,10 @@ export class ReflectionService {
   /** Maps the full name of a service, method, message or enum to the file that declares it. */
   readonly #symbols = new Map<string, DescFile>();
 
-  /** Runs at the first request, because most members never get one. */
+  /**
+   * Builds the index of services and symbols. Runs lazily, because most members never get a reflection
+   * request.
+   */
   #collect(): void {
     const services = new Set<string>();
     for (const { desc, pathAliases } of methods) {

@@ -1,4 +1,4 @@
-/** Adds an entry to a map as its newest one. The oldest one goes when the map is full. */
+/** Sets an entry of an LRU map. Evicts the oldest entry if the map is full. */
 export function remember<Name, Value>(
   known: Map<Name, Value>,
   sizeMax: number,

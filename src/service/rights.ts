@@ -22,7 +22,7 @@ export interface Rights {
   readonly root: boolean;
   read(key: Uint8Array, rangeEnd?: Uint8Array): boolean;
   write(key: Uint8Array, rangeEnd?: Uint8Array): boolean;
-  /** The ranges of all permissions. They may overlap. */
+  /** The key ranges on which the caller has this access. They may overlap. */
   ranges(access: KeyAccess): readonly Keys[];
 }
 
@@ -79,7 +79,7 @@ export class RightsService {
     return auth.roleNames().map((name) => ({ name, permissions: auth.permissionsOf(name)! }));
   }
 
-  /** Undefined if there is no such user. */
+  /** Returns a user's roles and whether it has a password. Undefined if the user does not exist. */
   user(name: string, call: Call): UserView | undefined {
     const user = this.#tableFor(name, call).user(name);
     return user && { name, roles: user.roles, hasPassword: user.options?.noPassword !== true };
@@ -90,7 +90,10 @@ export class RightsService {
     return grantsOf(this.#tableFor(name, call), name);
   }
 
-  /** Whether a user may access these keys while authentication is on, and the permissions that touch them. */
+  /**
+   * Whether a user may access these keys while authentication is on, and which of its permissions overlap
+   * them.
+   */
   test(name: string, access: KeyAccess, { key, rangeEnd }: Keys, call: Call) {
     const auth = this.#tableFor(name, call);
     const asked = keyRange(key, rangeEnd);

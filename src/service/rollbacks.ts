@@ -24,8 +24,9 @@ export class RollbackService {
   }
 
   /**
-   * With `ifModRevision` the key must have that mod revision, and with 0 it must not exist. Refusals: those of a
-   * put, `keyChanged`, `tooManyRecords`, `olderMembers`.
+   * Puts a key, and rolls it back after `seconds` unless it is confirmed. With `ifModRevision` the key must
+   * have that mod revision (0: must not exist). Throws the errors of a put, `keyChanged`, `tooManyRecords` or
+   * `olderMembers`.
    */
   async put(
     put: PutRequest,

@@ -57,8 +57,8 @@ const VerdictShape = Type.Object({
 type SnapshotVerdict = Readonly<Static<typeof VerdictShape>>;
 
 /**
- * Returns the member that has a snapshot with this name, because names begin with its id. Undefined if this
- * cannot be the name of a snapshot.
+ * Returns the id of the member that stores a snapshot, which is the start of its name. Undefined for an
+ * invalid name.
  */
 function snapshotOwner(name: string): MemberId | undefined {
   const found = namePattern.exec(name);
@@ -66,7 +66,7 @@ function snapshotOwner(name: string): MemberId | undefined {
 }
 
 const named = { name: Type.String() };
-/** An id for the work, by which the other member can ask for its progress or cancel it. */
+/** An id chosen by the requesting member, with which it can poll or cancel a "take" or "verify" request. */
 const work = Type.Optional(Type.String());
 const QuestionShape = Type.Union([
   Type.Object({ ask: Type.Literal("list") }),
@@ -102,7 +102,7 @@ const method = "snapshots";
 /** Interval between two requests for another member's progress. */
 const progressEveryMs = 100;
 
-/** Work that another member requested. That member can ask for its progress, and cancel it. */
+/** Taking or verifying a snapshot on behalf of another member, which can poll the progress or cancel. */
 class AskedWork extends PlainCall implements JobContext {
   at: Progress | undefined;
 
@@ -115,7 +115,7 @@ class AskedWork extends PlainCall implements JobContext {
   }
 }
 
-/** Syncs a folder, so that renamed and removed files in it stay so after a power failure. */
+/** Syncs a folder, so that renames and deletions in it survive a power failure. */
 async function syncFolder(path: string): Promise<void> {
   const folder = await open(path, "r");
   try {
@@ -130,7 +130,7 @@ export class Snapshots {
   readonly #directory: string;
   readonly #wallMs: () => number;
   readonly #passing: PassingSnapshots;
-  /** Work that other members requested, by the ids that they gave it. */
+  /** The running "take" and "verify" requests of other members, by their `work` id. */
   readonly #asked = new Map<string, AskedWork>();
   /** The total size of the snapshots being written, for the check of free disk space. */
   #writingBytes = 0;
@@ -148,10 +148,7 @@ export class Snapshots {
     });
   }
 
-  /**
-   * Removes incomplete snapshots, which remain if the process ends while it takes or removes one. A
-   * complete snapshot is a pair of files.
-   */
+  /** Removes snapshots that a crash left incomplete. A complete one has both a .snapshot and a .json file. */
   #removeUnfinished(): void {
     let files: string[];
     try {
@@ -171,9 +168,10 @@ export class Snapshots {
   }
 
   /**
-   * Takes a snapshot on the given member. If the job is canceled, this throws and removes the snapshot. With
-   * `keep` false the snapshot needs no space on that member's disk and is not listed. It is removed when
-   * nobody has read it for a while. With the id of a restore as `before`, it has the state that this replaced.
+   * Takes a snapshot on the given member. If the job is canceled, this throws and removes the snapshot.
+   * With `keep` false the snapshot is temporary: it uses no disk space, is not listed, and expires when it is
+   * not read.
+   * With `before`, the id of a restore, the snapshot has the state from before that restore.
    */
   async take(member: MemberId, job: JobContext, keep = true, before?: string): Promise<SnapshotInfo> {
     let taken: SnapshotInfo | undefined;
@@ -191,14 +189,12 @@ export class Snapshots {
       if (!job.canceled) throw error;
     }
     if (taken !== undefined && !job.canceled) return taken;
-    // The snapshot was finished before the other member learned of the cancellation.
+    // The job was canceled too late to stop the snapshot, so remove it.
     if (taken !== undefined) await this.remove(taken.name, job);
     throw new StoreError(GrpcCode.canceled, "given up; what was taken is removed");
   }
 
-  /**
-   * Has another member do some work, asks it regularly for its progress, and tells it if the job is canceled.
-   */
+  /** Sends a long request to another member, polls its progress, and forwards a cancellation of the job. */
   async #followed<Shape extends TSchema>(
     to: MemberId,
     shape: Shape,
@@ -228,7 +224,10 @@ export class Snapshots {
     return outcome;
   }
 
-  /** Does work for another member. With a `name`, that member can ask for the progress and cancel it. */
+  /**
+   * Runs a long request of another member. It is registered under `name`, so that the member can poll or
+   * cancel it.
+   */
   async #named<Outcome>(
     name: string | undefined,
     perform: (context: JobContext) => Promise<Outcome>,
@@ -398,7 +397,8 @@ export class Snapshots {
   ): Promise<{ digest: Uint8Array; fileSha256: string }> {
     this.#writingBytes += snapshot.bytes;
     try {
-      // Writes are refused when the next checkpoint has no room, so the file must leave that free too.
+      // Leave room for the next database checkpoint too. Without that room the member would refuse client
+      // writes.
       refuseWithoutRoom(this.#directory, this.#writingBytes + this.#member.housekeeping.checkpointBytes);
       const digest = await snapshot.writeFile(path, (done, total) => context.progress(done, total));
       return { digest, fileSha256: await snapshot.fileSha256() };
@@ -501,8 +501,8 @@ export class Snapshots {
   async #remove(name: string): Promise<boolean> {
     if (this.#passing.remove(name)) return true;
     if ((await this.#info(name)) === undefined) return false;
-    // The JSON file goes first: without it the snapshot is incomplete, and the next start removes the
-    // rest if the process ends here.
+    // Delete the JSON file first. After a crash here, the next start sees an incomplete snapshot and removes
+    // the rest.
     await rm(this.#path(name, "json"), { force: true });
     await rm(this.#path(name, "snapshot"), { force: true });
     await syncFolder(this.#directory);

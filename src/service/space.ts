@@ -15,23 +15,26 @@ export type { Cause, Group, RankedKey } from "../state/mvcc/survey";
 
 /** Number of keys to visit between checks of the elapsed time. */
 const stepKeys = 1_000;
-/** A survey works for `sliceMs` and then pauses, and only one runs at a time. */
+/**
+ * A scan of the key index alternates between `sliceMs` of work and `pauseMs` of rest. Only one runs at a
+ * time.
+ */
 const sliceMs = 2;
 const pauseMs = 4;
 const waitingMax = 8;
 /** Results are cached for this multiple of their computing time, to keep the CPU cost near 1 %. */
 const reuseFactor = 100;
-/** Cached results older than this are not shown while a new scan runs. */
+/** While a new scan runs, the old result is still shown unless it expired more than this long ago. */
 const shownMsMax = 60_000;
 const rememberedMax = 32;
-/** How far back versions count as recent if the database is not growing. */
+/** The time window for "recently written" figures, used when the database is not growing. */
 const recentMsDefault = 600_000;
 
 export interface SpaceSurvey extends Findings {
   /** The store's revision and the time when the survey began. */
   readonly revision: Revision;
   readonly atMs: number;
-  /** How far back versions count as recent. */
+  /** The length of the time window that the "recently written" figures cover. */
   readonly recentMs: number;
 }
 
@@ -83,13 +86,19 @@ export class SpaceService {
     return status;
   }
 
-  /** Surveys a prefix, and counts what a compaction at `compactAt` would remove: by default at the newest revision. */
+  /**
+   * Scans the space usage of a prefix, and what a compaction at `compactAt` (default: newest revision) would
+   * free.
+   */
   async survey(prefix: string, compactAt: Revision | undefined, call: Call): Promise<SpaceSurvey> {
     const { running, done } = this.#refreshed(prefix, compactAt, call);
     return running ?? done!.survey;
   }
 
-  /** Like {@link survey}, but waits only for `patienceMs`. Then it returns recent findings, if there are some. */
+  /**
+   * Like {@link survey}, but waits at most `patienceMs`. After that it returns the previous result, or
+   * undefined.
+   */
   async glance(
     prefix: string,
     compactAt: Revision | undefined,
@@ -166,7 +175,10 @@ export class SpaceService {
     }
   }
 
-  /** Finds the revision of `wantedMs` ago. If that was compacted, the returned span is shorter. */
+  /**
+   * Finds the revision that was current `wantedMs` ago. If it is compacted, `recentMs` is less than
+   * `wantedMs`.
+   */
   #recent(nowMs: number, wantedMs: number): { since: Revision; recentMs: number } {
     const { state } = this.#member;
     let since = Math.max(1, state.compactedRevision);

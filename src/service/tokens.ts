@@ -1,12 +1,17 @@
-/** Simple tokens: random text that every member remembers, until it was not used for a while. */
+/**
+ * etcd's simple tokens: random strings that every member keeps in memory until they are unused for the TTL.
+ */
 import type { Caller } from "../api/caller";
 import type { LogIndex } from "../ids";
 
-/** What is in use to prove a login: simple tokens, or signed ones (`jwt.ts`). */
+/** Resolves auth tokens to callers. Implemented by simple tokens and by JWTs (`jwt.ts`). */
 export interface Tokens {
   /** Who holds this token. Undefined if it is not valid. */
   holderOf(token: string): Caller | undefined;
-  /** The log entry that created the token, which this member may not have applied yet. 0 if it knows the token. */
+  /**
+   * The index of the log entry that issued a token, taken from its suffix. 0 if the token is known or
+   * malformed.
+   */
   createdBy?(token: string): LogIndex;
 }
 
@@ -15,11 +20,11 @@ interface Login {
   untilMs: number;
 }
 
-/** How much of a token's life must have passed before its use extends it. */
+/** Using a token resets its TTL, but at most once in this interval. */
 const extendAfterMs = 1_000;
 
 export class SimpleTokens implements Tokens {
-  /** In the order in which they expire. */
+  /** The logins by token, soonest expiry first. */
   readonly #logins = new Map<string, Login>();
 
   constructor(

@@ -15,7 +15,10 @@ export class TracedReadIndex {
     this.#member = member;
   }
 
-  /** Like {@link Member.linearizable}, but resolves with the time, for {@link passed}. */
+  /**
+   * Like {@link Member.linearizable}, but resolves with the time at which the wait ended. Pass it to
+   * {@link passed}.
+   */
   wait({ trace }: Call): Promise<number> {
     if (trace !== undefined) trace.askedAtMs = trace.startedAtMs;
     const round = this.#member.linearizable();
@@ -31,7 +34,10 @@ export class TracedReadIndex {
   }
 }
 
-/** The keys that stand for a transaction: those of its first operation, or else of its first comparison. */
+/**
+ * The keys under which statistics list a transaction: those of its first operation, or else its first
+ * comparison.
+ */
 export function firstKeysOf({ success, failure, compare }: TxnRequest): TracedKeys | undefined {
   const first = (success[0] ?? failure[0])?.request;
   return first?.case === "requestTxn" ? firstKeysOf(first.value) : (first?.value ?? compare[0]);

@@ -7,7 +7,7 @@ import { described } from "./audit/audited-rpcs";
 import type { WatchBackend } from "./backend";
 import { refusalOfRead } from "./permissions";
 
-/** A watch without a key begins at the first one. */
+/** The smallest possible key. It replaces an empty watch key in the permission check. */
 const firstKey = Uint8Array.of(0);
 
 export function watchBackendOf(member: Member, audit: Audit = noAudit): WatchBackend {

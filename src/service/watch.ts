@@ -14,7 +14,7 @@ export class WatchService {
   queuedBytes = 0;
   /** The open streams, each with the caller who created its newest watch. */
   readonly #open = new Map<WatchStream, Caller>();
-  /** The open streams with their calls, to tell who watches. */
+  /** The open streams with their calls, for the reports that list watching clients. */
   readonly streams = new Map<WatchStream, Call>();
 
   constructor(backend: WatchBackend) {
@@ -22,7 +22,10 @@ export class WatchService {
     backend.onAuthChange?.(() => this.#endForbidden());
   }
 
-  /** Ends watches whose callers have lost the permission. Their logins may have expired meanwhile, as in etcd. */
+  /**
+   * Cancels watches whose callers have lost the read permission. As in etcd, an expired token does not end a
+   * watch.
+   */
   #endForbidden(): void {
     for (const [watching, caller] of this.#open) {
       watching.cancelWhere((range) => {
@@ -103,7 +106,9 @@ export class WatchService {
   }
 }
 
-/** The text of an error as Go prints it, by which etcd's clients recognise it. */
+/**
+ * Formats an error as grpc-go does, because etcd's clients match a watch's cancel reason against that text.
+ */
 function reasonOf({ code, message }: StoreError): string {
   return `rpc error: code = ${grpcCodeNames[code]} desc = ${message}`;
 }

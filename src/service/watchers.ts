@@ -21,7 +21,7 @@ const Reply = Type.Object({ watches: Type.Number(), clients: Type.Array(Client) 
 
 export interface FoundWatchers {
   readonly watches: number;
-  /** Up to 50 connections of each member. Only root is told who they are. */
+  /** The watching clients, up to 50 connections per member. Empty if the caller lacks root permission. */
   readonly clients: readonly (Static<typeof Client> & { readonly member: string })[];
   /** The names of the members that did not answer. Their watches are not counted. */
   readonly silent: readonly string[];
@@ -39,7 +39,7 @@ export class WatcherService {
     );
   }
 
-  /** The watches whose range has this key. */
+  /** Finds the watches, on all members, whose range contains this key. */
   async of(key: Uint8Array, call: Call): Promise<FoundWatchers> {
     checkRead(this.#member, call, key);
     const found = await this.#ask({ key: toBinaryString(key) });

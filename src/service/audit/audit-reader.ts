@@ -13,13 +13,13 @@ import { type AuditEntry, auditEntryShape } from "./entry";
 const method = "audit-entries";
 const answerTimeoutMs = 2_000;
 const pageEntries = 100;
-/** How much of the file's end is read for the entries of earlier runs. */
+/** How many bytes at the end of the audit file are read to find entries from before the last restart. */
 const earlierBytesMax = 10 * 1024 ** 2;
 
-/** An empty field matches every entry. */
+/** A filter for audit entries. An empty field matches every entry. */
 export interface AuditQuestion {
   readonly kind: string;
-  /** Text in any field, in upper or lower case. */
+  /** Text that must occur in some field of the entry, ignoring case. */
   readonly text: string;
   /** Only entries before this time. */
   readonly before: string;
@@ -33,7 +33,7 @@ export class AuditReader {
   constructor(
     member: Member,
     log: AuditLog,
-    /** Undefined if the log is not written to a file. */
+    /** The path of the audit file. Undefined if the audit log is not written to a file. */
     readonly file: string | undefined,
   ) {
     this.#member = member;
@@ -76,7 +76,7 @@ export class AuditReader {
   }
 }
 
-/** Returns the newest page. Pages are addressed by time, so entries with equal times are never split. */
+/** Returns the newest page. The page cursor is a timestamp, so entries with equal times stay on one page. */
 function firstPage(entries: AuditEntry[]): AuditEntry[] {
   entries.sort((a, b) => (a.time < b.time ? 1 : a.time > b.time ? -1 : 0));
   const last = entries[pageEntries - 1]?.time ?? "";
@@ -99,7 +99,8 @@ async function entriesIn(file: string | undefined, before: string): Promise<read
           const entry = decodeJson(shape, Buffer.from(line));
           if (entry.time < before) found.add(entry);
         } catch {
-          // A crash or a full disk has cut this line.
+          // Skip incomplete lines: reading may start mid-line, and a crash or a full disk may have truncated
+          // one.
         }
       }
     }

@@ -23,7 +23,7 @@ export function rpcEvent({ desc }: Pick<Method, "desc">, request: Message | unde
   };
 }
 
-/** Such as `name="apps" permType=READ key="a"`. */
+/** Formats the loggable fields of a request, such as `name="apps" permType=READ key="a"`. */
 export function described(schema: DescMessage, message: object): string {
   const values = message as Readonly<Record<string, unknown>>;
   return schema.fields
@@ -71,7 +71,7 @@ function audited(bound: BoundMethod, audit: Audit): BoundMethod {
       audit.record(who, event);
       return result;
     } catch (error) {
-      // The APIs report denials themselves, for all methods.
+      // Authentication and permission failures are already audited through `MemberView.denied`.
       if (!isDenial(error)) audit.record(who, { ...event, error });
       throw error;
     }

@@ -14,7 +14,7 @@ export const auditEntryShape = () =>
     remote: Type.String(),
     action: Type.String(),
     detail: Type.String(),
-    /** "unknown" is for a change that failed in a way after which it may still take effect. */
+    /** "unknown" means that the request failed but may still take effect, for example after a timeout. */
     result: Type.Union([Type.Literal("ok"), Type.Literal("refused"), Type.Literal("unknown")]),
     error: Type.Optional(Type.String()),
     /** Set on a summary line: the number of events that were suppressed in the last minute. */

@@ -1,4 +1,4 @@
-/** What members ask the leader about backups, because only it runs them. */
+/** Peer calls to the leader about backups. Only the leader takes backups and archives the log. */
 import { type Static, Type } from "@sinclair/typebox";
 import { refuse } from "../../errors";
 import { noMember } from "../../ids";
@@ -21,11 +21,11 @@ const ActivityShape = Type.Object({
   running: Type.Optional(Type.Object({ done: Type.Number(), total: Type.Number() })),
   archivedIndex: Type.Optional(Type.Number()),
   archivedUntilMs: Type.Optional(Type.Number()),
-  /** The backup that was asked for, or why the work has failed. */
+  /** The name of the backup that a "back-up" call took. If the call failed, `error` is set instead. */
   backup: Type.Optional(Type.String()),
   error: Type.Optional(Type.String()),
 });
-/** What the leader does at one destination. */
+/** The state of the leader's backup and log archiving at one destination. */
 export type Activity = Readonly<Static<typeof ActivityShape>>;
 
 export async function askLeader(member: Member, ask: Ask): Promise<Activity[]> {

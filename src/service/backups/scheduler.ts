@@ -1,6 +1,7 @@
 /**
- * Follows the replicated schedule. The leader has a runner for each destination. Every member keeps the entries
- * that are not archived yet, because it may lead next. Without a schedule there is no timer.
+ * Runs the replicated backup schedule. The leader has a `Runner` for each destination. Every member retains
+ * the Raft log entries that are not archived yet, because it may become leader. Without a schedule there is
+ * no timer.
  */
 import { thisMember } from "../../api/caller";
 import type { Destinations } from "../../backup/destinations";
@@ -73,7 +74,7 @@ export class Scheduler {
     }
   }
 
-  /** Empty unless this member leads. */
+  /** The backup and archive progress at each destination. Empty unless this member is the leader. */
   activity(): Activity[] {
     return [...this.#runners].map(([destination, { running, archiver }]) => ({
       destination,
@@ -151,7 +152,8 @@ export class Scheduler {
         if (!leader.isCurrent()) throw refuse("leaderChanged");
       },
       async pin() {
-        // Backups of possibly corrupt data would make retention delete the good ones.
+        // Take no backups during a CORRUPT alarm: retention would delete good backups in favour of the newer
+        // ones.
         if (member.activeAlarm() === "corrupt") throw refuse("corrupt");
         return member.snapshots.pin();
       },
@@ -177,8 +179,8 @@ export class Scheduler {
 }
 
 /**
- * Drops a removed destination's record only when room is needed, so that it can resume its backups if added
- * again.
+ * If the limit of progress records is reached, deletes the oldest one of a destination that is no longer
+ * scheduled. Records are kept until then, so that a destination that is added again can continue its backups.
  */
 async function forgetOldDestination(member: Member): Promise<void> {
   const { records } = member.state;

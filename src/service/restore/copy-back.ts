@@ -19,18 +19,23 @@ import type { KvService } from "../kv";
 
 export interface CopyOrder {
   readonly kind: "key" | "prefix";
-  /** A binary string. */
+  /** The key or prefix to copy, as a binary string. */
   readonly name: string;
   /** Whether keys that the snapshot does not have are deleted. */
   readonly deleteAdded: boolean;
-  /** The revision of the comparison that the caller has seen. Keys that were written later are left alone. */
+  /**
+   * The store revision at which the user compared snapshot and store. Keys written later are not overwritten.
+   */
   readonly seenRevision: Revision;
 }
 
 export interface Copied {
   written: number;
   deleted: number;
-  /** Number of keys skipped because their lease has expired. Restored without it, a lock would never be released. */
+  /**
+   * The number of keys skipped because their lease is gone. A lock key without its lease would never be
+   * released.
+   */
   expired: number;
   conflicts: number;
   readonly firstConflicts: string[];
@@ -49,7 +54,9 @@ interface Write {
   readonly request: NonNullable<MessageInitShape<typeof RequestOpSchema>["request"]>;
 }
 
-/** Well below the default limits of a request. */
+/**
+ * The most keys and bytes per transaction, well below the defaults of --max-txn-ops and --max-request-bytes.
+ */
 const batchKeysMax = 64;
 const batchBytesMax = 512 * 1024;
 const namedConflictsMax = 10;
@@ -59,8 +66,8 @@ export function boundsOf({ kind, name }: CopyOrder): Bounds {
 }
 
 /**
- * Copies keys back. The snapshot's comparison with the store must be current up to `seenRevision`. `total` is
- * the number of keys that differ.
+ * Copies the differing keys from the snapshot into the store. `snapshot` must already have been compared with
+ * the store up to `order.seenRevision`. `total` is the number of differing keys, for progress reports.
  */
 export async function copyBack(
   { snapshot, kv, hasLease }: CopyParts,

@@ -15,7 +15,7 @@ import { Tidy } from "./tidy";
 export type DoneRestore = Restore & Required<Pick<Restore, "done">>;
 type Staged = Pick<Restore, "source" | "snapshotRevision" | "bytes" | "sha256" | "withUsers">;
 
-/** The result of the job. */
+/** The result of a restore job: the id of the restore, and the store's new revision. */
 interface Restored {
   readonly restore: string;
   readonly revision: string;
@@ -42,7 +42,7 @@ export class Restores {
     new Tidy(member, this.#standings).start();
   }
 
-  /** The restores that this member has applied and still knows, newest first. */
+  /** The completed restores whose records still exist on this member, newest first. */
   list(_call: Call): DoneRestore[] {
     const all = storedRestores(this.#member.state.records).map(({ restore }) => restore);
     return all.filter(isDone).sort((a, b) => b.done.index - a.done.index);
@@ -60,7 +60,10 @@ export class Restores {
     };
   }
 
-  /** Starts the job. `prepare` calls `replace` with a state database that members can run on. */
+  /**
+   * Starts a restore job. `prepare` must call `replace` with the path of the snapshot converted to a state
+   * database.
+   */
   start(
     call: Call,
     prepare: (replace: (path: string, staged: Staged) => Promise<Restored>) => Promise<Restored>,
@@ -91,7 +94,7 @@ export class Restores {
         await this.#offer(path, id);
         await this.#stage(restore, job);
       } catch (error) {
-        // No cleanup is needed here: the leader removes the restore's record, then each member its file.
+        // No cleanup is needed here: `tidy.ts` removes the record and the files of an abandoned restore.
         throw unchanged(messageOf(error));
       }
       const { revision } = await this.#commit(id, version, job);
@@ -133,7 +136,8 @@ export class Restores {
       const silent = voters.filter(({ standing }) => standing === undefined).map(({ name }) => name);
       if (2 * silent.length >= voters.length) throw new Error(`no answer from ${silent.join(", ")}`);
       const standings = members.flatMap(({ standing }) => standing ?? []);
-      // Staging is the first half of the progress, applying the restore the second.
+      // Distributing the file counts as the first 50 % of the job's progress. Applying the restore is the
+      // rest.
       job.progress(Math.min(...standings.map(({ stagedBytes }) => stagedBytes)), 2 * bytes);
       if (standings.every(({ isStaged }) => isStaged)) return;
     }
@@ -164,7 +168,7 @@ export class Restores {
     return { restore, version };
   }
 
-  /** Lets all members remove the state from before a restore. */
+  /** Confirms a restore, which lets all members delete their copy of the previous state. */
   async confirm(id: string, call: Call): Promise<DoneRestore> {
     const { restore, version } = await this.#find(id);
     const confirmed: DoneRestore = { ...restore, confirmed: true };

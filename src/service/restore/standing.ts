@@ -8,14 +8,16 @@ import { storedRestore } from "../../state/restores";
 
 const method = "restore";
 const timeoutMs = 3_000;
-/** A member that is asked to stage answers when it has the file, or after this time. */
+/**
+ * A member that is asked to fetch (stage) the snapshot file answers when it has the file, or after this time.
+ */
 const stageWaitMs = 250;
 
 const QuestionShape = Type.Object({ id: Type.String({ pattern: "^[0-9a-f]{16}$" }), stage: Type.Boolean() });
 const StandingShape = Type.Object({
   stagedBytes: Type.Number(),
   isStaged: Type.Boolean(),
-  /** Why it could not stage the file. */
+  /** Why the member could not fetch or store the snapshot file. */
   problem: Type.Optional(Type.String()),
   coordinates: Type.Boolean(),
   keepsAside: Type.Boolean(),
@@ -24,7 +26,7 @@ const StandingShape = Type.Object({
 export type Standing = Static<typeof StandingShape>;
 
 export class Standings {
-  /** The restore that this member is carrying out. */
+  /** The id of the restore that this member is coordinating. */
   coordinated: string | undefined;
   readonly #member: Member;
   #failed: { readonly id: string; readonly problem: string } | undefined;
@@ -36,7 +38,10 @@ export class Standings {
     );
   }
 
-  /** Undefined if the member does not answer. With `stage` it begins to fetch the file. */
+  /**
+   * Asks member `to` for its progress in the restore `id`. With `stage`, that member also starts fetching the
+   * snapshot file. Undefined if it does not answer.
+   */
   ask(to: MemberId, id: string, stage = false): Promise<Standing | undefined> {
     return this.#member
       .call(to, method, encodeJson({ id, stage }), timeoutMs)

@@ -1,4 +1,4 @@
-/** Removes the files and records of restores once nobody can need them. It has no timer while there are none. */
+/** Removes the files and records of restores when they are no longer needed. Polls only while some exist. */
 import { readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { ownCall } from "../../api/plain-call";
@@ -80,10 +80,10 @@ export class Tidy {
     if (member.snapshots.firstLoggedIndex <= index) return false;
     const asked = member.state.members().map(({ ID }) => ID);
     const standings = await Promise.all(asked.map((to) => this.#standings.ask(to, id)));
-    // Keep the record while a member still coordinates the restore, because it reads the outcome from it.
+    // The coordinator must be finished too, because it reads the outcome from the restore's record.
     if (!standings.every((standing) => standing?.coordinates === false && standing.firstLoggedIndex > index))
       return false;
-    // Check that no member has joined meanwhile, because it may have received the restore's log entry.
+    // A member that joined meanwhile was not asked, and may still have the restore's entry in its log.
     await member.linearizable();
     return member.state.members().every(({ ID }) => asked.includes(ID));
   }

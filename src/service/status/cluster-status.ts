@@ -1,7 +1,6 @@
 /**
- * What this member knows about all members, and how old each figure is. It asks the others
- * once a second while the console is open, and otherwise not at all. Each member always
- * records its own figures of the last day.
+ * Collects the status of all members. The other members are polled once a second while the console is open,
+ * and otherwise only on demand. Each member always records its own statistics of the last day.
  */
 import { Type } from "@sinclair/typebox";
 import type { Call } from "../../api/call";
@@ -45,7 +44,7 @@ export interface MemberView {
   readonly silentMs: number | undefined;
   /** The number of committed log entries that the member has not applied yet. */
   readonly lagEntries: number | undefined;
-  /** The age of the oldest of these entries. */
+  /** How long ago the oldest entry that the member has not applied was committed. */
   readonly lagMs: number | undefined;
   /** How far the member's clock is ahead of this member's clock. */
   readonly skewMs: number | undefined;
@@ -62,7 +61,7 @@ export interface ClusterView {
   readonly alarms: readonly { readonly type: "nospace" | "corrupt"; readonly member: string }[];
   readonly verdict: Verdict;
   readonly lastBackup: LastBackup | undefined;
-  /** Undefined without a schedule. */
+  /** Whether a scheduled backup is overdue. Undefined if there is no backup schedule. */
   readonly backupOverdue: boolean | undefined;
   /** The latest events of all members, newest first. */
   readonly events: readonly ClusterEvent[];
@@ -77,7 +76,7 @@ const askEveryMs = 1_000;
 const answerTimeoutMs = 1_500;
 const longAnswerTimeoutMs = 3_000;
 /**
- * How long a page waits for the answers of members. It does not wait for members that did not answer before.
+ * How long `refresh` waits for the members' statuses. It does not wait for members whose last poll failed.
  */
 const refreshWaitMs = 1_000;
 /** Statuses that were requested within this time of each other count as taken at the same moment. */
@@ -88,14 +87,14 @@ const eventsShown = 20;
 
 interface Heard {
   status: MemberStatus;
-  /** When the status was requested. Its figures are at least as new. */
+  /** When the status was requested, on the monotonic clock. The status is no older than that. */
   atMs: number;
   skewMs: number;
   /** The commit index of this member when it sent the request. */
   commit: number;
 }
 
-/** The figures of another member, as far as they have been fetched. */
+/** A local copy of another member's time series, which is fetched incrementally. */
 interface Copy {
   readonly series: Series;
   askedAtMs: number;
@@ -259,7 +258,7 @@ export class ClusterStatus {
     cancel();
   }
 
-  /** Polls all members, and waits for each to answer or time out. For one-off callers. */
+  /** Polls all members and returns the view once each has answered or timed out. For one-off requests. */
   async askedView(call: Call): Promise<ClusterView> {
     await Promise.all([this.#lookForSnapshots(), ...this.#others().map((id) => this.#ask(id))]);
     return this.#view(call, new Map([...this.#heard].filter(([id]) => !this.#silentSince.has(id))));
@@ -321,7 +320,7 @@ export class ClusterStatus {
       .then((body) => {
         const status = decodeJson(MemberStatusShape, body);
         const tripMs = this.#clock.monotonicMs() - askedAtMs;
-        // The peer read its clock at some point in the round trip, so only an offset beyond that counts as
+        // The peer read its clock sometime during the round trip. Only the offset that this cannot explain is
         // skew.
         const aheadMs = status.wallMs - this.#clock.wallMs();
         const skewMs = aheadMs > 0 ? aheadMs : Math.min(0, aheadMs + tripMs);
@@ -337,8 +336,8 @@ export class ClusterStatus {
   }
 
   /**
-   * Reads the list of this member's snapshots from time to time. Waits for it only briefly, because a member
-   * whose disk hangs should still tell its status.
+   * Refreshes `lastSnapshot` from the data directory if that is due. Waits only briefly, so that a member
+   * with a hanging disk still reports its status.
    */
   async #lookForSnapshots(): Promise<void> {
     const nowMs = this.#clock.monotonicMs();
@@ -382,8 +381,8 @@ export class ClusterStatus {
     });
     const { series } = copy;
     const nowMs = this.#clock.monotonicMs();
-    // Members record points within the same second, so skip the fetch until this member has a newer point
-    // itself.
+    // All members add points at about the same time, so a copy as new as this member's own series needs no
+    // fetch.
     if (
       (series.last === this.#ownSeries(ring).last && series.last >= 0) ||
       nowMs - copy.askedAtMs < askEveryMs / 2

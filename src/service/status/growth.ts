@@ -1,9 +1,9 @@
 /** How fast the database grows, from its recorded sizes. */
 
 export interface Growth {
-  /** 0 if it does not grow. */
+  /** 0 if the database is not growing. */
   readonly bytesPerDay: number;
-  /** The time over which that was measured. */
+  /** The length of time over which the growth was measured. */
   readonly spanMs: number;
 }
 
@@ -26,7 +26,7 @@ export function growthOf(recorded: readonly (number | null)[], stepMs: number): 
     const spanMs = (to - from) * stepMs;
     return { bytesPerDay: Math.max(0, ((sizes[to]! - sizes[from]!) / spanMs) * dayMs), spanMs };
   };
-  // The steps at which a compaction has finished returning space.
+  // The indexes at which the size stops falling, which is where a compaction has finished freeing space.
   const lows = [...sizes.keys()].filter(
     (at) => sizes[at]! < sizes[at - 1]! && !(sizes[at + 1]! < sizes[at]!),
   );
@@ -61,7 +61,10 @@ interface Sizes {
   readonly growthBytesPerDay?: number | undefined;
 }
 
-/** When the database reaches its quota or fills the disk, whichever comes first. Undefined if it never does. */
+/**
+ * The time until the database reaches its quota or fills the disk, whichever is first. Undefined if it never
+ * will.
+ */
 export function fullIn({
   databaseBytes,
   quotaBytes = Infinity,

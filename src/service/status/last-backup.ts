@@ -1,4 +1,6 @@
-/** Finds the newest backup: by the schedule, kept by a member, or saved by a client. */
+/**
+ * Finds the newest backup: a scheduled one, a snapshot stored on a member, or one that a client downloaded.
+ */
 import { readdir, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { healthByDestination } from "../../backup/health";
@@ -22,7 +24,7 @@ export function newest<Backup extends Taken>(backups: readonly (Backup | undefin
   return backups.filter((backup) => backup !== undefined).sort((a, b) => b.takenAtMs - a.takenAtMs)[0];
 }
 
-/** Notes that a snapshot was sent to a client up to its last byte. Never rejects. */
+/** Records that a client has downloaded a complete snapshot. Never rejects. */
 export function noteDownload(dataDirectory: string, { takenAtMs, revision }: Taken): Promise<void> {
   return writeFile(join(dataDirectory, downloadName), JSON.stringify({ takenAtMs, revision }), {
     mode: 0o600,
@@ -67,7 +69,10 @@ export function placed(
   );
 }
 
-/** Undefined without a schedule. */
+/**
+ * Returns the newest scheduled backup, and whether any destination is overdue. Undefined if there is no
+ * schedule.
+ */
 export function scheduledBackups(records: Records, nowMs: number) {
   const all = healthByDestination(records, nowMs);
   if (all.length === 0) return undefined;

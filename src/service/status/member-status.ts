@@ -114,7 +114,10 @@ export const MemberStatusShape = Type.Object({
 });
 export type MemberStatus = Readonly<Static<typeof MemberStatusShape>>;
 
-/** Facts that take some work to find, and are only asked for by `keelson doctor`. */
+/**
+ * Details of a member's host for `keelson doctor`. They are costly to collect, so they are not part of the
+ * status.
+ */
 export const MachineShape = Type.Object({
   openFiles: Type.Number(),
   openFilesMax: Type.Number(),
@@ -148,16 +151,16 @@ export interface Measures {
 const ownSettings =
   /^(?:name|data-dir|wal-dir|listen-|advertise-|initial-|join|log-|config-file|discovery|cacert|cert|key|peer-cert|peer-key|admin-token-file|force-new)/;
 const p99 = 0.99;
-/** How many points, of five seconds each, the recent percentiles cover. */
+/** The number of five-second intervals that the recent percentiles cover: one minute. */
 const latelyPoints = 12;
 const eventsTold = 20;
 
-/** Computes a percentile over the last minute, by adding up the counts of the last points. */
+/** Computes the p99 of a histogram over the last minute, from its increments in each five-second interval. */
 class Lately {
   readonly #window = new BucketWindow();
   #recent: Float64Array[] = [];
 
-  /** Returns the counts since the last call. */
+  /** Records and returns how much each bucket has grown since the last call. */
   next(buckets: Buckets): Float64Array | undefined {
     const counts = this.#window.next(buckets);
     if (counts !== undefined) this.#recent = [...this.#recent.slice(1 - latelyPoints), counts];
@@ -188,12 +191,12 @@ export class OwnStatus {
   readonly #fsyncs = new Lately();
   readonly #applies = new BucketWindow();
   #requestsPerSecond: number | undefined;
-  /** Counters as they were at the last point. */
+  /** The counter values at the last point of `series`, from which rates are computed. */
   readonly #counts = new Map<SeriesName, number>();
-  /** The last three points. */
+  /** The last three five-second measurements, of which `#measurePace` takes the median. */
   #recent: Figures[] = [];
   #pace: Pace | undefined;
-  /** The longest stall since the last point. */
+  /** The longest event loop stall since the last point was added to `series`. */
   #stallMs = 0;
   #sampledAtMs = Number.NEGATIVE_INFINITY;
   #leader = 0n;
@@ -214,7 +217,10 @@ export class OwnStatus {
     this.#settingsHash = createHash("sha256").update(text).digest("hex").slice(0, 12);
   }
 
-  /** Records what has changed. Called once a second. */
+  /**
+   * Records the commit index and new events, and every five seconds a point of `series`. Called once a
+   * second.
+   */
   sample(): void {
     const { leader, term, state } = this.#member;
     const nowMs = this.#member.monotonicMs();
@@ -331,7 +337,7 @@ export class OwnStatus {
     return trips;
   }
 
-  /** Computed once for each new point. */
+  /** The growth rate of the database, cached until `series` gets a new point. */
   #growth(): Growth | undefined {
     const { last, points, stepMs } = this.series;
     if (this.#grown?.step !== last) {

@@ -2,10 +2,7 @@
 import { GrpcCode, StoreError } from "../../errors";
 import { PeerCallError } from "../../member/requests/peer-calls";
 
-/**
- * Waits for another member's answer. If that member does not answer, this throws a
- * StoreError, which a client can be told.
- */
+/** Awaits a call to another member. Converts a `PeerCallError` into the client error Unavailable. */
 export async function answerOf<Answer>(call: Promise<Answer>): Promise<Answer> {
   try {
     return await call;

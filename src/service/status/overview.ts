@@ -37,7 +37,10 @@ export interface QuorumView {
 export interface Preview {
   readonly before: QuorumView;
   readonly after: QuorumView;
-  /** After the change, all of these voters must answer for writes to continue. Empty if one more may fail. */
+  /**
+   * The voters that must all stay up after the change for writes to continue. Empty if a failure can be
+   * tolerated.
+   */
   readonly needed: readonly string[];
   /** Problems that the change would cause, as far as they are known. */
   readonly problems: readonly string[];
@@ -60,7 +63,10 @@ interface HashOfMember {
   readonly problem: string | undefined;
 }
 
-/** Predicts what a change would do to the quorum. It needs no member, so that tests can call it directly. */
+/**
+ * Predicts what a membership change would do to the quorum. A pure function, so that tests can call it
+ * directly.
+ */
 export function previewOf(
   change: PlannedChange,
   members: readonly {
@@ -120,7 +126,8 @@ export function previewOf(
 }
 
 /**
- * Converts the change for the leader, which checks it. Undefined for changes that the leader does not check.
+ * Converts a planned change into a request for the leader's dry run. Undefined for kinds that have no dry
+ * run.
  */
 function judgedChange(change: PlannedChange): MembershipChange | undefined {
   const { kind } = change;
@@ -229,8 +236,8 @@ export class Overview {
   }
 
   /**
-   * Hashes the data of each member at a revision, like HashKV, to compare them. The progress counts members.
-   * Rejects if the job is canceled.
+   * Asks every member for its HashKV at a revision. Job progress is the number of members done. Rejects on
+   * cancel.
    */
   async hashes(revision: number, job: JobContext): Promise<HashOfMember[]> {
     const question = encodeJson({ revision });

@@ -18,7 +18,7 @@ export const ClusterEventShape = Type.Object({
 export type ClusterEvent = Readonly<Static<typeof ClusterEventShape>>;
 type EventTone = ClusterEvent["tone"];
 
-/** The state that is compared. */
+/** The cluster state at one time. Events are derived from the differences between two consecutive ones. */
 export interface Observed {
   readonly leader: string | undefined;
   readonly term: number;

@@ -1,6 +1,6 @@
 /**
- * The figures of one member in ring buffers: an hour with a point every five seconds, and a day with one
- * every minute. They are always recorded, and take 170 KB.
+ * One member's statistics as time series in ring buffers: the last hour with a point every five seconds, and
+ * the last day with a point every minute. They are always recorded, and take 170 KB.
  */
 import { Type } from "@sinclair/typebox";
 
@@ -48,7 +48,10 @@ interface SeriesPiece {
   readonly from: number;
   readonly points: readonly unknown[];
 }
-/** {@link Series.take} checks the points, because a schema takes too long for thousands of numbers. */
+/**
+ * The schema leaves `points` unchecked, because validating thousands of numbers is slow. {@link Series.take}
+ * does it.
+ */
 export const SeriesPieceShape = Type.Object({
   from: Type.Integer({ minimum: 0 }),
   points: Type.Array(Type.Unknown()),
@@ -60,7 +63,7 @@ export class Series {
   readonly stepMs: number;
   readonly points: number;
   readonly #steps: Int32Array;
-  /** NaN where nothing was measured. */
+  /** The values of all points, `width` per point. NaN where nothing was measured. */
   readonly #figures: Float32Array;
   #last = -1;
 
@@ -70,7 +73,7 @@ export class Series {
     this.#figures = new Float32Array(this.points * width);
   }
 
-  /** The latest step that has a point, or -1 if there is none yet. */
+  /** The step number (wall time / `stepMs`) of the latest point, or -1 if there is none yet. */
   get last(): number {
     return this.#last;
   }
@@ -82,7 +85,7 @@ export class Series {
     );
   }
 
-  /** Adds the point of one step, combined from the points of a series with shorter steps. */
+  /** Adds the point for `step` by downsampling the points of `finer` that fall into it. */
   addFrom(finer: Series, step: number): void {
     const count = this.stepMs / finer.stepMs;
     this.#put(
@@ -114,7 +117,7 @@ export class Series {
     );
   }
 
-  /** Returns the points after a step, as far as they are kept. */
+  /** Returns the points after `step` that are still in the ring buffer. */
   after(step: number): SeriesPiece {
     const from = Math.max(step + 1, this.#last - this.points + 1, 0);
     const points: (SeriesPoint | null)[] = [];
@@ -129,8 +132,9 @@ export class Series {
   }
 
   /**
-   * Returns one figure for each `together` steps from `from` to `to`, or null where there is none. Rates are
-   * averaged. Of the others the highest is taken, so that short peaks remain visible.
+   * Returns the values of one metric for the steps `from` to `to`, with null for gaps. Every `together` steps
+   * are merged into one value: rates by average, `marks` by OR, and the rest by maximum so that peaks stay
+   * visible.
    */
   column(name: SeriesName, from: number, to: number, together = 1): (number | null)[] {
     const column = seriesNames.indexOf(name);
@@ -161,7 +165,7 @@ export interface Buckets {
 export class BucketWindow {
   #before: Float64Array | undefined;
 
-  /** The counts since the last call. Undefined at the first call. */
+  /** Returns how much each bucket has grown since the last call. Undefined at the first call. */
   next({ counts }: Buckets): Float64Array | undefined {
     const now = Float64Array.from(counts);
     const before = this.#before;
@@ -173,8 +177,8 @@ export class BucketWindow {
 }
 
 /**
- * The percentile `share` of a histogram, in milliseconds, estimated within its bucket.
- * Undefined if nothing was counted.
+ * Estimates a quantile (`share`, from 0 to 1) of a histogram, in milliseconds. Undefined if the histogram is
+ * empty.
  */
 export function quantileMs(
   bounds: ArrayLike<number>,

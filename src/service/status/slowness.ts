@@ -17,7 +17,10 @@ export const PaceShape = Type.Object({
   /** CPU usage, where 100 is one full core. */
   cpuPercent: Type.Number(),
   requestsPerSecond: Type.Number(),
-  /** The load that took the most time, and the time that its figures cover. */
+  /**
+   * The combination of client, method and prefix that used the most time, and the window it was measured
+   * over.
+   */
   heaviest: Type.Optional(Type.Object({ load: RowShape, coveredMs: Type.Number() })),
 });
 export type Pace = Readonly<Static<typeof PaceShape>>;
@@ -29,7 +32,10 @@ export const slowRoundTripMs = 50;
 const busyCpuPercent = 80;
 /** A client's large requests are reported as a cause once they take this share of a member's time. */
 const suspectShare = 0.1;
-/** A load above this share delays all clients, so the lower threshold `hoggedRequestMs` applies. */
+/**
+ * A client that takes this share of a member's time delays all others. It is reported as soon as the p99
+ * latency reaches `hoggedRequestMs`, instead of `slowRequestMs`.
+ */
 const hogShare = 0.3;
 const hoggedRequestMs = 20;
 
@@ -130,7 +136,8 @@ export function slownessOf(
   members: readonly { readonly id: string; readonly name: string; readonly pace?: Pace | undefined }[],
   sight: Sight,
 ): Slowness[] {
-  // A load on the leader may only show in the latency of its followers.
+  // Check the latency of all members: a client that overloads the leader may only slow down requests on
+  // followers.
   const anyWaits = members.some(({ pace }) => (pace?.requestP99Ms ?? 0) >= slowRequestMs);
   return members
     .toSorted((a, b) => (b.pace?.requestP99Ms ?? 0) - (a.pace?.requestP99Ms ?? 0))

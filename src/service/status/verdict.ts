@@ -22,11 +22,14 @@ export interface Verdict {
   readonly kind: VerdictKind;
   /** The state in one or two words, such as "Healthy". */
   readonly word: string;
-  /** One sentence that begins with the figure: "Can lose 1 of 3 members." */
+  /** A one-sentence summary, such as "Can lose 1 of 3." */
   readonly sentence: string;
   /** What the operator should take care of, most urgent first. */
   readonly reasons: readonly string[];
-  /** The likeliest cause, if the cluster is slow. A degraded one can be slow too. */
+  /**
+   * The likeliest cause of slowness. Set for the verdict "slow", and for "degraded" if the cluster is also
+   * slow.
+   */
   readonly slowness?: Slowness;
 }
 
@@ -96,8 +99,8 @@ function counted(count: number, noun: string): string {
 }
 
 /**
- * Returns the verdict. A learner that was added but has never started is only mentioned, because the
- * cluster does not depend on it yet.
+ * Returns the cluster's health. A learner that has never started is listed in `reasons`, but does not affect
+ * `kind`.
  */
 export function judge({ members, ...cluster }: Judged, sight: Sight = fullSight): Verdict {
   const awaited = members.filter(({ learner, name }) => learner && name === "");
@@ -138,8 +141,7 @@ function judgeStarted({ self, members, alarms, backupOverdue }: Judged): Verdict
       ["Compare the members' data, then replace the member that differs."],
     );
   }
-  // A member that was asked again after a pause, and has not had time to answer, counts
-  // neither as answering nor as silent.
+  // Polling has only just resumed for these members: their status is stale, but no request has failed yet.
   const asked = members.filter((member) => !isFresh(member) && member.silentMs === undefined);
   if (asked.length > 0) return verdict("unknown", `Waiting for ${named(asked)} to answer.`);
   const voters = members.filter(({ learner }) => !learner);

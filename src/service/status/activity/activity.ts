@@ -18,12 +18,12 @@ const answerTimeoutMs = 1_500;
 export interface ActivityRow extends Row {
   perSecond: number;
   bytesPerSecond: number;
-  /** The part of one event loop's time that went into reading or applying these requests. */
+  /** The fraction of one member's event loop time spent executing these requests. */
   busyShare: number;
 }
 
 export interface ActivityView extends Readonly<ReturnType<typeof merged>> {
-  /** The members that were asked. The figures lack those that did not answer. */
+  /** The members that were asked. Those that did not answer are missing from the statistics. */
   readonly members: readonly { readonly id: string; readonly name: string; readonly answered: boolean }[];
   /** Whether rows may be left out because the caller may not see them. */
   readonly restricted: boolean;
@@ -37,7 +37,7 @@ interface Asked {
 export class Activity {
   readonly #member: Member;
   readonly #sources: ActivitySources;
-  /** The newest answers by member and window, which all readers share. */
+  /** The latest report by member id and time window, cached for all callers. */
   readonly #asked = new Map<string, Asked>();
   readonly #views = new WeakMap<Report, { reports: readonly (Report | undefined)[]; view: ActivityView }>();
   readonly #silent = new Set<MemberId>();
@@ -54,7 +54,7 @@ export class Activity {
     return ownReport(this.#sources, windowMs, hex16(this.#member.id), this.#member.revision);
   }
 
-  /** The activity of all members, or of one. Throws `memberNotFound`. */
+  /** The activity of all members, or of the member `only`. Throws `memberNotFound`. */
   async view(window: WindowName, only: MemberId | undefined, call: Call): Promise<ActivityView> {
     const members = this.#member.state
       .members()
@@ -117,8 +117,8 @@ export class Activity {
 }
 
 /**
- * Adds up the reports of members, without what the reader may not see. Their windows differ in length, so a
- * rate is the sum of their rates.
+ * Merges the members' reports, omitting rows that the caller may not see. Reports cover different lengths of
+ * time, so rates are computed per report and then summed.
  */
 export function merged(reports: readonly Report[], sight: Sight) {
   const seen = <Item extends { readonly of: Subject }>(items: readonly Item[]): Item[] =>

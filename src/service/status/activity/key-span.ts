@@ -8,7 +8,7 @@ const prefixLevels = 2;
 
 export interface KeySpan {
   readonly key: string;
-  /** Whether `key` is a prefix that all keys of the request have. */
+  /** True if `key` is the common prefix of the request's keys, false if it is one exact key. */
   readonly isPrefix: boolean;
 }
 
@@ -22,7 +22,8 @@ export function spanOfKeys({ key, rangeEnd }: TracedKeys): KeySpan {
   const high = cut(rangeEnd);
   let shared = 0;
   while (shared < low.length && low[shared] === high[shared]) shared++;
-  // Derive the prefix from the range end, because later pages of a list start in the middle of the prefix.
+  // Derive the prefix from the range end, because in a paginated list only the first request starts at the
+  // prefix.
   const endsPrefix = shared === rangeEnd.length - 1 && key[shared]! + 1 === rangeEnd[shared];
   const toLastKey = high === "\0";
   return { key: toLastKey ? "" : low.slice(0, endsPrefix ? shared + 1 : shared), isPrefix: true };

@@ -1,4 +1,6 @@
-/** The activity of this member: its samples, and its watchers and connections as they are now. */
+/**
+ * Builds this member's activity report from its sampled requests and its current watchers and connections.
+ */
 import type { Call } from "../../../api/call";
 import type { ConnectionFacts } from "../../../api/observer";
 import { fromBinaryString } from "../../../bytes";

@@ -1,7 +1,10 @@
 /** Request statistics of the last 24 hours in bounded memory. Older data is kept at a coarser resolution. */
 import { Tally } from "./tally";
 
-/** Row limits per table for finished and open periods. Open ones keep more, so that new rows can reach the top. */
+/**
+ * Row limits per table for finished periods and the current one. The current period keeps more, so that a new
+ * row is not dropped before it has collected enough requests to rank high.
+ */
 const endedRowsMax = 48;
 const openRowsMax = 192;
 
@@ -25,7 +28,10 @@ export class Periods {
     return this.#open(0, nowMs);
   }
 
-  /** When a period ends, it is added to the next longer one. */
+  /**
+   * Returns the tally of the period at `atMs` in tier `level`. A finished period is merged into the next
+   * coarser tier.
+   */
   #open(level: number, atMs: number): Tally {
     const { periodMs, keptMs, periods } = this.#tiers[level]!;
     const fromMs = atMs - (atMs % periodMs);
@@ -44,7 +50,10 @@ export class Periods {
     return tally;
   }
 
-  /** Adds up the periods that reach into the window. So it covers up to one period more than was asked. */
+  /**
+   * Sums all periods that overlap the last `windowMs`. The result may cover up to one period more than
+   * requested.
+   */
   sum(windowMs: number, nowMs: number): { readonly tally: Tally; readonly coveredMs: number } {
     const tier = this.#tiers.find(({ keptMs }) => keptMs >= windowMs) ?? this.#tiers.at(-1)!;
     const sinceMs = Math.max(

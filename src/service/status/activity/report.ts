@@ -62,7 +62,10 @@ const SlowWatcherShape = Type.Object({
   member: Type.String(),
   watchers: Type.Number(),
   revisionsBehind: Type.Number(),
-  /** True if the client does not read. Otherwise the member is still reading history for it. */
+  /**
+   * True if the stream is behind because the client is not reading. False if it is still catching up from
+   * history.
+   */
   blocked: Type.Boolean(),
 });
 export type SlowWatcher = Readonly<Static<typeof SlowWatcherShape>>;
@@ -77,13 +80,13 @@ const ConnectionShape = Type.Object({
 });
 export type ClientConnection = Readonly<Static<typeof ConnectionShape>>;
 
-/** A load is what one client does with one method on one prefix. */
+/** The groupings of the statistics. "loads" has one row per combination of client, method and prefix. */
 export const tableNames = ["methods", "clients", "prefixes", "keys", "loads"] as const;
 export type TableName = (typeof tableNames)[number];
 
 const Rows = Type.Array(RowShape);
 export const ReportShape = Type.Object({
-  /** The time that the figures cover. It ends now. */
+  /** The length of the time window that the report covers, ending now. */
   coveredMs: Type.Number(),
   slowMs: Type.Number(),
   total: RowShape,

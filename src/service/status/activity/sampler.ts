@@ -9,7 +9,7 @@ import { spanOfKeys } from "./key-span";
 import { Periods } from "./periods";
 import type { Row, SlowRequest, Subject } from "./report";
 
-/** Samples per second and method: this many, and one more for each `requestsPerExtraSample`. */
+/** Each method gets this many samples per second, plus one for every `requestsPerExtraSample` requests. */
 const samplesPerSecond = 20;
 const requestsPerExtraSample = 500;
 /** Requests with this much processing time are always sampled, which adds less than 1 % to their cost. */
@@ -17,11 +17,11 @@ const costlyMs = 1;
 const slowPerSecondMax = 4;
 const nameCharactersMax = 64;
 
-/** The groups of methods that the plots tell apart. */
+/** The groups of methods that have their own request rate in the console's charts. */
 export const methodKinds = ["range", "put", "txn", "delete", "other"] as const;
 export type MethodKind = (typeof methodKinds)[number];
 
-/** The sizes of a request and its response. They are only read for samples. */
+/** The sizes of a request and its response. They are read only if the request is sampled or slow. */
 export interface Sizes {
   readonly requestBytes: number;
   readonly answerBytes: number;
@@ -70,7 +70,7 @@ export class Sampler {
   #slow: SlowRequest[] = [];
   #slowCount = 0;
   #slowFloorMs = 0;
-  /** The time of the last tick, counted from the start. */
+  /** The time of the last {@link tick}, in milliseconds since the sampler was created. */
   #tickedAtMs = 0;
 
   constructor(options: SamplerOptions) {
@@ -79,14 +79,19 @@ export class Sampler {
     this.#startedAtMs = options.clock.monotonicMs();
   }
 
-  /** `name` must come from the server's own tables, never from a client. */
+  /**
+   * Returns the counter of a method. Counters are never removed, so `name` must not come from client input.
+   */
   counter(name: string, kind: MethodKind = "other"): MethodCounter {
     let counter = this.#counters.get(name);
     if (counter === undefined) this.#counters.set(name, (counter = new MethodCounter(name, kind)));
     return counter;
   }
 
-  /** Counts a request that has ended. `durationMs` is undefined where the client decides how long it lasts. */
+  /**
+   * Counts a finished request. `durationMs` is undefined if it says nothing about server speed, as for
+   * streams.
+   */
   count(
     method: MethodCounter,
     call: TracedCall,
@@ -141,12 +146,15 @@ export class Sampler {
     if (this.#slow.length >= slowPerSecondMax) this.#slowFloorMs = 1.25 * durationMs;
   }
 
-  /** Adds up the samples, and sets how many are taken next. Called once a second. */
+  /**
+   * Adds the pending samples to the current period, and adjusts each method's sampling rate. Called once a
+   * second.
+   */
   tick(): void {
     const sinceMs = this.#tickedAtMs;
     this.#tickedAtMs = this.#options.clock.monotonicMs() - this.#startedAtMs;
     for (const method of this.#counters.values()) {
-      // The last sample also stands for the requests after it, so the count of each method is exact.
+      // Add the unsampled requests since the last sample to its weight, so that each method's count is exact.
       const after = method.gap - method.left;
       if (method.last !== undefined) method.last.weight += after;
       const requests = method.requests + after;
@@ -167,7 +175,7 @@ export class Sampler {
     this.#slowCount = this.#slowFloorMs = 0;
   }
 
-  /** The requests of a window that ends at the last tick. */
+  /** The request statistics of the `windowMs` before the last {@link tick}. */
   sum(windowMs: number): ReturnType<Periods["sum"]> {
     return this.periods.sum(windowMs, this.#tickedAtMs);
   }

@@ -8,7 +8,10 @@ import type { Subject } from "./report";
 export interface Sight {
   /** True for root, and for everybody while authentication is off. */
   readonly seesAll: boolean;
-  /** Whether the caller may see a row. Without root, its user must be the caller and its keys all readable. */
+  /**
+   * Whether the caller may see a row. Callers other than root see neither other users nor keys they may not
+   * read.
+   */
   sees(subject: Subject): boolean;
 }
 

@@ -25,7 +25,7 @@ export function emptyRow(of: Subject = {}): Row {
   };
 }
 
-/** Adds `row` to `sum`, as if its requests had been made `times` as often. */
+/** Adds `row` to `sum`, with its counts and totals multiplied by `times`. */
 export function addRow(sum: Row, row: Row, times = 1): void {
   sum.requests += row.requests * times;
   sum.samples += row.samples;
@@ -70,7 +70,7 @@ export class Tally {
   slowRequests: SlowRequest[] = [];
   slowCount = 0;
 
-  /** Adds one request that stands for `weight` of them. */
+  /** Adds one sampled request, which represents `weight` requests. */
   addSample(sample: Row, weight: number): void {
     const { method = "", client = "", user = "", agent = "", key, isPrefix } = sample.of;
     const { methods, clients, prefixes, keys, loads } = this.tables;
