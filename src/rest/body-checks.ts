@@ -6,9 +6,9 @@ import { kindOf, quotesFix } from "../transport/http/byte-fields";
 import { Problem } from "../transport/http/problem";
 
 /**
- * Wraps a schema in the standard interface for validators, which Elysia accepts, so that errors have this
- * API's texts. If Elysia checked the schema itself, it would write the whole wrong body into its error, which
- * doubles the time of a refusal.
+ * Wraps a schema as a Standard Schema validator for Elysia, so that errors have this API's texts. Elysia's
+ * own validation would copy the whole invalid body into its error, which doubles the time to refuse a
+ * request.
  */
 export function bodyCheck(schema: TSchema) {
   let compiled: TypeCheck<TSchema> | undefined;

@@ -8,7 +8,7 @@ import { Problem } from "../transport/http/problem";
 
 type Decompress = (bytes: Uint8Array, options: { readonly maxOutputLength: number }) => Promise<Uint8Array>;
 
-/** There is no zstd, because Bun 1.4.5 does not notice when such a body is incomplete. */
+/** zstd is not supported, because Bun 1.4.5 does not detect truncated zstd data. */
 const codings: ReadonlyMap<string, Decompress> = new Map([
   ["gzip", promisify(gunzip) as Decompress],
   ["x-gzip", promisify(gunzip) as Decompress],

@@ -16,7 +16,9 @@ import { parseJson } from "../transport/http/strict-json";
 import type { PlainRequest } from "../transport/http/plain-request";
 import { percentDecode, queryParameters, rawTarget } from "../transport/http/raw-target";
 
-/** Headers that change the effect of a write. A repeated write must have the same ones. */
+/**
+ * Headers that change the effect of a write. A retry with the same Idempotency-Key must send the same values.
+ */
 const meaningfulHeaders = ["if-match", "if-none-match"] as const;
 export const idempotencyKeyPattern = /^[\x21-\x7e]{1,128}$/;
 const noBytes = new Uint8Array(0);
@@ -149,8 +151,8 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
   }
 
   /**
-   * Only JSON is accepted. Browsers let a form on another website send text, but ask
-   * the server before they send JSON.
+   * Requires the JSON content type, against CSRF: browsers send text across sites freely, but JSON needs a
+   * preflight.
    */
   #checkMediaType(optional: boolean): void {
     const type = this.header("content-type");
@@ -174,8 +176,7 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
         "An Idempotency-Key is 1 to 128 printable ASCII characters without spaces.",
       );
     }
-    // The hash must stay the same in all releases, because a repeated request may
-    // reach a member of another one.
+    // Never change how this hash is computed: a retry may reach a member that runs another release.
     const path = rawTail === "" ? this.#rawPath : `${this.#rawPath.slice(0, -rawTail.length)}_`;
     const hash = createHash("sha256");
     for (const part of [operation.id, path, rawTail, this.#rawQuery]) hash.update(`${part}\n`);
@@ -195,8 +196,8 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
   }
 
   /**
-   * A request can cause several commands. Each gets a key of its own, from the RPC and the
-   * number of earlier calls of it.
+   * Derives an idempotency key for each write of this request: the client's key, the RPC's name and a
+   * counter.
    */
   #stepIdempotency(rpc: DescMethod | undefined): Idempotency | undefined {
     if (this.#idempotency === undefined || rpc === undefined) return undefined;
@@ -232,8 +233,8 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
 }
 
 /**
- * Refuses a body that is only part of a value. A client that resumes an upload sends the rest. If it were
- * stored, it would replace the whole value (RFC 9110, 14.5).
+ * The error for a request with Content-Range, such as a resumed upload. Storing its partial body would
+ * replace the whole value (RFC 9110, 14.5).
  */
 function partialBody(): Problem {
   return new Problem("bad-request", "The body is a part of something, says its Content-Range.", {

@@ -79,10 +79,7 @@ export class HttpRestHandler implements RestHandler, BodyBudget {
   }
 }
 
-/**
- * Handles requests for single keys that were received completely. They do not
- * pass through Node's HTTP server.
- */
+/** The fast path for single-key requests whose body has fully arrived. It bypasses Node's HTTP server. */
 export class KeyRequestHandler implements LaneHandler {
   constructor(
     readonly api: RestApi,
@@ -115,7 +112,7 @@ export class KeyRequestHandler implements LaneHandler {
         const { needsUser } = this.access;
         if (request.caller !== undefined && !needsUser) return request.caller;
         const caller = this.access.callerOf({ remoteAddress, httpVersion: "1.1", headers, remote, socket });
-        // A user is not cached, because a login can expire while the connection is open.
+        // Cache the caller on the connection only while authentication is off, because a login can expire.
         if (!needsUser) request.admit(caller);
         return caller;
       });

@@ -31,8 +31,8 @@ type Schemas = Record<string, object>;
 export async function openApiDocument(operations: readonly Operation[]): Promise<string> {
   const { swagger } = await import("@elysiajs/swagger");
   const schemas: Schemas = {};
-  // This app only serves to create the document. In the app that handles requests, the plugin would use the
-  // compiled validator of a body in place of its description.
+  // A separate Elysia app, only for the document. Routes of the real app have validator functions instead of
+  // body schemas, and the plugin cannot describe those.
   const app = new Elysia({ prefix: basePath }).use(
     swagger({
       // The plugin's own pages are not used, because they load scripts from other servers.
@@ -89,7 +89,7 @@ function problemsOf(operation: Operation): Map<number, ProblemKind[]> {
   const kinds = new Set<ProblemKind>([...commonProblems, ...operation.problems]);
   if (operation.tail !== undefined)
     for (const kind of ["bad-escape", "dot-segment", "empty-key"] as const) kinds.add(kind);
-  // If the value in the path is empty or contains a slash, the request has another path, which may not exist.
+  // A path parameter that is empty or contains a slash makes the request match another route, or none.
   if (Object.keys(operation.pathParameters).length > 0) kinds.add("not-found").add("method-not-allowed");
   if (operation.body !== undefined) kinds.add("too-large").add("bad-body").add("unsupported-encoding");
   if (operation.body?.kind === "json") kinds.add("unsupported-media-type");
@@ -163,7 +163,7 @@ function headersOf(headers: Readonly<Record<string, HeaderDescription>> = {}): J
   };
 }
 
-/** Describes a route for the plugin. */
+/** Builds the OpenAPI description of an operation, for Elysia's Swagger plugin. */
 function describeRoute(operation: Operation, schemas: Schemas): Json {
   const { tail, body } = operation;
   const responses: Json = {};
@@ -245,7 +245,8 @@ function shapeOf({ $id, ...schema }: TSchema, schemas: Schemas): Json {
     // A schema can contain itself. The empty entry stops the recursion.
     if (known === undefined) schemas[$id] = {};
     if (known === undefined || Object.keys(known).length > 0) {
-      // Cloning drops the symbol with which TypeBox marks a schema as optional, so both uses compare equal.
+      // Cloning drops TypeBox's "optional" symbol, so that optional and required uses of a schema compare
+      // equal.
       const shape = structuredClone(shapeOf(schema as TSchema, schemas));
       assert(known === undefined || isDeepStrictEqual(known, shape), () => `two schemas are called ${$id}`);
       schemas[$id] = shape;
@@ -264,7 +265,10 @@ function shapeOf({ $id, ...schema }: TSchema, schemas: Schemas): Json {
   return anyOf === undefined ? rest : { ...rest, ...alternatives((anyOf as unknown[]).map(inner)) };
 }
 
-/** Converts a union. If null is one of its members, the others become nullable. Constants become one list. */
+/**
+ * Converts a union to OpenAPI 3.0: a null member becomes `nullable`, and a union of constants becomes an
+ * `enum`.
+ */
 function alternatives(shapes: readonly Json[]): Json {
   const real = shapes.filter(({ type }) => type !== "null");
   if (real.length < shapes.length) {

@@ -13,7 +13,7 @@ import type { ApiServices } from "../service/services";
 
 export type Parameters = Readonly<Record<string, Parameter<unknown>>>;
 
-/** The values of the parameters. Those of a query may be absent. */
+/** Maps parameter declarations to the types of their parsed values. */
 export type Read<Of extends Parameters> = {
   readonly [Name in keyof Of]: Of[Name] extends Parameter<infer Value> ? Value : never;
 };
@@ -54,7 +54,7 @@ interface AnswerDescription {
   readonly headers?: Readonly<Record<string, HeaderDescription>>;
 }
 
-/** A place in the JSON response of another operation's example. */
+/** Refers to a value in the JSON response to another operation's example. `at` is the path to that value. */
 interface Given {
   readonly operation: string;
   readonly at: readonly (string | number)[];
@@ -66,15 +66,12 @@ interface Example {
   /** The path after {@link basePath}, and the query. */
   readonly target: string;
   readonly headers?: Readonly<Record<string, string>>;
-  /** The body. It is sent as JSON, except for text. */
+  /** The request body. A string is sent as it is, anything else as JSON. */
   readonly body?: unknown;
   readonly status: number;
   /** The ids of operations whose examples must run before. */
   readonly after?: readonly string[];
-  /**
-   * The target may contain names in braces, for values that are only known at run time. For each name this
-   * says where in an earlier response the value is found.
-   */
+  /** For each `{name}` placeholder in `target`: where an earlier response has its value. */
   readonly given?: Readonly<Record<string, Given>>;
 }
 
@@ -102,7 +99,7 @@ export interface RestRequest<Path, Query, Body> {
   pieces(): AsyncIterable<Uint8Array>;
   /** Creates the call for a service method. For a write pass its RPC, so that `Idempotency-Key` works. */
   call(rpc?: DescMethod): PlainCall;
-  /** Returns a hash of the query without these parameters. A cursor contains it. */
+  /** Hashes the query, leaving out the parameters in `without`. The hash ties a page cursor to its query. */
   queryHash(without: readonly string[]): string;
   /** Whether the client prefers the first media type to the second. */
   prefers(mediaType: string, over: string): boolean;
@@ -117,11 +114,12 @@ interface Common {
   readonly tag: string;
   readonly summary: string;
   readonly description?: string;
-  /** Who may use the operation: the rules of the RPC that does the same (`rulesOf`), or its own. */
+  /** Who may use the operation. Usually the rules of the equivalent RPC, from `rulesOf`. */
   readonly rules: Rules;
   /**
-   * Whether the operation changes anything. Its errors then say whether the change was made. "replicated"
-   * writes go through the log and accept an Idempotency-Key. "local" ones only affect one member.
+   * Whether the operation changes anything. Errors of writes say whether the change may have been applied.
+   * "replicated" writes go through the Raft log and accept an Idempotency-Key. "local" is for all other
+   * changes.
    */
   readonly write: "no" | "replicated" | "local";
   /** Set to audit a read that exports the store's data. Changes that require root are always audited. */
@@ -132,7 +130,7 @@ interface Common {
   /** The request headers that the operation reads. */
   readonly headers?: Readonly<Record<string, HeaderDescription>>;
   readonly answers: Readonly<Record<number, AnswerDescription>>;
-  /** The errors that are special to this operation. All operations share some others. */
+  /** The errors specific to this operation. `openapi.ts` adds those that all operations share. */
   readonly problems: readonly ProblemKind[];
   readonly examples: readonly Example[];
 }

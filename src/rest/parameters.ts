@@ -168,8 +168,8 @@ export function word(description: string, pattern: string, example: string): Par
 }
 
 /**
- * Returns the value of two parameters of which one is text and the other base64. Undefined if both are
- * absent. Throws if both are given.
+ * Returns the parameter `name` or its base64url variant `name64`. Undefined if both are absent. Throws if
+ * both are set.
  */
 export function either<Name extends string>(
   query: Readonly<Partial<Record<Name | `${Name}64`, Uint8Array | undefined>>>,

@@ -3,7 +3,7 @@ import { prefixRangeEnd } from "../bytes";
 import { base64Parameter, either, textParameter } from "./parameters";
 import { Problem } from "../transport/http/problem";
 
-/** A range in the form of the store. If its end is one zero byte, it has no upper bound. */
+/** A key range as in etcd's requests. A `rangeEnd` of one zero byte means no upper bound. */
 export interface KeyRangeBounds {
   readonly key: Uint8Array;
   readonly rangeEnd: Uint8Array;
@@ -40,8 +40,7 @@ export function rangeOf(query: RangeQuery): KeyRangeBounds {
     return { key: prefix, rangeEnd: prefixRangeEnd(prefix), bounded: true };
   }
   if (to?.length === 0) throw new Problem("bad-parameter", "`to` is empty: no key lies below it.");
-  // A single zero byte would mean no upper bound. But the client asked for keys below the
-  // smallest one, and there are none.
+  // Refuse `to` = "\0": the client means an empty range, but as `rangeEnd` it would mean no upper bound.
   if (to !== undefined && to.length === 1 && to[0] === 0) {
     throw new Problem("bad-parameter", "`to` is the smallest key: no key lies below it.");
   }

@@ -7,7 +7,7 @@ import { Problem } from "../transport/http/problem";
 
 /** The default limit for clients on other machines. It is far above what a person's script needs. */
 export const requestsPerSecondDefault = 10_000;
-/** A client may make the requests of this many seconds at once. */
+/** The capacity of the token bucket, in seconds of the allowed rate. */
 const burstSeconds = 2;
 /** The most addresses that are remembered. Above that, idle ones are forgotten first, then the oldest. */
 const addressesMax = 10_000;
@@ -72,8 +72,8 @@ export class RateLimit {
   }
 
   /**
-   * Removes buckets that are full again, because a new one would be the same. Removes
-   * the oldest if that is not enough.
+   * Removes buckets that have refilled, which loses no information. If too many remain, removes the oldest
+   * too.
    */
   #forget(nowMs: number): void {
     for (const [client, { atMs }] of this.#buckets)
@@ -87,8 +87,8 @@ export class RateLimit {
 }
 
 /**
- * Returns the client of an address. For IPv6 it is the /64 network, because its
- * owner can use all addresses in it.
+ * Returns the rate limit key of an address. For IPv6 that is the /64 network, since one client can use all of
+ * it.
  */
 function clientOf(address = ""): string {
   if (!address.includes(":")) return address;

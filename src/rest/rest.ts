@@ -21,7 +21,7 @@ import type { ApiServices } from "../service/services";
 import type { Audit } from "../api/audit";
 import { deniesAccess, requestEvent } from "../transport/http/audit-event";
 
-/** The most requests that are handled at the same time, without streams. */
+/** The most requests that are handled at the same time, not counting streams. */
 const requestsMaxDefault = 4_096;
 /** The most watches and streamed lists at the same time. */
 const streamsMaxDefault = 4_096;
@@ -38,7 +38,7 @@ interface RestOptions {
   readonly streamsMax?: number;
   /** Prefix that makes request ids unique across processes. */
   readonly requestIdPrefix?: string;
-  /** Called after an internal error after which the process must end. */
+  /** Called when an invariant is violated. The process must then exit. */
   readonly onFatal?: (error: Error) => void;
   /** Called for each request of an operation when it has ended, successful or not. */
   readonly answered?: HttpObserver;
@@ -201,7 +201,8 @@ export class RestApi {
       exchange.cancel();
       return { status: answer.status, headers: answer.headers };
     }
-    // A write can no longer be refused here, because it has been made already.
+    // The stream limit applies only to reads. A write has already taken effect here, so it must not be
+    // refused.
     if (operation.write === "no" && this.#streams >= (this.#options.streamsMax ?? streamsMaxDefault)) {
       throw new Problem("too-many-requests", "Too many streams are open.");
     }
@@ -209,7 +210,7 @@ export class RestApi {
     return this.#counted(answer, exchange, operation);
   }
 
-  /** Counts a streamed response until its body has ended. */
+  /** Wraps a streamed response, so that it counts as an open stream until its body ends. */
   #counted(answer: Answer, exchange: Exchange, operation: Operation): Answer {
     const body = answer.body as Exclude<Answer["body"], string | Uint8Array | undefined>;
     this.#streams++;
@@ -241,7 +242,7 @@ export class RestApi {
 
   #report({ plain, caller, body }: Exchange, problem?: Problem): void {
     const event = requestEvent(plain, problem);
-    // Only fields that cannot hold a secret.
+    // Audit only the body fields in `auditedFields`, which cannot hold a secret.
     const shown = body instanceof Uint8Array ? undefined : JSON.stringify(body, auditedFields);
     const detail = [event.detail, shown === "{}" ? "" : shown].join(" ").trim();
     this.#options.audit?.record({ caller, remote: plain.remote }, { ...event, detail });
@@ -264,7 +265,7 @@ export class RestApi {
     }
     if (deniesAccess(problem) || (operation !== undefined && isAudited(operation)))
       this.#report(exchange, problem);
-    // If the request was refused before its operation was known, it may have been a write.
+    // If the request was refused before routing, its HTTP method decides whether it counts as a write.
     const writes = operation === undefined ? !onlyReads(plain) : operation.write !== "no";
     const document = problemDocument(problem, requestId, writes);
     return { status: problem.status, headers: problemHeaders(problem), body: jsonBody(document) };

@@ -28,8 +28,8 @@ export const timeParameter: Parameter<number> = {
 };
 
 /**
- * Returns the revision that a query names, or the newest one at the time that it
- * names. 0 means the newest of all.
+ * Returns the revision to read at, from the query's `revision` or `time`. Without either it is 0, the current
+ * one.
  */
 export async function revisionOf(
   query: {

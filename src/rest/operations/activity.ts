@@ -1,4 +1,4 @@
-/** What clients do: the figures of `keelson top` and of the console's page Activity. */
+/** The operation that reports client activity, as shown by `keelson top` and the console's Activity page. */
 import { type Static, Type } from "@sinclair/typebox";
 import { fromBinaryString } from "../../bytes";
 import type { ActivityRow, ActivityView } from "../../service/status/activity/activity";

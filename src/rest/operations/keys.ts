@@ -35,15 +35,15 @@ import { DeleteResult } from "./kv";
 const pageKeysDefault = 1_000;
 const pageKeysMax = 10_000;
 /**
- * The number of keys up to which a list can be sorted in another order than by key. If more keys are in the
- * range, it cannot be sorted by value.
+ * A list that is not in ascending key order can be paged up to this many keys. Sorting by value also requires
+ * that the whole range has no more keys.
  */
 const sortedKeysMax = 10_000;
 /** The most keys that are scanned for one page of a search. */
 const searchedKeysMax = 100_000;
 /** JSON is sent in pieces of about this many characters. */
 const pieceCharacters = 32 * 1024;
-/** Where values are read one by one, other work gets a turn after this time. */
+/** A sorted list reads its values one by one, and yields to the event loop after this much time. */
 const pauseMs = 4;
 
 const query = {
@@ -154,7 +154,9 @@ async function pin(request: ListRequest, plan: ListPlan, { kv }: ApiServices): P
 
 type RangeStream = PullStream<typeof RangeRequestSchema, typeof RangeStreamResponseSchema>;
 
-/** Lists keys in their order. They are streamed, so that only a small part of the list is in memory. */
+/**
+ * Lists keys in ascending key order. They are streamed, so that only a small part of the list is in memory.
+ */
 async function listInOrder(request: ListRequest, plan: ListPlan, services: ApiServices): Promise<Answer> {
   const pinned = await pin(request, plan, services);
   const call = request.call(KV.method.rangeStream);
@@ -170,7 +172,7 @@ async function listInOrder(request: ListRequest, plan: ListPlan, services: ApiSe
     RangeStreamResponseSchema,
     [asked],
   ).start((self) => services.kv.rangeStream(self, call));
-  // Reads the first part before the response begins, because an error can still set the status then.
+  // Read the first part before sending headers, so that an early error still gets its HTTP status.
   const first = await stream.next();
   return {
     status: 200,
@@ -272,7 +274,10 @@ async function writeInOrder(
   await out.end(more ? { lastKey, skipped: 0 } : undefined);
 }
 
-/** Lists keys in another order. All of them must be sorted for each page, so their number is limited. */
+/**
+ * Lists keys in any order other than ascending by key. Each page sorts the range again, hence
+ * `sortedKeysMax`.
+ */
 async function listSorted(
   request: ListRequest,
   plan: ListPlan,

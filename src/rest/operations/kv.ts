@@ -115,9 +115,9 @@ const metadataOnly = (key: Uint8Array): RequestOp =>
   });
 
 /**
- * Creates a transaction that runs `then` if the conditions hold. In both cases its last response has the
- * key's metadata. One of the tags of If-Match must match, but a transaction can only require all of its
- * comparisons. So there is a nested transaction for each further tag.
+ * Creates a transaction that runs `then` if the conditions hold. Both branches end by reading the key's
+ * metadata. If-Match is an OR of its tags, but comparisons are ANDed, so each further tag needs a nested
+ * transaction.
  */
 function guarded(
   key: Uint8Array,
@@ -133,7 +133,8 @@ function guarded(
   if (ifMatch === undefined || ifMatch === "*") {
     return create(TxnRequestSchema, { compare: always, success, failure });
   }
-  // None of the tags can match, so the condition is false for every key.
+  // If If-Match has no usable tag, the condition must fail. So compare with -1, which is never a mod
+  // revision.
   const [first, ...rest] = ifMatch.length > 0 ? ifMatch : [-1n];
   let txn = create(TxnRequestSchema, {
     compare: [...always, compareOf(key, Target.MOD, Result.EQUAL, first!)],
@@ -196,7 +197,7 @@ const valueHeaders = {
   "x-content-type-options": "nosniff",
 } as const;
 
-/** A copy of this costs less than a new message. */
+/** A template for range requests. Copying it is cheaper than calling `create` for each request. */
 const emptyRange = create(RangeRequestSchema);
 
 async function get(
@@ -298,7 +299,7 @@ async function remove(
   const message = create(DeleteRangeRequestSchema, { key, prevKv: prev });
   const op = create(RequestOpSchema, { request: { case: "requestDeleteRange", value: message } });
   const conditions = conditionsOf(request);
-  // Without a condition nothing is read, so the permission to write is enough.
+  // `guarded` also reads the key. An unconditional delete avoids it, so that it needs no read permission.
   const isPlain = conditions.ifMatch === undefined && conditions.ifNoneMatch === undefined;
   const deletion = isPlain ? create(TxnRequestSchema, { success: [op] }) : guarded(key, conditions, [op]);
   const txn = decodeAnswer(TxnResponseSchema, await kv.txn(deletion, request.call(KV.method.txn)));

@@ -432,8 +432,8 @@ async function acquire(request: RestRequest<unknown, unknown, LockBody>, service
   let late = false;
   let acquired = false;
   let timer: ReturnType<typeof setTimeout> | undefined;
-  // The time limit only begins when another client holds the lock. A free lock is
-  // acquired however slow the server is.
+  // The timeout starts only once the lock is found to be held. So a slow server does not fail to take a free
+  // lock.
   const queued = (): void => {
     timer = setTimeout(() => {
       late = true;

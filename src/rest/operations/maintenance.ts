@@ -141,8 +141,8 @@ export const maintenanceOperations: readonly Operation[] = [
     async handle(request, { kv, jobs, store }) {
       const revision = BigInt(request.body.revision ?? store.revision);
       if (revision > int64Max) throw new Problem("bad-body", "The revision does not fit into 63 bits.");
-      // The job is started first, because too many jobs must be refused before the compaction takes effect.
-      // The response waits until the compaction is accepted. The rows are removed afterwards.
+      // Compact inside the job, so that a request over the job limit is refused before anything is compacted.
+      // The response waits until the compaction is committed. The job then waits until the rows are removed.
       const agreed = Promise.withResolvers<void>();
       const job = jobs.start("compact", request.call(), async (context) => {
         const written = kv.compact(create(CompactionRequestSchema, { revision }), context);

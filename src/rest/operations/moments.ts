@@ -1,4 +1,4 @@
-/** Named moments, and their keys. */
+/** Operations on moments: named revisions whose keys stay readable after compaction. */
 import { Type } from "@sinclair/typebox";
 import { compareBytes, fromBinaryString, utf8Text } from "../../bytes";
 import { faultOfName, type MomentInfo, momentKeptMsDefault } from "../../service/moments";

@@ -1,4 +1,4 @@
-/** The verdict and the figures of all members, for `keelson status` and `keelson doctor`. */
+/** The cluster's health and the status of all members, for `keelson status` and `keelson doctor`. */
 import { type Static, type TSchema, Type } from "@sinclair/typebox";
 import type { ClusterView, MemberView } from "../../service/status/cluster-status";
 import type { Machine } from "../../service/status/member-status";

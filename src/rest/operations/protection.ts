@@ -1,4 +1,4 @@
-/** Protected prefixes. */
+/** Operations on protected prefixes, in which range deletes need a confirmation. */
 import { Type } from "@sinclair/typebox";
 import { fromBinaryString } from "../../bytes";
 import { confirmationOf } from "../../service/protection";
@@ -9,7 +9,7 @@ import { operation, type Operation } from "../operation";
 import { bytesProperties, named } from "../schemas";
 import { codedKey, plainKey } from "./kv";
 
-/** For the operations that can delete a range. */
+/** Declares the Keelson-Confirm header, for the operations that can delete a range. */
 export const confirmHeader = {
   "Keelson-Confirm": {
     description:

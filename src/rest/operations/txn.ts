@@ -103,7 +103,10 @@ function operationShape(self: Parameters<Parameters<typeof Type.Recursive>[0]>[0
   );
 }
 
-/** The types of these schemas. The recursive one is written by hand, because TypeScript cannot derive it. */
+/**
+ * The TypeScript types of the schemas above. The recursive ones are written by hand, as they cannot be
+ * inferred.
+ */
 type CompareJson = Static<typeof CompareShape>;
 type RangeJson = Static<ReturnType<typeof rangeShape>>;
 function rangeShape() {

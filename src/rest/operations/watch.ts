@@ -74,18 +74,22 @@ const WatchMessage = Type.Union([
   named("WatchCompacted", { compacted: Type.Literal(true), oldestRevision: Decimal }),
 ]);
 
-/** Where a watch begins. The client may have seen some parts of that revision already. */
+/**
+ * Where a watch starts. If that revision is split into several messages, the first `partsSeen` are skipped.
+ */
 interface Start {
   readonly revision: bigint;
   readonly partsSeen: number;
-  /** The hash of the query for which the parts were made. */
+  /**
+   * The query hash in the id from which the client resumes. Only set if that id names a part of a revision.
+   */
   readonly query?: string;
 }
 
 function startOf(request: RestRequest<unknown, WatchQuery, unknown>): Start {
   const { revision, after } = request.query;
   const header = request.header("last-event-id");
-  // When a browser reconnects, it repeats the old URL and adds this header, so the header counts.
+  // Last-Event-ID overrides the query, because a reconnecting browser adds it to the original URL.
   const seen = header === undefined || header === "" ? after : header;
   if (seen === undefined) return { revision: revision ?? 0n, partsSeen: 0 };
   if (revision !== undefined && header === undefined)
@@ -137,7 +141,7 @@ class RevisionMessages {
     readonly out: MessageWriter,
     start: Start,
     readonly withPrevious: boolean,
-    /** The hash of the query, which is part of the ids of parts. */
+    /** A hash of the watched range and filters. It goes into the message ids of a revision that is split. */
     readonly query: string,
   ) {
     this.#start = start;
@@ -173,9 +177,9 @@ class RevisionMessages {
 }
 
 /**
- * Converts the events of one revision to JSON, and splits them into parts of limited size. A
- * revision must always be split at the same places. So previous values do not count for the size,
- * because compaction may remove them.
+ * Converts the events of one revision to JSON, and splits them into parts of limited size. Clients resume by
+ * part number, so the split must be repeatable. It ignores the size of previous values, which compaction may
+ * remove.
  */
 function partsOf(events: readonly Event[], withPrevious: boolean): string[][] {
   const parts: string[][] = [[]];
@@ -239,7 +243,7 @@ const progressRequest = create(WatchRequestSchema, {
 
 type Responses = PullStream<typeof WatchRequestSchema, typeof WatchResponseSchema>;
 
-/** Why the caller may not watch, or no longer. Undefined if the watch ended for another reason. */
+/** Returns the authentication or permission error that canceled a watch. Undefined for any other reason. */
 function denialIn({ cancelReason }: WatchResponse): RefusalName | undefined {
   const denials = ["permissionDenied", "invalidAuthToken", "authOldRevision", "userEmpty"] as const;
   return denials.find((name) => cancelReason.endsWith(refusals[name].text));
@@ -307,7 +311,7 @@ async function watch(
       try {
         for (let next = second ?? (await stream.next()); next !== undefined; next = await stream.next()) {
           if (next.canceled) {
-            // A client that asks again is told why.
+            // The client has lost access. Just end the stream: it gets the HTTP error when it reconnects.
             if (denialIn(next) !== undefined) return;
             await out.message(
               "compacted",
@@ -333,8 +337,8 @@ function progressText(revision: bigint): string {
 }
 
 /**
- * Requests the progress of the watch regularly. While the watch is behind and gets no answer, sends a
- * heartbeat, which only shows that the connection works.
+ * Sends progress requests to the watch service at an interval. The service does not answer while the watch is
+ * behind. The client then gets a heartbeat instead, which only shows that the connection works.
  */
 class Heartbeats {
   readonly #timer: ReturnType<typeof setInterval>;
