@@ -29,7 +29,9 @@ const gauges: readonly Gauge[] = [
   ],
 ];
 
-/** Returns the function that counts attempts. */
+/**
+ * Registers the backup metrics. Returns a function that counts one backup or archive attempt with its result.
+ */
 export function showBackups({ catalogue }: Metrics, statuses: () => readonly DestinationStatus[]) {
   for (const [name, help, valueOf] of gauges) {
     catalogue.series(`keelson_snapshot_${name}`, "gauge", help, () =>

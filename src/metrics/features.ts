@@ -15,7 +15,7 @@ export function showFeatures(
     CompactHashCheck: options.compactHashCheckIntervalMs > 0,
     InitialCorruptCheck: options.initialCorruptCheck,
     LeaseCheckpoint: options.leaseCheckpoint,
-    // Checkpointed lease times are always stored, so this gate follows the one above.
+    // Keelson always persists lease checkpoints, so this gate equals LeaseCheckpoint.
     LeaseCheckpointPersist: options.leaseCheckpoint,
     SetMemberLocalAddr: options.peerLocalAddress !== undefined,
     StopGRPCServiceOnDefrag: false,

@@ -18,8 +18,8 @@ import {
 const handlingBounds = Float64Array.of(0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10);
 
 /**
- * Clients choose the text of their version header. After this many different texts,
- * further ones are counted as "other".
+ * The most distinct `client-api-version` labels, because clients can send any text. Further ones count as
+ * "other".
  */
 const clientVersionsMax = 64;
 

@@ -8,7 +8,7 @@ import type { MetricValue } from "prom-client";
 
 export type LabelValues = Readonly<Record<string, string>>;
 
-/** Sorts labels by name, as Go's exposition does, so that the texts can be compared. */
+/** Sorts labels by name, as Prometheus' Go client does, so that the output can be compared with etcd's. */
 export function sortedLabels(labels: readonly (readonly [string, string])[]): LabelValues {
   return Object.fromEntries([...labels].sort(([left], [right]) => (left < right ? -1 : 1)));
 }
@@ -84,8 +84,7 @@ export function doublingBounds(start: number, steps: number): Float64Array {
 }
 
 /**
- * The children of a metric, one for each combination of label values. A child is created once; whoever
- * increments it keeps a reference.
+ * A metric with labels. It has one child (counter, gauge or histogram) for each combination of label values.
  */
 export class Labelled<Child> {
   readonly #children = new Map<string, { labels: LabelValues; child: Child }>();

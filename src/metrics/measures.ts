@@ -43,8 +43,8 @@ function postureOf(options: ServerOptions): Posture {
 }
 
 /**
- * What these flags do when they are not set. Their default values are etcd's (empty or 0) and do not say it, so
- * the console shows this instead.
+ * Texts that the console shows for these flags when they are unset. The literal defaults, empty or 0 as in
+ * etcd, would not tell the user what is in effect.
  */
 const defaultsInWords: Readonly<Record<string, string>> = {
   cors: "this server's own pages",

@@ -347,7 +347,10 @@ export function createMetrics(options: MetricsOptions = {}) {
       ),
       /** Labels: "sent" or "received", and "success" or "failure". */
       snapshots: c.counters("keelson_snapshots_total", "Snapshots between members.", "direction", "result"),
-      /** From 0 to 1, only while a snapshot is transferred. Label: the other member's id in hexadecimal. */
+      /**
+       * From 0 to 1 while a snapshot is transferred. Labels: "sent" or "received", and the peer's id in
+       * hexadecimal.
+       */
       snapshotProgress: c.gauges(
         "keelson_snapshot_progress_ratio",
         "How much of a snapshot has been sent or received.",
@@ -360,7 +363,7 @@ export function createMetrics(options: MetricsOptions = {}) {
         "Comparisons of all members' data by this member as leader.",
         "result",
       ),
-      /** Negative once it has expired. Labels: "client" or "peer", and the path of the file. */
+      /** Negative once the certificate has expired. Labels: "client" or "peer", and the path of the file. */
       certificateDays: c.gauges(
         "keelson_certificate_expiry_days",
         "Days until the first certificate in a file expires.",
@@ -371,7 +374,7 @@ export function createMetrics(options: MetricsOptions = {}) {
       buildInfo: c.gauges("keelson_build_info", "1 on the labels of this build.", "version", "bun_version"),
     },
 
-    /** To declare further metrics outside this file. */
+    /** The registry, for declaring metrics in other files. */
     catalogue,
     /**
      * The callback runs before each scrape. For values that are cheaper to read then
@@ -380,7 +383,7 @@ export function createMetrics(options: MetricsOptions = {}) {
     onScrape: (callback: () => void | Promise<void>): void => c.onScrape(callback),
     /** All metrics in Prometheus' text format. */
     text: (): Promise<string> => c.text(),
-    /** The content type of that text. */
+    /** The Content-Type of the output of `text()`. */
     contentType: c.contentType,
   };
   collectProcess(c);

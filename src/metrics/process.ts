@@ -46,7 +46,7 @@ export function parseStat(stat: string): { virtualBytes: number; cpuSeconds: num
   };
 }
 
-/** Declares these metrics. On systems other than Linux, those that are read from /proc stay at zero. */
+/** Declares the process metrics. On systems other than Linux, those that are read from /proc stay at zero. */
 export function collectProcess(catalogue: Catalogue): void {
   const resident = catalogue.gauge("process_resident_memory_bytes", "Resident memory.");
   const virtual = catalogue.gauge("process_virtual_memory_bytes", "Virtual memory.");

@@ -24,8 +24,8 @@ const operationNames: Readonly<Record<string, string>> = {
 };
 
 /**
- * The actions under which etcd counts these writes, because its old v2 store holds
- * members and the cluster version.
+ * The `action` label of `etcd_debugging_store_writes_total` for the commands that etcd applies to its v2
+ * store.
  */
 const storeActions: Readonly<Record<string, string>> = {
   publishMember: "set",
@@ -90,7 +90,7 @@ export function sampleMember(metrics: Metrics, member: Member): void {
   server.version.of(etcdLevel).set(1);
   keelson.buildInfo.of(keelsonVersion, Bun.version).set(1);
   server.quotaBytes.set(member.options.quotaBytes);
-  // The members were read when the database was opened.
+  // Count the one read of the member table that happened when the database was opened.
   metrics.store.reads.of("getRecursive").inc();
   // etcd counts the member itself as a known peer. The others are added when they are connected.
   network.knownPeers.of(hexId(member.id), hexId(member.id)).set(1);

@@ -1,9 +1,10 @@
-/**
- * Measures how long the event loop is blocked: the delay of a timer is the stall.
- */
+/** Measures how long the event loop is blocked, by how late a timer fires. */
 import type { Gauge, Histogram } from "./instruments";
 
-/** Waking a sleeping process costs processor time, so the timer is fast only for a while after a stall. */
+/**
+ * Timer wake-ups cost CPU time. So the interval is `calmPaceMs`, and `alertPaceMs` only shortly after a
+ * stall.
+ */
 const calmPaceMs = 100;
 const alertPaceMs = 5;
 const alertingStallMs = 25;
