@@ -1,8 +1,7 @@
 /**
- * Lowers the priority of the runtime's background threads. A thread that compiles code or returns memory runs
- * for milliseconds. The event loop, or a sync of the log, would wait that long if it becomes ready on the
- * same processor, even when another one is idle. Background threads still get some time, because garbage
- * collection waits for the compilers.
+ * Lowers the priority of the runtime's background threads, which compile code or return memory. They run for
+ * milliseconds at a time. Linux may make the event loop or a log sync wait behind them, even while another
+ * CPU is idle. They must not starve either, because garbage collection waits for the compiler threads.
  */
 import { readdirSync, readFileSync } from "node:fs";
 import { getPriority } from "node:os";
@@ -14,7 +13,7 @@ export interface ThreadPorts {
   list(): readonly number[];
   /** Id of the thread that runs the event loop. */
   readonly own: number;
-  /** The nice value of a thread. The event loop's is the one with which the process was started. */
+  /** The nice value of a thread. The event loop thread keeps the value with which the process was started. */
   nice(thread: number): number;
   /** The name of a thread. Throws when the thread has ended. */
   name(thread: number): string;
@@ -30,16 +29,16 @@ export interface ThreadPorts {
 const checkIntervalMs = 500;
 const backgroundNames: ReadonlySet<string> = new Set(["JITWorker", "JSCWarmUp", "mi-scavenger"]);
 /**
- * A tenth of the processor time that other threads get, in long slices. Linux lets threads with shorter
- * slices run first.
+ * Nice 10 gives a tenth of the normal CPU share. The time slice is long, because Linux runs threads with
+ * shorter slices first.
  */
 const background: ThreadSchedule = { nice: 10, sliceNs: 50_000_000 };
-/**
- * The runtime's thread pool, which syncs files. The event loop runs in the main
- * thread, which has another name.
- */
+/** Matches the names of Bun's pool threads, which run fsync. They get the same priority as the event loop. */
 const servingName = /^Bun Pool/;
-/** A third of Linux's default slice. The thread gets as much time as before, but gets it sooner. */
+/**
+ * The time slice of the event loop and pool threads: a third of Linux's default, so they are scheduled
+ * sooner.
+ */
 const servingSliceNs = 500_000;
 
 /**
@@ -48,13 +47,13 @@ const servingSliceNs = 500_000;
  */
 export function startBackgroundThreads(ports: ThreadPorts = systemPorts): () => void {
   let known: ReadonlyMap<number, string> = new Map();
-  /** Threads whose name was the same in two checks, and is not read again. */
+  /** Threads that had the same name in two checks in a row. Their names are not read again. */
   const settled = new Set<number>();
   const prioritize = (thread: number, name: string, own: number): void => {
     if (backgroundNames.has(name)) {
-      // Never raises a thread's priority: that needs root, and a low one was set on purpose. If the event
-      // loop has a negative nice value, these threads keep their distance to it, or they would starve while
-      // it waits for them.
+      // Never lower a nice value: that needs root, and a high one was set on purpose. If the event loop's
+      // value is negative, shift the target by as much. Otherwise these threads could starve while the event
+      // loop waits for them.
       const nice = Math.max(background.nice + Math.min(0, own), ports.nice(thread));
       ports.schedule(thread, { ...background, nice });
     } else if (thread === ports.own || servingName.test(name)) {

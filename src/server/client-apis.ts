@@ -38,7 +38,7 @@ export interface Server {
   readonly member: Member;
   /** The member's name. A member with data keeps its stored name unless another one is set. */
   readonly name: string;
-  /** The client URLs with the ports that are really used. */
+  /** The client URLs, with port 0 replaced by the port that was bound. */
   readonly clientUrls: readonly string[];
   /** The URLs of console and REST. They differ from the client URLs when HTTP/1.1 has its own ports. */
   readonly consoleUrls: readonly string[];
@@ -69,7 +69,7 @@ export async function openClientApis(
   metrics: Metrics,
   requests: Histogram,
   measures: Measures,
-  /** Resolves when the cluster knows this member. Undefined when it already does. */
+  /** Resolves when the member has published itself to the cluster. Undefined if it already has. */
   becomesReady: Promise<void> | undefined,
 ): Promise<Server> {
   const audit = new AuditLog({

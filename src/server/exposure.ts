@@ -1,7 +1,10 @@
-/** Whether other machines can use or overhear this member, and what to do about it. */
+/** Detects listeners that other machines can reach without authentication or TLS, for a warning. */
 import { type Endpoint, hasTls, isLoopback, type ServerOptions, type TlsSettings } from "../server-options";
 
-/** Undefined if the member only listens on loopback, or everything else is protected. */
+/**
+ * Describes the risks and their fixes. Undefined if every listener is on loopback or has TLS and
+ * authentication.
+ */
 export function exposureOf(
   options: ServerOptions,
   hasUsers: boolean,

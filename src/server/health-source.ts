@@ -5,7 +5,7 @@ import { AlarmType } from "../proto/gen/etcd/rpc_pb";
 import type { HealthSource, Versions } from "../transport/http/health-source";
 import { etcdClusterVersion, etcdLevel } from "../version";
 
-/** The data for the health checks. As in etcd, they read one key, whether it exists or not. */
+/** The data for the health checks. Where etcd reads a key, these read the store's revision. */
 export function healthSource(member: Member): HealthSource {
   const readKey = () => {
     if (member.stopping) throw refuse("stopped");

@@ -66,10 +66,7 @@ interface HttpApiParts extends HttpApiBasics {
   readonly adminToken: string | undefined;
 }
 
-/**
- * Options that every HTTP listener needs. The one of --listen-metrics-urls is
- * opened first and needs only these.
- */
+/** The options that all HTTP listeners share. The listener for --listen-metrics-urls needs no others. */
 export function httpApiBasics({ options, log, member, metrics }: HttpApiBasics) {
   return {
     health: healthSource(member),

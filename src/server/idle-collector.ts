@@ -1,7 +1,7 @@
 /**
- * Collects garbage when a load has ended. The runtime only collects after further allocations. Until then
- * garbage would stay in memory, up to as much as all live objects. The collection runs in the background;
- * with a million keys it blocks the event loop for a few milliseconds at a time.
+ * Forces a garbage collection when the server becomes idle after load. The runtime collects only when more is
+ * allocated, so an idle process could keep as much garbage as it has live objects. The collection runs in the
+ * background; with a million keys it blocks the event loop for a few milliseconds at a time.
  */
 
 /** The system calls that this module needs. */
@@ -20,8 +20,8 @@ const idleShare = 0.2;
 /** A collection starts after this many idle checks in a row. */
 const idleChecksMin = 3;
 /**
- * After this many further idle checks the collection is repeated. The first one keeps objects that were
- * allocated while it ran. It may also have joined a collection that began under load.
+ * A second collection runs after this many further idle checks. The first misses objects allocated while it
+ * ran, and may only have completed a collection that began under load.
  */
 const repeatAfterChecks = 8;
 /**
@@ -42,7 +42,7 @@ export function startIdleCollector(ports: IdleCollectorPorts = systemPorts): () 
     const nowMs = ports.cpuMs();
     idle = nowMs - lastMs < idleShare * checkIntervalMs ? idle + 1 : 0;
     if (idle === 0) busyMs += nowMs - lastMs;
-    // Short bursts in a steady light load must not add up: the runtime collects their garbage by itself.
+    // Decay the busy time, so that short bursts of a light load do not add up to a forced collection.
     else if (idle > idleChecksMin) busyMs *= forgetting;
     lastMs = nowMs;
     if (idle < idleChecksMin) repeatIn = 0;

@@ -1,6 +1,5 @@
 /**
- * The port for other members, and the requests that a member without data sends to
- * find its place in a cluster.
+ * Sets up the peer listener, and the network calls with which a new member discovers and joins its cluster.
  */
 import { hostname, networkInterfaces } from "node:os";
 import { isUnspecified } from "../server-options";
@@ -22,7 +21,10 @@ import { clientTlsOf, listenerTls, outgoingTls } from "../transport/tls/security
 import { versionsOf } from "./health-source";
 import type { ServerTls } from "./tls";
 
-/** Creates the peer transport. Its HTTP pages have no data until the member exists. */
+/**
+ * Creates the peer transport. Its HTTP endpoints, such as /members, have no data until `memberOf` returns a
+ * member.
+ */
 export function openPeers(
   options: ServerOptions,
   log: Logger,
@@ -67,7 +69,10 @@ export function dialableUrls(endpoints: ServerOptions["listenPeerEndpoints"]): s
   );
 }
 
-/** What --join shows to the cluster and trusts: what is set for it, and otherwise the member's own files. */
+/**
+ * The client certificate and CA for --join. Those not set for the join default to the member's client TLS
+ * files.
+ */
 function joinTlsOf({ joinTls, clientTls }: ServerOptions): ClientTls {
   const own = clientTlsOf(clientTls);
   const { certFile, keyFile } = joinTls.certFile === undefined ? own : joinTls;
@@ -80,7 +85,10 @@ function joinTlsOf({ joinTls, clientTls }: ServerOptions): ClientTls {
   };
 }
 
-/** The functions with which a member without data finds its place in a cluster. */
+/**
+ * The disk, DNS and network functions that `decideBeginning` uses to decide whether to found or join a
+ * cluster.
+ */
 export function beginningIo(options: ServerOptions, log: Logger, disk: Disk): BeginningIo {
   const throttled = new OncePerMinute();
   const report = (message: string, fields: Readonly<Record<string, unknown>>) => log.info(message, fields);
@@ -115,8 +123,8 @@ function peerPages(member: Member): PeerPages {
     clusterId: member.clusterId,
     versions: () => versionsOf(member),
     clientUrls: () => member.state.members().find(({ ID }) => ID === member.id)?.clientURLs ?? [],
-    // The founding members are added by one entry each. The list is complete once an entry of an elected
-    // leader is applied.
+    // Each initial member is added by its own log entry in `foundingTerm`. So the list may be incomplete
+    // until an entry of a later term is applied.
     members: () =>
       member.state.appliedTerm <= foundingTerm
         ? undefined

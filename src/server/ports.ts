@@ -1,6 +1,6 @@
 /**
- * Checked before anything is written to disk: the ports for clients can be bound,
- * and the admin token can be read.
+ * Binds the client ports and reads the admin token. Runs before the member starts, so that a failure leaves
+ * no data.
  */
 import { readFileSync } from "node:fs";
 import type { ServerOptions } from "../server-options";

@@ -21,7 +21,9 @@ const kinds: Readonly<Record<string, MethodKind>> = {
   deleteKey: "delete",
   deleteKeys: "delete",
 };
-/** These wait for other clients, so their duration says nothing about the server. */
+/**
+ * RPCs that wait for other clients. They are not timed, because their duration says nothing about the server.
+ */
 const waiting: ReadonlySet<string> = new Set(["Lock", "Campaign"]);
 /** Monitoring requests are not counted, or they would dominate the statistics that they fetch. */
 const uncounted: ReadonlySet<string> = new Set(["getActivity", "getOverview"]);
@@ -44,7 +46,7 @@ export interface MeterParts {
   readonly slowCalls: SlowCallLog;
 }
 
-/** For gRPC and the gateway. On a stream in both directions, each message of the client counts as a request. */
+/** Measures gRPC and gateway calls. On a bidirectional stream, each client message counts as a request. */
 export function rpcMeter(
   counts: Required<GrpcObserver>,
   { sampler, latency, slowCalls }: MeterParts,
@@ -84,7 +86,7 @@ export function rpcMeter(
       const { counter, timed } = rowOf(method);
       if (timed && call.trace.keys !== undefined) latency.observe(durationMs / 1_000);
       const error = code === GrpcCode.ok ? undefined : grpcCodeNames[code];
-      // Failed logins are slowed down on purpose.
+      // Failed logins are delayed on purpose, so they do not count as slow requests.
       const isHeld = error !== undefined && method.desc.name === "Authenticate";
       sampler.count(counter, call, unary ?? noSizes, timed && !isHeld ? durationMs : undefined, error);
       if (unary !== undefined && !isHeld && durationMs >= slowCalls.warningMs)
@@ -110,7 +112,10 @@ export function restMeter({ sampler, latency, slowCalls }: MeterParts): HttpObse
   };
 }
 
-/** For the console. A page may wait for other members, so it does not count for the latency. */
+/**
+ * Measures console requests. They are left out of the latency histogram, because a page may wait for other
+ * members.
+ */
 export function consoleMeter({ sampler }: MeterParts): HttpObserver {
   return (name, request, durationMs, status) =>
     sampler.count(sampler.counter(name), request, request, request.trace.keys && durationMs, errorOf(status));

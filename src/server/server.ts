@@ -31,7 +31,8 @@ import { withRecentLines } from "../service/status/recent-log";
  */
 export async function startServer(options: ServerOptions, output: Logger, ends: ServerEnds): Promise<Server> {
   const log = withRecentLines(output, () => systemClock.wallMs());
-  // Without syncs, acknowledged writes may be lost. Only tests use this.
+  // With --unsafe-no-fsync, syncs do nothing, and a power failure can lose acknowledged writes. Meant for
+  // tests.
   const disk = options.unsafeNoFsync ? wrapSyncs(systemDisk(), () => Promise.resolve()) : systemDisk();
   const lock = lockDirectories(options, disk);
   let ports: ServerPorts | undefined;
@@ -148,8 +149,8 @@ async function startLocked(
       leadsHere: (url) => peers.leadsHere(url),
       report: (level, message, fields) => log[level](message, fields),
     }).catch(unknown);
-    // The member becomes a voter only now, because a voter that cannot serve could
-    // cost the cluster its quorum.
+    // Promote a joining learner only once it serves clients: a voter that fails to start could break the
+    // quorum.
     void keepJoining(options.dataDirectory, member, disk, log);
     return server;
   } catch (error) {
@@ -159,9 +160,8 @@ async function startLocked(
 }
 
 /**
- * Waits until the cluster knows this member, but no longer than `timeoutMs`. Returns false
- * after that. Without a leader, or with a full disk, the member can still serve reads of its
- * own data and report what is wrong.
+ * Waits for `ready`, and returns false if `timeoutMs` passes first. The server then starts anyway: without a
+ * leader, or with a full disk, it can still serve serializable reads and report what is wrong.
  */
 async function inTime(ready: Promise<void>, timeoutMs: number): Promise<boolean> {
   let cancel: () => void = () => {};
@@ -187,8 +187,8 @@ function peerUrlsSaid(options: ServerOptions): readonly string[] | undefined {
 }
 
 /**
- * Promotes a member that has joined by itself to a voter, also after a restart in
- * between. Failures are only logged.
+ * Promotes this member to voter if it joined with --join, even if it has restarted since. Failures are only
+ * logged.
  */
 async function keepJoining(dataDirectory: string, member: Member, disk: Disk, log: Logger): Promise<void> {
   try {
@@ -199,8 +199,8 @@ async function keepJoining(dataDirectory: string, member: Member, disk: Disk, lo
       report: (level, message, fields) => log[level](message, fields),
     });
   } catch (error) {
-    // For example when the disk is full. The next start tries again and finds that
-    // the member is already a voter.
+    // Writing the join plan can fail on a full disk. The next start retries, and finds the member already
+    // promoted.
     log.warn("could not write down that this member is a voter", { error: String(error) });
   }
 }

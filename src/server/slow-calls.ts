@@ -20,8 +20,8 @@ import type { HandledCall, HttpRequest } from "../api/observer";
 import type { Method } from "../api/methods";
 
 /**
- * Limit on log lines per second, so that they do not add to the load. The next line has the number of
- * suppressed ones.
+ * The most slow-call lines per second, so that logging adds little load. The next line logged counts the
+ * dropped ones.
  */
 const linesPerSecond = 50;
 
@@ -129,8 +129,8 @@ function countsOf(desc: Method["desc"], { request, requestBytes, answer }: Handl
 }
 
 /**
- * Reads the counts in a response. A response made of stored bytes is a list of encoded chunks. `places` says
- * which chunks hold the counts, so that the others are not decoded.
+ * Decodes only the summary fields of a response, such as `count`. For an `EncodedMessage`, `places` are the
+ * indexes of the chunks that hold them, so that the key-values need not be decoded.
  */
 function numbersOf<Schema extends DescMessage>(
   schema: Schema,

@@ -1,4 +1,4 @@
-/** The certificates of a server: opened at the start, watched for their end, and shown in metrics. */
+/** Loads the server's certificates, warns before they expire, and reports their expiry in metrics. */
 import type { ServerOptions, TlsSettings } from "../server-options";
 import type { Logger } from "../log";
 import type { Metrics } from "../metrics/metrics";
@@ -6,7 +6,7 @@ import { keepOwnCertificate } from "../transport/tls/own-certificate";
 import { TlsFiles } from "../transport/tls/tls-files";
 
 const dayMs = 86_400_000;
-/** From this long before its end, a certificate is named in a warning each day. */
+/** A certificate that expires within this many days is logged as a warning every day. */
 const warningDays = 30;
 
 export interface ServerTls {
@@ -36,7 +36,7 @@ export function openTls(options: ServerOptions, log: Logger): ServerTls {
       })),
     );
   const warnOfEnds = (): void => {
-    // Clients and members often get the same files.
+    // The Map removes duplicates, because client and peer TLS often use the same files.
     for (const [file, days] of new Map(expiries().map((one) => [one.file, one.days]))) {
       if (days > warningDays) continue;
       const message = days < 0 ? "a certificate has expired" : "a certificate expires soon; replace its file";
@@ -47,7 +47,7 @@ export function openTls(options: ServerOptions, log: Logger): ServerTls {
     try {
       for (const files of [client, peer]) if (files !== undefined) keepOwnCertificate(files.settings);
     } catch (error) {
-      // The disk may be full. The old certificate goes on, and the next day brings the next attempt.
+      // The disk may be full. The old certificate stays in use, and renewal is retried the next day.
       log.warn("could not renew the certificate that this member makes itself", { error: String(error) });
     }
     warnOfEnds();
