@@ -67,8 +67,8 @@ export function applyCommand(
 }
 
 /**
- * The refusal for a caller without permission. An alarm takes precedence, as in etcd. Commands of every
- * feature level are checked, because a lagging proposer may not know yet that authentication is on.
+ * Returns the error if the caller lacks permission. If an alarm also forbids the operation, its error wins, as in etcd.
+ * The command's version is ignored: a lagging member may propose an old one after auth was enabled.
  */
 function deniedTo(context: ApplyContext, command: Command): RefusalName | undefined {
   if (!context.auth.enabled) return undefined;
@@ -261,10 +261,7 @@ function compact(store: MvccStore, { revision: asked }: CompactionRequest): Appl
   return { kind: "compaction", revision: store.revision, compactedRevision };
 }
 
-/**
- * Grants a lease. The member that proposed it has already raised the TTL to the minimum and chosen an id,
- * because both depend on its configuration.
- */
+/** Grants a lease. The proposing member has already chosen the id and raised the TTL to its configured minimum. */
 function grant(store: MvccStore, leases: LeaseTable, { ID: id, TTL: ttl }: LeaseGrantRequest): ApplyResult {
   if (id === 0n) return refused(store, "leaseNotFound");
   if (ttl > BigInt(leaseTtlSecondsMax)) return refused(store, "leaseTTLTooLarge");

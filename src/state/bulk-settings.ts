@@ -1,16 +1,16 @@
 /**
- * The settings whose names begin with "~". There may be millions, so they are read from the database when they
- * are needed. They are settings because a table of their own would be a new format, and members of earlier
- * releases could then no longer install a snapshot of this one.
+ * Rows of the `settings` table whose names begin with "~". There may be millions, so they are read on demand instead of
+ * being held in memory. A separate table would change the database format, and members of earlier releases could then
+ * not install this release's snapshots.
  */
 import type { Statement } from "bun:sqlite";
 import { type RowSum, rowChecksum } from "../row-sum";
 import { DamagedStateError } from "./damage";
 import type { Journal } from "./position";
 
-/** Sorts after the names of all other settings. */
+/** The first character of a bulk setting's name. It sorts after the names of all other settings. */
 export const bulkPrefix = "~";
-/** Sorts after every character of a name. */
+/** Upper bound for prefix scans: it sorts after every character allowed in a name. */
 const lastCharacter = "\x7f";
 const pageRows = 256;
 const pageBytes = 1024 ** 2;
@@ -60,8 +60,8 @@ export class BulkSettings {
   }
 
   /**
-   * The rows with a prefix, from `prefix + from` to before `prefix + to`. There are fewer than `rowsMax` when they are
-   * large, and none only at the end.
+   * Up to `rowsMax` rows with names in [prefix + from, prefix + to). The page also ends at `pageBytes`, so only an
+   * empty result means that no rows are left.
    */
   page(prefix: string, from: string, rowsMax: number, to?: string): Setting[] {
     this.#journal.readOthers();
@@ -80,7 +80,7 @@ export class BulkSettings {
     return rows;
   }
 
-  /** The name must consist of printable ASCII characters. */
+  /** Inserts or replaces a setting. The name must consist of printable ASCII characters. */
   set(name: string, value: string): void {
     const journal = this.#journal;
     journal.write(name.length + value.length + 32);
@@ -102,12 +102,12 @@ export class BulkSettings {
   }
 }
 
-/** The first possible name after this one. */
+/** The smallest name that sorts after `name`. A space is the lowest character allowed in names. */
 function after(name: string): string {
   return `${name} `;
 }
 
-/** @throws {DamagedStateError} */
+/** Returns the row after verifying its checksum. @throws {DamagedStateError} */
 export function checked(row: Setting): Setting {
   if (row.checksum === settingChecksum(row.name, row.value)) return row;
   throw new DamagedStateError(`the row of the setting ${row.name.slice(0, 100)} does not match its checksum`);

@@ -1,6 +1,6 @@
 /**
- * The replicated state besides keys and leases: members, alarms, cluster version and feature level. It is
- * rarely used, so drizzle reads and writes it.
+ * The replicated state besides keys and leases: members, alarms, cluster version and feature level. These rows rarely
+ * change, so they use the drizzle ORM instead of the faster prepared statements.
  */
 import { clone, create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import { eq } from "drizzle-orm";
@@ -28,9 +28,8 @@ import { SettingsTable } from "./settings-table";
 
 const clusterVersionName = "cluster_version";
 /**
- * This setting has the feature level, and the id of a member of the cluster that reached it. A cluster
- * restored from a snapshot has no such member and ignores the setting. So does the first release, which skips
- * settings that it does not know.
+ * The setting that stores "<feature level> <id of one member>". The id ties the level to this cluster: a cluster
+ * restored from a snapshot does not know that member, and ignores the stored level.
  */
 const featureLevelName = "feature_level";
 
@@ -44,7 +43,7 @@ export class ClusterTable {
   readonly #members = new Map<MemberId, MemberRow>();
   #alarms: AlarmMember[] = [];
   readonly settings: SettingsTable;
-  /** The newest commands and formats that all members know; see `feature-level.ts`. */
+  /** The highest version of commands and formats that all members support; see `feature-level.ts`. */
   featureLevel = firstLevel;
   readonly #tables: BunSQLiteDatabase;
 
@@ -91,9 +90,9 @@ export class ClusterTable {
   }
 
   /**
-   * Applies a membership change, or returns the reason for refusing it: its proposer may not have known the
-   * entries before it. A change that is refused here must not be passed to consensus, and one that consensus
-   * would ignore is always refused.
+   * Applies a membership change, or returns the reason for refusing it. Earlier entries may have made the change
+   * invalid since it was proposed. The caller must not pass a refused change to Raft. Every change that Raft would
+   * ignore is refused here, so both agree on the members.
    */
   change(change: ConfigurationChange): RefusalName | undefined {
     const { type, memberId, context } = change;
@@ -105,8 +104,7 @@ export class ClusterTable {
       this.#save(member, true);
       return undefined;
     }
-    // The change contains addresses. What the member itself has published stays, unless the change replaces
-    // it.
+    // Fields that the change leaves empty keep their stored values, such as the name that the member published.
     if (given.name !== "") member.name = given.name;
     if (given.clientURLs.length > 0) member.clientURLs = given.clientURLs;
     if (given.peerURLs.length > 0) member.peerURLs = given.peerURLs;

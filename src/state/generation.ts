@@ -1,6 +1,6 @@
 /**
- * Everything that belongs to one database. The state machine works on one generation, and changes to another
- * when a snapshot from the leader replaces its state.
+ * A generation is one state database with its in-memory tables and indexes. The state machine switches to a new
+ * generation when it installs a snapshot.
  */
 import type { Database } from "bun:sqlite";
 import { AuthTable } from "./auth/auth-table";
@@ -19,7 +19,7 @@ import { RowSum } from "../row-sum";
 import { TimeMarks } from "./time-marks";
 import { Writers } from "./writers";
 
-/** An entry whose time is this much before log time shows that log time was too far ahead. */
+/** An entry proposed at least this long before the current log time sets log time back; see `proposedAt`. */
 const steppedBackMs = 2 * 3_600_000;
 
 export class Generation {
@@ -56,15 +56,15 @@ export class Generation {
     this.history = new MvccHistory(this.store, () => sweep.reached);
   }
 
-  /** Log time: the newest time that any entry has stored. */
+  /** Log time, the replicated clock: the latest proposal time stored by an applied entry. */
   get timeMs(): number {
     return Math.max(this.times.lastMs, this.kept.lastMs);
   }
 
   /**
-   * Call this with the time at which an entry was proposed. Usually it is at most slightly before log time,
-   * because the clocks of members differ, and log time then stays. A time far before it sets log time back. A
-   * leader proposes such a time only when it is sure that log time was too far ahead (`member/log-clock.ts`).
+   * Call this with each entry's proposal time. Log time, the replicated clock, normally never goes back. The exception
+   * is an entry that is at least `steppedBackMs` behind. A leader proposes one to correct a log time that a wrong clock
+   * has pushed ahead (`member/log-clock.ts`).
    */
   proposedAt(timeMs: number): void {
     this.kept.settleTime();
@@ -148,12 +148,12 @@ export class RetiredState {
     return this.#generation.store.pins.count;
   }
 
-  /** Reads that are still under way fail with a refusal at their next slice. */
+  /** Makes all unfinished reads of this state fail when they next access its database. */
   refuseReaders(): void {
     this.#generation.journal.retire();
   }
 
-  /** Refuses readers, and closes its database. */
+  /** Fails unfinished reads and closes the database. */
   close(): void {
     this.refuseReaders();
     this.#generation.database.close();

@@ -1,6 +1,6 @@
 /**
- * Applies the entry of a restore: turns a snapshot's database into the next state of a running cluster. Every
- * member does so with the same file, so a change here needs a new feature level.
+ * Applies a restore entry: turns a snapshot's database into the next state of a running cluster. All members must get
+ * the same result, so any change of this behaviour needs a new feature level (`feature-level.ts`).
  */
 import type { Database } from "bun:sqlite";
 import { assert } from "../assert";
@@ -13,8 +13,8 @@ import { type Restore, restoreKind } from "./restores";
 import { TimeMarks } from "./time-marks";
 
 /**
- * The new revision is this far above the higher of the two states' revisions. An up-to-date watcher waits
- * for the next revision, which must count as compacted too, so that the watch is canceled.
+ * A restore jumps this far past both the snapshot's and the store's revision, and compacts there. The gap ensures that
+ * even fully synced watchers are canceled as compacted.
  */
 const revisionGap = 1_000;
 
@@ -32,8 +32,8 @@ export interface RestoreEntry {
 }
 
 /**
- * Keys and leases stay those of `snapshot`. Members, alarms, settings and the results of idempotent writes are
- * taken from `running`, which has applied the entry before and is only read.
+ * Modifies `snapshot` in place. It keeps its keys and leases, and gets members, alarms, settings and the results of
+ * idempotent writes from `running`. `running` is only read, and must be at the entry just before the restore.
  */
 export function graftState(
   snapshot: Database,
@@ -52,7 +52,7 @@ export function graftState(
   }
   removeRows(journal, "settings", replaced);
   copyRows(running, journal, "settings", `${replaced} AND NOT ${historySettings}`);
-  // The new revision needs a later time than all others, whatever clock the snapshot's cluster had.
+  // Times must rise with revisions, so this drops marks that are not before the restore, as from a fast clock.
   removeRows(journal, "time_marks", `time_ms >= ${atMs} OR revision > ${position.revision}`);
 
   const revision = Math.max(before.revision, position.revision) + revisionGap;
@@ -60,7 +60,7 @@ export function graftState(
   const { settings } = new ClusterTable(journal);
   settings.load(new RowSum());
   if (restore.withUsers) {
-    // Logins are valid for one auth revision, so it must rise above those of both states.
+    // An auth revision above those of both databases invalidates all tokens that were issued before the restore.
     const [own, other] = [authOf(snapshot), authOf(running)];
     settings.set(
       "auth",

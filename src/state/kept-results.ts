@@ -38,7 +38,7 @@ export class KeptResults {
   readonly #kept = new Map<string, Kept>();
   #bytes = 0;
   #lastMs = 0;
-  /** Set when a result with the newest time was removed. That time must then be determined again. */
+  /** True when the newest result was removed, so that `settleTime` must recompute `#lastMs`. */
   #lastIsGone = false;
   readonly #save: Statement;
   readonly #read: Statement;
@@ -93,10 +93,7 @@ export class KeptResults {
     return this.#lastMs;
   }
 
-  /**
-   * Log time was too far ahead and is set back to `timeMs`. Results with a later time are removed, because
-   * they would be kept for too long.
-   */
+  /** Removes the results stored after `timeMs`. Called when log time is set back, as they would expire too late. */
   forgetAfter(timeMs: number): void {
     const later = [...this.#kept.values()].filter((kept) => kept.timeMs > timeMs);
     for (const kept of later) this.#forget(kept);
@@ -104,8 +101,8 @@ export class KeptResults {
   }
 
   /**
-   * Call this before each entry. Determines the newest time from the results that remain. A member that
-   * restarts knows only these, and all members must compute the same log time.
+   * Recomputes `#lastMs` if the newest result was removed. Call this before each entry. A restarted member sees only
+   * the remaining results, and all members must agree on the time.
    */
   settleTime(): void {
     if (!this.#lastIsGone) return;

@@ -1,14 +1,13 @@
 /**
- * The writes of an open transaction, kept in memory. When a commit finds no disk space, SQLite rolls back the
- * whole transaction. Its writes are then repeated in steps. Rows of revisions that are still missing are read
- * from here.
+ * An in-memory copy of the open SQLite transaction's writes. When a commit fails on a full disk, SQLite rolls the
+ * transaction back, and the writes are redone from this copy. Until then, it also serves the missing revision rows.
  */
 import type { Revision } from "../ids";
 
 /** One row of the table `revisions`. */
 export type RowValues = [sequence: number, main: Revision, sub: number, checksum: number, sealed: Uint8Array];
 
-/** Bytes of rows after which a step ends, however few rows these are. */
+/** One call of `writeAgain` stops after writing this many bytes of rows. */
 const stepBytesMax = 1024 ** 2;
 
 /**
@@ -24,7 +23,7 @@ export class KeptWrites {
    * row.
    */
   readonly #removals: (() => void)[] = [];
-  /** How many writes of each of the three lists are already repeated. */
+  /** How many items of `#others`, `#rows` and `#removals` have been redone since the rollback. */
   #othersBack = 0;
   #rowsBack = 0;
   #removalsBack = 0;
@@ -48,7 +47,7 @@ export class KeptWrites {
     this.#removalsBack = 0;
   }
 
-  /** True when all tables except `revisions` are complete again. */
+  /** True when the rolled-back writes to all tables except `revisions` have been redone. */
   get othersAreBack(): boolean {
     return this.#othersBack === this.#others.length;
   }
@@ -85,7 +84,7 @@ export class KeptWrites {
     return this.#rows[this.#firstWhere((found) => found[1] >= main)]?.[0];
   }
 
-  /** Index of the first row for which `is` returns true. It must do so for all later rows as well. */
+  /** Binary search for the index of the first row that satisfies `is`. All later rows must satisfy it too. */
   #firstWhere(is: (row: RowValues) => boolean): number {
     let low = 0;
     let high = this.#rows.length;

@@ -1,8 +1,9 @@
 /**
- * Named moments: revisions that stay readable after compaction. Creating one copies nothing. Before physical
- * compaction removes a version that a moment needs, it saves a copy. Reading a moment merges these copies
- * with the versions still in the store. Moments are replicated as named records. The copies differ between
- * members, because each compacts at its own pace.
+ * A moment is a named revision that stays readable after compaction. Creating one copies nothing. Instead, physical
+ * compaction saves a copy of each version that a moment needs before removing it. Reads merge these copies with the
+ * versions still in the store.
+ *
+ * The list of moments is replicated. The copies differ between members, because each compacts at its own pace.
  */
 import { toBinaryString } from "../bytes";
 import { type RefusalName, refuse } from "../errors";
@@ -14,7 +15,7 @@ import type { RecordTable } from "./record-table";
 import type { SettingsTable } from "./settings-table";
 
 export const momentKind = "moment";
-/** Rows of kept versions: this prefix, the moment's id, a colon and the key in hex. */
+/** A version saved for a moment is a setting named by this prefix, the moment's id, a colon and the key in hex. */
 export const keptVersionPrefix = "~moment:";
 /** Prefix of the settings that store how much space each moment's saved versions take. */
 export const momentUsagePrefix = "moment:";
@@ -29,7 +30,7 @@ const pageBytes = 4_096;
 
 export interface Moment {
   readonly name: string;
-  /** Differs from that of every earlier moment with the same name. */
+  /** Unique id. A moment that reuses the name of a deleted one gets a new id. */
   readonly id: number;
   readonly revision: Revision;
   /** Only keys with this prefix belong to the moment. A binary string. */
@@ -54,7 +55,7 @@ interface MomentSlice {
 }
 
 export class Moments {
-  /** The most bytes that are kept for all moments together. */
+  /** Limit for the size of the saved versions of all moments together. */
   bytesMax = Infinity;
   readonly #records: RecordTable;
   readonly #settings: SettingsTable;
@@ -69,7 +70,7 @@ export class Moments {
     this.#store = store;
   }
 
-  /** The settings must be loaded. */
+  /** Reads each moment's space usage from the settings, which must already be loaded. */
   load(): void {
     for (const row of this.#settings.valuesOf(momentUsagePrefix)) {
       const usage = JSON.parse(row) as Usage;
@@ -90,7 +91,7 @@ export class Moments {
     return this.#usage.get(id) ?? { id, bytes: 0, lost: false };
   }
 
-  /** Applies a command. Returns the reason if it is refused. */
+  /** Creates a moment, or returns the reason for refusing the request. */
   name(request: NameMoment, user: string, nowMs: number): RefusalName | undefined {
     const { name } = request;
     const records = this.#records;
@@ -114,8 +115,8 @@ export class Moments {
   }
 
   /**
-   * Physical compaction is about to remove this row, which was the key's value from revision `from` until just
-   * before `to`. Returns for how many moments it was kept.
+   * Called before physical compaction removes a row, which held the key's value during revisions [from, to). Saves a
+   * copy for each moment that needs it, and returns the number of copies.
    */
   keep(key: string, sequence: number, from: Revision, to: Revision): number {
     let copies = 0;
@@ -157,7 +158,7 @@ export class Moments {
     return false;
   }
 
-  /** Call this before each commit. */
+  /** Writes changed space usage to the settings. Call this before each database commit. */
   save(): void {
     if (this.#unsaved.size === 0) return;
     for (const usage of this.#unsaved)
@@ -165,7 +166,7 @@ export class Moments {
     this.#unsaved.clear();
   }
 
-  /** True when rows of deleted or lost moments wait to be removed. */
+  /** True when saved versions of deleted or dropped moments still have to be removed. */
   get hasLeftovers(): boolean {
     return this.#usage.size > 0 && this.#leftover() !== undefined;
   }
@@ -206,8 +207,7 @@ export class Moments {
     if (this.usageOf(moment).lost) throw refuse("momentLost");
     const { index, rows } = this.#store;
     const prefix = rowsOf(moment.id);
-    // One page is read from the store and one from the saved versions. The slice ends at the lower of their
-    // ends.
+    // Merges one page of the key index with one page of saved versions. Only keys below `end` are covered by both.
     let end = high;
     const found: [key: string, source: string | number][] = [];
     let visits = 0;
@@ -248,16 +248,16 @@ function rowsOf(id: number): string {
   return `${keptVersionPrefix}${id}:`;
 }
 
-/** Hex digits sort as the bytes do. */
+/** Encodes a key for a row name. Hex preserves the sort order of the bytes. */
 function hexOf(key: string): string {
   return Buffer.from(key, "latin1").toString("hex");
 }
 
-/** What a row takes of the database file. The name is in the index too, whose pages may be half empty. */
+/** Estimates the disk space of a settings row, including its name in SQLite's index, whose pages may be half empty. */
 function storedBytes(name: string, value: string): number {
   const rowBytes = name.length + value.length + rowOverheadBytes;
   const restBytes = (rowBytes % pageBytes) + (rowBytes < pageBytes ? 0 : pageBytes / 8);
-  // Only whole rows share a page.
+  // A page holds a whole number of rows, so each row is also charged its share of the page's unused space.
   const pages = Math.floor(rowBytes / pageBytes) + 1 / Math.max(1, Math.floor(pageBytes / restBytes));
   return Math.ceil(pages * pageBytes) + 2 * (name.length + rowOverheadBytes);
 }

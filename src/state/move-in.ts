@@ -24,9 +24,12 @@ interface MoveContext {
   readonly slice: Slice;
 }
 
-/** The cluster id of the source. Only there while a move is under way. */
+/** The setting with the source cluster's id. It exists only during a migration. */
 const sourceSetting = "move source";
-/** The number of steps, a checksum of the last, and number and bytes of the parts that wait for the rest. */
+/**
+ * The setting with a migration's progress: the number of applied requests, and the last one's checksum to detect
+ * retries. While a batch is incomplete, the count and bytes of its received parts follow.
+ */
 const stepsSetting = "move steps";
 const partSetting = (part: number) => `move part ${part}`;
 
@@ -37,7 +40,7 @@ export function isMoving(settings: SettingsTable): boolean {
   return settings.get(sourceSetting) !== undefined;
 }
 
-/** `source` is 0 when no move is under way. */
+/** Reads the progress of a migration from the settings. `source` is 0 when none is running. */
 export function moveOf(settings: SettingsTable) {
   const [step = 0, checksum = 0, parts = 0, bytes = 0] =
     settings.get(stepsSetting)?.split(" ").map(Number) ?? [];
@@ -88,9 +91,7 @@ function decode(bytes: Uint8Array): MoveBatch | undefined {
   }
 }
 
-/**
- * Validates a batch from a client. It must reject everything that would fail the state's checks at a restart.
- */
+/** Validates a client's batch. It must reject all data that would fail the integrity checks at the next restart. */
 function* isValid(batch: MoveBatch, slice: Slice): Steps<boolean> {
   const { fromRevision, revision, records, subs, bumps, auth } = batch;
   if (revision < fromRevision || revision > revisionMax || batch.compactedRevision > revision) return false;

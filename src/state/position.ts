@@ -1,4 +1,4 @@
-/** The position of the state in the log, and the transaction that writes rows and position together. */
+/** The state's position (applied index and revisions), and the SQLite transaction that commits it with the data. */
 import type { Database, Statement } from "bun:sqlite";
 import { assert } from "../assert";
 import { emptyBytes } from "../bytes";
@@ -63,21 +63,15 @@ export class Journal {
   committedIndex: LogIndex = 0;
   /** While true, reads leave no transaction open, so that a checkpoint can restart SQLite's WAL. */
   readsAlone = false;
-  /**
-   * True when transactions keep their writes in memory, because any commit may find no disk space. This costs nothing
-   * that can be measured.
-   */
+  /** Whether transactions keep a copy of their writes in memory, to redo them if the commit fails on a full disk. */
   careful = false;
-  /**
-   * True after a commit found no disk space, until one succeeds. Its writes are in the open transaction, or
-   * are being repeated there.
-   */
+  /** True from a commit that failed on a full disk until the next successful commit. */
   refused = false;
-  /** The writes of the open transaction; undefined when they are not kept. */
+  /** The in-memory copy of the open transaction's writes. Undefined unless `careful` is set. */
   #kept: KeptWrites | undefined;
   /**
-   * How many rows the connection had changed before the transaction began, and how many a failed commit has
-   * lost.
+   * SQLite's `total_changes()` when the transaction began, and the number of row changes that a failed commit rolled
+   * back. `writeAgain` uses both to verify that it has redone every write.
    */
   #changedBefore = 0;
   #lostRows = 0;
@@ -144,8 +138,8 @@ export class Journal {
   }
 
   /**
-   * Call this before reading any table except `revisions`. After a failed commit such reads are refused until
-   * these tables are complete again. Rows of revisions are read from {@link lost} meanwhile.
+   * Call this before reading any table except `revisions`. Throws while the writes that a failed commit has rolled back
+   * are still missing from those tables. Missing rows of `revisions` can be read from {@link lost} instead.
    */
   readOthers(): void {
     if (this.lost?.othersAreBack === false) throw refuse("timeout");
@@ -160,8 +154,8 @@ export class Journal {
   }
 
   /**
-   * Call this before every write of a row. After some errors, even those of a read, SQLite rolls back the
-   * whole transaction. Later writes would then be committed without the earlier ones.
+   * Call this before every write of a row. Begins a transaction, or asserts that it is still open: after some errors
+   * SQLite rolls back by itself, and later writes must not be committed without the earlier ones.
    */
   write(bytes: number): void {
     if (this.#state !== "writing") this.#begin();
@@ -173,8 +167,8 @@ export class Journal {
     const { careful, database } = this;
     assert(this.#state !== "writing again", "nothing is written before what a refused commit lost");
     if (this.#spills === careful) {
-      // SQLite may write pages before the commit, and find no disk space for them either. So that is turned
-      // off, which is only possible outside of a transaction.
+      // With `cache_spill`, SQLite writes pages before the commit, so any statement could fail on a full disk. It is
+      // therefore off while `careful` is set. The pragma only takes effect outside a transaction.
       if (this.#state === "reading") this.#endRead.run();
       this.#state = "closed";
       database.run(`PRAGMA cache_spill = ${careful ? "OFF" : "ON"}`);
@@ -196,17 +190,14 @@ export class Journal {
   }
 
   /**
-   * Every other write must be reported here once it is done, so that it can be repeated. Undefined when
-   * writes are not kept.
+   * Report every write here, except those made by {@link append}, so that it can be redone after a failed commit.
+   * Undefined unless `careful` is set.
    */
   get kept(): Pick<KeptWrites, "wrote" | "removed"> | undefined {
     return this.#kept;
   }
 
-  /**
-   * The writes that the last failed commit has lost. Undefined once all of them are in the open transaction
-   * again.
-   */
+  /** The writes that a failed commit has rolled back. Undefined once {@link writeAgain} has redone them all. */
   get lost(): KeptWrites | undefined {
     return this.#state === "writing again" ? this.#kept : undefined;
   }
@@ -257,7 +248,7 @@ export class Journal {
   }
 
   #beginAgain(kept: KeptWrites): void {
-    // Leaves out the row of the position, because the next commit writes it again.
+    // Minus one for the position row, which `writeAgain` does not redo: the next commit writes it.
     this.#lostRows = this.#changedRows() - this.#changedBefore - 1;
     if (this.database.inTransaction) this.database.run("ROLLBACK");
     this.#beginWrite.run();

@@ -1,6 +1,6 @@
 /**
- * Prefixes in which a range may only be deleted when the call confirms it. Each is a named record, with the
- * prefix as a binary string for its name.
+ * Protected prefixes: a range delete that touches one is refused unless the request confirms it. Each is stored in the
+ * `RecordTable`, with the prefix as its name.
  */
 import type { DeleteRangeRequest, TxnRequest } from "../proto/gen/etcd/rpc_pb";
 import type { Command } from "../proto/gen/keelson/command_pb";
@@ -11,7 +11,7 @@ export const protectedKind = "protected";
 
 type Records = Pick<RecordTable, "count" | "list">;
 
-/** The protected prefixes that a deletion of this range reaches. A single key is never protected. */
+/** The protected prefixes that overlap a range to delete. Deleting a single key is always allowed. */
 export function protectedIn(records: Records, { low, high }: KeyRange): string[] {
   if (high !== undefined && high <= `${low}\0`) return [];
   return records
@@ -21,8 +21,8 @@ export function protectedIn(records: Records, { low, high }: KeyRange): string[]
 }
 
 /**
- * The confirmation that a command lacks; undefined if it may be applied. Both branches of a transaction count,
- * as they do for permissions.
+ * The `keelson-confirm` value that a command needs but lacks; undefined if the command may be applied. Deletes in both
+ * branches of a transaction are checked.
  */
 export function missingConfirmation(records: Records, { operation, confirm }: Command): string | undefined {
   if (operation.case !== "deleteRange" && operation.case !== "txn") return undefined;
@@ -42,7 +42,7 @@ function deletionsOf({ success, failure }: TxnRequest): DeleteRangeRequest[] {
   });
 }
 
-/** The value of `keelson-confirm` for these prefixes. What a header cannot hold is percent-encoded. */
+/** The `keelson-confirm` header for these prefixes: a comma-separated list, with unsafe bytes percent-encoded. */
 export function confirmationOf(prefixes: readonly string[]): string {
   const escape = (byte: string) => `%${byte.charCodeAt(0).toString(16).toUpperCase().padStart(2, "0")}`;
   return prefixes.map((prefix) => prefix.replaceAll(/[^!-~]|[%,]/g, escape)).join(",");

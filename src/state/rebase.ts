@@ -29,8 +29,8 @@ interface RebaseOptions {
 }
 
 /**
- * Keeps keys, leases and kept results, replaces the members, removes alarms and sets the position. Nobody
- * else may have the database open. Everything is one transaction. Returns the new revision.
+ * Rewrites a database for a new cluster, in one transaction: replaces the members, removes alarms and resets the
+ * applied index. Keys and leases stay. Nobody else may have the database open. Returns the new revision.
  */
 export function rebaseState(database: Database, options: RebaseOptions): Revision {
   const journal = new Journal(database);
@@ -43,8 +43,7 @@ export function rebaseState(database: Database, options: RebaseOptions): Revisio
     for (const [checksum] of rows) position.rows.subtract(checksum);
   }
   const cluster = new ClusterTable(journal);
-  // Loads the settings, which the new cluster keeps. `load` needs a sum to add their rows to. It is not used,
-  // because the position's sum already has them.
+  // Loads the settings, which the new cluster keeps. The `RowSum` is a throwaway: `position.rows` already counts them.
   cluster.load(new RowSum());
   for (const founder of options.founders) cluster.change(founder);
   // Drops the records of backup progress and restores, which refer to files of the old cluster.

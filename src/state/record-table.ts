@@ -14,10 +14,13 @@ export interface NamedRecord {
   readonly version: number;
 }
 
-/** All records are kept in memory. Every member must decide alike, so other limits need a new feature level. */
+/**
+ * Limits for named records, which are all held in memory. They are enforced at apply time and must be equal on all
+ * members, so changing them needs a new feature level.
+ */
 export const recordLimits = { nameBytes: 1_024, valueBytes: 64 * 1_024, perKind: 256 } as const;
 
-/** These records name positions in the log of one cluster, so a restore drops them. */
+/** The kind of the records that track backups. They describe one cluster's history, so `rebase.ts` drops them. */
 export const backupProgressKind = "backup-progress";
 
 const rowPrefix = "record:";
@@ -52,7 +55,7 @@ export class RecordTable {
     return [...(this.#kinds.get(kind)?.values() ?? [])].sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 
-  /** Applies a command. Returns the reason if it is refused. */
+  /** Sets or deletes a record, or returns the reason for refusing the change. */
   change({ kind, name, value, ifVersion }: RecordChange): RefusalName | undefined {
     if (ifVersion !== undefined && ifVersion !== BigInt(this.get(kind, name)?.version ?? 0))
       return "recordChanged";
@@ -60,7 +63,7 @@ export class RecordTable {
     return this.refusalOf(kind, name, value) ?? void this.put(kind, name, value);
   }
 
-  /** The limit that such a record would exceed. */
+  /** The error if storing this record would exceed `recordLimits`; otherwise undefined. */
   refusalOf(kind: string, name: string, value: string): RefusalName | undefined {
     if (
       Buffer.byteLength(name) > recordLimits.nameBytes ||
@@ -95,7 +98,7 @@ export class RecordTable {
   }
 }
 
-/** JSON escapes the characters that SQLite's text cannot hold. */
+/** The settings key of a record. JSON escapes the characters that SQLite's text cannot hold. */
 function rowName(kind: string, name: string): string {
   return rowPrefix + JSON.stringify([kind, name]);
 }

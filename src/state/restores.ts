@@ -1,6 +1,6 @@
 /**
- * What all members know about restores of the running cluster: one named record for each.
- * `member/snapshots/README.md` has the steps.
+ * The replicated status of each restore of a snapshot into the running cluster. `member/snapshots/README.md` describes
+ * the steps.
  */
 import type { LogIndex, Revision } from "../ids";
 import type { Command } from "../proto/gen/keelson/command_pb";
@@ -10,9 +10,9 @@ export const restoreKind = "restore";
 
 export interface Restore {
   readonly id: string;
-  /** The member that hands out the staged file and proposes the command, in hexadecimal. */
+  /** Hex id of the member that serves the snapshot's database to the others and proposes the restore. */
   readonly coordinator: string;
-  /** Where the snapshot came from, for people. */
+  /** A human-readable description of where the snapshot came from. */
   readonly source: string;
   readonly snapshotRevision: Revision;
   /** Size and SHA-256 of the staged file, which is the snapshot as a state database. */
@@ -20,7 +20,7 @@ export interface Restore {
   readonly sha256: string;
   /** Whether users, roles and the auth-enabled setting are restored too. */
   readonly withUsers: boolean;
-  /** Set by the entry that replaces the store. */
+  /** Set once the restore's log entry is applied and has replaced the store. */
   readonly done?: {
     readonly index: LogIndex;
     readonly revisionBefore: Revision;
@@ -35,7 +35,7 @@ export interface Restore {
 
 export interface StoredRestore {
   readonly restore: Restore;
-  /** The version of its record. */
+  /** The version of the restore's record in the `RecordTable`, for compare-and-swap updates. */
   readonly version: number;
 }
 

@@ -55,7 +55,7 @@ export type ApplyResult =
       readonly id: LeaseId;
       readonly ignored: boolean;
       readonly deleted: number;
-      /** As in "lease-grant". */
+      /** Set when this is the stored result of an earlier request with the same idempotency key. */
       readonly repeated?: true;
     }
   | { readonly kind: "lease-checkpoint"; readonly revision: Revision }
@@ -63,7 +63,7 @@ export type ApplyResult =
   | { readonly kind: "publish"; readonly revision: Revision; readonly memberId: MemberId }
   | { readonly kind: "member-update"; readonly revision: Revision; readonly memberId: MemberId }
   | { readonly kind: "cluster-version"; readonly revision: Revision; readonly version: string }
-  /** Users, roles, permissions or the switch of authentication changed, or were already as asked for. */
+  /** A successful request to change users, roles or permissions, or to enable or disable authentication. */
   | { readonly kind: "auth"; readonly revision: Revision; readonly change: AuthChange["change"] }
   /** A user has logged in and got a token. */
   | { readonly kind: "login"; readonly revision: Revision; readonly user: string; readonly token: string }

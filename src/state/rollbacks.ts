@@ -1,6 +1,6 @@
 /**
- * Puts that are rolled back unless somebody confirms them in time. A pending rollback is a named record, with
- * the put's revision for its name. The replaced version is stored beside it, where compaction does not reach it.
+ * Puts that are rolled back unless somebody confirms them in time. Each pending rollback is stored in the `RecordTable`
+ * under the put's revision. The replaced version is copied to a setting, so that it survives compaction.
  */
 import { fromBinaryString, toBinaryString } from "../bytes";
 import type { RefusalName } from "../errors";
@@ -20,7 +20,7 @@ export const rollbackPrefix = "~rollback:";
 export interface Rollback {
   /** The revision of the put. */
   readonly revision: Revision;
-  /** A binary string. */
+  /** The key of the put, as a binary string (one character per byte). */
   readonly key: string;
   /** The log time at which the put is rolled back. */
   readonly untilMs: number;
@@ -48,7 +48,7 @@ export class Rollbacks {
     return this.#records.list(rollbackKind).map(rollbackOf);
   }
 
-  /** False once the key was written again. A rollback never replaces a later write. */
+  /** Whether the put is still the key's newest version. A rollback must never overwrite a later write. */
   applies({ key, revision }: Rollback): boolean {
     return this.#store.index.find(key)?.main === revision;
   }
@@ -104,7 +104,7 @@ export class Rollbacks {
     if (previous === undefined) return store.delete(key);
     const { lease: id } = parseRecord(previous);
     const lease = store.leases.get(id);
-    // The old version's lease is gone, which would have deleted the key.
+    // If the old version's lease has ended meanwhile, that version would be gone by now, so the key is deleted.
     if (id !== 0n && lease === undefined) store.delete(key);
     else store.put(key, fromBinaryString(key), recordValue(previous), lease);
   }

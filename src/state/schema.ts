@@ -8,7 +8,7 @@ import { blob, index, integer, sqliteTable, text } from "drizzle-orm/sqlite-core
 
 /** Every retained version of every key, in the order in which they were written. */
 export const revisions = sqliteTable("revisions", {
-  /** Strictly increasing; never used again. */
+  /** The row number. It rises with each write and is never reused. */
   sequence: integer("sequence").primaryKey(),
   main: integer("main").notNull(),
   sub: integer("sub").notNull(),
@@ -41,7 +41,7 @@ export const position = sqliteTable("position", {
   checksum: integer("checksum").notNull(),
 });
 
-/** Leases. The records say which keys are attached to them. */
+/** Leases. Their keys are not listed here: each row of `revisions` has its key's lease id. */
 export const leases = sqliteTable("leases", {
   id: blob("id", { mode: "buffer" }).primaryKey(),
   grantedTtlSeconds: integer("granted_ttl_seconds").notNull(),
@@ -82,7 +82,7 @@ export const keptResults = sqliteTable("kept_results", {
   checksum: integer("checksum").notNull(),
 });
 
-/** When revisions were written: the first one of each second. */
+/** Maps revisions to times, with at most one row per second; see `time-marks.ts`. */
 export const timeMarks = sqliteTable(
   "time_marks",
   {

@@ -59,7 +59,7 @@ export class SettingsTable {
     this.#values.delete(name);
   }
 
-  /** Takes a stored row out of the sum of all rows. False if there is none. */
+  /** Subtracts a setting's checksum from the database's checksum total. False if the setting does not exist. */
   #forget(name: string): boolean {
     const before = this.#values.get(name);
     if (before === undefined) return false;

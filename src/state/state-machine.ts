@@ -114,17 +114,14 @@ export class StateMachine {
     return new StateMachine(loading.generation, options);
   }
 
-  /**
-   * The last entry that the state in a database holds, without opening it.
-   * @throws {DamagedStateError}
-   */
+  /** Reads a database's applied index without loading its state. @throws {DamagedStateError} */
   static appliedIndexOf(database: Database): LogIndex {
     return new Journal(database).position.appliedIndex;
   }
 
   /**
-   * Replaces the state by one that was read from a snapshot's database. An entry that is being applied is
-   * dropped. Reads that began on the old state continue there. Close it when they are done.
+   * Switches to a state loaded from a snapshot, and drops any partly applied entry. Returns the old state, on which
+   * reads in progress continue. The caller closes it when they are done.
    */
   replace(loaded: LoadingState): RetiredState {
     assert(loaded.done, "the state to come is not read to its end");
@@ -167,15 +164,15 @@ export class StateMachine {
   get revision(): Revision {
     return this.#now.journal.position.revision;
   }
-  /** Reads below it are refused; -1 before the first compaction. */
+  /** Reads below this revision are refused. It is -1 before the first compaction. */
   get compactedRevision(): Revision {
     return this.#now.journal.position.compactedRevision;
   }
-  /** Log time: the newest time that any entry has stored. */
+  /** Log time, the replicated clock: the latest proposal time stored by an applied entry. */
   get timeMs(): number {
     return this.#now.timeMs;
   }
-  /** Log time at which the newest result of a write with an idempotency key was kept. */
+  /** When the newest result of a write with an idempotency key was stored, by the clock of {@link timeMs}. */
   get newestKeptMs(): number {
     return this.#now.kept.lastMs;
   }
@@ -281,7 +278,7 @@ export class StateMachine {
     if (!journal.writes) return journal.commit();
     if (this.#aroundCommit === undefined) journal.commit(guard.isRefusal);
     else this.#aroundCommit(() => journal.commit(guard.isRefusal));
-    // For most transactions one slice is enough to repeat all writes.
+    // A full disk rolled the transaction back. Starts redoing its writes at once; one call usually redoes them all.
     if (journal.refused) this.writeAgain();
     else guard.committed();
   }
@@ -314,10 +311,7 @@ export class StateMachine {
     return this.#now.journal.refused;
   }
 
-  /**
-   * Makes each commit of rows through `around`, which may measure its time. It must call the given function
-   * once.
-   */
+  /** Wraps each database commit in `around`, to measure its duration. `around` must call `commit` exactly once. */
   timeCommits(around: (commit: () => void) => void): void {
     this.#aroundCommit = around;
   }
@@ -367,7 +361,7 @@ export class StateMachine {
     return limited ? Math.min(keys, Number(request.limit)) : keys;
   }
 
-  /** No record has more bytes than this. Multiplied by {@link rangeCost}, it limits what a range reads. */
+  /** An upper bound for the size of any record. Times {@link rangeCost}, it bounds the bytes that a range reads. */
   get longestRecordBytes(): number {
     return this.#now.store.rows.longestBytes;
   }
@@ -469,8 +463,7 @@ export class StateMachine {
   compactionStep(rowsMax: number): SweepStep {
     if (this.#pending !== undefined || this.writesAgain) return { done: false, waiting: true, removed: 0 };
     const { sweep, moments, writers } = this.#now;
-    // Rows of deleted or lost moments are removed first, to make room for versions that other moments need
-    // saved.
+    // Removes the saved versions of deleted or dropped moments first, to free space for those of other moments.
     if (moments.hasLeftovers) {
       moments.removeLeftovers(Math.ceil(rowsMax / 2));
       return { done: false, waiting: false, removed: 0 };
@@ -537,7 +530,6 @@ export class StateMachine {
   keysOfLease(id: LeaseId): string[] {
     return [...(this.#now.leases.get(id)?.keys ?? [])];
   }
-  /** Every lease. */
   leases(): LeaseInfo[] {
     return this.#now.leases.list();
   }
@@ -563,7 +555,7 @@ export class StateMachine {
   isRaised(alarm: AlarmType): boolean {
     return this.#now.cluster.isRaised(alarm);
   }
-  /** True while the history of another store is brought in; see `move-in.ts`. */
+  /** True while a migration is importing another cluster's history; see `move-in.ts`. */
   get isMoving(): boolean {
     return isMoving(this.#now.cluster.settings);
   }
@@ -583,19 +575,19 @@ export class StateMachine {
     this.#recordListeners.add(listener);
     return () => this.#recordListeners.delete(listener);
   }
-  /** Why a caller may not carry out an operation, by the permissions known here; undefined if it may. */
+  /** Checks an operation against this member's applied permissions. Returns the error, or undefined if permitted. */
   refusalOf(caller: Identity, operation: Command["operation"]): RefusalName | undefined {
     return this.auth.enabled ? refusalOfOperation(this.#now, caller, operation) : undefined;
   }
-  /** Why a caller may not use a lease: read or write the keys that are attached to it. */
+  /** Checks that the caller may read or write all keys of a lease. Returns the error, or undefined if permitted. */
   refusalOfLease(caller: Identity, id: LeaseId, access: "read" | "write"): RefusalName | undefined {
     return this.auth.enabled ? refusalOfLease(this.#now, caller, id, access) : undefined;
   }
-  /** The newest commands and formats that all members know; see `feature-level.ts`. */
+  /** The highest version of commands and formats that all members support; see `feature-level.ts`. */
   get featureLevel(): number {
     const { cluster, auth, records } = this.#now;
-    // A restored cluster starts at the first feature level. Its data may need a higher one, to keep out older
-    // members that would ignore users or named records.
+    // A restore resets the stored level, but the restored data may use newer features. Reporting the level that the
+    // data needs keeps out older releases, which would ignore users or named records.
     if (this.isMoving || cluster.settings.get(bumpsSetting) !== undefined || records.version > 0)
       return Math.max(cluster.featureLevel, recordsLevel);
     return auth.isEmpty ? cluster.featureLevel : Math.max(cluster.featureLevel, usersLevel);
@@ -619,7 +611,7 @@ export class StateMachine {
     return this.#now.pragma("page_count") * this.#now.pageBytes;
   }
 
-  /** Commits what is open. The caller closes the database. */
+  /** Commits the open transaction, unless an entry is only partly applied. The caller closes the database. */
   close(): void {
     if (this.#pending === undefined) this.flush();
   }

@@ -13,7 +13,7 @@ export type Operation = NonNullable<MessageInitShape<typeof CommandSchema>["oper
 
 export const bytes = (text: string): Uint8Array => Buffer.from(text, "latin1");
 
-/** Applies the next entry to its end. */
+/** Applies an operation as the next log entry, and resumes until it is finished. */
 export function apply(
   state: StateMachine,
   operation: Operation,
@@ -59,13 +59,13 @@ export function hashOf(state: StateMachine, revision = 0): HashAnswer {
   }
 }
 
-/** Compacts, and removes all the rows. */
+/** Compacts, and runs physical compaction to completion. */
 export function compactFully(state: StateMachine, revision = state.revision): void {
   compact(state, revision);
   while (!state.compactionStep(64).done);
 }
 
-/** The state as the next start finds it. */
+/** Commits and loads the state again, as a restart would. */
 export function reopened(state: StateMachine): StateMachine {
   state.flush();
   return StateMachine.open(state.database);

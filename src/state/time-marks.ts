@@ -11,10 +11,7 @@ import { type RowSum, rowChecksum } from "../row-sum";
 
 /** Shortest time between two marks. */
 const markIntervalMs = 1_000;
-/**
- * Number of marks below the compacted revision that are removed with each new one, so that no entry has to
- * remove them all.
- */
+/** Each new mark removes up to this many marks of compacted revisions, which spreads out the cleanup. */
 const pruneMax = 8;
 const loadPageRows = 5_000;
 const noBytes = new Uint8Array(0);
@@ -79,8 +76,8 @@ export class TimeMarks {
   }
 
   /**
-   * Log time was too far ahead and is set back to `timeMs`. Later marks are removed. Their revisions then
-   * count as written at the time of the last mark that stays.
+   * Removes the marks after `timeMs`, when the replicated clock is set back. Their revisions then get the time of the
+   * last remaining mark.
    */
   forgetAfter(timeMs: number): void {
     this.#journal.write(32);

@@ -63,7 +63,7 @@ export function* spend(slice: Slice, keys: number): Steps<void> {
 
 /** Bytes of records after which a slice ends. */
 const sliceBytes = 1024 ** 2;
-/** Number of keys that are handled before the slice is checked. */
+/** Number of keys handled between two checks of whether to yield. */
 const batchKeys = 256;
 
 interface DeleteOutcome {
@@ -158,8 +158,8 @@ export class TxnRun {
   ) {}
 
   /**
-   * Runs a successful guarded put, which is how Kubernetes writes: comparisons of single keys that hold, and
-   * one put. It needs no slices. For anything else this does nothing, and returns undefined.
+   * Fast path for the transaction that Kubernetes writes with: single-key comparisons that all succeed, and one put.
+   * For any other transaction it changes nothing and returns undefined.
    */
   runGuardedPut(): TxnResponse | undefined {
     const { compare, success } = this.request;
@@ -293,8 +293,8 @@ export class TxnRun {
   }
 
   /**
-   * Checks the revision of a range. A negative one is compared like any other, while in a plain range it
-   * means the newest (E10).
+   * Checks the revision of a range inside a transaction. As in etcd, a negative revision can fail as compacted here,
+   * although outside a transaction it always means the newest (E10).
    */
   #checkRange({ revision }: RangeRequest): RefusalName | undefined {
     if (revision === 0n) return undefined;
@@ -370,12 +370,12 @@ export class TxnRun {
 }
 
 /**
- * Knows which keys the earlier operations of a transaction delete. Puts with `ignore_value` or `ignore_lease`
- * need an existing key.
+ * Tracks the keys deleted by earlier operations while a transaction is checked, because a later put with `ignore_value`
+ * or `ignore_lease` needs its key to exist.
  */
 class Overlay {
   readonly #deleted = new KeyRanges();
-  /** The lowest key at which a delete "to the end" begins. */
+  /** The lowest start key of any open-ended delete (`range_end` "\0") so far. */
   #deletedFrom: string | undefined = undefined;
   readonly #store: MvccStore;
 
@@ -392,7 +392,7 @@ class Overlay {
   put({ key, lease, ignoreValue, ignoreLease }: PutRequest): RefusalName | undefined {
     if (ignoreValue || ignoreLease) {
       const name = toBinaryString(key);
-      // An earlier delete "to the end" passes the duplicate check (E10), but deletes this key.
+      // etcd's duplicate-key check misses open-ended deletes (E10), so an earlier one may have deleted this key.
       if (this.#deletedFrom !== undefined && name >= this.#deletedFrom) return "keyNotFound";
       if (this.#deleted.holds(name)) return "keyNotFound";
       if (!this.#store.index.find(name)?.live) return "keyNotFound";

@@ -37,8 +37,8 @@ export function checkDeleteRange(request: DeleteRangeRequest): void {
 }
 
 /**
- * Throws `tooManyOps`, `duplicateKey`, or the refusal of a part. `txnOpsMax` limits the length of each list
- * in the transaction. Nested transactions may use what the longest list leaves of it.
+ * Throws `tooManyOps`, `duplicateKey`, or the error of an invalid operation. `txnOpsMax` limits each of the lists
+ * compare, success and failure. A nested transaction's limit is its parent's minus the parent's longest list.
  */
 export function checkTxn(request: TxnRequest, txnOpsMax: number): void {
   checkShape(request, txnOpsMax);

@@ -1,7 +1,7 @@
 /**
- * Who wrote each revision, which etcd does not store. One row describes a block of revisions: it names each
- * writer once, and then lists runs of revisions with the same writer. A write only sets a number in memory; the
- * newest block is stored with each commit. A writer is known for as long as a version that it wrote is stored.
+ * Records which client wrote each revision; etcd does not. One row covers a block of 512 revisions, with a list of
+ * writers and a run-length encoding of who wrote what. The newest block is updated in memory and saved at each commit.
+ * A revision's writer is kept at least until compaction has removed all of the revision's rows.
  */
 import { recordsLevel } from "../feature-level";
 import type { Revision } from "../ids";
@@ -21,7 +21,7 @@ export const writersPrefix = "~writers:";
 const blockRevisions = 512;
 /** Longer user names are cut, which limits the size of a block. */
 const userCharactersMax = 128;
-/** A block is not pruned while its revisions have at least this many rows: it is small compared with them. */
+/** A block is not pruned while its revisions still have this many rows, because the saving would be negligible. */
 const thinnedRowsMax = 1_024;
 
 type StoredWriter = [user: string, address: string, by: Writer["by"]];
@@ -30,7 +30,7 @@ type StoredBlock = [writers: StoredWriter[], runs: number[]];
 
 class Block {
   readonly writers: StoredWriter[];
-  /** For each revision the number of its writer. */
+  /** For each revision of the block, its writer's index in `writers` plus 1; 0 if unknown. */
   readonly slots = new Uint16Array(blockRevisions);
 
   constructor(
@@ -43,7 +43,7 @@ class Block {
       this.slots.fill(runs[run]!, at, (at += runs[run + 1]!));
   }
 
-  /** Leaves out the writers that no revision has. */
+  /** Serializes the block as a `StoredBlock`, without the writers that no revision refers to any more. */
   encode(): string {
     const { slots } = this;
     const writers: StoredWriter[] = [];
@@ -65,9 +65,9 @@ export class Writers {
   /** The block of the newest write. */
   #open: Block | undefined;
   #unsaved = false;
-  /** The numbers of the open block's writers, by address. */
+  /** Maps a client address to its positions (from 1) in `#open.writers`. */
   readonly #numbers = new Map<number | string, number[]>();
-  /** Blocks that have lost rows to compaction. */
+  /** Numbers of the blocks that `thin` must check, because compaction has removed rows of their revisions. */
   readonly #stale = new Set<number>();
 
   constructor(rows: BulkSettings, store: MvccStore) {
@@ -75,10 +75,10 @@ export class Writers {
     this.#store = store;
   }
 
-  /** Call this at the start with the name of each stored row. */
+  /** Called at startup with the name of each bulk setting, to find the blocks that may need pruning. */
   found(name: string): void {
     if (!name.startsWith(writersPrefix)) return;
-    // Compaction may have been interrupted before it pruned this block, so the next one checks it again.
+    // A restart may have interrupted a compaction before it pruned this block, so the block is checked again.
     const number = Number(name.slice(writersPrefix.length));
     if (number <= blockOf(this.#store.compactedRevision)) this.#stale.add(number);
   }
@@ -110,7 +110,7 @@ export class Writers {
     return writers.length;
   }
 
-  /** Call this before each commit. */
+  /** Writes the newest block to the database if it has changed. Call this before each commit. */
   save(): void {
     if (!this.#unsaved) return;
     this.#unsaved = false;
@@ -129,7 +129,7 @@ export class Writers {
     this.#stale.add(blockOf(revision));
   }
 
-  /** Forgets the writers of revisions without rows, in up to `blocksMax` blocks. True when none is left. */
+  /** Prunes the writers of fully compacted revisions from up to `blocksMax` blocks. True when all blocks are done. */
   thin(blocksMax: number): boolean {
     let left = blocksMax;
     for (const number of this.#stale) {
@@ -142,7 +142,7 @@ export class Writers {
 
   #thin(block: Block): void {
     if (block.writers.length === 0) return;
-    // Gaps would only lengthen the encoding of a block with one writer, so it is kept whole or removed.
+    // Pruning part of a single-writer block would only add runs to its encoding, so it is kept until no row is left.
     const rowsMax = block.writers.length === 1 ? 1 : thinnedRowsMax;
     const first = block.number * blockRevisions;
     const stored = this.#store.rows.revisionsIn(first, first + blockRevisions, rowsMax);

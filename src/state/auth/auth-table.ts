@@ -25,13 +25,13 @@ const stateName = "auth";
 const userPrefix = "auth user ";
 const rolePrefix = "auth role ";
 
-/** Who makes a request, as its log entry says. */
+/** The user who makes a request, as recorded in the request's log entry. */
 export interface Identity {
   /** Empty for a client that has not logged in. */
   readonly user: string;
-  /** The auth revision of the login. Absent or 0 without one. */
+  /** The auth revision at which the user logged in. Absent or 0 without a login. */
   readonly authRevision?: bigint;
-  /** True for a client whose token is not valid. Log entries never have it. */
+  /** True if the client's token is invalid. Only set before a request is proposed, never in a log entry. */
   readonly hasBadToken?: boolean;
 }
 
@@ -82,7 +82,7 @@ export class AuthTable {
     }
   }
 
-  /** Takes the users and roles of another store in place of its own. */
+  /** Replaces all users, roles and auth settings with those imported from another store. */
   replace({ enabled, revision, users, roles }: AuthContents): void {
     for (const name of this.#users.keys()) this.#settings.remove(rowName(userPrefix, name));
     for (const name of this.#roles.keys()) this.#settings.remove(rowName(rolePrefix, name));
@@ -129,7 +129,7 @@ export class AuthTable {
     return this.#rightsOf(user) === "all" ? undefined : "permissionDenied";
   }
 
-  /** Why this caller may not read or write these keys. */
+  /** The reason why the caller may not read or write these keys; undefined if access is permitted. */
   refusalOf(
     { user, authRevision = 0n, hasBadToken }: Identity,
     range: KeyOrRange,
@@ -142,7 +142,7 @@ export class AuthTable {
     return this.permits(user, range, access) ? undefined : "permissionDenied";
   }
 
-  /** Whether the roles of a user permit this, whether authentication is on or not. */
+  /** Whether the user's roles grant `access` to the range. Ignores whether authentication is enabled. */
   permits(user: string, range: KeyOrRange, access: "read" | "write"): boolean {
     const rights = this.#rightsOf(user);
     if (typeof rights !== "object") return rights === "all";
@@ -260,7 +260,7 @@ export class AuthTable {
     if (root === undefined) return "rootUserNotExist";
     if (!root.roles.includes(rootName)) return "rootRoleNotExist";
     this.enabled = true;
-    // As in etcd, this does not raise the auth revision.
+    // As in etcd, enabling authentication does not raise the auth revision.
     this.#saveState();
     return undefined;
   }
@@ -331,7 +331,7 @@ function hashOf(text: string): Uint8Array | undefined {
   return valid ? Buffer.from(text, "base64") : undefined;
 }
 
-/** Names may contain any character, so rows have them encoded. */
+/** The settings key of a user or role. The name is base64url-encoded, because it may contain any character. */
 function rowName(prefix: string, name: string): string {
   return prefix + Buffer.from(name).toString("base64url");
 }

@@ -1,4 +1,4 @@
-/** Decides whether an operation is permitted. All members decide alike when they apply it. */
+/** Permission checks for operations. They run at apply time, so every member reaches the same decision. */
 import type { RefusalName } from "../../errors";
 import type { PutRequest, RequestOp, TxnRequest } from "../../proto/gen/etcd/rpc_pb";
 import type { Command } from "../../proto/gen/keelson/command_pb";
@@ -15,8 +15,8 @@ interface JudgeContext {
 }
 
 /**
- * The reason for refusing an operation, undefined if it is permitted. Operations that members propose by
- * themselves always are, and so are those that are only checked before they are proposed, as in etcd.
+ * The reason for refusing an operation; undefined if it is permitted. Internal operations, such as lease expiry, always
+ * pass. So do those that, as in etcd, are checked only before they are proposed, such as compaction.
  */
 export function refusalOfOperation(
   context: JudgeContext,
@@ -74,7 +74,7 @@ export function refusalOfLease(
   return undefined;
 }
 
-/** Judges each comparison and each operation of both branches, nested ones too. */
+/** Checks permissions for every comparison and operation in both branches, including nested transactions. */
 export function refusalOfTxn(
   context: JudgeContext,
   caller: Identity,
@@ -116,10 +116,7 @@ function refusalOfOp(
   }
 }
 
-/**
- * A put may only attach its key to a lease that the caller may revoke. Otherwise the key would vanish with
- * a lease that others hold.
- */
+/** Checks permissions for a put. Attaching a lease also needs write access to all keys of that lease. */
 function refusalOfPut(
   context: JudgeContext,
   caller: Identity,

@@ -5,7 +5,7 @@ import type { KeyRange } from "../mvcc/key-range";
 type Bounds = Pick<KeyRange, "low" | "high">;
 
 export class PermittedRanges {
-  /** Disjoint ranges in order, which do not touch. */
+  /** Sorted ranges that neither overlap nor adjoin. */
   readonly #ranges: Bounds[] = [];
 
   constructor(ranges: readonly Bounds[]) {

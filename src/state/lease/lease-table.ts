@@ -26,7 +26,7 @@ export interface LeaseInfo {
 export class Lease {
   /** Keys whose newest version is attached to this lease. */
   readonly keys = new Set<string>();
-  /** The id as it is encoded in records. */
+  /** The id as a protobuf varint, ready to be copied into an encoded mvccpb.KeyValue. */
   readonly encodedId: Uint8Array;
 
   constructor(
@@ -93,7 +93,7 @@ export class LeaseTable {
     this.#write(lease);
   }
 
-  /** Like {@link grant}, but a lease that exists keeps its keys. */
+  /** Grants a lease, or resets the TTL of an existing one, which keeps its keys. */
   grantAgain(id: LeaseId, ttlSeconds: number): void {
     const lease = this.#leases.get(id);
     if (lease === undefined) return this.grant(id, ttlSeconds);

@@ -1,4 +1,4 @@
-/** Checks records that another store has encoded. `record.ts` trusts what it parses. */
+/** Validates encoded mvccpb.KeyValue messages from outside, because the parser in `record.ts` assumes valid input. */
 
 /** Tags of key, create revision, mod revision, version, value and lease. */
 const tags = [0x0a, 0x10, 0x18, 0x20, 0x2a, 0x30];
@@ -8,8 +8,8 @@ const putFields = 0b001111;
 const varintBytesMax = 10;
 
 /**
- * What a record is, judged by its fields. "key" has nothing but a key, which is how etcd stores a delete.
- * Undefined when it is cut, or has fields that are unknown, zero or out of order.
+ * Classifies an encoded mvccpb.KeyValue by its fields. "key" means only a key, which is how etcd stores a delete.
+ * Undefined if the message is truncated, or has fields that are unknown, zero or out of order.
  */
 export function kindOfRecord(record: Uint8Array): "put" | "tombstone" | "key" | undefined {
   let found = 0;

@@ -9,7 +9,7 @@ import { parseRecord, RecordFields } from "./record";
 import { type CompactionTrail, RevisionHash } from "./revision-hash";
 import type { MvccStore } from "./store";
 
-/** etcd's HashKV. */
+/** The result of etcd's HashKV call. */
 export interface HashAnswer {
   readonly hash: number;
   /** -1 when the store was never compacted, as in etcd. */
@@ -29,28 +29,23 @@ export interface SlicedHash {
 /** The name of the bucket in which etcd keeps revisions; the hash begins with it. */
 const bucketName = Buffer.from("key");
 
-/** Bytes of records after which a slice ends, however few rows these are. Takes about five milliseconds. */
+/** One call of `next` stops after hashing this many bytes, which takes about five milliseconds. */
 const sliceBytesMax = 4 * 1024 ** 2;
 const pageRows = 256;
 
 export class HashRun implements SlicedHash {
   #compacted: Revision;
   readonly #revision: Revision;
-  /**
-   * Of compacted revisions, only versions that exist at this revision are hashed. Undefined until it is
-   * determined.
-   */
+  /** Rows up to the compacted revision are hashed only if visible at this revision. Set by `#findSeenAt`. */
   #seenAt: Revision | undefined;
-  /** No key before this one exists at the hashed revision. */
+  /** The key at which `#findSeenAt` resumes its search for a key that exists at the hashed revision. */
   #deadTo = "";
   readonly #hash = new RevisionHash(crc32c(bucketName));
   #row = 0;
   readonly #fields = new RecordFields();
-  /**
-   * The hash of the rows that the compaction has already processed. Undefined once it is part of this hash.
-   */
+  /** The saved hash of the rows that physical compaction has processed. Cleared once it is merged into `#hash`. */
   #trail: CompactionTrail | undefined;
-  /** The records without a key that are still to be hashed; see `bumps.ts`. */
+  /** Revisions of the keyless records from etcd's --bump-revision that are still to be hashed; see `bumps.ts`. */
   readonly #bumps: Revision[];
 
   /** With `trail`, computes the hash as it was before the last compaction; see {@link CompactionTrail}. */
@@ -76,8 +71,8 @@ export class HashRun implements SlicedHash {
   }
 
   /**
-   * Determines which versions of compacted revisions count. As in etcd, these are the ones that exist at the
-   * hashed revision or, if no key exists there, all that the compaction kept.
+   * Finds the revision at which a compacted version must be visible to be hashed. As in etcd, it is the hashed revision
+   * or, if no key exists there, the compacted revision. Undefined if `keysMax` keys were not enough to tell.
    */
   #findSeenAt(keysMax: number): Revision | undefined {
     let found = false;
@@ -91,7 +86,7 @@ export class HashRun implements SlicedHash {
     if (found) return this.upTo;
     if (visited < keysMax) {
       if (this.#trail !== undefined && this.#trail.before > 0) {
-        // The rows that the previous compaction kept are gone, so the hash covers what is there now.
+        // The hash from before the last compaction would need rows that are gone. Falls back to the current rows.
         this.#trail = undefined;
         this.#compacted = this.store.compactedRevision;
       }

@@ -28,11 +28,11 @@ export interface History {
 }
 
 const pageRows = 256;
-/** Number of positions that are remembered for readers that continue there later. */
+/** The most entries in `#bookmarks`, which remembers where watchers have stopped reading. */
 const bookmarksMax = 64;
 
 export class MvccHistory implements History {
-  /** The last row before a revision, for readers that continue where they stopped. */
+  /** Maps a revision to the sequence number just before its first row, so that a reader resumes without a search. */
   readonly #bookmarks = new Map<Revision, number>();
 
   constructor(
@@ -90,10 +90,7 @@ export class MvccHistory implements History {
     return this.store.record(key, revision - 1);
   }
 
-  /**
-   * The number of a row after which all rows of `from` and later revisions lie. Undefined when there are
-   * none.
-   */
+  /** The sequence number just before the first row at or after revision `from`. Undefined if there is no such row. */
   #before(from: Revision): number | undefined {
     const marked = this.#bookmarks.get(from);
     if (marked !== undefined) {

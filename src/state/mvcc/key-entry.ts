@@ -2,7 +2,7 @@
 import type { Revision } from "../../ids";
 import type { Lease } from "../lease/lease-table";
 
-/** Positions in the array of a key with older versions. */
+/** Indexes into the array `KeyEntry.#older`. */
 const bytesAt = 1;
 const olderBytesAt = 2;
 const firstPairAt = 3;
@@ -14,15 +14,15 @@ const firstPairAt = 3;
  */
 export class KeyEntry {
   /**
-   * [start, bytes, olderBytes, main, sequence, main, sequence, …]. The pairs before position `start` are no
-   * longer valid. Without older versions only `bytes`: a field of its own would add 16 bytes to every key.
+   * The older versions: [start, bytes, olderBytes, main, sequence, main, sequence, …]. Pairs before index `start` were
+   * compacted. A key with one version stores just the number `bytes` here, which saves a 16-byte field.
    */
   #older: number[] | number;
 
   constructor(
     /** Revision of the newest version. */
     public main: Revision,
-    /** Row of the newest version; negative when it is a tombstone. */
+    /** Sequence number of the newest version's row; negated for a tombstone. */
     public sequence: number,
     /** Create revision of the newest version; 0 for a tombstone. */
     public create: Revision,
@@ -53,7 +53,7 @@ export class KeyEntry {
     return typeof this.#older === "number" ? 1 : (this.#older.length - this.#older[0]!) / 2 + 1;
   }
 
-  /** Adds a new version. The newest one so far becomes an older one. */
+  /** Adds a new version, and moves the current one to `#older`. */
   supersede(
     main: Revision,
     sequence: number,

@@ -83,7 +83,7 @@ export class KeyIndex {
     }
   }
 
-  /** The key that `find` has just found was created (1) or deleted (-1). */
+  /** Updates the counts of live keys after the key last passed to `find` was created (1) or deleted (-1). */
   adjustLive(by: 1 | -1): void {
     this.#liveCounts[this.#leafAt]! += by;
     this.#live += by;
@@ -186,7 +186,7 @@ export class KeyIndex {
     const last = this.#lastLeafOf(low, high);
     if (last < first) return 0;
     let count = 0;
-    // Leaves in between count as a whole.
+    // Leaves between the first and the last lie fully inside the range, so their totals are used.
     for (let at = first + 1; at < last; at++)
       count += live ? this.#liveCounts[at]! : this.#leaves[at]!.keys.length;
     for (const at of first === last ? [first] : [first, last]) {
@@ -220,8 +220,8 @@ export class KeyIndex {
   }
 
   #split(leaf: Leaf): void {
-    // A split in the middle would leave every leaf half full when keys arrive in order. So a key after all
-    // others starts a new leaf.
+    // With keys inserted in ascending order, splitting in the middle would leave every leaf half full. So a key
+    // appended at the very end starts a new leaf by itself.
     const last = this.#leafAt === this.#leaves.length - 1 && this.#slotAt === leaf.keys.length - 1;
     const cut = last ? leaf.keys.length - 1 : leaf.keys.length >> 1;
     const right: Leaf = {

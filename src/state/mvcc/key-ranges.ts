@@ -1,15 +1,14 @@
 /** A set of key ranges, made for adding ranges and looking up keys in any order. */
 
-/** Separate ranges in order: the first key of each, and the first key after each. */
+/** Sorted, disjoint ranges [lows[i], highs[i]). */
 interface Run {
   readonly lows: string[];
   readonly highs: string[];
 }
 
 /**
- * The set consists of runs, the longest first. A new range becomes a run, and runs of about the same length
- * are merged. So adding a range takes O(log n) on average and a lookup O(log² n), in whatever order a client
- * mixes them.
+ * Stored like an LSM tree, as sorted runs with the longest first. A new range becomes a run, and runs of similar length
+ * are merged. Adding takes amortized O(log n) and a lookup O(log² n), in any order of calls.
  */
 export class KeyRanges {
   readonly #runs: Run[] = [];

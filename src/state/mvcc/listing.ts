@@ -14,23 +14,17 @@ import type { MvccStore } from "./store";
  */
 const countVisitsMax = 4_000;
 const joinedLevelsMax = 8;
-/**
- * Bytes of old records after which a slice ends. They must be read, because only they have the size of an old
- * value.
- */
+/** One call of `next` stops after reading this many bytes of old versions, whose sizes the index does not have. */
 const sliceBytesMax = 4 * 1024 * 1024;
 
 /** What is listed. All strings are binary: one character a byte. */
 export interface ListingQuery {
   readonly prefix: string;
-  /**
-   * Keys with this text after the prefix are listed as one row for each group, like folders. Undefined lists
-   * all keys.
-   */
+  /** Groups keys into folders, like S3's delimiter: one row for each distinct next level. Undefined lists all keys. */
   readonly delimiter?: string | undefined;
   /** Whether a prefix whose only child is another prefix is collapsed into it: "a/b/" instead of "a/". */
   readonly joins?: boolean;
-  /** Starts with the first row that is not before this key. */
+  /** The key at which the page starts, inclusive. */
   readonly from?: string | undefined;
   readonly rowsMax: number;
 }
@@ -87,7 +81,7 @@ export function prefixEndOf(prefix: string): string | undefined {
   return undefined;
 }
 
-/** One page being read. The caller holds a pin at `at`. */
+/** Reads one page of a listing. The caller must pin revision `at`, so that compaction keeps its rows. */
 export class ListingRun {
   readonly #high: string | undefined;
   #from: string;
@@ -134,14 +128,14 @@ export class ListingRun {
     if (!this.#ended && this.#high !== undefined && this.#from >= this.#high) this.#ended = true;
     if (!this.#ended && this.#left === 0) {
       const rest = this.#seek(visitsMax);
-      // The page is complete. Whether another one follows may stay unknown when the search takes too long.
+      // The page is full. If the look-ahead gave up before finding a key, `next` is set, but may lead to an empty page.
       if (rest.key === undefined && this.#ended) return { rows, done: true, next: undefined, visited };
       return { rows, done: true, next: rest.key ?? this.#from, visited: visited + rest.visited };
     }
     return { rows, done: this.#ended, next: this.#ended ? undefined : this.#from, visited };
   }
 
-  /** Finds the next key that belongs in the list. The next search continues after the keys that do not. */
+  /** Finds the next key that exists at the listed revision. Gives up after `visitsMax` keys, and can be resumed. */
   #seek(visitsMax: number): { key?: string; entry?: KeyEntry; visited: number } {
     const { index, writingRevision } = this.store;
 
@@ -232,10 +226,7 @@ export function listedKey({ rows }: MvccStore, key: string, entry: KeyEntry, at:
 
 const noBytes = new Uint8Array(0);
 
-/**
- * The length of a value whose encoded field takes this many bytes: a tag, the length (one byte per seven
- * bits) and the value.
- */
+/** Derives a value's length from the size of its protobuf field: one tag byte, a varint length and the value. */
 function valueLength(fieldBytes: number): number {
   if (fieldBytes === 0) return 0;
   for (let lengthBytes = 1; ; lengthBytes++) {

@@ -1,7 +1,7 @@
 /** Revisions that readers still need. */
 import type { Revision } from "../../ids";
 
-/** Keeps the rows that a reader at `revision` needs until it is released. */
+/** Until it is released, a pin keeps physical compaction from removing the rows visible at `revision`. */
 export interface Pin {
   readonly revision: Revision;
   release(): void;

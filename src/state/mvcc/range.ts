@@ -68,10 +68,7 @@ interface RangePlan {
   readonly maxMod: Revision;
   readonly minCreate: Revision;
   readonly maxCreate: Revision;
-  /**
-   * Number of matching keys that are collected at most. With a sort target but no sort order, the limit
-   * applies before sorting.
-   */
+  /** The most matching keys to collect. As in etcd, without sort order and filters the limit applies before sorting. */
   readonly gatherMax: number;
 }
 
@@ -115,8 +112,8 @@ export function readRevision(store: MvccStore, asked: bigint, newest: Revision):
 }
 
 /**
- * One range being read. `revision` is the newest one that the reader sees: the published revision or, inside
- * a write, that of the write. If other work runs between the slices, the caller must hold a pin at `at`.
+ * Executes one range request. `revision` is the store's revision as the reader sees it, including a transaction's own
+ * writes. If other work runs between calls of `next`, the caller must pin revision `at` against compaction.
  */
 export class RangeRun implements SlicedRange {
   readonly #plan: RangePlan;
@@ -130,7 +127,7 @@ export class RangeRun implements SlicedRange {
   #more = false;
   #gathered = 0;
   readonly #runs: SortedRuns;
-  /** Row numbers taken from `#runs` whose records did not fit into the slice before. */
+  /** Row numbers already taken from `#runs`, but left for the next slice because of its byte limit. */
   #unread: readonly number[] = [];
   /** True when the whole range is read at once. Such ranges are small, and their records are cached. */
   #atOnce = false;
@@ -241,7 +238,7 @@ export class RangeRun implements SlicedRange {
     const sequences: number[] = [];
     /** The keys that belong to `sequences`. */
     const keys: string[] = [];
-    /** Records without values that are made from the index alone, by their position in the result. */
+    /** For keys-only ranges: records built from the index without reading a row, by their position in the result. */
     const made = new Map<number, Uint8Array>();
     let visited = 0;
     let last = "";
@@ -342,10 +339,7 @@ export class RangeRun implements SlicedRange {
     const plan = this.#plan;
     const filtersCreate = plan.minCreate !== -Infinity || plan.maxCreate !== Infinity;
     const filtersMod = plan.minMod !== -Infinity || plan.maxMod !== Infinity;
-    /**
-     * Versions whose record must be read, because only the record has the value, and the numbers of an older
-     * version.
-     */
+    /** Candidates whose row must be read: the index has neither values nor the metadata of older versions. */
     const old: { readonly candidate: Candidate; readonly newest: boolean }[] = [];
     const run: Candidate[] = [];
     let visited = 0;

@@ -111,7 +111,7 @@ export function encodeTombstone(key: Uint8Array, mod: number): Uint8Array {
   return record;
 }
 
-/** The number that {@link readVarint} has read last. The function returns the offset after it. */
+/** The value last decoded by {@link readVarint}, which itself returns only the next offset. */
 let readValue = 0;
 function readVarint(bytes: Uint8Array, offset: number): number {
   let at = offset;
@@ -133,9 +133,7 @@ function readInt64(bytes: Uint8Array, offset: number): bigint {
   }
 }
 
-/**
- * Finds the fields of a record that this module has encoded. It reaches from `start` to the end of the bytes.
- */
+/** Parses the record that runs from `start` to the end of `record`. The encoding is assumed to be valid. */
 export function parseRecord(
   record: Uint8Array,
   fields: RecordFields = new RecordFields(),

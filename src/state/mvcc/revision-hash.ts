@@ -9,7 +9,7 @@ export class RevisionHash {
   /** etcd's revision key: main and sub, big-endian, and a mark on tombstones. */
   readonly #key = Buffer.alloc(18, "_");
 
-  /** `crc` is the checksum of everything before. */
+  /** `crc` is the CRC-32C to continue from. */
   constructor(public crc = 0) {
     this.#key[17] = 0x74;
   }
@@ -31,9 +31,8 @@ export class RevisionHash {
 }
 
 /**
- * The hash of all revisions from one compaction to the next. Physical compaction removes many of their rows,
- * but HashKV at the compacted revision must still count them. etcd does the same: it computes this hash when
- * it compacts.
+ * The hash of the revisions between the previous compaction and the latest one, computed as their rows are compacted.
+ * HashKV at the compacted revision must include these rows after they are gone. etcd also hashes while it compacts.
  */
 export class CompactionTrail {
   readonly hash = new RevisionHash();

@@ -27,14 +27,14 @@ export type KeyFilter = (key: string, value: () => Uint8Array) => boolean;
 
 export abstract class Scan {
   done = false;
-  /** How much of the range has been passed, from 0 to 1. */
+  /** The fraction of the range scanned so far, from 0 to 1. */
   share = 0;
   protected left = 0;
   #next: string;
 
   constructor(
     readonly bounds: Bounds,
-    /** The oldest revision that the scan reads. The scan must not continue once it is compacted. */
+    /** The oldest revision that the scan reads. The caller must stop the scan if compaction passes this revision. */
     readonly oldest: Revision,
     /** Keys that were not written after this revision are passed over. */
     readonly since: Revision,
@@ -56,7 +56,7 @@ export abstract class Scan {
     this.share = done ? 1 : index.countEntries(low, this.#next) / index.countEntries(low, high);
   }
 
-  /** False if the next step has to visit this key again. */
+  /** Processes one key. Returns false if the work is unfinished, so that the next step visits the key again. */
   protected abstract visit(store: MvccStore, key: string, entry: KeyEntry): boolean;
 
   /** Reads a record without caching it, because a scan would evict everything else. */
@@ -69,7 +69,7 @@ export abstract class Scan {
 
 export type SortField = "valueBytes" | "version" | "mod" | "create";
 
-/** A place in a sorted list. Keys of equal rank are in the order of their bytes. */
+/** A position in a result list, which is sorted by `rank` and then by key. */
 export interface Position {
   readonly rank: number;
   readonly key: string;
@@ -110,7 +110,7 @@ export interface SearchOptions {
   readonly rowsMax: number;
 }
 
-/** Counts the keys that a filter wants, and keeps one page of them. */
+/** Counts the keys that match a filter, and collects one page of them. */
 export class Search extends Scan {
   hits = 0;
   readonly first: FirstItems<Position>;
@@ -184,10 +184,10 @@ export interface EventOptions extends Omit<SearchOptions, "sort"> {
   readonly only: "put" | "delete" | undefined;
 }
 
-/** Finds the newest events after one revision and up to another. The rank of an event is minus its revision. */
+/** Finds the events in revisions (after, until], newest first: their sort rank is the negated revision. */
 export class Events extends Scan {
   readonly first: FirstItems<Position>;
-  /** Where to go on within a key that has more versions than one step takes. */
+  /** Set when a step ends amid the versions of one key. The next step resumes below this revision. */
   #below: Revision | undefined;
 
   constructor(

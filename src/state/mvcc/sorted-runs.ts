@@ -1,7 +1,4 @@
-/**
- * Sorts many candidates in slices: each slice adds a short sorted run, and the runs are merged when
- * candidates are taken.
- */
+/** An incremental merge sort that never blocks for long: `add` sorts one small batch, and `take` merges the batches. */
 
 export interface Candidate {
   readonly sequence: number;

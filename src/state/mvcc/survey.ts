@@ -1,8 +1,8 @@
 /**
- * Finds out what takes the space below a prefix, in one walk over the key index. It reads no rows, and holds no
- * revision: keys that change between slices count as they are when the walk reaches them.
+ * Analyses the space used below a prefix, in one incremental walk over the key index, without reading rows. The result
+ * is not a consistent snapshot: each key is counted as it is when the walk reaches it.
  *
- * The index knows the bytes of a key's older versions only in sum. So the bytes of a part of them are estimated.
+ * The index stores only the total size of a key's older versions, so each is assumed to have the average size.
  */
 import type { Revision } from "../../ids";
 import type { KeyEntry } from "./key-entry";
@@ -12,12 +12,12 @@ import { Usage } from "./usage";
 
 const groupsMax = 30;
 const keysMax = 10;
-/** The cause of growth is looked for in prefixes of up to this many levels. */
+/** The most levels ("/"-separated segments) by which a prefix is extended, as when looking for the cause of growth. */
 const levelsMax = 6;
 
 type Index = Pick<KeyIndex, "walk" | "countEntries">;
 
-/** All strings are binary. */
+/** The parameters of a survey. `prefix` is a binary string, with one character per byte. */
 export interface SurveyQuery {
   readonly prefix: string;
   /** Versions after this revision count as recent. */
@@ -26,7 +26,7 @@ export interface SurveyQuery {
   readonly compactAt: Revision;
 }
 
-/** The keys with a prefix. */
+/** The space used by all keys with a common prefix. */
 export class Group extends Usage {
   /** Bytes of recent versions that are still stored. */
   recentBytes = 0;
@@ -45,19 +45,19 @@ export interface RankedKey {
   readonly recentVersions: number;
 }
 
-/** The longest prefix that has more than half of the recent bytes. */
+/** The main cause of growth: the longest prefix that accounts for more than half of the recently written bytes. */
 export interface Cause {
   readonly prefix: string;
   bytes: number;
-  /** The part of `bytes` that is the value of new keys. The rest has replaced versions, which are history now. */
+  /** The part of `bytes` in the current versions of newly created keys. The rest comes from updates and deletes. */
   newKeyBytes: number;
 }
 
 export interface Findings {
   readonly total: Group;
-  /** The largest prefixes of the first level at which the keys differ. */
+  /** The prefixes that use the most space, at the first "/" level where the keys branch. */
   readonly groups: readonly Group[];
-  /** Smaller prefixes, and keys without a further level. */
+  /** The total of all keys that are in none of `groups`. */
   readonly rest: Group;
   readonly largest: readonly RankedKey[];
   /** Keys ranked by their number of recent versions, then by their number of stored versions. */
@@ -99,7 +99,10 @@ export class Survey {
   readonly #groups = new Best<Group>(groupsMax);
   readonly #largest = new Best<RankedKey>(keysMax);
   readonly #mostChanged = new Best<RankedKey>(keysMax);
-  /** For each number of levels: the prefix of the last recent key, and the one with the most recent bytes. */
+  /**
+   * Both are indexed by depth, and count bytes written after `query.since`. `#path` has the prefixes of the last key
+   * counted. `#heaviest` has the prefix with the highest count so far.
+   */
   readonly #path: Cause[];
   readonly #heaviest: Cause[] = [];
   readonly #compactable = { versions: 0, bytes: 0 };
@@ -149,7 +152,7 @@ export class Survey {
   #groupOf(key: string): Group {
     if (this.#group !== undefined && key.startsWith(this.#group.prefix)) return this.#group;
     this.#closeGroup();
-    // A key that was written since the walk began may lie outside of the level.
+    // All keys shared the prefix `#level` when the walk began, but a key written since then may not.
     const child = key.startsWith(this.#level) ? childOf(this.#level, key) : undefined;
     return child === undefined ? this.#rest : (this.#group = new Group(child));
   }
@@ -177,7 +180,7 @@ export class Survey {
     }
   }
 
-  /** Lengthens a prefix by the levels that all its keys share. */
+  /** Extends a prefix by the path segments that all its keys share: "a/" becomes "a/b/" if all are below "a/b/". */
   #joined(prefix: string): string {
     const count = (of: string) => this.#index.countEntries(of, prefixEndOf(of));
     let first = "";

@@ -1,8 +1,6 @@
 /**
- * Physical compaction. Rows are stored in the order in which they were written, so each row makes the
- * previous row of the same key superfluous. Going through the rows up to the compacted revision finds
- * everything that can be removed. This takes time for what was written since the last compaction, however
- * many keys there are.
+ * Physical compaction. It walks the rows in write order up to the compacted revision, and for each row deletes the
+ * older versions of the same key. So its cost depends on the writes since the last compaction, not on the key count.
  */
 import type { Revision } from "../../ids";
 import { DamagedStateError } from "../damage";
@@ -13,7 +11,7 @@ import { parseRecord, RecordFields } from "./record";
 import type { MvccStore } from "./store";
 
 const pageRows = 128;
-/** Bytes of rows after which a step ends, however few rows these are. */
+/** One step stops after processing this many bytes of rows. */
 const stepBytesMax = 2 * 1024 ** 2;
 /** Fixed cost of saving a version for a named moment, counted as bytes towards `stepBytesMax`. */
 const keptRowBytes = 16 * 1024;
@@ -44,7 +42,7 @@ export class Sweep {
     readonly moments: Pick<Moments, "keep">,
     readonly writers: Pick<Writers, "removed">,
   ) {
-    // An earlier process run may have removed rows up to here.
+    // Before the restart, rows up to the compacted revision may already have been removed.
     this.#reached = store.compactedRevision;
   }
 
@@ -82,7 +80,7 @@ export class Sweep {
         if (this.#bytes >= stepBytesMax) break;
       }
       if (ended) {
-        // A tombstone at the target revision stays until the next compaction, which must begin with its row.
+        // Tombstones at exactly `target` were kept. Rewinds to that revision, so that the next compaction removes them.
         const again = rows.firstFrom(target);
         if (again !== undefined) position.sweptSequence = again - 1;
         position.sweptRevision = target;

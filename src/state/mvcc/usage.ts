@@ -4,14 +4,14 @@ import type { KeyEntry } from "./key-entry";
 export class Usage {
   /** Keys that exist. */
   keys = 0;
-  /** Bytes of their current versions. */
+  /** Bytes of the current versions of existing keys. */
   bytes = 0;
   /** All stored versions: current ones, older ones and deletions. */
   versions = 0;
   /** Bytes of older versions and deletions, which compaction can remove. */
   historyBytes = 0;
 
-  /** Adds a key with all its versions, or takes it away again. */
+  /** Adds (`sign` 1) or subtracts (-1) a key with all its versions. */
   count(entry: KeyEntry, sign: 1 | -1): void {
     this.versions += sign * entry.retained;
     this.historyBytes += sign * entry.olderBytes;
