@@ -1,7 +1,6 @@
 /**
- * Finds disk space for a commit of the database that found none before. SQLite writes commits to the end of its
- * write-ahead log (WAL), and other programs may fill the disk at any moment. So blocks after the end of that file are
- * allocated before the commit is repeated.
+ * Reserves disk space before retrying a commit that failed on a full disk. SQLite appends commits to its write-ahead
+ * log (WAL). So blocks are preallocated past the end of that file, where other programs cannot take them.
  */
 import { closeSync, openSync, statSync, statfsSync } from "node:fs";
 import { constants } from "node:os";
@@ -9,10 +8,7 @@ import { dirname } from "node:path";
 import { freeBytesOf } from "./disk";
 import { errorNumber, libc, openLibrary } from "./libc";
 
-/**
- * A repeated commit writes at most twice the bytes of its rows plus this number, for pages of other tables. The index
- * file of the WAL may grow as well, which takes less.
- */
+/** Margin on top of twice the size of a commit's rows, for pages of other tables and for SQLite's WAL index. */
 const spareBytes = 1024 ** 2;
 
 /**
@@ -36,7 +32,7 @@ function reserveBehind(path: string, size: number, bytes: number): number {
   if (fallocate === false) fallocate = loadFallocate();
   const library = libc();
   if (fallocate === undefined || library === undefined) return constants.errno.EOPNOTSUPP;
-  // Closing a file drops all locks that this process has on it. SQLite has none on this file.
+  // Closing a descriptor drops the process's POSIX locks on the file. That is safe here: SQLite has none on its WAL.
   const descriptor = openSync(path, "r+");
   try {
     for (;;) {
@@ -49,18 +45,18 @@ function reserveBehind(path: string, size: number, bytes: number): number {
   }
 }
 
-/** Whether a commit of rows with `waitingBytes` of the database at `path` finds disk space now. */
+/** Tries to reserve disk space for committing `waitingBytes` of rows. Returns whether the commit should fit now. */
 export function hasCommitRoom(path: string, waitingBytes: number): boolean {
   try {
     const bytes = 2 * waitingBytes + spareBytes;
     const { size, blocks } = statSync(`${path}-wal`);
     const missingBytes = Math.max(0, size + bytes - blocks * 512);
-    // Checked first, because some systems keep the blocks that they allocated before the disk was full.
+    // Checks free space first: a failed `fallocate` may keep the blocks that it got, and so fill the disk completely.
     if (freeBytesOf(statfsSync(dirname(path))) < missingBytes + spareBytes) return false;
     const number = missingBytes === 0 ? 0 : reserveBehind(`${path}-wal`, size, bytes);
     return number !== constants.errno.ENOSPC && number !== constants.errno.EDQUOT;
   } catch {
-    // A file is missing or cannot be opened, so nothing is sure.
+    // The WAL or its directory cannot be accessed, so assume that there is no space.
     return false;
   }
 }

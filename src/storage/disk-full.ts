@@ -4,7 +4,7 @@ import { isFull } from "./wal/errors";
 
 const littleBytes = 64 * 1024;
 
-/** Whether not even 64 KiB can be written now. Creates and removes a file at `path`, where none may exist. */
+/** Tests whether the disk is full by allocating 64 KiB in a temporary file at `path`, which must not exist. */
 export function isDiskFull(disk: Disk, path: string): boolean {
   try {
     const file = disk.open(path, "create");

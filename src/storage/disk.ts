@@ -22,7 +22,7 @@ import { dirname, resolve } from "node:path";
 import type { Disk, DiskFile } from "../ports";
 import { type Libc, libc, systemError } from "./libc";
 
-/** Bytes that are written at a time where the system cannot reserve space. */
+/** Where `posix_fallocate` is unsupported, files are extended by writing zeros in chunks of this size. */
 const zeroChunkBytes = 1024 ** 2;
 const fileMode = 0o600;
 const directoryMode = 0o700;
@@ -115,8 +115,8 @@ function syncDirectory(directory: string): void {
 }
 
 /**
- * Makes a name in a directory durable. Skips a directory that this process may not read, because the name was
- * there before.
+ * Syncs a parent directory, so that its entries are durable. Skips one that this process may not read, assuming that
+ * somebody else created the entry in it earlier.
  */
 function syncNameIn(directory: string): void {
   try {

@@ -22,9 +22,8 @@ const linuxCalls = {
 const darwinCalls = { flock, __error: pointer } as const;
 
 /**
- * The name of the C library on each system. musl accepts glibc's name too. No file is opened, because the
- * process has already loaded the library. If the system does not know a name, the runtime looks for a file
- * with that name in the working directory.
+ * The C library's name on each system; musl accepts glibc's name too. These resolve to the library that is already
+ * loaded. Do not try other names: the runtime would look for an unknown one in the working directory.
  */
 const libraryNames: Readonly<Record<string, string>> = {
   linux: "libc.so.6",
@@ -80,8 +79,8 @@ export function whyNoLibc(): string | undefined {
 }
 
 /**
- * Explains why the library cannot be loaded. The runtime compiles the code that calls a library. That is
- * impossible where a process must not execute memory that it has written.
+ * Explains why the C library cannot be loaded. Bun's FFI needs its JIT compiler, which fails where the system forbids
+ * memory that is both writable and executable.
  */
 export function explainFailure(message: string): string {
   if (!message.includes("JIT")) return `the C library cannot be loaded: ${message}`;

@@ -44,8 +44,7 @@ export function lockDirectory(directory: string): DirectoryLock {
   const library = libc();
   if (library === undefined) throw new Error(`no C library found, so ${directory} cannot be locked`);
   const path = join(directory, lockFileName);
-  // Creates the file if needed. The process id in it belongs to the holder and stays until this process has
-  // the lock.
+  // Opens without truncating, because the file may contain the process id of the lock's current holder.
   const descriptor = openSync(path, constants.O_RDWR | constants.O_CREAT, 0o600);
   if (library.flock(descriptor, lockExclusive | lockNonBlocking) !== 0) {
     const number = errorNumber(library);

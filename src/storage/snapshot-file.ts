@@ -35,7 +35,7 @@ const ownerOffset = 68;
 const headerBytes = 100;
 const keelsonOwner = 0x4b65656c;
 
-/** How archives begin that backup tools put snapshots into, and what unpacks them. */
+/** Magic bytes of common compression formats, each with the command that unpacks it. */
 const archives = [
   ["\x1f\x8b", "gunzip"],
   ["PK\x03\x04", "unzip"],
@@ -48,7 +48,7 @@ export interface WholeFile {
   readonly sha256: string;
   /** Size of the database, without the SHA-256 at the end. */
   readonly databaseBytes: number;
-  /** The format of the state database that the file is, or becomes. */
+  /** The state database's format version. For a file in etcd's layout, the version that it is converted to. */
   readonly format: number;
   readonly layout: "etcd" | "sqlite";
 }
@@ -87,7 +87,7 @@ export function snapshotToDatabase(
   return convertSnapshot(path, checkDigest(path, half(progress, 0), options), to, half(progress, 1));
 }
 
-/** The second half of {@link snapshotToDatabase}, after {@link checkDigest}. */
+/** Converts a snapshot that has passed {@link checkDigest} to a new state database at `to`. */
 export function convertSnapshot(
   path: string,
   file: WholeFile,
@@ -99,7 +99,7 @@ export function convertSnapshot(
     const facts = file.layout === "etcd" ? convertEtcd(path, file, to, progress) : describeSqlite(path, file);
     if (file.layout === "sqlite") {
       for (const piece of piecesOf(path, file.databaseBytes, progress)) writeFileSync(target, piece);
-      // Migrates an older format.
+      // Opening the database migrates it to the current format.
       openStateDatabase(to).close();
     }
     fsyncSync(target);
@@ -130,12 +130,12 @@ export function openUnfinishedDatabase(path: string): Database {
   return database;
 }
 
-/** Reports one of two passes over a file as its half of the whole work. */
+/** Maps the progress of pass 0 or 1 over a file to the first or second half of the overall progress. */
 export function half(progress: Progress, pass: 0 | 1): Progress {
   return (done, total) => progress(Math.ceil((pass * total + done) / 2), total);
 }
 
-/** What an open state holds. */
+/** Summarizes a loaded state: its revisions, and the numbers of keys, leases and users. */
 export function contentsOf(state: StateMachine): Contents {
   return {
     revision: state.revision,
@@ -239,7 +239,7 @@ function kindOf(path: string, header: Buffer): Pick<WholeFile, "format" | "layou
   return { format, layout: "sqlite" };
 }
 
-/** Bytes of a file, with zeros for those behind its end. */
+/** Reads `length` bytes at `offset`, padded with zeros past the end of the file. */
 function bytesAt(path: string, offset: number, length: number): Buffer {
   const file = openSync(path, "r");
   try {
@@ -251,7 +251,7 @@ function bytesAt(path: string, offset: number, length: number): Buffer {
   }
 }
 
-/** The first bytes of a file. Each piece is valid until the next is read. */
+/** Reads the first `bytes` bytes of a file in pieces. Each piece is valid only until the next is read. */
 function* piecesOf(path: string, bytes: number, progress: Progress): Generator<Buffer, void> {
   const file = openSync(path, "r");
   try {

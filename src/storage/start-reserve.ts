@@ -1,6 +1,6 @@
 /**
- * Disk space that a member reserves for its next start, in a file of zeros. On a disk that other programs
- * have filled completely, SQLite could not even read, and the log may have to write its last frames again.
+ * A placeholder file that reserves disk space for the member's next startup. Starting needs some space: SQLite cannot
+ * open a database on a completely full disk, and recovery may have to rewrite the end of the Raft log.
  */
 import { join } from "node:path";
 import type { Disk } from "../ports";
@@ -9,7 +9,7 @@ const fileName = "start.reserve";
 /** The largest share of a disk that the reserve takes. */
 const shareMax = 1 / 32;
 
-/** Deletes the reserve if the start that begins now may have too little space without it. */
+/** Called at startup. Deletes the reserve file in each directory that has less than `bytes` free. */
 export function releaseStartReserve(directories: Iterable<string>, bytes: number, disk: Disk): void {
   for (const directory of directories) {
     quietly(() => {

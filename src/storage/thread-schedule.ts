@@ -3,10 +3,7 @@ import { readFileSync } from "node:fs";
 import { openLibrary } from "./libc";
 
 export interface ThreadSchedule {
-  /**
-   * From 0 to 19: the higher, the less processor time the thread gets when others want it. It cannot be
-   * lowered again.
-   */
+  /** The nice value, from 0 to 19. A higher value means a smaller CPU share. Lowering it again needs privileges. */
   readonly nice: number;
   /**
    * Length of the thread's time slices, from 100,000 to 100,000,000 ns. A thread with shorter slices gets its
@@ -15,20 +12,17 @@ export interface ThreadSchedule {
   readonly sliceNs: number;
 }
 
-/** What is needed to find out whether threads may be scheduled. */
+/** The system probes that {@link mayBeScheduled} uses. Tests replace them. */
 interface FilterPorts {
   /** The text of /proc/self/status; throws elsewhere than on Linux. */
   status(): string;
-  /**
-   * Whether a child process may lower its own priority. False when the attempt has ended it, or the program
-   * is missing.
-   */
+  /** Whether a child process can lower its own priority. False if it is killed for trying. */
   childMay(): boolean;
 }
 
 /**
- * Whether it is safe to schedule a thread. A filter of system calls, such as SystemCallFilter=~@resources in
- * a systemd unit, may kill a process that tries. So a child process tries first.
+ * Whether it is safe to change a thread's priority. A seccomp filter, such as systemd's SystemCallFilter=~@resources,
+ * may kill a process that tries. So under a filter, a child process tries first.
  */
 export function mayBeScheduled({ status, childMay }: FilterPorts): boolean {
   try {
@@ -53,15 +47,12 @@ function mayScheduleThreads(): boolean {
 /** Number of the system call sched_setattr(2) by architecture. Older C libraries have no function for it. */
 const schedulingCalls: Readonly<Record<string, number>> = { x64: 314, arm64: 274 };
 
-/**
- * SCHED_FLAG_KEEP_POLICY: the scheduling class stays, which may have been chosen when this process was
- * started.
- */
+/** SCHED_FLAG_KEEP_POLICY: keeps the scheduling policy, which an operator may have set for this process. */
 const keepPolicy = 8n;
 
 let syscall: ((call: number, thread: number, attributes: Buffer, flags: number) => unknown) | undefined;
 
-/** Schedules a thread of this process; 0 is the calling thread. Does nothing where the system refuses. */
+/** Sets a thread's nice value and time slice; `thread` 0 is the calling one. Does nothing if the system refuses. */
 export function scheduleThread(thread: number, { nice, sliceNs }: ThreadSchedule): void {
   const call = process.platform === "linux" ? schedulingCalls[process.arch] : undefined;
   if (call === undefined || !mayScheduleThreads()) return;

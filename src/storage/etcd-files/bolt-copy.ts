@@ -1,4 +1,4 @@
-/** Writes the database of a stopped etcd anew, without its free pages. */
+/** Defragments the bbolt database of a stopped etcd by rewriting it without its free pages. */
 import {
   closeSync,
   fchmodSync,
@@ -24,7 +24,7 @@ const lockAloneAtOnce = 2 | 4;
 
 export interface Buckets {
   bucketNames(): readonly string[];
-  /** In key order. */
+  /** The entries of a bucket, in key order. */
   entries(bucket: string): Iterable<BoltEntry>;
 }
 
@@ -62,7 +62,10 @@ function spooled(name: string, entries: Iterable<BoltEntry>, spool: number): Buc
   };
 }
 
-/** The old file is replaced only after the new one was synced and read back. `change` gives the content to write. */
+/**
+ * Rewrites a bbolt file, with its content passed through `change`. The original is replaced only after the copy was
+ * synced and verified.
+ */
 export function rewriteBoltFile(
   path: string,
   progress: (done: number, total: number) => void,
@@ -78,7 +81,7 @@ export function rewriteBoltFile(
     return opened.adopt(openSync(file, "wx+", 0o600), closeSync);
   };
   const source = change(read(path));
-  // etcd removes files with these names when it starts.
+  // If a crash leaves these temporary files behind, etcd removes them at its next start, because of their names.
   const copyPath = `${path}.tmp.copy`;
   const spool = create(`${path}.tmp.spool`);
   const copy = create(copyPath);

@@ -29,7 +29,7 @@ export interface BoltEntry {
 
 const pageBytesMin = 1024;
 const pageBytesMax = 16 * 1024 ** 2;
-/** Largest page with its overflow. A few values of etcd's largest requests are far below it. */
+/** Sanity limit for a page with its overflow pages. Even etcd's largest values need far less. */
 const nodeBytesMax = 1024 ** 3;
 
 export class BoltReader {
@@ -37,12 +37,12 @@ export class BoltReader {
   readonly #pageBytes: number;
   readonly #pages: number;
   readonly #buckets = new Map<string, Buffer>();
-  /** Differs after each write to the file. */
+  /** The checksum of the newest meta page. It changes with each commit to the file. */
   readonly checksum: bigint;
   /** Bytes of pages read so far. */
   readBytes = 0;
 
-  /** @throws {BadSnapshot} when the file is no bbolt file, is cut or damaged. So do all methods. */
+  /** @throws {BadSnapshot} if the file is not bbolt, or is truncated or damaged. All reads can throw it too. */
   constructor(readonly path: string) {
     this.#file = openSync(path, "r");
     try {
@@ -132,7 +132,7 @@ export class BoltReader {
     return isValid ? meta : undefined;
   }
 
-  /** A page with its overflow. */
+  /** Reads a page together with its overflow pages. */
   #page(number: number): Buffer {
     if (number < 2 || number >= this.#pages) throw this.damaged(`there is no page ${number}`);
     const first = this.#read(number, 1);
@@ -154,7 +154,7 @@ export class BoltReader {
 
   *#walk(root: Buffer): Generator<BoltEntry, undefined> {
     if (root.length < pageHeaderBytes) throw this.damaged("an inline bucket is cut");
-    /** Pages still to visit, the next one last. */
+    /** Stack of the page numbers still to visit. */
     const waiting: number[] = [];
     // Bounds the walk in a damaged file: with a cycle or overlapping pages it would visit more pages than
     // exist.

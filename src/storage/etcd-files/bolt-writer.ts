@@ -19,17 +19,17 @@ import {
 
 const pageBytes = 4096;
 const freelistPage = 2;
-/** A part ends after this many pages, as soon as it has two leaves. */
+/** Target size of a `FilePart` in pages. A part grows beyond it until it has at least two leaves. */
 const partPages = 256;
-/** A leaf takes further pages while more than this share of it would stay empty. */
+/** A leaf gets an overflow page if ending it would leave more than this fraction of it unused. */
 const emptyShareMax = 1 / 8;
 
 /** Neighbouring elements of a bucket, in key order. */
 export interface Elements {
-  /** For each element the room that its key and value need together. It may be more than they take. */
+  /** For each element, an upper bound for the bytes of its key and value together. */
   readonly sizes: readonly number[];
   keyBytes(at: number): number;
-  /** Writes the key and then the value. Returns the offset behind them. */
+  /** Writes the key and then the value of element `at`. Returns the offset after them. */
   write(at: number, target: Buffer, offset: number): number;
 }
 
@@ -42,13 +42,13 @@ export interface BucketSource {
   readonly keyBytesMax: number;
   /** Calls `take` for each element in key order, with the size that {@link Elements.sizes} has for it. */
   measure(take: (place: number, size: number) => void): void;
-  /** The elements from one place to another, both included. */
+  /** Reads the elements whose positions, as reported by `measure`, are in [from, to]. */
   read(from: number, to: number): Elements;
 }
 
 export type Entry = readonly [key: Uint8Array, value: Uint8Array];
 
-/** Some pages of the file. */
+/** A run of consecutive pages of the file, which can be built independently of the others. */
 export interface FilePart {
   readonly offset: number;
   readonly bytes: number;
@@ -129,15 +129,15 @@ interface Run {
   pages: number;
 }
 
-/** bbolt finds a page in its parent by its first key, so `key` is that key and never a shorter separator. */
+/** A child of a branch page. `key` must be exactly the child's first key, by which bbolt finds it in its parent. */
 interface Child {
   readonly page: number;
   key(): Uint8Array;
 }
 
 /**
- * Returns the root page. etcd panics at a later delete if a branch page has a single child. So each has room
- * for one more child than it usually gets, and takes the last one of its level if that would be alone.
+ * Plans a bucket's B+tree and returns its root page. A branch page with a single child makes etcd panic at a later
+ * delete. So every branch has one spare slot, for a last child that would otherwise get a branch of its own.
  */
 function planTree(plan: Plan, bucket: BucketSource): number {
   const childBytes = elementBytes + bucket.keyBytesMax;
@@ -245,7 +245,7 @@ function writeHeader(
   target.writeUInt32LE(pages - 1, at + 12);
 }
 
-/** A leaf with the elements from `from` up to, but without, `to`. */
+/** A leaf page with the elements [from, to). */
 interface Leaf {
   readonly page: number;
   readonly pages: number;
@@ -292,7 +292,7 @@ function writeBranch(target: Buffer, page: number, children: readonly Child[]): 
   }
 }
 
-/** The empty freelist saves etcd from reading all pages to find the free ones. */
+/** Writes both meta pages and an empty freelist. Without a freelist, etcd would scan all pages to rebuild it. */
 function writeHead(target: Buffer, rootPage: number, pages: number): void {
   for (const page of [0, 1]) {
     const meta = target.subarray(page * pageBytes, (page + 1) * pageBytes);

@@ -1,4 +1,4 @@
-/** The names in etcd's database. Numbers in its keys and values are big-endian. */
+/** The names of buckets and keys in etcd's bbolt database. Numbers in its keys and values are big-endian. */
 
 export const buckets = {
   alarm: "alarm",
@@ -25,5 +25,5 @@ export const authKeys = { enabled: "authEnabled", revision: "authRevision" } as 
 
 /** A key of the bucket `key` is the main revision (u64), "_" and the sub revision (u64). */
 export const revisionKeyBytes = 17;
-/** One more byte behind the revision of a delete: "t". */
+/** etcd marks a delete by appending this byte, "t", to its revision key. */
 export const tombstoneMark = 0x74;

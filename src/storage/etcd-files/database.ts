@@ -1,4 +1,4 @@
-/** What the buckets of etcd's database mean. Versions 3.4 to 3.7 store the same. */
+/** Decodes the buckets of etcd's bbolt database. Their layout is the same in etcd 3.4 to 3.7. */
 import { type DescMessage, fromBinary, type MessageShape } from "@bufbuild/protobuf";
 import { messageOf } from "../../errors";
 import type { LogIndex, MemberId, Revision } from "../../ids";
@@ -20,9 +20,9 @@ const modRevisionTag = 0x18;
 export interface EtcdRow {
   readonly main: Revision;
   readonly sub: number;
-  /** As Keelson stores it. Empty for the record of `--bump-revision`, which has no key. */
+  /** The encoded mvccpb.KeyValue in Keelson's form. Empty for the keyless record that `--bump-revision` leaves. */
   readonly record: Buffer;
-  /** 0 for a delete. */
+  /** The key's version; 0 for a delete. */
   readonly version: number;
 }
 
@@ -32,7 +32,7 @@ export interface EtcdMember {
   readonly peerUrls: readonly string[];
 }
 
-/** All methods throw {@link BadSnapshot} for what is damaged. */
+/** Reads an etcd database. All methods throw {@link BadSnapshot} when they find damage. */
 export class EtcdDatabase {
   readonly bolt: BoltReader;
   /** The storage version, such as "3.6.0". Empty before 3.6, and in Keelson's snapshots. */
@@ -68,7 +68,7 @@ export class EtcdDatabase {
     return this.#number(buckets.meta, metaKeys.appliedIndex) ?? 0;
   }
 
-  /** True up to etcd 3.4, which does not store the applied index with changes of leases and alarms. */
+  /** True for etcd 3.4 and older, which do not update the stored applied index for changes of leases and alarms. */
   get appliedIndexLags(): boolean {
     return this.bolt.get(buckets.meta, metaKeys.term) === undefined;
   }
@@ -159,7 +159,7 @@ export class EtcdDatabase {
   }
 }
 
-/** A member from etcd's JSON. The id in there is not used, because parsing would round it. */
+/** Parses a member from etcd's JSON. The id is passed separately, because `JSON.parse` would round its 64 bits. */
 export function memberOf(id: MemberId, json: Uint8Array): EtcdMember {
   const { name, peerURLs } = JSON.parse(Buffer.from(json).toString()) as {
     name?: string;
@@ -168,7 +168,7 @@ export function memberOf(id: MemberId, json: Uint8Array): EtcdMember {
   return { id, name: String(name ?? ""), peerUrls: (peerURLs ?? []).map(String) };
 }
 
-/** etcd stores only the key of a delete. */
+/** Converts etcd's tombstone, which has only the key, to Keelson's, which also has the mod revision. */
 function withModRevision(stored: Buffer, main: Revision): Buffer {
   const record = Buffer.allocUnsafe(stored.length + 1 + varintSize(main));
   record.set(stored);

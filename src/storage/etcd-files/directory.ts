@@ -20,7 +20,7 @@ import { askEtcd, segmentsIn } from "./log-records";
 /** The operation of `flock` that takes a shared lock without waiting. */
 const lockSharedAtOnce = 1 | 4;
 
-/** The members as of one entry. */
+/** The cluster's membership after the log entry at `index`. */
 interface Membership {
   readonly index: LogIndex;
   readonly voters: readonly MemberId[];
@@ -32,14 +32,14 @@ export class EtcdDirectory {
   readonly log: EtcdLog;
   /** The entries that the database lacks. */
   readonly unapplied: readonly EtcdEntry[];
-  /** The membership that is known to be committed, and those after each later change in the log. */
+  /** The last membership known to be committed, followed by one for each later membership change in the log. */
   readonly memberships: readonly Membership[];
   readonly #members = new Map<MemberId, EtcdMember>();
   readonly #opened: DisposableStack;
 
   /**
-   * Keeps an etcd from starting on the directory until it is disposed.
-   * @throws {BadSnapshot} when etcd runs, or when something is missing or damaged.
+   * Locks the database, so that etcd cannot start on the directory until this object is disposed.
+   * @throws {BadSnapshot} when etcd is running, or when something is missing or damaged.
    */
   constructor(
     readonly path: string,
@@ -97,21 +97,21 @@ export class EtcdDirectory {
     this.#opened.dispose();
   }
 
-  /** Everybody who is or may be a member. */
+  /** All members, including those whose addition or removal may not be committed. */
   get members(): EtcdMember[] {
     const ids = new Set(this.memberships.flatMap(({ voters, learners }) => [...voters, ...learners]));
     return Array.from(ids, (id) => this.#members.get(id) ?? { id, name: "", peerUrls: [] });
   }
 
-  /** True for what `etcdutl snapshot restore` has made, as long as no leader has added to its log. */
+  /** True if `etcdutl snapshot restore` created the directory, and no leader has appended to its log since. */
   get isFreshlyRestored(): boolean {
     const { last, snapshotIndex } = this.log;
     return last.term === 1 && last.index === snapshotIndex && last.index === this.members.length;
   }
 
   /**
-   * Follows the log from a Raft snapshot on. The database's own list is only good for names and URLs: after a
-   * restore it may still have the members of the old cluster.
+   * Replays the log's membership changes on top of `base`. The database's member list supplies only names and URLs,
+   * because after a restore it may still list the old cluster's members.
    */
   #changed(base: Membership, commit: LogIndex): Membership[] {
     let memberships = [base];
@@ -159,7 +159,10 @@ export function newestOf(directories: readonly EtcdDirectory[]): {
   return { newest, isCertain: newest.memberships.every(isMajority) };
 }
 
-/** The members in the newest Raft snapshot that the database contains. Without one, the log has them all. */
+/**
+ * The membership in the newest .snap file at or before `appliedIndex`. Empty if there is none: the log then still has
+ * all membership changes.
+ */
 function membershipUpTo(directory: string, appliedIndex: LogIndex): Membership {
   const names = systemDisk()
     .list(directory)
@@ -171,7 +174,7 @@ function membershipUpTo(directory: string, appliedIndex: LogIndex): Membership {
   return { index: 0, voters: [], learners: [] };
 }
 
-/** Undefined for a broken file, which etcd skips too. */
+/** Parses the membership in a .snap file. Undefined for a damaged file, which etcd skips too. */
 function membershipIn(file: Uint8Array): Membership | undefined {
   try {
     const { crc, data } = fromBinary(SnapFileSchema, file);

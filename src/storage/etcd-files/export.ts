@@ -14,7 +14,7 @@ import { authKeys, buckets, metaKeys } from "./buckets";
 import { KeyBucket, revisionKey } from "./key-bucket";
 import { ownBucket, type OwnFacts, type ResultRow } from "./own-bucket";
 
-/** The tables besides `revisions` and `position`. Members and alarms belong to one cluster, and stay behind. */
+/** All tables except `revisions` and `position`. Members and alarms are counted in checks, but not exported. */
 export const otherTables = ["alarms", "kept_results", "leases", "members", "settings", "time_marks"] as const;
 const timePageRows = 5_000;
 
@@ -29,9 +29,9 @@ type LeaseRow = [id: Uint8Array, granted: number, remaining: number, checksum: n
 type SettingRow = [name: string, value: string, checksum: number];
 
 /**
- * Plans the file for what is committed now. No row of `revisions` may be removed while its parts are made.
- * `step` is called often, and never within a transaction.
- * @throws {DamagedStateError} when rows are missing or altered. Making a part may throw it too.
+ * Plans a bbolt file of the committed state. The caller must hold off physical compaction until all parts are built.
+ * `step` is called regularly, outside of transactions, and may pause or throw to cancel.
+ * @throws {DamagedStateError} when rows are missing or altered. Building a part may throw it too.
  */
 export function planExport(
   database: Database,
@@ -70,7 +70,7 @@ export function planExport(
   return { facts: { ...facts, alarms }, parts };
 }
 
-/** These rows change in place, so they are copied together with the position. All other work comes later. */
+/** Reads the tables that are updated in place. Run it in one transaction, so that they match the applied index. */
 function copyChangingRows(database: Database) {
   const all = <Row>(sql: string) => database.query(sql).values() as Row[];
   return {
@@ -124,7 +124,7 @@ function leaseEntry([id, granted, remaining, checksum]: LeaseRow): Entry {
   return [id, Uint8Array.from(fields.flatMap((value, at) => [(at + 1) << 3, ...encodeInt64(BigInt(value))]))];
 }
 
-/** Moves the settings of `state/auth/auth-table.ts` into etcd's buckets. Both store the same messages. */
+/** Moves users, roles and the auth state out of `settings` into etcd's buckets. The protobuf encoding is the same. */
 function takeAuth(settings: Map<string, string>): BucketSource[] {
   const take = (prefix: string): Entry[] =>
     [...settings]

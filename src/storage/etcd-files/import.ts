@@ -1,4 +1,4 @@
-/** Describes a database in etcd's format, and turns it into a state database. Both read it once, in order. */
+/** Summarizes a database in etcd's format, or imports it into a state database. Either takes one sequential pass. */
 import type { Database } from "bun:sqlite";
 import type { Revision } from "../../ids";
 import { Generation } from "../../state/generation";
@@ -14,7 +14,7 @@ export interface Contents {
   readonly revision: Revision;
   readonly compactedRevision: Revision;
   readonly appliedIndex: number;
-  /** -1 when it is unknown. */
+  /** Number of existing keys; -1 if unknown. */
   readonly keys: number;
   readonly leases: number;
   /** Names of the members stored in the database. */
@@ -51,7 +51,8 @@ export function describeEtcdDatabase(
   }
   progress(bolt.bytes, bolt.bytes);
   const { users, roles, enabled } = source.auth();
-  // A file of Keelson has neither a position nor members in etcd's buckets, until etcdutl restores it.
+  // Keelson's snapshots store applied index and members in the bucket "keelson". etcd's own applied index is 0 in them
+  // until etcdutl restores the file.
   const own = source.appliedIndex === 0 ? ownFacts(bolt, written) : undefined;
   return {
     revision,
@@ -94,7 +95,7 @@ export function importEtcdDatabase(
   auth.replace(source.auth());
   position.revision = contents.revision;
   position.compactedRevision = contents.compactedRevision;
-  // The member finishes a compaction that etcd had only begun.
+  // If etcd had not finished its last physical compaction, this makes Keelson finish it.
   position.sweptRevision = source.sweptRevision;
   const own = ownFacts(source.bolt, written);
   if (own !== undefined && withOwnBucket) restoreOwnBucket(source.bolt, own, journal, cluster.settings);
@@ -103,7 +104,10 @@ export function importEtcdDatabase(
   return contents;
 }
 
-/** Counts the keys that exist at the end of a history. Remembers keys only where a compaction is unfinished. */
+/**
+ * Counts the keys that exist after the last row, from the rows' version numbers. It needs a set of keys only for rows
+ * that an unfinished compaction has left behind.
+ */
 class KeyCount {
   #count = 0;
   readonly #unswept = new Set<string>();
@@ -122,7 +126,7 @@ class KeyCount {
     if (main > this.compactedRevision) {
       if (version <= 1) this.#count += version === 1 ? 1 : -1;
     } else if (this.sweptRevision === this.compactedRevision) {
-      // The compaction has left one row of each key.
+      // The compaction is finished, so each key has at most one row up to the compacted revision.
       if (version > 0) this.#count++;
     } else {
       const { keyStart, keyEnd } = parseRecord(record);

@@ -1,6 +1,6 @@
 /**
- * The rows of `revisions` as etcd's bucket "key". Each statement is a short transaction of its own. The rows
- * stay the same between them, because new ones are appended and the caller keeps compaction from removing any.
+ * Presents the `revisions` table as etcd's bucket "key". It needs no long read transaction: rows are never updated, and
+ * the caller keeps compaction from removing any.
  */
 import type { Statement } from "bun:sqlite";
 import type { Revision } from "../../ids";
@@ -15,9 +15,9 @@ import type { BucketSource, Elements } from "./bolt-writer";
 import { buckets, revisionKeyBytes, tombstoneMark } from "./buckets";
 
 const separator = "_".charCodeAt(0);
-/** What an element needs beyond its stored row. A tombstone needs less, because etcd leaves its revision out. */
+/** How much larger a bbolt element is than the stored record: it gains the revision key and loses the seal header. */
 const extraBytes = revisionKeyBytes - sealOverheadBytes;
-/** So many row numbers are measured with one statement. */
+/** `measure` fetches the sizes of up to this many rows with one SQL statement. */
 const measuredRows = 4_096;
 const noRecord = Uint8Array.of(plainKeyId);
 
@@ -36,7 +36,7 @@ function writeRevision(target: Buffer, at: number, main: Revision, sub: number):
   target.writeUInt32BE(sub, at + 13);
 }
 
-/** Uses each row's sequence number as its place; see {@link BucketSource}. */
+/** etcd's bucket "key". Each row's sequence number serves as its position ("place") in the {@link BucketSource}. */
 export class KeyBucket implements BucketSource {
   readonly name = buckets.key;
   readonly keyBytesMax = revisionKeyBytes + 1;
@@ -45,10 +45,10 @@ export class KeyBucket implements BucketSource {
   readonly #journal: Journal;
   readonly #step: () => void;
   readonly #read: Statement;
-  /** Records without a key, which only raise the revision. Their places lie between those of rows. */
+  /** Keyless records that only raise etcd's revision. Their sequence numbers are fractions, to sort between rows. */
   readonly #bumps: readonly RowValues[];
 
-  /** Has the rows up to the journal's position. `step` is called between the statements that measure. */
+  /** Covers the rows committed when `journal` was created. `measure` calls `step` between its SQL statements. */
   constructor(journal: Journal, bumps: readonly Revision[], step: () => void) {
     this.#journal = journal;
     this.#step = step;
@@ -58,8 +58,8 @@ export class KeyBucket implements BucketSource {
     const rows = new RevisionRows(journal);
     const { nextSequence, revision, compactedRevision } = journal.position;
     const firstFrom = (main: Revision) => Math.min(rows.firstFrom(main) ?? nextSequence, nextSequence);
-    // etcd does not store its current revision. It derives it from the newest record and the compacted
-    // revision.
+    // etcd derives its current revision from the newest record and the compacted revision. If that would be too low, a
+    // keyless record is added at the current revision.
     const isImplied =
       revision <= Math.max(1, compactedRevision, ...bumps) || firstFrom(revision) < nextSequence;
     this.#bumps = (isImplied ? bumps : [...bumps, revision]).map((main, at, all) => {
@@ -108,7 +108,7 @@ export class KeyBucket implements BucketSource {
 
 class RowElements implements Elements {
   readonly sizes: readonly number[];
-  /** For a tombstone where its key ends in the row, otherwise 0. */
+  /** For each row: if it is a tombstone, the offset at which its key field ends; otherwise 0. */
   readonly #tombstoneEnds: readonly number[];
 
   constructor(readonly rows: readonly RowValues[]) {
@@ -117,7 +117,7 @@ class RowElements implements Elements {
     this.#tombstoneEnds = rows.map((row) => {
       const sealed = row[4];
       if (sealed === noRecord) return 0;
-      // Throws for a key that this build does not have.
+      // Throws if the row is encrypted with a key that this build does not have.
       if (sealed[0] !== plainKeyId) open(sealed);
       return parseRecord(sealed, fields, sealOverheadBytes).version === 0 ? fields.keyEnd : 0;
     });
@@ -131,7 +131,8 @@ class RowElements implements Elements {
     const row = this.rows[at]!;
     const tombstoneEnd = this.#tombstoneEnds[at]!;
     const sealed = tombstoneEnd === 0 ? row[4] : row[4].slice(0, tombstoneEnd);
-    // The stored row is copied whole, to avoid creating a view. The key then overwrites its seal header.
+    // Copies the row including its one-byte seal header, to avoid a subarray. The revision key then overwrites that
+    // byte.
     const start = offset + this.keyBytes(at) - sealOverheadBytes;
     target.set(sealed, start);
     writeRevision(target, offset, row[1], row[2]);

@@ -1,4 +1,4 @@
-/** Reads the records of etcd's log, and checks the checksum that runs through all of its segments. */
+/** Reads the records of etcd's WAL, and verifies the rolling CRC that continues across its segments. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fromBinary } from "@bufbuild/protobuf";
@@ -54,8 +54,7 @@ export function* recordsOf(segments: readonly Segment[]): Generator<LogRecord, v
       throw new BadSnapshot(`the segment before ${path} is missing`);
     const bytes = readFileSync(path);
     const damaged = (at: number) => new BadSnapshot(`${path} is damaged at byte ${at}; ${askEtcd}`);
-    // An intact last segment ends in preallocated zeros or has outgrown them. Otherwise the file was
-    // truncated.
+    // etcd preallocates segments with zeros. A last segment that is smaller and does not end in zeros was truncated.
     if (
       position === segments.length - 1 &&
       bytes.length < segmentBytes &&
@@ -69,7 +68,7 @@ export function* recordsOf(segments: readonly Segment[]): Generator<LogRecord, v
       const start = at + lengthBytes;
       const length = bytes.readUIntLE(at, 6) + bytes[at + 6]! * 2 ** 48;
       if (length === 0) {
-        // A segment is filled with zeros in advance.
+        // A length of 0 marks the end of the records. Only preallocated zeros may follow.
         if (!isZero(bytes.subarray(at))) throw damaged(at);
         break;
       }
@@ -96,12 +95,12 @@ function decode(bytes: Uint8Array): LogRecord | undefined {
 }
 
 /**
- * Whether a record is the last one, and a sector of it was never written. Its own fields must confirm its
- * length. Otherwise a damaged length could reach the zeros at the end, and hide all records between.
+ * Whether an invalid record is a torn write: only zeros follow it, and one of its sectors was never written. `length`
+ * is trusted only if the record's protobuf fields agree, because a corrupt length could span valid records.
  */
 function isTorn(bytes: Buffer, start: number, length: number): boolean {
   const end = start + length;
-  // Type, checksum and the length of the data: three tags, each with a varint.
+  // Reads the record's first three fields: type, CRC and data length. Each is a tag byte and a varint.
   let at = start;
   let value = 0;
   for (let field = 0; field < 3; field++) {
@@ -121,7 +120,7 @@ function isTorn(bytes: Buffer, start: number, length: number): boolean {
   return false;
 }
 
-/** Compares the bytes with themselves shifted by one, which is far faster than a loop over 64 MB. */
+/** Whether all bytes are 0. Comparing the buffer with itself shifted by one is far faster than a loop over 64 MB. */
 function isZero(bytes: Buffer): boolean {
   return bytes.length === 0 || (bytes[0] === 0 && bytes.subarray(1).equals(bytes.subarray(0, -1)));
 }

@@ -1,4 +1,4 @@
-/** What etcd's log says: whose it is, who the members are, and the entries that the database lacks. */
+/** Reads etcd's WAL: member and cluster id, membership changes, and the entries not yet applied to the database. */
 import { fromBinary } from "@bufbuild/protobuf";
 import type { ClusterId, LogIndex, MemberId, Term } from "../../ids";
 import {
@@ -26,12 +26,12 @@ export interface EtcdLog {
   readonly memberId: MemberId;
   readonly clusterId: ClusterId;
   readonly term: Term;
-  /** Written lazily: entries above it may have been acknowledged. */
+  /** The stored commit index. etcd writes it lazily, so entries above it may have been acknowledged too. */
   readonly commit: LogIndex;
   readonly last: LogPosition;
   /** Index of the newest Raft snapshot. */
   readonly snapshotIndex: LogIndex;
-  /** The entries above the applied index, and the membership changes before. */
+  /** All entries above the applied index, plus earlier entries that change the membership. */
   readonly entries: readonly EtcdEntry[];
 }
 
@@ -47,7 +47,7 @@ export function readLog(segments: readonly Segment[], appliedIndex: LogIndex): E
     if (type === recordTypes.entry) {
       const entry = fromBinary(LogEntrySchema, data);
       last = positionOf(entry);
-      // A new leader's entry replaces the one at its index, and all behind it.
+      // An entry with an index seen before comes from a new leader, and replaces the log from that index on.
       while ((entries.at(-1)?.index ?? -1) >= last.index) entries.pop();
       if (last.index > appliedIndex || entry.type !== entryTypes.request) {
         entries.push({ ...last, type: entry.type, data: Buffer.from(entry.data) });
@@ -69,7 +69,7 @@ export function readLog(segments: readonly Segment[], appliedIndex: LogIndex): E
     commit,
     last,
     snapshotIndex: snapshot.index,
-    // A snapshot from the leader also ends the entries of earlier terms behind it.
+    // If a leader's snapshot superseded the log, stale entries after the snapshot's index are dropped.
     entries: entries.filter(({ index }) => index <= last.index),
   };
 }

@@ -30,7 +30,7 @@ export interface OwnFacts {
   readonly revision: Revision;
   readonly compactedRevision: Revision;
   readonly members: readonly string[];
-  /** The number of records that have a key. */
+  /** The number of key versions in the file, without the keyless records of `--bump-revision`. */
   readonly versions?: number;
 }
 
@@ -82,9 +82,8 @@ function entriesOf<Row>(kind: string, rows: Iterable<Row>, jsonOf: (row: Row) =>
 }
 
 /**
- * Undefined if Keelson did not write the file, or if an etcd has since written to it. etcd carries the bucket
- * along unchanged, so it would then tell wrong times and results. `written` is the revision of the newest
- * record that has a key.
+ * Reads the metadata in the bucket "keelson". Undefined if there is none, or if etcd has since written keys to the
+ * file: etcd never updates the bucket, so it is then stale. `written` is the revision of the file's last key change.
  * @throws {BadSnapshot} for a newer format.
  */
 export function ownFacts(reader: BoltReader, written: Revision): OwnFacts | undefined {
@@ -112,7 +111,8 @@ export function restoreOwnBucket(
   position.appliedTerm = facts.appliedTerm;
   const times = new TimeMarks(journal);
   const addResult = database.query("INSERT INTO kept_results VALUES (?1, ?2, ?3, ?4, ?5)");
-  // A compaction by etcd has removed rows that named moments rely on. It also finishes one that Keelson began.
+  // Named moments are dropped if etcd has compacted the file, because it does not save the versions they need. If etcd
+  // only finished a compaction that Keelson began, only the row count shows that.
   const lacksRows = position.nextSequence - 1 < (facts.versions ?? 0);
   const hasMoments = position.compactedRevision === facts.compactedRevision && !lacksRows;
   let [revision, timeMs] = [0, 0];

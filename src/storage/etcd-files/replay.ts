@@ -27,19 +27,19 @@ import { askEtcd } from "./log-records";
 type Operation = NonNullable<MessageInitShape<typeof CommandSchema>["operation"]>;
 type Finished = Extract<Applied, { pending: false }>;
 
-/** A request of the v2 API has this field, and is another type of message. */
+/** A protobuf field number that only requests of etcd's v2 API have. Replay skips these requests. */
 const v2Field = 2;
-/** Fields of reads, logins, and data about members and versions. */
+/** Field numbers in etcd's InternalRaftRequest that replay skips: reads, logins, member attributes and versions. */
 const fieldsWithoutEffect = new Set([3, 1012, 1013, 1102, 1106, 1107, 1202, 1300, 1301, 1302, 9900]);
-/** As in an etcd with default flags. */
+/** The minimum lease TTL and the bcrypt cost of an etcd with default flags. */
 const leaseTtlSecondsMin = 2n;
 const bcryptCost = 10;
 
-/** Makes a new state database of a directory's database and log. The caller syncs it, or removes it after an error. */
+/** Builds a state database at `to` from etcd's database and WAL. The caller syncs it, or removes it after an error. */
 export function directoryToDatabase(directory: EtcdDirectory, to: string, progress: Progress): Contents {
   using database = openUnfinishedDatabase(to);
   const isComplete = directory.unapplied.length === 0;
-  // Keelson's own settings, such as protected prefixes, would refuse entries that etcd has accepted.
+  // Skips Keelson's own settings if entries must be replayed: a protected prefix could refuse what etcd accepted.
   const contents = importEtcdDatabase(directory.database, database, progress, { withOwnBucket: isComplete });
   if (isComplete) return contents;
   const state = StateMachine.open(database);
@@ -54,7 +54,7 @@ export function directoryToDatabase(directory: EtcdDirectory, to: string, progre
 }
 
 export class Replay {
-  /** The leases of the keys written so far, 0 for none. */
+  /** The lease ids of all keys written during the replay. Includes 0 once a key without a lease was written. */
   readonly #usedLeases = new Set<LeaseId>();
   readonly #firstAuthRevision: bigint;
 
@@ -127,7 +127,7 @@ export class Replay {
   }
 }
 
-/** Older releases look neither into nested transactions, nor at the lease and `prev_kv` of a put in one. */
+/** Reduces a transaction to what older etcd releases check: no nested transactions, no lease or `prev_kv` in puts. */
 function asOlderReleasesCheck(txn: TxnRequest): TxnRequest {
   const checked = (op: RequestOp): RequestOp[] => {
     const { request } = op;
@@ -184,7 +184,7 @@ function operationOf(request: LoggedRequest["request"]): Operation | undefined {
     case "userAdd":
     case "userChangePassword": {
       const { value } = request;
-      // etcd 3.4 logs the password itself.
+      // etcd 3.4 writes the plain password to its log, so it is hashed here.
       if (value.hashedPassword === "" && value.password !== "") {
         value.hashedPassword = btoa(
           Bun.password.hashSync(value.password, { algorithm: "bcrypt", cost: bcryptCost }),

@@ -6,7 +6,7 @@ import type { FilePart } from "./bolt-writer";
 import { type ExportFacts, planExport } from "./export";
 
 const digestBytes = 32;
-/** Size of the reused buffer. A part of the file fits unless it has values of about a megabyte. */
+/** Size of the buffer that is reused to build each part of the file. Only parts with megabyte values exceed it. */
 const roomBytes = 2 * 1024 ** 2;
 /**
  * A file is synced each time that this many bytes are written. A single sync at the end would delay the syncs
@@ -24,16 +24,13 @@ export class SnapshotWriter {
   readonly #parts: readonly FilePart[];
   readonly #step: () => void;
   readonly #hasher = new Bun.CryptoHasher("sha256");
-  /**
-   * Number of parts hashed so far. They are hashed as they are read, so a sequential read builds each only
-   * once.
-   */
+  /** Number of file parts hashed so far. Parts are hashed as they are read, so a sequential read builds each once. */
   #hashedParts = 0;
   readonly #room = Buffer.allocUnsafeSlow(roomBytes);
   #digest: Uint8Array | undefined;
   #last: { readonly at: number; readonly bytes: Buffer } | undefined;
 
-  /** See {@link planExport}. */
+  /** Plans a snapshot of the committed state. {@link planExport} explains `step` and what the caller must ensure. */
   constructor(database: Database, step: () => void = () => {}) {
     const { facts, parts } = planExport(database, step);
     const { offset, bytes } = parts.at(-1)!;
@@ -49,7 +46,7 @@ export class SnapshotWriter {
     return target;
   }
 
-  /** Fills `target`, or its start if the file ends before. */
+  /** Reads from `offset` until `target` is full or the file ends. */
   readInto(offset: number, target: Uint8Array): void {
     const length = Math.min(target.length, this.facts.bytes - offset);
     const digestAt = this.facts.bytes - digestBytes;
@@ -93,7 +90,7 @@ export class SnapshotWriter {
     return (this.#digest ??= new Uint8Array(this.#hasher.copy().digest()));
   }
 
-  /** What `sha256sum` says of the file, which includes its last 32 bytes. */
+  /** The SHA-256 of the whole file including the trailing digest, as `sha256sum` prints it. */
   fileSha256(): string {
     const digest = this.digest();
     return this.#hasher.copy().update(digest).digest("hex");

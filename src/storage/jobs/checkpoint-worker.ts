@@ -23,10 +23,10 @@ export type CheckpointJob =
       /** Additional disk space that this checkpoint may use to save old pages for images. */
       readonly roomBytes: number;
     }
-  /** Begins an image of the database file, right after a complete checkpoint. */
+  /** Creates an image, a copy-on-write view of the database file. Must directly follow a complete checkpoint. */
   | { readonly kind: "hold"; readonly id: number; readonly after: CheckpointOutcome }
   | { readonly kind: "release"; readonly id: number }
-  /** The last job. */
+  /** Closes the Worker's files. No job may follow. */
   | { readonly kind: "close" };
 
 export interface CheckpointOutcome {
@@ -47,7 +47,7 @@ export interface HeldFile {
    * locks.
    */
   readonly source: number;
-  /** Descriptor of the file with the saved pages. */
+  /** Descriptor of the scratch file in which old pages are saved before a checkpoint overwrites them. */
   readonly aside: number;
   /**
    * Maps a page number to the page's slot in `aside` (both from 1), or to 0 if it is unchanged in the live
@@ -71,7 +71,7 @@ const frameHeaderBytes = 24;
 
 let path = "";
 let database: Database | undefined;
-/** Descriptor of SQLite's WAL. This file has no locks that closing it could drop. */
+/** Descriptor of SQLite's WAL. Unlike that of the database file it is safe to close: SQLite does not lock the WAL. */
 let wal = -1;
 let source = -1;
 const images = new Map<number, Image>();
@@ -106,9 +106,8 @@ function checkpoint({
   const salt = saltOfWal();
   try {
     database.run(`PRAGMA busy_timeout = ${busyTimeoutMs}`);
-    // SQLite does not checkpoint past an open read transaction. Opening one here keeps later commits, whose
-    // old pages are not saved below, out of this checkpoint. RESTART would wait for the reader, and needs
-    // none: writes are paused while it runs.
+    // A commit made after `saveOldPages` must stay out of this checkpoint, or it would overwrite unsaved pages. A read
+    // transaction ensures that, because SQLite does not checkpoint past one. RESTART needs none: writes are paused.
     if (reader !== undefined && mode === "PASSIVE") {
       reader.run("BEGIN");
       reader.query("SELECT id FROM position").values();
@@ -151,8 +150,8 @@ function hold({ id, after }: CheckpointJob & { kind: "hold" }): HeldFile {
     throw error;
   }
   const held = { facts, source, aside, places };
-  // Frames that are already in the database file are not copied again, unless the WAL was restarted
-  // meanwhile.
+  // WAL frames that are already checkpointed cannot change the image, so scanning starts after them. A new salt means
+  // that the WAL was restarted, and must be scanned from its first frame.
   const frames = after.salt === saltOfWal() ? after.logPages : 0;
   images.set(id, { ...held, count: 0, salt: after.salt, frames });
   return held;
@@ -191,9 +190,8 @@ function saltOfWal(): string {
 }
 
 /**
- * Saves the pages of an image that the next checkpoint overwrites or cuts off. Without disk space for them
- * the image is lost. Otherwise the checkpoint would have to wait for the image's readers, and SQLite's WAL
- * would grow without limit.
+ * Saves the image's pages that the next checkpoint overwrites or truncates. If they do not fit on disk, the image is
+ * invalidated, because delaying the checkpoint would let SQLite's WAL grow without limit.
  */
 function saveOldPages(image: Image, roomBytes: number): void {
   const { places, facts, source, aside } = image;
@@ -233,7 +231,7 @@ function changedPages(image: Image, changed: (page: number) => void): number {
   for (let frame = image.frames; ; frame++) {
     const at = walHeaderBytes + frame * (frameHeaderBytes + pageBytes);
     const read = readSync(wal, header, 0, frameHeaderBytes, at);
-    // The following frames belong to an earlier WAL.
+    // The WAL ends here. Frames with another salt are left over from before its last restart.
     if (read < frameHeaderBytes || header.toString("hex", 8, 16) !== salt) return fewest;
     changed(header.readUInt32BE(0));
     const pages = header.readUInt32BE(4);

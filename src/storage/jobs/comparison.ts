@@ -13,7 +13,7 @@ import { parseRecord, RecordFields } from "../../state/mvcc/record";
 import { RevisionRows } from "../../state/mvcc/revision-rows";
 import { Journal } from "../../state/position";
 
-/** What has become of keys since the snapshot. */
+/** Numbers of keys, by how the running store differs from the snapshot. */
 export interface Counts {
   readonly same: number;
   readonly changed: number;
@@ -25,7 +25,7 @@ export interface Counts {
 
 export interface LevelQuery {
   readonly prefix: string;
-  /** Keys with this text after the prefix form one row for each group. Empty lists all keys. */
+  /** Groups keys into folders, like S3's delimiter: one row for each distinct next level. Empty lists all keys. */
   readonly delimiter: string;
   readonly from: string;
   readonly onlyDiffering: boolean;
@@ -52,7 +52,7 @@ export interface Difference {
   /** The key's record in the snapshot, if it is there. */
   readonly record: Uint8Array | undefined;
   readonly existsNow: boolean;
-  /** When the running store last wrote or deleted it; 0 if that is not known. */
+  /** The revision at which the running store last wrote or deleted the key; 0 if unknown. */
   readonly writtenAt: Revision;
 }
 
@@ -74,7 +74,8 @@ export class Comparison {
     this.#rows = new RevisionRows(this.#snapshot);
     this.#step = step;
     this.#keys = new Database(scratchPath);
-    // A hash is null where the key does not exist. `old_at` is the number of a row, `new_at` a revision.
+    // `old_*` describes the snapshot and `new_*` the running store. A hash is null if the key does not exist there.
+    // `old_at` is a row's sequence number, and `new_at` a revision.
     this.#keys.run(`PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; PRAGMA cache_size = -32768;
       CREATE TABLE keys (key BLOB PRIMARY KEY, old_hash, old_at, new_hash, new_at) WITHOUT ROWID`);
   }
@@ -83,14 +84,14 @@ export class Comparison {
     this.#read("old", this.#snapshot, 0, progress);
   }
 
-  /** Catches up with what is committed to the database at `path`. No row may be removed meanwhile. */
+  /** Reads the new rows of the running store's database at `path`. The caller must hold off physical compaction. */
   follow(path: string, progress: ReportProgress): void {
     using database = new Database(path, { create: false, readwrite: true });
     database.run("PRAGMA busy_timeout = 5000; PRAGMA query_only = ON");
     const journal = new Journal(database);
     journal.readsAlone = true;
     const { revision, compactedRevision, nextSequence } = journal.position;
-    // A compaction may have removed deletions that were not read yet.
+    // Starts over if the database was replaced, or if compaction may have removed tombstones that were not read yet.
     const goesOn = path === this.#seen.path && compactedRevision <= this.#seen.revision;
     if (!goesOn) this.#keys.run("UPDATE keys SET new_hash = NULL, new_at = NULL WHERE new_at IS NOT NULL");
     this.#read("new", journal, goesOn ? this.#seen.sequence : 0, progress);
@@ -120,7 +121,7 @@ export class Comparison {
         progress((done += page.length), all.count);
       }
     } finally {
-      // Without a journal there is no rollback. The same rows may be read again.
+      // Commits even after an error, because `journal_mode = OFF` allows no rollback. Saving a row twice is harmless.
       if (this.#keys.inTransaction) this.#keys.run("COMMIT");
     }
   }

@@ -18,7 +18,7 @@ export interface GraftJob {
 
 export type GraftOutcome = "grafted" | "staged file is damaged";
 
-/** A single sync at the end would delay the syncs of the log for seconds. */
+/** Bytes copied between syncs. A single sync at the end would stall the Raft log's syncs for seconds. */
 const syncBytes = 16 * 1024 ** 2;
 
 answerJobs(({ entry, staged, running, to }: GraftJob, _tell, unwanted): GraftOutcome => {
@@ -37,7 +37,7 @@ answerJobs(({ entry, staged, running, to }: GraftJob, _tell, unwanted): GraftOut
   using before = new Database(running, { create: false, readwrite: true });
   before.run("PRAGMA busy_timeout = 5000; PRAGMA query_only = ON");
   using database = new Database(to, { create: false, readwrite: true });
-  // The file is renamed next, so nothing of it may stay in a WAL.
+  // Avoids WAL mode: only the database file is renamed into place, so it must contain all changes.
   database.run("PRAGMA journal_mode = DELETE; PRAGMA synchronous = FULL");
   graftState(database, before, entry);
   return "grafted";

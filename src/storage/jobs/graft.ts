@@ -1,4 +1,4 @@
-/** Starts the Worker that applies the entry of a restore to a copy of its staged file. */
+/** Runs `graft-worker.ts`, which builds the state database that replaces the current one in a restore. */
 import type { GraftJob, GraftOutcome } from "./graft-worker";
 import { JobThread } from "./job-thread";
 

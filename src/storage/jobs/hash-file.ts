@@ -1,4 +1,4 @@
-/** Reads a file once, for its SHA-256 and whatever else needs its bytes. It blocks, so it is for Workers. */
+/** Computes a file's SHA-256, and passes each chunk to a callback. It blocks, so use it only in Workers. */
 import { closeSync, openSync, readSync } from "node:fs";
 
 const pieceBytes = 256 * 1024;

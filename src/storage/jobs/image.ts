@@ -8,7 +8,7 @@ import type { PatientJob } from "./patient-worker";
 
 interface HeldImageParts {
   readonly held: HeldFile;
-  /** Reads only this image, because a long read would delay the readers of other images. */
+  /** A Worker for this image alone, so that a long read does not delay the readers of other images. */
   readonly worker: JobThread<PatientJob>;
   readonly checkRows: () => Promise<void>;
   /** Called once, when the image is closed. Ends all work for it. */

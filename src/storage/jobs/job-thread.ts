@@ -36,7 +36,7 @@ interface Waiting {
   readonly progress: ReportProgress | undefined;
 }
 
-/** The caller's side. */
+/** The main thread's handle on a Worker: sends it jobs and resolves their results. */
 export class JobThread<Job> {
   readonly #worker: Worker;
   readonly #waiting = new Map<number, Waiting>();
@@ -46,7 +46,7 @@ export class JobThread<Job> {
   #answeredTo = 0;
   #closed: DatabaseJobError | undefined;
 
-  /** Takes the Worker over. {@link close} ends it. */
+  /** Takes ownership of the Worker. {@link close} terminates it. */
   constructor(worker: Worker) {
     this.#worker = worker;
     this.#worker.addEventListener("message", (event: MessageEvent<JobAnswer>) => this.#answered(event.data));
@@ -115,7 +115,7 @@ declare const self: Worker;
  */
 const noRoomCodes = /^(?:ENOSPC|EDQUOT|EMFILE|ENFILE|SQLITE_FULL|SQLITE_CANTOPEN.*|SQLITE_IOERR_SHM.*)$/;
 
-/** An outcome whose memory goes over to the caller without a copy. The Worker cannot use it any more. */
+/** Wraps a job's result so that its buffer is transferred instead of copied. The Worker cannot use it afterwards. */
 export class Moved {
   constructor(readonly bytes: Uint8Array<ArrayBuffer>) {}
 }
@@ -128,7 +128,7 @@ export function answerJobs<Job>(
     const { sequence, job, unwanted } = event.data;
     let told = "";
     const tell: ReportProgress = (done, total) => {
-      // Reports each further percent, and the end.
+      // Limits progress messages to one per percent, plus the final one.
       const step = (done / Math.max(1, total)).toFixed(2);
       if (step === told && done < total) return;
       told = step;

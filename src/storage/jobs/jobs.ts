@@ -26,10 +26,7 @@ const pageBytes = 4096;
 const walBytesMax = 32 * 1024 ** 2;
 /** How long a RESTART checkpoint waits for readers at most. */
 const restartTimeoutMs = 20;
-/**
- * How long an image waits at most, while readers or a large entry keep pages from being copied into the
- * database file.
- */
+/** How long `holdImage` retries for a complete checkpoint, which readers or a partly applied entry can prevent. */
 const completeTimeoutMs = 10_000;
 
 /**
@@ -50,7 +47,7 @@ class WorkerJobs implements DatabaseJobs {
   #opened: Promise<void> | undefined;
   readonly #disk = systemDisk();
   readonly #images = new Set<HeldImage>();
-  /** The Workers for images and checks. */
+  /** The running low-priority Workers (`patient-worker.ts`), which read images and check databases. */
   readonly #patient = new Set<JobThread<PatientJob>>();
   #imageId = 0;
   #covered: LogIndex = 0;
@@ -70,8 +67,7 @@ class WorkerJobs implements DatabaseJobs {
     readonly reserveBytes: number,
   ) {
     this.#worker = new JobThread(new Worker(new URL("./checkpoint-worker.ts", import.meta.url)));
-    // Opens the files now, while the process can still open some. If this fails, the next checkpoint reports
-    // it.
+    // Opens the files early, in case file descriptors run out later. After a failure the next checkpoint tries again.
     this.#open().catch(() => {});
   }
 
@@ -96,7 +92,7 @@ class WorkerJobs implements DatabaseJobs {
     try {
       return statSync(`${this.path}-wal`).size;
     } catch {
-      // This is only used to estimate the work of a checkpoint.
+      // The size only serves to estimate the work of a checkpoint, so an error is ignored.
       return 0;
     }
   }
@@ -111,10 +107,7 @@ class WorkerJobs implements DatabaseJobs {
     return this.#hold(behindAllowed);
   }
 
-  /**
-   * Only this queue runs checkpoints. So the file does not change between the last checkpoint and the job
-   * that begins the image.
-   */
+  /** Checkpoints and then creates an image, as one queued task, so that no other checkpoint can run in between. */
   #hold(behindAllowed: boolean): Promise<HeldImage> {
     return this.#queue(async () => {
       const after = await this.#completePass(behindAllowed);
@@ -139,7 +132,8 @@ class WorkerJobs implements DatabaseJobs {
   }
 
   /**
-   * Resolves once the file contains everything that was applied before the call, and no transaction in part.
+   * Repeats checkpoints until the whole WAL is in the database file. Unless `behindAllowed`, that must include every
+   * entry applied before the call.
    */
   async #completePass(behindAllowed: boolean): Promise<CheckpointOutcome> {
     const wanted = behindAllowed ? 0 : this.state.appliedIndex;
@@ -168,8 +162,8 @@ class WorkerJobs implements DatabaseJobs {
   }
 
   /**
-   * Runs one job in a Worker of its own, which is in `workers` meanwhile. Such jobs are rare, so the Worker
-   * is not kept: its memory matters more than the time to start it.
+   * Runs one job in a new low-priority Worker, which is listed in `workers` while it runs. Such jobs are rare, so the
+   * Worker ends afterwards to free its memory.
    */
   async #patiently<Outcome>(job: PatientJob, workers = new Set<JobThread<PatientJob>>()): Promise<Outcome> {
     this.#check();
@@ -215,8 +209,8 @@ class WorkerJobs implements DatabaseJobs {
 
   async #checkpoint(): Promise<LogIndex> {
     const { logPages } = await this.#pass();
-    // SQLite writes its WAL from the beginning again only after a checkpoint without other readers and
-    // writers. The size of the WAL file does not show how much is in use, because the file never shrinks.
+    // Under load, PASSIVE checkpoints rarely let SQLite reuse its WAL from the start. So when the WAL is large,
+    // transactions are paused for a RESTART checkpoint.
     if (logPages * pageBytes > walBytesMax && !this.state.pending) {
       this.#holding = true;
       this.state.holdTransactions(true);
@@ -263,16 +257,15 @@ class WorkerJobs implements DatabaseJobs {
   }
 
   /**
-   * Disk space that old pages kept for open images may take until the next checkpoint: what is free above the
-   * reserve, but at least a sixteenth of all free space.
+   * Disk space that one checkpoint may use to save old pages for open images: the free space above `reserveBytes`, but
+   * at least a sixteenth of all free space.
    */
   #oldPageBytesMax(): number {
     try {
       const freeBytes = this.#disk.freeBytes(dirname(this.path));
       return Math.max(freeBytes - this.reserveBytes, freeBytes / 16);
     } catch {
-      // The free space is unknown. The checkpoint must not fail because of that, so the images are lost
-      // instead.
+      // The free space is unknown. Allowing none may invalidate the open images, but lets the checkpoint proceed.
       return 0;
     }
   }

@@ -7,30 +7,25 @@ import { scheduleThread } from "../thread-schedule";
  * half of the time, but never longer than this.
  */
 const restMsMax = 100;
-/**
- * After this much work a job pauses for as long as it has worked. So threads that wait for the same processor
- * wait no longer than this.
- */
+/** A job pauses after this much work, for as long as it has worked, so that other threads get the CPU soon. */
 const burstMs = 1;
 /**
- * The longest time slice that Linux allows. The priority only determines the share of processor time. A more
- * urgent thread that wakes on this Worker's processor could still wait up to 4 ms, even if another processor
- * is idle. A thread with shorter slices takes over at once, and long slices do not give this Worker a larger
- * share.
+ * The Worker's scheduler time slice, the longest that Linux allows. A waking thread with a shorter slice preempts the
+ * Worker at once. With a lower priority alone, that thread could wait up to 4 ms. The CPU share is unaffected.
  */
 const sliceNs = 100_000_000;
 
-/** Lowers the priority of this thread. It stays lower if the process was started with a lower one. */
+/** Lowers this thread's priority to nice 10, unless its nice value is already higher. */
 export function lowerPriority(): void {
   scheduleThread(0, { nice: Math.max(10, getPriority()), sliceNs });
 }
 
-/** Ends a job once it is cancelled, which sets `unwanted[0]` to 1. */
+/** Throws if the job was cancelled, which the main thread signals by setting `unwanted[0]` to 1. */
 export function endIfUnwanted(unwanted: Int32Array): void {
   if (Atomics.load(unwanted, 0) !== 0) throw new Error("nobody waits for it any more");
 }
 
-/** Pauses a long job regularly, and ends it once it is cancelled. Only this Worker waits. */
+/** Throttles a long job by putting its Worker to sleep regularly, and throws once the job is cancelled. */
 export class Pace {
   #sinceMs = performance.now();
 

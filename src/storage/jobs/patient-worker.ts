@@ -149,7 +149,7 @@ function checkRows(path: string): readonly string[] {
   }
 }
 
-/** Reads all rows, and compares them with the number and the sums that the state has stored. */
+/** Verifies each row's checksum, and compares the row count and checksum totals with those in `position`. */
 class RowCheck {
   readonly found = new RowSum();
   #last = 0;
@@ -157,7 +157,7 @@ class RowCheck {
 
   constructor(readonly database: Database) {}
 
-  /** The number and the sums that the state has stored, and how far physical compaction has removed rows. */
+  /** Reads the stored row count and checksum totals, and the progress of physical compaction. */
   position(): { readonly rows: RowSum; readonly swept: string } {
     const found = this.database
       .query("SELECT row_count, row_sum, row_mix, swept_sequence, swept_revision FROM position")
@@ -188,7 +188,7 @@ class RowCheck {
    * one was read.
    */
   judge(whole: boolean): readonly string[] {
-    // The rows of `revisions` are already counted, and `position` has the sums.
+    // Adds the remaining tables. `read` has counted `revisions`, and `position` is not part of the totals.
     const others = this.database
       .query("SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT IN ('revisions', 'position')")
       .values() as [string][];

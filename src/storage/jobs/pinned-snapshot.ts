@@ -5,16 +5,13 @@ import { JobThread } from "./job-thread";
 import type { SnapshotJob } from "./snapshot-worker";
 
 const pieceBytes = 1024 ** 2;
-/** The Worker fills the others while the reader has one. */
+/** Number of read-ahead buffers. While the reader consumes one, the Worker fills the others. */
 const pieceCount = 4;
 
 export interface PinnedSnapshot extends WrittenFacts {
   /** Reads up to `length` bytes from any offset. There are fewer only at the end. */
   read(offset: number, length: number): Promise<Uint8Array>;
-  /**
-   * The file up to `end`, in order. A piece is overwritten once the next is asked for, because fresh memory
-   * costs more than filling it.
-   */
+  /** Streams the file up to offset `end`. Buffers are reused: each piece is valid only until the next is requested. */
   pieces(end: number): AsyncIterable<Uint8Array>;
   /** The SHA-256 with which the file ends. */
   digest(progress?: ReportProgress): Promise<Uint8Array>;
@@ -22,7 +19,7 @@ export interface PinnedSnapshot extends WrittenFacts {
   fileSha256(): Promise<string>;
   /** Writes and syncs a new file, and returns its {@link digest}. Leaves no file after a failure. */
   writeFile(path: string, progress?: ReportProgress): Promise<Uint8Array>;
-  /** Work that is still running rejects. */
+  /** Releases the snapshot. Calls that are still pending reject. */
   close(reason?: string): void;
 }
 
@@ -63,7 +60,7 @@ async function* piecesOf(worker: JobThread<SnapshotJob>, end: number): AsyncGene
     if (offset === end) return;
     const piece = new Uint8Array(target, 0, Math.min(pieceBytes, end - offset));
     const filled = worker.run({ kind: "read-into", offset, target }).then(() => piece);
-    // The reader may have left before it comes to this piece.
+    // Avoids an unhandled rejection if the consumer stops before it awaits this piece.
     filled.catch(() => {});
     coming.push(filled);
     offset += piece.length;

@@ -3,7 +3,7 @@ import { diskReserveBytes } from "../../limits";
 import { systemDisk } from "../disk";
 import { DatabaseFullError } from "./job-thread";
 
-/** @throws {DatabaseFullError} unless `bytes` fit into the folder beside the disk's reserve. */
+/** @throws {DatabaseFullError} unless `diskReserveBytes` would stay free after writing `bytes` to the folder. */
 export function refuseWithoutRoom(folder: string, bytes: number): void {
   const neededBytes = bytes + diskReserveBytes;
   const freeBytes = systemDisk().freeBytes(folder);

@@ -1,6 +1,4 @@
-/**
- * Where each entry of the log is on disk, and which term it has: one number per entry, and one pair per term.
- */
+/** The in-memory index of the Raft log: the file offset of each entry, and the first index of each term. */
 import { assert } from "../../assert";
 import type { LogIndex, Term } from "../../ids";
 import type { Segment } from "./segment";
@@ -22,7 +20,7 @@ export class EntryIndex {
     this.lastIndex = start.index;
   }
 
-  /** Index and term of the last entry before the log; both are 0 in a new log. */
+  /** Index and term of the entry just before the log's first one; both are 0 in a new log. */
   get start(): { readonly index: LogIndex; readonly term: Term } {
     return this.#start;
   }
@@ -80,8 +78,8 @@ export class EntryIndex {
   }
 
   /**
-   * Returns a function that restores the index as it is now, for a frame that may turn out not to be written.
-   * Unless the frame only appends, no segment may be removed until that is known.
+   * Returns a function that rolls this index back to its current state, in case the next write fails to sync. Unless
+   * `appendsOnly`, no segment may be removed while the function might still be called.
    */
   undo(appendsOnly: boolean): () => void {
     const { lastIndex } = this;
@@ -125,13 +123,13 @@ export class EntryIndex {
   }
 
   /**
-   * How many of the oldest segments can be removed when entries up to `index` are no longer needed. The log
-   * may only begin with a segment if no later one has rewritten an entry from before it.
+   * How many of the oldest segments can be removed when entries up to `index` are no longer needed. No remaining
+   * segment may contain an overwrite of an entry before the log's new start, because recovery could not replay it.
    */
   removable(index: LogIndex): number {
     let lowestAfter = Number.POSITIVE_INFINITY;
     let count = 0;
-    // Begins with the newest segment, because the first one that fits allows removing the most.
+    // Searches from the newest segment, so that the first match removes the most segments.
     for (let first = this.segments.length - 1; first > 0; first--) {
       const segment = this.segments[first]!;
       lowestAfter = Math.min(lowestAfter, segment.lowestIndex);

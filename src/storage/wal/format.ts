@@ -18,7 +18,7 @@ export interface FrameHeader {
   readonly version: number;
   readonly type: number;
   readonly bodyLength: number;
-  /** Counts how often the log was opened before the frame was written. 1 is its creation. */
+  /** How many times the log had been opened when the frame was written. Creating it counts as the first time. */
   readonly openings: number;
   /** Position of the frame's first byte, counted over all segments since the log was created. */
   readonly position: number;
@@ -50,12 +50,13 @@ function getCounter(view: DataView, offset: number): number {
   return view.getUint32(offset + 4, true) * 2 ** 32 + view.getUint32(offset, true);
 }
 
-/*
- * The chain ties a frame to all frames before it. It is the checksum of the header, which contains the frame's position,
- * its body's checksum and the previous frame's chain. So an old or misplaced frame, or one of another log, never
- * continues the chain. (The previous chain is hashed as data, because the runtime's xxHash3 uses only 32 bits of a seed.)
+/**
+ * The header fields that a frame's writer supplies.
+ *
+ * A frame's "chain" is the hash of its header, which includes its position, its body's checksum and the previous
+ * frame's chain. So a stale, misplaced or foreign frame never continues the chain. The previous chain is hashed as
+ * data, because the runtime's xxHash3 uses only 32 bits of a seed.
  */
-
 export interface FrameFields {
   readonly type: FrameType;
   readonly openings: number;
@@ -65,8 +66,8 @@ export interface FrameFields {
 }
 
 /**
- * Completes a frame whose body is in place after the space for its header, padded to the alignment. Returns
- * the chain that the next frame continues.
+ * Fills in the header of a frame whose padded body is already in place. Returns the header's hash, which is the next
+ * frame's `previousChain`.
  */
 export function sealFrame(frame: Uint8Array, view: DataView, fields: FrameFields): bigint {
   assert(frame.length % frameAlignment === 0, "a frame has a length that is no multiple of its alignment");
@@ -225,7 +226,7 @@ export class FrameBuilder {
     );
   }
 
-  /** Writes the fixed part of a segment's first frame. Records with the state at that point follow it. */
+  /** Writes the fixed part of a segment's first frame. The caller then adds the hard state and any snapshot record. */
   start(segment: SegmentStart): void {
     assert(this.isEmpty, "a segment's description is not first in its frame");
     this.#reserve(segmentStartBytes);

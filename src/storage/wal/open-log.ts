@@ -26,7 +26,7 @@ interface CreateLogOptions {
   readonly directory: string;
   readonly disk: Disk;
   readonly identity: LogIdentity;
-  /** The first batch. The log never exists without it, even after a power cut. */
+  /** An initial batch, written atomically with the log's creation. */
   readonly first?: LogBatch | undefined;
   readonly segmentBytes?: number | undefined;
   readonly observer?: LogObserver | undefined;
@@ -36,11 +36,11 @@ interface OpenLogOptions {
   readonly directory: string;
   readonly disk: Disk;
   readonly segmentBytes?: number | undefined;
-  /** Bytes of the newest entries that `recovered.tail` may have. */
+  /** Size limit for the newest entries that are returned in `recovered.tail`. */
   readonly tailBytesMax: number;
   /**
-   * The last applied entry that is durable in the state database. The log must reach that far. A function is
-   * called once it is known where the log begins, before anything is changed.
+   * The state database's durable applied index. The log must reach that far. If this is a function, it is called after
+   * the log was scanned and before any repair.
    */
   readonly appliedIndex: LogIndex | ((found: Pick<RecoveredLog, "start" | "snapshot">) => LogIndex);
   readonly observer?: LogObserver | undefined;
@@ -122,7 +122,7 @@ export async function createLog(options: CreateLogOptions): Promise<DurableLog> 
 }
 
 /**
- * Opens an existing log. Cuts off an end that was never synced. Everything that this returns is on disk.
+ * Opens an existing log, and truncates a torn tail. All recovered entries and state are durable on return.
  *
  * @throws LogDamagedError, LogVersionError
  */

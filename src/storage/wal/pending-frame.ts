@@ -17,8 +17,7 @@ export interface PendingFrame {
   readonly offsets: number[];
   readonly terms: Term[];
   /**
-   * The lowest index of any entry in the frame, even of one that a later entry in the frame replaces:
-   * recovery reads that one too.
+   * The lowest entry index in the frame. It includes entries overwritten within the frame, which recovery replays too.
    */
   lowestIndex: LogIndex;
   /** The position of a snapshot that replaces everything before it, if there is one. */

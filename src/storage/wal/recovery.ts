@@ -47,24 +47,24 @@ export interface Scan {
   readonly index: EntryIndex;
   readonly hardState: HardState;
   readonly snapshot: LogBatch["snapshot"];
-  /** Chain of the last intact frame, and how often the log had been opened when it was written. */
+  /** The chained hash of the last intact frame, and how many times the log had been opened when it was written. */
   readonly chain: bigint;
   readonly openings: number;
   /** End of the last intact frame, counted in bytes over all segments. */
   readonly end: number;
   /**
-   * Up to `certain` the log is known to be on disk. For the intact frames that end at the `uncertain`
-   * boundaries this is not known.
+   * `certain` is the last position known to be synced. `uncertain` has the end of each intact frame after it. Those
+   * frames may exist only in the page cache.
    */
   readonly certain: Boundary;
   readonly uncertain: readonly Boundary[];
-  /** Chain of the newest segment's first frame. The segment's slot refers to it. */
+  /** The chained hash of the newest segment's first frame. The frame at `Segment.slotAt` links to it. */
   readonly startChain: bigint;
   /** Bytes after the last intact frame, up to the last byte that is not zero. */
   readonly garbageBytes: number;
-  /** Files of old segments, oldest first. A cut was removing them when the process ended. */
+  /** Paths of old segments that an interrupted log compaction (`cut`) has left behind, oldest first. */
   readonly obsolete: readonly string[];
-  /** A file that was prepared as the next segment, or would have become it without a power cut. */
+  /** The file preallocated for the next segment, if there is one. It has no valid first frame. */
   readonly spare: { readonly path: string; readonly garbageBytes: number } | undefined;
 }
 
@@ -148,8 +148,8 @@ function searchLeftovers(reader: WindowReader, from: number, segmentPosition: nu
 }
 
 /**
- * Thrown when the log cannot begin with the oldest segment, because a later one has rewritten entries from
- * before it. A cut was removing this segment too when the process ended.
+ * Thrown when the scan finds an entry at or before the log's start. That happens if a crash interrupted the removal of
+ * old segments. `scanLog` then retries without the oldest one.
  */
 class NotFirstSignal extends Error {
   override readonly name = "NotFirstSignal";
@@ -198,8 +198,7 @@ class Scanner {
           throw new LogDamagedError(reader.path, 0, "its first frame is not what was written");
         }
         this.#begin(reader, sequence, start.header, start.body);
-        // A restart may have copied the end of this segment into the next one. The copy counts, so this
-        // segment is read only up to there.
+        // Reads only up to where the next segment begins: an earlier recovery may have copied the rest into that one.
         this.#walk(reader, files[i + 1]?.start?.header.position ?? Number.POSITIVE_INFINITY);
       }
       const last = files.at(-1)!.reader;
@@ -254,7 +253,8 @@ class Scanner {
     this.#tail = [this.#boundary(header.position, 0, header.previousChain, start.baseIndex, start.baseTerm)];
     this.#accept(header, used);
     this.#startChain = header.chain;
-    // The slot after the first frame is rewritten in place, so no later frame refers to it.
+    // The slot is a frame that records how far the log is synced. It is rewritten in place, so it is outside the hash
+    // chain.
     const slot = reader.header(used);
     if (
       slot?.type === FrameType.slot &&
@@ -308,7 +308,7 @@ class Scanner {
     this.#synced = Math.max(this.#synced, header.synced);
   }
 
-  /** Reads the state that a segment's first frame repeats, so that older segments can be removed. */
+  /** Reads the hard state and snapshot record. Each segment's first frame repeats them, so older segments can go. */
   #readState(body: Uint8Array): void {
     const view = viewOf(body);
     for (let at = segmentStartBytes; ;) {
@@ -320,7 +320,7 @@ class Scanner {
     }
   }
 
-  /** Reads frames as long as each one continues the one before. */
+  /** Replays a segment's frames up to position `limit`, or until one is invalid or breaks the hash chain. */
   #walk(reader: WindowReader, limit: number): void {
     const segment = this.#index!.segments.at(-1)!;
     while (this.#end < limit) {

@@ -1,4 +1,4 @@
-/** Repairs the end of the log at a start, so that everything the start returns is on disk. */
+/** Repairs the log's tail at startup, so that every recovered entry is durable. */
 import { assert } from "../../assert";
 import type { Disk, DiskFile } from "../../ports";
 import { isFull } from "./errors";
@@ -15,10 +15,7 @@ const rewriteChunkBytes = 1024 ** 2;
  */
 export const unfinishedName = "unfinished";
 
-/**
- * Ends the log at a boundary after which there are only markers and incomplete frames, and overwrites these
- * with zeros.
- */
+/** Truncates the log at `boundary` by zeroing the rest, which may hold only sync markers and incomplete frames. */
 export async function clearFrom(
   boundary: Boundary,
   scan: Scan,
@@ -38,10 +35,11 @@ export async function clearFrom(
 }
 
 /**
- * Copies the frames that may not be on disk into a new segment. Syncing the old one is not enough: after a
- * failed sync the system may take pages for written that are not. Writing the frames again in place is not
- * safe: they may be the only copy of an acknowledged write, and a power cut could damage them. The new
- * segment is part of the log once its file is renamed. The old one then ends where the new one begins.
+ * Makes frames that may not be on disk durable, by copying them into a new segment. Syncing the old segment is not
+ * enough: after a failed fsync, the kernel may treat unwritten pages as clean. Rewriting in place is unsafe: a power
+ * cut could tear the only copy of an acknowledged write.
+ *
+ * Renaming the new file commits the copy. The old segment then ends where the new one begins.
  */
 export async function moveUncertain(
   directory: string,
@@ -53,13 +51,13 @@ export async function moveUncertain(
   const { certain, identity } = scan;
   const batches = scan.uncertain.flatMap(({ frame }) => (frame?.type === FrameType.batch ? [frame] : []));
   const bytes = batches.reduce((sum, frame) => sum + frame.bytes, segmentStartRoomBytes(certain.snapshot));
-  // If nothing of the old segment is certain, the new one replaces its file.
+  // If no part of the old segment is known to be synced, all of it is copied, and the copy replaces its file.
   const sequence = certain.position === old.position ? old.sequence : old.sequence + 1;
   const unfinished = `${directory}/${unfinishedName}`;
   if (disk.list(directory).includes(unfinishedName)) disk.remove(unfinished);
   const file = disk.open(unfinished, "create");
   try {
-    // A member should start even on a full disk, so that it serves reads and keys can be deleted.
+    // Falls back to smaller sizes, so that a member on a nearly full disk can still start and serve reads and deletes.
     const allocatedBytes = allocateMost(file, [
       Math.max(segmentBytes, bytes),
       bytes + startRoomBytes(segmentBytes),
@@ -119,7 +117,7 @@ function allocateMost(file: DiskFile, sizes: readonly number[]): number {
   return least;
 }
 
-/** Bytes needed for a segment's first frame and slot. */
+/** An upper bound for the bytes that a segment needs before its first batch. */
 function segmentStartRoomBytes(snapshot: LogBatch["snapshot"]): number {
   const ids =
     snapshot === undefined
@@ -128,7 +126,7 @@ function segmentStartRoomBytes(snapshot: LogBatch["snapshot"]): number {
   return 512 + 8 * ids + (snapshot?.digest.length ?? 0);
 }
 
-/** Reads the log again after its uncertain end was copied. It must have the same content. */
+/** Scans the log again after {@link moveUncertain}, and asserts that its last entry and hard state are unchanged. */
 export function scanAgain(directory: string, disk: Disk, before: Scan): Scan {
   for (const { file } of before.index.segments) file.close();
   const scan = scanLog(directory, disk);

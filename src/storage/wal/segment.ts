@@ -6,7 +6,7 @@ export interface Segment {
   readonly sequence: number;
   readonly path: string;
   readonly file: DiskFile;
-  /** Position of its first byte, counted over all segments. */
+  /** Position of the segment's first byte in the whole log, counted over all segments. */
   readonly position: number;
   /** Index and term of the last entry before this segment. */
   readonly baseIndex: LogIndex;
@@ -25,7 +25,7 @@ export interface Segment {
   used: number;
   /** Size of the file in bytes. */
   allocated: number;
-  /** Offsets in the file at which the records of the entries begin, from the entry `firstIndex` on. */
+  /** `offsets[i]` is the file offset of the entry with index `firstIndex + i`. */
   firstIndex: LogIndex;
   offsets: number[];
 }
@@ -34,9 +34,8 @@ const extension = ".wal";
 const startRoomBytesMax = 512 * 1024;
 
 /**
- * Bytes at the end of a segment that only the first frames after a start may use. Before a member can do anything, it
- * must write its vote and the first entries of a term. So even on a full disk it can serve reads, deletes and compactions
- * after a start.
+ * Bytes at the end of a segment that are reserved for the first writes after a restart. A member must write its vote
+ * and a term's first entries before it can serve anything, even if the disk is full.
  */
 export function startRoomBytes(segmentBytes: number): number {
   return Math.min(startRoomBytesMax, segmentBytes >> 5);

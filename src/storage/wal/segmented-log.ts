@@ -32,15 +32,12 @@ import { messageOf } from "../../errors";
 
 /** Bytes that are read from disk at a time. */
 const readChunkBytes = 256 * 1024;
-/**
- * Bytes kept free at the end of a segment for two markers, which say that its last frames are synced: one
- * now, one after a restart.
- */
+/** Bytes kept free at a segment's end for two sync markers: one after its last batch, and one after a restart. */
 const markerRoomBytes = 2 * frameHeaderBytes;
 
-/** How much of the reserve (`startRoomBytes`) one restart may use, so that it lasts for about a hundred. */
+/** How much of a segment's reserve (`startRoomBytes`) one restart may use. It then lasts for over 100 restarts. */
 const bytesPerStartMax = 4096;
-/** In small segments one start may use an eighth of the reserved space. */
+/** One restart may use at most an eighth of the reserve. This limit matters only for small segments. */
 const startsWithRoom = 8;
 
 /** What the log needs from its owner. */
@@ -72,9 +69,7 @@ export class SegmentedLog implements DurableLog {
   readonly #directory: string;
   readonly #segmentBytes: number;
   readonly #startRoomBytes: number;
-  /**
-   * Frames up to this position are the first ones after the start, and may use the space reserved for starts.
-   */
+  /** Writes up to this position, the first ones after opening the log, may use the reserve (`startRoomBytes`). */
   readonly #startEnd: number;
   readonly #observer: LogObserver;
   readonly #identity: LogIdentity;
@@ -90,7 +85,7 @@ export class SegmentedLog implements DurableLog {
    */
   #end: number;
   #synced: number;
-  /** The chain at the position `#synced`. */
+  /** The chained hash of the frame that ends at `#synced`. */
   #syncedChain: bigint;
   /**
    * True after a sync that found no disk space. What was written since the previous sync may be missing on
@@ -237,8 +232,8 @@ export class SegmentedLog implements DurableLog {
       } catch (error) {
         if (isFull(error)) {
           this.#refusePending(fullError(error));
-          // Each frame also records how far the log is synced. This one could not be written, so a marker records
-          // it for the frames before.
+          // The failed frame would have recorded that the earlier frames are synced. A small marker frame does so
+          // instead.
           this.#writeMarker();
           continue;
         }
@@ -248,8 +243,7 @@ export class SegmentedLog implements DurableLog {
       const refusal = await this.#sync();
       if (refusal !== undefined) this.#refuseSyncing(refusal);
       const syncing = this.#syncing;
-      // Undefined when the sync has failed or found no space, or a cut has failed meanwhile. The callers then
-      // already have the error.
+      // Undefined if the sync or a concurrent `cut` has failed. The frame's promise is then already rejected.
       if (syncing === undefined) continue;
       this.#syncing = undefined;
       syncing.done.resolve();
@@ -271,7 +265,7 @@ export class SegmentedLog implements DurableLog {
     return { type, openings: this.#openings, position, synced: this.#synced, previousChain: this.#chain };
   }
 
-  /** Writes the frame to the system's cache. From here on it is part of the log. */
+  /** Writes the pending frame to the page cache, without a sync, and adds its entries to the index. */
   #writePending(): void {
     const pending = this.#pending!;
     const segment = this.#active;
@@ -334,7 +328,7 @@ export class SegmentedLog implements DurableLog {
     return undefined;
   }
 
-  /** Ends the log at the position up to which it is surely on disk. */
+  /** Moves the log's end back to the last synced position. */
   #cutUnsynced(): void {
     this.#end = this.#synced;
     this.#chain = this.#syncedChain;
@@ -348,21 +342,21 @@ export class SegmentedLog implements DurableLog {
   #refuseSyncing(error: LogFullError): void {
     const syncing = this.#syncing;
     this.#syncing = undefined;
-    // Batches that came meanwhile depend on the refused frame.
+    // Batches appended during the sync follow the failed frame, so they must fail too.
     this.#refusePending(error);
     syncing?.undo?.();
     this.#cutUnsynced();
     this.#spoiled = true;
-    // The marker overwrites the refused frame, so that a start does not find it.
+    // Overwrites the failed frame with a sync marker, so that recovery does not bring it back.
     if (this.#active.used > 0) this.#writeMarker();
-    // Nothing of the new segment is known to be on disk, so its name is used again.
+    // No part of this segment was synced, so it is dropped. The next segment reuses its file name.
     else this.#index.segments.pop()!.file.close();
     syncing?.done.reject(error);
   }
 
   /**
-   * No frame waits, so the next one may come much later. A marker says now that the end of the log is on
-   * disk.
+   * Appends a sync marker: an empty frame which records that everything before it is synced. Recovery needs that to
+   * tell damage from a torn write. Under load, the next batch's header serves this purpose.
    */
   #writeMarker(): void {
     const segment = this.#active;
@@ -372,12 +366,11 @@ export class SegmentedLog implements DurableLog {
     try {
       segment.file.write(segment.used, frame);
     } catch (error) {
-      // Without the marker, a start cannot tell damage at the end from data that was never synced. Nothing
-      // else is lost.
+      // A full disk is tolerated: the marker only helps recovery to tell damage from a torn write.
       if (!isFull(error)) this.#fail(error);
       return;
     }
-    // This segment is not synced again, so the log does not count the marker.
+    // After a failed sync the log continues in a new segment from `#synced`, so its end must not advance here.
     if (this.#spoiled) return;
     segment.used += frame.length;
     this.#end += frame.length;
@@ -438,7 +431,7 @@ export class SegmentedLog implements DurableLog {
   async #prepare(): Promise<void> {
     const name = segmentName(this.#active.sequence + 1);
     const path = `${this.#directory}/${name}`;
-    // Removes a file for which an earlier attempt found no space.
+    // Removes the file if an earlier attempt has left it behind.
     if (this.#disk.list(this.#directory).includes(name)) this.#disk.remove(path);
     const file = this.#disk.open(path, "create");
     try {
@@ -473,7 +466,7 @@ export class SegmentedLog implements DurableLog {
     pending?.done.reject(error);
   }
 
-  /** Ends the use of this log. What is on disk is unknown until the next start reads it. */
+  /** Fails all pending and future appends. What is on disk is unknown until recovery reads it after a restart. */
   #fail(cause: unknown): void {
     const reason = messageOf(cause);
     const failed = new LogFailedError(`writing the log failed, so the process has to end: ${reason}`, {
@@ -579,11 +572,11 @@ export class SegmentedLog implements DurableLog {
     if (this.#failed !== undefined) throw this.#failed;
     assert(index <= this.lastIndex, () => `the log ends at ${this.lastIndex} and cannot be cut at ${index}`);
     if (this.#snapshot !== undefined && this.#snapshot.index <= index) this.#snapshot = undefined;
-    // If the frame being synced is refused, the replaced entries must come back. So nothing is removed now,
-    // and the next cut does it.
+    // The frame being synced overwrites entries, which must be restored if the sync fails. So their segments must stay,
+    // and removal is left to the next call.
     if (this.#syncing?.replaces === true) return;
     const count = this.#index.removable(index);
-    // The next segment repeats the state of the older ones. It must be on disk before they are removed.
+    // The first remaining segment begins with a copy of the hard state. It must be synced before older segments go.
     if (count === 0 || this.#index.segments[count]!.position >= this.#synced) return this.#removeOutdated();
     const removed = this.#index.removeOldest(count);
     for (const { file } of removed) file.close();
@@ -592,8 +585,8 @@ export class SegmentedLog implements DurableLog {
   }
 
   /**
-   * Removes files of old segments, oldest first. One that cannot be removed now is removed by the next cut.
-   * Newer ones wait for it, because a start takes the oldest file for the beginning of the log.
+   * Deletes the files of old segments, oldest first. After a temporary error it stops, and the next `cut` retries.
+   * Skipping a file would leave a gap, which recovery reports as damage.
    */
   async #removeOutdated(): Promise<void> {
     try {
@@ -608,7 +601,10 @@ export class SegmentedLog implements DurableLog {
     }
   }
 
-  /** Writes to the slot, which a start reads first, that everything up to here is on disk. */
+  /**
+   * Syncs the log, and records the synced position in the slot, a fixed place near the segment's start. Recovery can
+   * then detect a lost tail.
+   */
   async claimSynced(): Promise<void> {
     if (this.#spoiled) return;
     const segment = this.#active;
@@ -632,8 +628,7 @@ export class SegmentedLog implements DurableLog {
       segment.file.write(slotAt, frame);
       await segment.file.sync();
     } catch (error) {
-      // Without the slot, a start cannot tell damage at the end from data that was never synced. Nothing else
-      // is lost.
+      // A full disk is tolerated: the slot only helps recovery to tell damage from a torn write.
       if (isFull(error)) return;
       this.#fail(error);
       throw this.#failed;

@@ -8,7 +8,7 @@ export interface LogIdentity {
   readonly memberId: MemberId;
 }
 
-/** Made durable together. Entries continue the log, or overwrite it from their first index on. */
+/** Changes that become durable atomically. The entries extend the log, or overwrite it from their first index on. */
 export interface LogBatch {
   readonly entries: readonly Entry[];
   readonly hardState?: HardState | undefined;
@@ -20,12 +20,12 @@ export interface LogBatch {
 export interface RecoveredLog {
   readonly identity: LogIdentity;
   readonly hardState: HardState;
-  /** Where the log begins: entries up to here were cut or came by snapshot. Index 0 and term 0 for a new log. */
+  /** The position just before the log's first entry. Index and term are 0 for a new log. */
   readonly start: { readonly index: LogIndex; readonly term: Term };
-  /** The newest entries, as many as fit into the bytes asked for. Older ones can be read with `read`. */
+  /** The newest entries, as many as fit into `tailBytesMax`. Older ones can be read with `read`. */
   readonly tail: readonly Entry[];
   readonly lastIndex: LogIndex;
-  /** The last snapshot record, when no later cut made it obsolete. */
+  /** The record of the last snapshot received from a leader, unless log compaction (`cut`) has dropped it. */
   readonly snapshot: LogBatch["snapshot"];
   /** The unsynced end that was cut off, if there was one, so that the member can report it. */
   readonly repaired: { readonly file: string; readonly offset: number; readonly bytes: number } | undefined;
