@@ -24,13 +24,13 @@ const sliceBytes = 64 * 1024;
 const segmentBytes = 4 * 1024 ** 2;
 
 /**
- * `gap`: the log cannot continue what the destination has, so a new backup is needed. `forked`: the
- * destination has entries that this cluster does not, as after --force-new-cluster.
+ * `gap`: the next entry to archive is no longer in the Raft log, or is a restore, so a new backup is needed.
+ * `forked`: the destination has entries that this cluster does not, as after --force-new-cluster.
  */
 type ArchiveOutcome = "archived" | "gap" | "forked";
 
 export class Archiver {
-  /** The last entry that is archived or in a backup. Undefined until the destination was asked. */
+  /** Index of the last entry that is archived or in a backup. Undefined before the first `archive` call. */
   index: LogIndex | undefined;
   /** Every write that was acknowledged up to this time is at the destination. */
   untilMs: number | undefined;
@@ -41,7 +41,7 @@ export class Archiver {
     readonly series: string,
   ) {}
 
-  /** Archives all that is applied. With `always`, even a segment without entries is written. */
+  /** Archives all applied entries. With `always`, writes a segment even without entries, to record the time. */
   async archive(always: boolean): Promise<ArchiveOutcome> {
     const { leader } = this;
     const tail = this.index === undefined ? await this.#tail() : undefined;
@@ -74,7 +74,8 @@ export class Archiver {
         return (await decodeSegment(segment, file)).at(-1);
       } catch (error) {
         if (!(error instanceof BackupError) || error.kind !== "damaged") throw error;
-        // A restore cannot replay past a damaged segment. An entry that matches no log forces a new series.
+        // A restore cannot replay past a damaged segment. This dummy entry makes `archive` return "forked", which
+        // starts a new series of backups.
         return { index: Infinity, term: 0, data: emptyBytes };
       }
     }
@@ -89,7 +90,10 @@ export class Archiver {
     return own.term === term && Buffer.compare(archivedData(own, commandOf(own)), data) === 0;
   }
 
-  /** Archives the next entries, at most up to `end`. False if the entry after them cannot be archived. */
+  /**
+   * Writes one segment with entries from `firstIndex`, at most up to `end`. Returns false on reaching an entry that
+   * cannot be archived: a restore, or one that is no longer in the Raft log.
+   */
   async #writeSegment(firstIndex: LogIndex, end: Omit<Segment, "series" | "firstIndex">): Promise<boolean> {
     const { log } = this.leader;
     const parts: Buffer[] = [];

@@ -16,7 +16,7 @@ export interface Contents {
   readonly backups: readonly Backup[];
   /** In log order within each series. */
   readonly segments: readonly Segment[];
-  /** One line for each manifest that cannot be read. */
+  /** One error message for each manifest that cannot be read. */
   readonly problems: readonly string[];
 }
 
@@ -49,7 +49,10 @@ export class Catalog {
     return segments.sort((a, b) => a.firstIndex - b.firstIndex || a.lastIndex - b.lastIndex);
   }
 
-  /** Removes the backups of a series that `keep` does not keep, and the log before the oldest that stays. */
+  /**
+   * Removes the backups that the retention rules in `keep` do not cover, and the log segments before the oldest
+   * remaining backup. Returns the names of the removed backups.
+   */
   async prune(series: string, keep: string): Promise<string[]> {
     const backups = await this.backups(series);
     const kept = retained(backups, parseRetention(keep));
@@ -62,9 +65,9 @@ export class Catalog {
   }
 
   /**
-   * Removes the files of incomplete backups of a series, and returns the complete backups. `confirm` throws
-   * unless this member still leads, because a newer leader's backup in progress looks incomplete too. A
-   * manifest that a former leader writes afterwards lacks its snapshot, so it is ignored.
+   * Removes the files of incomplete backups of a series, and returns the complete backups.
+   * `confirm` must throw unless this member still leads. Otherwise a newer leader's upload in progress could be
+   * removed. If a former leader still writes a manifest for a removed snapshot, that manifest is ignored.
    */
   async settle(series: string, confirm: () => Promise<void>): Promise<Backup[]> {
     const { backups, halves } = await this.#read(series);
@@ -91,7 +94,7 @@ export class Catalog {
         this.#manifests.set(file, backup);
         backups.push(backup);
       } catch (error) {
-        // A missing manifest was pruned after the files were listed.
+        // A missing manifest is not an error: retention removed it after the files were listed.
         if (!(error instanceof BackupError) || !["damaged", "missing"].includes(error.kind)) throw error;
         if (error.kind === "damaged") problems.push(error.message);
       }

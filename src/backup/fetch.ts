@@ -11,7 +11,7 @@ import { buildDatabase, download, stepOf } from "./replay";
 import type { RestorePlan } from "./restore-plan";
 import type { Store } from "./stores/store";
 
-/** The file appears whole or not at all. Blocks for long, so a server runs it in a Worker. */
+/** The file at `path` is created atomically. This function blocks for long, so a server runs it in a Worker. */
 export async function fetchSnapshot(
   store: Store,
   plan: RestorePlan,

@@ -5,9 +5,9 @@ import type { BackupSchedule } from "../server-options";
 import { type Progress, type Records, storedProgress, storedSchedule } from "./records";
 import { parseTiming } from "./timing";
 
-/** A run that seems to lie this far in the future was made by a leader with a wrong clock. */
+/** Tolerated clock skew. A backup time further in the future was recorded by a leader with a wrong clock. */
 export const clockErrorMs = 10 * 60_000;
-/** Short schedules get at least this long, so that an election raises no alarm. */
+/** By default a backup is never overdue before this age, so that a leader election does not raise the alarm. */
 const maxAgeMsMin = 60_000;
 
 export interface DestinationHealth {
@@ -28,7 +28,7 @@ export interface BackupHealth {
   readonly problem?: string;
 }
 
-/** When the next run is due. This time also identifies the run, for every leader alike. */
+/** When the next scheduled backup is due. Every leader computes the same time, so it also identifies the backup. */
 export function dueAtMs(
   { when }: BackupSchedule,
   { beganAtMs, doneUntilMs }: Progress,
@@ -45,7 +45,7 @@ function overdueAtMs({ when, maxAge }: BackupSchedule, newestAtMs: number): numb
   return Math.max(next(next(newestAtMs)), newestAtMs + maxAgeMsMin);
 }
 
-/** Empty without a schedule. Never throws, although the records may come from any restored file. */
+/** The health of each scheduled destination. Unreadable records are reported as a problem instead of throwing. */
 export function healthByDestination(records: Records, nowMs: number): DestinationHealth[] {
   try {
     return readHealth(records, nowMs);
@@ -85,7 +85,7 @@ function readHealth(records: Records, nowMs: number): DestinationHealth[] {
   });
 }
 
-/** Undefined without a schedule. All users may see this, so it names no destination. */
+/** A summary of all destinations; undefined without a schedule. It names none of them, because all users see it. */
 export function backupHealth(records: Records, nowMs: number): BackupHealth | undefined {
   const all = healthByDestination(records, nowMs);
   if (all.length === 0) return undefined;

@@ -25,13 +25,13 @@ export interface Leader {
   monotonicMs(): number;
   /** False once the term is over, or the destination has left the schedule. */
   isCurrent(): boolean;
-  /** Asks a majority whether this member still leads, and catches up. Rejects if it does not. */
+  /** Confirms leadership with a quorum and waits until committed entries are applied. Rejects if not the leader. */
   confirm(): Promise<void>;
   pin(): Promise<SnapshotSource>;
   progress(): Progress | undefined;
   /**
-   * Stores the progress through Raft. Rejects if another change of it is applied first. Read {@link progress}
-   * in the same turn of the event loop.
+   * Stores the progress through Raft, as a compare-and-swap: rejects if another update is applied first.
+   * Do not `await` between reading {@link progress} and this call, or an update in between is overwritten.
    */
   save(progress: Progress): Promise<void>;
   report(level: "info" | "warn", message: string, fields: Record<string, unknown>): void;

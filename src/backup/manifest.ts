@@ -6,7 +6,7 @@ import { type Static, Type } from "@sinclair/typebox";
 import { Value } from "@sinclair/typebox/value";
 import { BackupError } from "./backup-error";
 
-/** The format of manifests and log segments. */
+/** The format version of manifests and log segments. */
 export const backupFormat = 1;
 
 const Count = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER });
@@ -15,7 +15,7 @@ const ManifestShape = Type.Object({
   name: Type.String(),
   series: Type.String(),
   cluster: Type.String({ pattern: "^[0-9a-f]{16}$" }),
-  /** Which run of the schedule this is. Absent for a backup outside the schedule. */
+  /** The time for which this backup was scheduled. Absent for a backup outside the schedule. */
   dueAtMs: Type.Optional(TimeMs),
   takenAtMs: TimeMs,
   tookMs: Count,
@@ -43,7 +43,7 @@ export function newBackupName(takenAtMs: number, series: string): string {
   return `${stamp}-${series}-${randomBytes(3).toString("hex")}`;
 }
 
-/** Undefined for a file that belongs to no backup. */
+/** The backup and series that a file name belongs to. Undefined for any other file. */
 export function parseFileName(file: string): { name: string; series: string } | undefined {
   const found = /^(\d{8}T\d{6}Z-([0-9a-f]{8})-[0-9a-f]{6})\.(?:db|json)(?:\.part)?$/.exec(file);
   return found === null ? undefined : { name: found[1]!, series: found[2]! };

@@ -10,7 +10,7 @@ export function parseMoment(text: string): number {
       text.trim().toUpperCase(),
     ) ?? [];
   const timeMs = Date.parse(`${day}T${time?.replace(",", ".")}${zone?.replace("UTC", "Z")}`);
-  // The parser takes 30 February for a day in March.
+  // `Date.parse` rolls 30 February over into March, so the day is checked by formatting it again.
   if (day !== undefined && !Number.isNaN(timeMs) && new Date(day).toISOString().startsWith(day))
     return timeMs;
   throw new BackupError("invalid", `"${text}" is not a time with its zone, such as 2030-01-02T03:04:05Z`);

@@ -28,7 +28,7 @@ export interface Reached {
   readonly appliedIndex: number;
 }
 
-/** Reports one of `count` equal steps of work on this many bytes. */
+/** Returns a progress callback for step `step` of `count` equal steps. Overall progress runs from 0 to `bytes`. */
 export function stepOf(progress: ReportProgress, bytes: number, step: number, count: number): ReportProgress {
   return (done, total) => progress(Math.round((bytes * (step + done / Math.max(1, total))) / count), bytes);
 }
@@ -130,7 +130,7 @@ async function replay(
   }
 }
 
-/** False if the point was reached before the last entry. */
+/** Applies the entries up to the restore point. Returns false if it stopped there, true if it applied them all. */
 function applyUpTo(point: RestorePoint, state: StateMachine, entries: readonly ArchivedEntry[]): boolean {
   const { revision = Infinity, timeMs = Infinity } = point;
   for (const { index, term, data } of entries) {

@@ -5,7 +5,7 @@ const hourMs = 3_600_000;
 const dayMs = 24 * hourMs;
 const countMax = 1_000;
 
-/** Each rule keeps one backup for each number that its function returns. All periods are in UTC. */
+/** For each retention rule, maps a backup to the number of its period, in UTC. One backup is kept per period. */
 const periodOf = {
   last: (_atMs: number, position: number) => position,
   hourly: (atMs: number) => Math.floor(atMs / hourMs),
@@ -41,7 +41,7 @@ function isRule(word: string): word is Rule {
   return Object.hasOwn(periodOf, word);
 }
 
-/** The backups that any rule keeps. Periods without a backup do not count, so an outage costs no old ones. */
+/** The backups that any rule keeps. Periods without a backup are not counted, so an outage expires no backups. */
 export function retained<Backup extends { readonly takenAtMs: number }>(
   newestFirst: readonly Backup[],
   retention: Retention,

@@ -14,7 +14,7 @@ import { uploadBackup } from "./upload";
 const retryMsMin = 1_000;
 const retryMsMax = 5 * 60_000;
 
-/** Does one piece of work at a time, and knows when the next may begin. */
+/** Runs tasks one at a time, and holds the state of their backoff after failures. */
 class Queue {
   waiting = 0;
   failures = 0;
@@ -30,7 +30,7 @@ class Queue {
 }
 
 export class Runner {
-  /** Present while a backup is being taken. */
+  /** Progress of the running backup; undefined when none is running. */
   running: { readonly done: number; readonly total: number } | undefined;
   archiver: Archiver | undefined;
   readonly #queues = { backup: new Queue(), archive: new Queue() };
@@ -73,7 +73,7 @@ export class Runner {
     );
   }
 
-  /** Archives the log now, if the schedule wants that. See {@link Archiver.archive} for `always`. */
+  /** Archives the Raft log now, if the schedule enables archiving. See {@link Archiver.archive} for `always`. */
   async archive(always: boolean): Promise<void> {
     const { leader } = this;
     if (this.schedule.logInterval === "off" || leader.progress()?.newest === undefined) return;
@@ -124,8 +124,8 @@ export class Runner {
   async #take(series: string, dueMs: number | undefined): Promise<Backup> {
     const { leader, catalog } = this;
     const present = await catalog.settle(series, () => leader.confirm());
-    // A backup ahead of the log means that the cluster lost entries, as with --force-new-cluster. In the same
-    // series, retention would treat new backups as the oldest.
+    // A backup ahead of the applied index means that the cluster lost entries, as with --force-new-cluster.
+    // Retention orders a series by log index and would delete the new backups first, so they get a new series.
     if (present.some(({ appliedIndex }) => appliedIndex > leader.state.appliedIndex)) {
       await this.#beginSeries();
       return this.#take((await this.#confirmedProgress()).series, dueMs);
@@ -181,7 +181,7 @@ export class Runner {
     });
   }
 
-  /** After a failure, tells the cluster why, and doubles the pause before the next attempt. */
+  /** Queues `work`. After a failure, saves the error in the replicated progress and doubles the backoff. */
   #attempt<Result>(kind: "backup" | "archive", work: () => Promise<Result>): Promise<Result> {
     const { leader } = this;
     const queue = this.#queues[kind];

@@ -15,7 +15,7 @@ import { backupFormat, refuseNewerFormat } from "./manifest";
 export interface Segment {
   readonly series: string;
   readonly firstIndex: LogIndex;
-  /** `firstIndex - 1` in a segment without entries, which only tells that time has passed. */
+  /** Index of the last entry. It is `firstIndex - 1` in an empty segment, which only advances `untilMs`. */
   readonly lastIndex: LogIndex;
   /** The revision after the last entry. 0 if the leader did not know it. */
   readonly revision: Revision;
@@ -54,7 +54,7 @@ export function encodeEntries(entries: readonly ArchivedEntry[]): Buffer {
   return bytes;
 }
 
-/** `parts` come from {@link encodeEntries}. Compresses in another thread. */
+/** Builds a segment file from the results of {@link encodeEntries}. Compression runs in another thread. */
 export function encodeSegment(segment: Segment, parts: readonly Buffer[]): Promise<Buffer> {
   const line = Buffer.from(`keelson-log ${backupFormat} ${pathOf(segment)}\n`);
   return promisify(gzip)(Buffer.concat([line, ...parts]), { level: 1, chunkSize: 256 * 1024 });

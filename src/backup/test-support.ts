@@ -1,4 +1,4 @@
-/** A destination in memory, and a real state machine whose leaders the tests can end at any step. */
+/** A fake cluster for backup tests: an in-memory destination, a real state machine, and leader changes on demand. */
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import type { Entry } from "../consensus/types";
 import { refuse } from "../errors";

@@ -1,4 +1,4 @@
-/** When backups are due: every so long, or by a cron expression. */
+/** When backups are due: at a fixed interval, or by a cron expression. */
 import { parseDurationMs } from "../duration";
 import { BackupError } from "./backup-error";
 

@@ -5,9 +5,9 @@ import type { Destination } from "../destination";
 import type { S3Access } from "./s3-access";
 import type { Chunks, Store } from "./store";
 
-/** S3 takes 10,000 parts, so this is enough for 78 GiB. */
+/** Part size of multipart uploads. S3 allows 10,000 parts, so a file can have up to 78 GiB. */
 const partBytes = 8 * 1024 ** 2;
-/** Bun's own timeout is six minutes, and cannot be set. */
+/** A request fails after this long without progress. Bun's own timeout is six minutes and cannot be changed. */
 const silenceMsDefault = 20_000;
 /** Multiplies the idle timeout for uploads, which report progress only after each whole part. */
 const uploadPatience = 9;
@@ -111,7 +111,7 @@ export class BucketStore implements Store {
     return this.#client().file(this.place.prefix + path);
   }
 
-  /** Waits for a request as long as it makes progress. */
+  /** Runs an S3 request with an idle timeout, which `progressed` resets. Converts failures to `BackupError`. */
   async #answer<Value>(request: (progressed: () => void) => Promise<Value>, patience = 1): Promise<Value> {
     const timeoutMs = this.silenceMs * patience;
     const silence = Promise.withResolvers<never>();

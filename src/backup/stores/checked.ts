@@ -42,8 +42,8 @@ export async function readWhole(store: Store, path: string, bytesMax: number): P
 }
 
 /**
- * Writes a small file and reads it back. One that differs is removed. One that cannot be read stays, because the
- * next leader may have read it and built on it.
+ * Writes a small file and verifies it by reading it back. The file is removed if its content differs. If only the read
+ * fails, the file stays: a newer leader may already have continued the archive from it.
  */
 export async function writeChecked(store: Store, path: string, content: Uint8Array): Promise<void> {
   await store.write(path, [content]);

@@ -7,7 +7,7 @@ import { requireRoom } from "./room";
 import type { Chunks, Store } from "./store";
 
 const chunkBytes = 512 * 1024;
-/** One sync of a whole snapshot would delay the syncs of a Raft log on the same disk. */
+/** Bytes written between syncs. Syncing a whole snapshot at once would stall a Raft log on the same disk. */
 const syncBytes = 8 * 1024 ** 2;
 
 const problems: Readonly<Record<string, string>> = {

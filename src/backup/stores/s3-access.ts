@@ -14,7 +14,7 @@ export interface S3Access {
 
 type Variables = Readonly<Record<string, string | undefined>>;
 
-/** Reads the file anew at each call, so that rotated keys count at once. */
+/** Reads the credentials again at each call, so that keys rotated in the file take effect at once. */
 export function readS3Access(settings: S3Settings, environment: Variables): S3Access {
   const region =
     settings.region || environment["AWS_REGION"] || environment["AWS_DEFAULT_REGION"] || "us-east-1";
@@ -34,7 +34,8 @@ export function readS3Access(settings: S3Settings, environment: Variables): S3Ac
         : "S3 needs credentials: give --s3-credentials-file, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
     );
   }
-  // Bun's client would send this token, which belongs to other keys and maybe to another server.
+  // Without a session token, Bun's client falls back to these variables. That would leak the token of other credentials
+  // to this endpoint.
   const stray = ["S3_SESSION_TOKEN", "AWS_SESSION_TOKEN"].find((name) => environment[name]);
   if (sessionToken === "" && stray !== undefined)
     throw new BackupError("invalid", `${stray} does not belong to the S3 credentials in use; unset it`);
@@ -56,7 +57,7 @@ export function parseS3Endpoint(text: string): string {
   );
 }
 
-/** Reads AWS's credentials file. Lines before the first profile count too, so a file of variables works. */
+/** Reads a profile of an AWS credentials file. Lines before the first profile count too, so an env file works. */
 function readProfile(file: string, profile: string): Variables {
   let text: string;
   try {

@@ -7,8 +7,8 @@ export interface Store {
   /** The names directly in a folder; "" is the destination itself. Empty if there is no such folder. */
   list(folder: string): Promise<string[]>;
   read(path: string): AsyncIterable<Uint8Array>;
-  /** The file appears whole or not at all. If `chunks` throws, this rejects with the same error. */
+  /** Writes a file atomically. If `chunks` throws, the promise rejects with the same error. */
   write(path: string, chunks: Chunks): Promise<void>;
-  /** A missing file is no error. */
+  /** Removes a file. Succeeds if the file does not exist. */
   remove(path: string): Promise<void>;
 }
