@@ -80,13 +80,12 @@ try {
   const result = await Bun.build({
     entrypoints: [join(import.meta.dir, "main.ts"), ...workers],
     target: "bun",
-    // Without folders, because the executable finds "./some-worker.ts" beside the
-    // main file, as the sources do.
+    // Output names have no folders, so that "./some-worker.ts" resolves beside the main file in the executable.
     naming: { entry: "[name].[ext]" },
     minify: { whitespace: true, syntax: true },
     sourcemap: "none",
     splitting: true,
-    // Parsing the sources would take half the time of a start.
+    // Without bytecode, parsing the sources would take half of the startup time.
     bytecode: true,
     format: "esm",
     // Two packages use `__dirname`, which would put a path of the build machine into the executable.
@@ -94,13 +93,14 @@ try {
     compile: {
       outfile: made,
       ...(target !== undefined && { target }),
-      // Otherwise anyone who can write to the working directory could change the server's settings or code.
+      // No configuration files are loaded from the working directory. Otherwise anyone who can write there could change
+      // the server's settings or code.
       autoloadBunfig: false,
       autoloadDotenv: false,
       autoloadPackageJson: false,
       autoloadTsconfig: false,
-      // Repeats what is set above. Without any argument here, the runtime does not start in a working
-      // directory that was removed.
+      // The flag only repeats `autoloadDotenv`. But with an empty `execArgv`, Bun fails to start when its working
+      // directory has been deleted.
       execArgv: ["--no-env-file"],
     },
     throw: false,

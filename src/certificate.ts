@@ -22,7 +22,7 @@ export interface CertificateRequest {
   readonly commonName: string;
   /** The names and IP addresses at which clients reach the owner. A name may begin with "*.". */
   readonly hosts?: readonly string[];
-  /** What the owner may be in a TLS connection. An authority has "authority" alone. */
+  /** The key usage: TLS server, TLS client, or both. A CA has only "authority". */
   readonly uses: readonly ("server" | "client" | "authority")[];
   readonly from: Date;
   readonly until: Date;
@@ -65,8 +65,8 @@ function newKey(): string {
 }
 
 /**
- * Makes a certificate (PEM) for the owner of a public key. An issuer without a certificate signs its own. Throws when the
- * issuer's key is neither EC nor RSA.
+ * Makes a certificate (PEM) for `ownerKey`. It is self-signed if `issuer` has no certificate. Throws when the issuer's
+ * key is neither EC nor RSA.
  */
 export function signCertificate(
   { commonName, hosts = [], uses, from, until }: CertificateRequest,
@@ -85,7 +85,7 @@ export function signCertificate(
       isAuthority ? sequence(critical, der(derTag.integer, Buffer.of(0))) : sequence(),
       critical,
     ),
-    // Bits from the left: an authority signs certificates and revocation lists (5, 6), others sign handshakes (0).
+    // Key usage bits, from the left: keyCertSign (5) and cRLSign (6) for a CA, otherwise digitalSignature (0).
     extension(
       oid.keyUsage,
       der(derTag.bitString, isAuthority ? Buffer.of(1, 0b0000_0110) : Buffer.of(7, 0b1000_0000)),
@@ -136,7 +136,7 @@ function algorithmOf(key: KeyObject): Buffer {
   throw new Error(`a key of type ${key.asymmetricKeyType} cannot sign here; EC and RSA can`);
 }
 
-/** Years from 2050 on need the longer form. */
+/** Encodes a date as UTCTime, or from the year 2050 on as GeneralizedTime (RFC 5280). */
 function time(date: Date): Buffer {
   const digits = date.toISOString().replaceAll(/[-:T]|\.\d+/g, "");
   const isShort = date.getUTCFullYear() < 2050;
@@ -153,7 +153,7 @@ function hostName(host: string): Buffer {
 /** The 4 or 16 bytes of an IP address. */
 function addressBytes(address: string): Buffer {
   if (isIP(address) === 4) return Buffer.from(address.split(".").map(Number));
-  // The URL parser writes all forms of an address in the same way, without dots.
+  // The URL parser normalises IPv6 addresses: an embedded IPv4 part, as in ::ffff:1.2.3.4, becomes hexadecimal.
   const [left = "", right] = new URL(`http://[${address}]`).hostname.slice(1, -1).split("::");
   const groups = (part: string | undefined): string[] => (part ? part.split(":") : []);
   const zeros = 8 - groups(left).length - groups(right).length;
@@ -161,12 +161,12 @@ function addressBytes(address: string): Buffer {
   return Buffer.from(all.map((group) => group.padStart(4, "0")).join(""), "hex");
 }
 
-/** The subject of a certificate as it must appear in those that it signs, and its key id if it has one. */
+/** Reads the encoded subject and the key id of a CA certificate. Certificates name their issuer with these two. */
 function identityOf(certificate: string): { subject: Buffer; keyId: Buffer | undefined } {
   const bytes = new X509Certificate(certificate).raw;
   const [content] = derChildren(bytes, readDer(bytes, 0));
   const fields = derChildren(bytes, content!);
-  // Version, serial number, algorithm, issuer, validity, subject. A certificate of version 1 leaves out the first.
+  // The fields are: version, serial number, algorithm, issuer, validity, subject. X.509 v1 has no version field.
   const subject = fields[fields[0]!.tag === 0xa0 ? 5 : 4]!;
   const list = fields.find(({ tag }) => tag === 0xa3);
   const extensions = list === undefined ? [] : derChildren(bytes, derChildren(bytes, list)[0]!);

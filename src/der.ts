@@ -32,7 +32,7 @@ export function readDer(bytes: Uint8Array, at: number): DerElement {
     for (let left = first & 0x7f; left > 0; left--) length = length * 256 + (bytes[start++] ?? 0);
   }
   const end = start + length;
-  // The longest length in use has four bytes. A length of 0x80 is that of BER, which has no end here.
+  // 0x80 is BER's indefinite length, which DER forbids. Above 0x84, the length would have more than four bytes.
   if (first === 0x80 || first > 0x84 || end > bytes.length) throw new Error("is not DER, or is cut off");
   return { tag: bytes[at]!, at, start, end };
 }

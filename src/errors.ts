@@ -90,7 +90,7 @@ export const refusals = {
     code: GrpcCode.invalidArgument,
     text: "etcdserver: authentication failed, invalid user ID or password",
   },
-  /** etcd forgot to give this error and the next two a code. */
+  /** etcd assigns no gRPC code to this error and the next two, so clients get `unknown`. */
   noPasswordUser: {
     code: GrpcCode.unknown,
     text: "auth: authentication failed, password was given for no password user",
@@ -155,7 +155,7 @@ export const refusals = {
     code: GrpcCode.resourceExhausted,
     text: "keelson: too many failed logins of this user from this address",
   },
-  /** Not an error of etcd: a member of an earlier release could not follow a change of users or roles. */
+  /** Not an error of etcd: some member may run an older release that cannot apply changes of users and roles. */
   noUsers: {
     code: GrpcCode.unimplemented,
     text: "keelson: users and roles can be changed when all members are connected and run a release that knows them",
@@ -175,7 +175,7 @@ export const refusals = {
     code: GrpcCode.failedPrecondition,
     text: "keelson: this works when all members are connected and run a release that knows it",
   },
-  /** Not errors of etcd: this one and the next two are about named records. */
+  /** Not errors of etcd: these three are about named records, the replicated values outside the key space. */
   recordChanged: { code: GrpcCode.aborted, text: "keelson: it was changed meanwhile: read it again" },
   recordTooLarge: { code: GrpcCode.invalidArgument, text: "keelson: the name or the content is too long" },
   tooManyRecords: {
@@ -240,14 +240,14 @@ const indefinite: ReadonlySet<RefusalName> = new Set<RefusalName>([
   "deadlineExceeded",
 ]);
 
-/** Marks a refusal as indefinite, because a part of the request was carried out before. */
+/** Clears `definite` in a refusal. Used when an earlier part of the request has already taken effect. */
 export function afterEffect(error: unknown): unknown {
   return error instanceof StoreError && error.definite
     ? new StoreError(error.code, error.message, false, error.refusal)
     : error;
 }
 
-/** Creates the error for one of etcd's refusals. Pass `definite` when more is known than the name says. */
+/** Creates the error for a refusal. `definite` (the request certainly had no effect) has a default for each name. */
 export function refuse(name: RefusalName, definite = !indefinite.has(name)): StoreError {
   const { code, text } = refusals[name];
   return new StoreError(code, text, definite, name);
@@ -264,7 +264,7 @@ export function isRefusal(error: unknown, ...names: readonly RefusalName[]): err
   return error instanceof StoreError && error.refusal !== undefined && names.includes(error.refusal);
 }
 
-/** What a caught value says. */
+/** The message of a caught error, or any other thrown value as a string. */
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }

@@ -7,15 +7,17 @@
 
 /** The first release (0.1.0). */
 export const firstLevel = 1;
-/** Log time is corrected backwards when it turns out to have been ahead (`state/generation.ts`). */
+/**
+ * From this level, log time (the leader's clock in log entries) is set back if it was ahead (`state/generation.ts`).
+ */
 export const timeGoesBackLevel = 2;
-/** The leader carries out writes that some members cannot apply themselves (`member/requests/writes.ts`). */
+/** From this level, a member with a full disk has the leader execute its writes (`member/requests/writes.ts`). */
 export const writesForOthersLevel = 2;
-/** There are users, roles and permissions, which every member judges (`state/auth/judge.ts`). */
+/** From this level, users, roles and permissions exist, and every member checks them (`state/auth/judge.ts`). */
 export const usersLevel = 3;
-/** There are named records outside the key space (`state/record-table.ts`), and what is built on them. */
+/** From this level, the state has named records: replicated values outside the key space (`state/record-table.ts`). */
 export const recordsLevel = 4;
-/** A follower's request for a read index has its term (`member/requests/peer-router.ts`). */
+/** From this level, a request for a read index carries the follower's term (`member/requests/peer-router.ts`). */
 export const readsWithTermLevel = 4;
 
 /** The newest level that this build knows. */

@@ -17,10 +17,7 @@ export const leaseTtlSecondsMax = 9_000_000_000;
 export const quotaBytesDefault = 2 * 1024 ** 3;
 /** An open SQLite transaction with this many bytes of rows is committed before its interval has passed. */
 export const applyCommitBytes = 1024 ** 2;
-/**
- * Bytes reserved for the next start on the disk of the data and on that of the
- * log, which may be full by then.
- */
+/** Space reserved on the data disk and on the log disk, so that a member can still restart when they are full. */
 export const startReserveBytes = 4 * 1024 ** 2;
 /**
  * While the disk has no space for a commit, applied rows wait in memory. Above this many bytes no more
@@ -51,10 +48,7 @@ export const snapshotBytesPerSecond = 16 * 1024 ** 2;
  */
 export const catchUpBytesPerSecond = 16 * 1024 ** 2;
 export const catchUpPieceBytes = 256 * 1024;
-/**
- * A snapshot is read, sent and written in pieces of at most this size, because a put
- * that arrives meanwhile has to wait.
- */
+/** A snapshot is read, sent and written in pieces of at most this size, so that no piece delays a put for long. */
 export const snapshotPieceBytes = 128 * 1024;
 /**
  * Limits for proposals that a follower has sent to the leader and that are not answered yet. Further ones
@@ -78,7 +72,7 @@ export const snapshotRetryMsMax = 60_000;
  */
 export const retiredStateMs = 60_000;
 
-/** How long the result of an idempotent write is kept, in log time. */
+/** How long the result of an idempotent write is kept, by the leader's clock as recorded in log entries. */
 export const idempotencyKeptMs = 15 * 60_000;
 /**
  * Limit for each of two totals over all clients: bytes of ranges that are being put together, and bytes of

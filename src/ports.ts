@@ -88,8 +88,8 @@ export interface PeerAddress {
 /** What a member does with requests of other members. Called by the transport. */
 export interface PeerHandler {
   /**
-   * Receives a message. The transport has checked that it comes from a member of this cluster and is
-   * addressed to this one. After a message of a restarted member, none of its earlier process run arrives.
+   * Receives a message. The transport has checked that it comes from a member of this cluster and is addressed to this
+   * one. Once a message from a restarted peer has arrived, no message from before its restart follows.
    */
   receive(message: PeerMessage): void;
   /**
@@ -114,9 +114,9 @@ export interface PeerHandler {
    */
   lostData?(by: MemberId): void;
   /**
-   * Called when a member of this cluster was refused because this one does not know it. It may have joined
-   * with an entry that is not applied here yet, and it may even be the leader. When {@link Peers.setMembers}
-   * is called with its address, its next attempt succeeds.
+   * Called when a peer with the right cluster id was refused because it is not in the local member list. The entry that
+   * added the peer may not be applied here yet, and the peer may even be the leader. It can connect once
+   * {@link Peers.setMembers} has been called with its address.
    */
   stranger?(address: PeerAddress): void;
 }
@@ -160,14 +160,10 @@ export interface Peers {
    * reached or refuses.
    */
   fetchPiece(from: MemberId, name: string, offset: number, bytesMax: number): Promise<Uint8Array>;
-  /**
-   * Monotonic time in milliseconds since which messages of this member have been
-   * arriving. Undefined while none arrive.
-   */
+  /** Monotonic time since which messages from the peer `id` have been arriving. Undefined while none arrive. */
   activeSinceMs(id: MemberId): number | undefined;
   /**
-   * The newest feature level that this member told in its handshake. Undefined
-   * while its messages do not arrive.
+   * The newest feature level that the peer `id` announced in its handshake. Undefined while no messages come from it.
    */
   newestLevel(id: MemberId): number | undefined;
   /** Whether each address of a member refuses connections, which means that no process listens there. */
@@ -255,8 +251,8 @@ export interface Ports {
   /** Opens the state database in a directory. Creates it if it does not exist. */
   openDatabase(path: string): Database;
   /**
-   * Asked after a commit of a state database found no disk space: whether there is enough now for its rows, which
-   * have `waitingBytes`. Reserves that space if possible.
+   * Called after a database commit failed on a full disk. Returns whether the `waitingBytes` of uncommitted rows fit
+   * now, and reserves that space if possible.
    */
   hasCommitRoom(database: Database, waitingBytes: number): boolean;
   /** Creates the object that makes checkpoints and copies of the database outside the event loop. */

@@ -8,8 +8,8 @@ import { assert } from "./assert";
 /** The key id of payloads that are not encrypted. */
 export const plainKeyId = 0;
 /**
- * The lowest id of an encryption key. No plain protobuf message begins with a byte this high, so the first
- * byte tells both apart.
+ * The lowest id of an encryption key. Stored protobuf messages begin with a lower byte, so the first byte tells an
+ * encrypted payload from a plain message.
  */
 export const firstKeyId = 128;
 /** Bytes that sealing adds to a payload. */

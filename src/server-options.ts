@@ -50,20 +50,20 @@ export interface TlsSettings {
   /** The server's certificate with its chain, and its key. */
   readonly certFile: string;
   readonly keyFile: string;
-  /** Set when the server makes both files itself: how long they are valid, and for which hosts. */
+  /** Set when the server generates a self-signed certificate and key: how long they are valid, and for which hosts. */
   readonly selfSigned: { readonly years: number; readonly hosts: readonly string[] } | undefined;
-  /** What the server shows when it opens a connection. Undefined: the same as on its listeners. */
+  /** The client certificate for connections that this server opens. Undefined: `certFile` and `keyFile` are used. */
   readonly outgoing: { readonly certFile: string; readonly keyFile: string } | undefined;
   /** Whether only clients with a certificate are let in. */
   readonly needsClientCertificate: boolean;
-  /** The authorities that certificates of others must come from. Undefined: those of the system. */
+  /** The CAs that must have signed the other side's certificate. Undefined: the system's CAs. */
   readonly trustedCaFile: string | undefined;
   /** Revoked certificates, in PEM or DER form. */
   readonly crlFile: string | undefined;
-  /** One of these common names or hosts must be in the certificates of others. Empty: any. */
+  /** The other side's certificate must contain one of these common names or hosts. Empty lists allow any. */
   readonly allowedCommonNames: readonly string[];
   readonly allowedHosts: readonly string[];
-  /** Whether the certificate of a client must be for the address that it comes from. */
+  /** Whether a client's certificate must match the IP address from which the client connects. */
   readonly checksClientAddress: boolean;
   /** The cipher suites of TLS 1.2, in OpenSSL's names with colons between them. */
   readonly ciphers: string;
@@ -118,7 +118,6 @@ export type AutoCompaction =
   | { readonly mode: "periodic"; readonly periodMs: number }
   | { readonly mode: "revision"; readonly retainedRevisions: number };
 
-/** All settings of `keelson server`, with defaults filled in. */
 /** How tokens are signed (`--auth-token jwt,...`). */
 export interface JwtFiles {
   /** Such as RS256. */
@@ -128,6 +127,7 @@ export interface JwtFiles {
   readonly ttlMs: number;
 }
 
+/** All settings of `keelson server`, with defaults filled in. */
 export interface ServerOptions {
   /** Undefined if the flags leave the cluster's schedule as it is. */
   readonly backupSchedule: BackupSchedule | "off" | undefined;
@@ -150,7 +150,7 @@ export interface ServerOptions {
   readonly advertiseClientUrls: readonly string[];
   readonly initialAdvertisePeerUrls: readonly string[];
 
-  /** Undefined when these listeners have no TLS. */
+  /** TLS settings of the client listeners. Undefined when they have no TLS. */
   readonly clientTls: TlsSettings | undefined;
   /** Whether the common name in a client's certificate stands for the user of this name (etcd's --client-cert-auth). */
   readonly namesUsers: boolean;
@@ -163,8 +163,8 @@ export interface ServerOptions {
   /** When set, {@link initialCluster} holds only this member, and the others are found through DNS. */
   readonly discoverySrv: DiscoverySrv | undefined;
   /**
-   * The error message for wrong flags that only matter to a member without data. A member with data ignores
-   * it. {@link initialCluster} then holds what could be parsed, at least this member.
+   * The first error in the bootstrap flags, such as --initial-cluster. It only stops a member without data. After an
+   * error, {@link initialCluster} holds what could be parsed, at least this member.
    */
   readonly beginningProblem: string | undefined;
   readonly initialClusterToken: string;
@@ -188,9 +188,9 @@ export interface ServerOptions {
 
   readonly heartbeatIntervalMs: number;
   readonly electionTimeoutMs: number;
-  /** After this many applied entries the log is cut again. */
+  /** The Raft log is compacted each time this many entries have been applied (--snapshot-count). */
   readonly snapshotEntries: number;
-  /** How many entries before the cut stay in the log, for followers that are behind. */
+  /** How many entries before the compaction point stay in the Raft log, for followers that are behind. */
   readonly snapshotCatchupEntries: number;
 
   /**

@@ -15,14 +15,14 @@ export class Trace {
   writes = false;
   /** When the request began to wait for consensus. */
   askedAtMs = 0;
-  /** When its entry was committed and next to be applied, or its read index was applied. */
+  /** When the entry of a write was committed and next to be applied, or when a read's read index was applied. */
   agreedAtMs = 0;
   /** When reading or applying began and ended. */
   beganAtMs = 0;
   endedAtMs = 0;
-  /** How long it kept the event loop busy. Long work pauses between slices, so this can be much less. */
+  /** How long the request kept the event loop busy. The pauses between slices of long work do not count. */
   busyMs = 0;
-  /** The number of keys that it has read. */
+  /** The number of keys that the request has read. */
   found = 0;
   /** Bytes of a response that was sent in parts. */
   streamedBytes = 0;
@@ -43,7 +43,7 @@ export class Trace {
     this.worked(beganAtMs, tookMs, 0);
   }
 
-  /** Notes the work, or one slice of it. `beganAtMs` is undefined if its duration is only an estimate. */
+  /** Records time spent executing the request. `beganAtMs` is undefined if `tookMs` is only an estimate. */
   worked(beganAtMs: number | undefined, tookMs: number, found: number): void {
     this.busyMs += tookMs;
     this.found += found;
@@ -56,7 +56,7 @@ export class Trace {
 export const stageNames = ["receive", "consensus", "queue", "execute", "respond"] as const;
 export type Stage = (typeof stageNames)[number];
 
-/** Divides a request's duration into stages. The time of one that failed goes to the stage that it was in. */
+/** Divides a request's duration into stages. If the request failed, the remaining time counts for its last stage. */
 export function stagesOf(trace: Trace, durationMs: number): Record<Stage, number> {
   const { startedAtMs, askedAtMs, agreedAtMs, beganAtMs, endedAtMs } = trace;
   const endMs = startedAtMs + durationMs;

@@ -103,7 +103,7 @@ function take(gatherer: Gatherer, name: string, setting: Setting): void {
     gatherer.take(name, { ...setting, text: `${before.text},${setting.text}` });
     return;
   }
-  // Flags without effect are left out, because the warning shows the value and one of them is a password.
+  // No warning for flags that Keelson does not implement: it shows the value, and one such flag is a password.
   const matters = flag !== undefined && flagOf(flag).status.kind === "implemented";
   if (matters && before !== undefined && before.text !== setting.text) {
     gatherer.warnings.push(`${setting.shownAs} is given twice; the last one, "${setting.text}", counts`);

@@ -9,7 +9,7 @@ const signMethods = /^(?:(?:RS|PS|ES|HS)(?:256|384|512)|EdDSA)$/;
 
 const ttlMsDefault = 300_000;
 
-/** Undefined for simple tokens. */
+/** The type of --auth-token. It parses to the JWT settings, or to undefined for "simple". */
 export const authToken = custom("simple|jwt,...", (value): JwtFiles | undefined => {
   const [kind, ...rest] = value.split(",");
   if (kind === "simple" || value === "") return undefined;

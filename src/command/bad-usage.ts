@@ -1,4 +1,4 @@
-/** Wrong input, with the place where it was given. */
+/** Errors for wrong input, which name the flag, variable or line of the configuration file that it came from. */
 import { BadValue } from "./flag-types";
 import { withoutPasswords } from "./passwords";
 

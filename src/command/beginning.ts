@@ -11,7 +11,7 @@ import { ClientTlsSettings } from "./client-tls";
 import type { FlagName, FlagValues } from "./flags";
 import { BadUsage, type Settings } from "./settings";
 
-/** Remembers the first error in these flags. */
+/** Remembers the first error in the bootstrap flags, such as --initial-cluster and --join. */
 export class BeginningProblems {
   first: string | undefined;
 
@@ -34,7 +34,7 @@ type Beginning = Pick<
   "initialAdvertisePeerUrls" | "initialCluster" | "joinEndpoints" | "joinAsLearner" | "discoverySrv"
 >;
 
-/** Reads these flags. After an error, the result has what could be read, at least this member itself. */
+/** Reads the bootstrap flags. Errors go to `problems`; the result then has what could be read, at least this member. */
 export function readBeginning(
   settings: Settings,
   values: FlagValues,
@@ -173,7 +173,7 @@ export function readJoinLogin(
   environment: Readonly<Record<string, string | undefined>>,
   refuse: Refuse,
 ): ServerOptions["joinLogin"] {
-  // Flags are shown in the log, in the console and by ps.
+  // A password in a flag would be visible in the log, in the console and in `ps`, so "name:password" is refused.
   if (values["join-user"].includes(":"))
     refuse("join-user", "takes a name alone; put the password into --join-password-file");
   if (values.join.length === 0) return undefined;

@@ -66,7 +66,7 @@ function fileProblem(options: ServerOptions): string | undefined {
   try {
     if (adminTokenFile !== undefined) readTokenFile(adminTokenFile, shownAs("admin-token-file"));
     for (const tls of [clientTls, peerTls]) {
-      // The server makes these files itself.
+      // Self-signed certificates are not checked, because the server generates them when it starts.
       if (tls !== undefined && tls.selfSigned === undefined) new TlsFiles(tls, silentLogger).current();
     }
   } catch (error) {

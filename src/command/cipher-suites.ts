@@ -1,7 +1,7 @@
-/** Reads --cipher-suites. The names are Go's, as in etcd; the runtime has OpenSSL's. */
+/** Parses --cipher-suites. Translates Go's names of suites, which etcd uses, to OpenSSL's, which Bun needs. */
 import { BadValue, custom, list } from "./flag-types";
 
-/** By Go's names without "TLS_". */
+/** Maps Go's name of each suite, without "TLS_", to OpenSSL's name. */
 const suites: Readonly<Record<string, string>> = {
   ECDHE_ECDSA_WITH_AES_128_GCM_SHA256: "ECDHE-ECDSA-AES128-GCM-SHA256",
   ECDHE_RSA_WITH_AES_128_GCM_SHA256: "ECDHE-RSA-AES128-GCM-SHA256",
@@ -24,7 +24,7 @@ const suites: Readonly<Record<string, string>> = {
   RSA_WITH_3DES_EDE_CBC_SHA: "DES-CBC3-SHA",
 };
 
-/** What Go offers without --cipher-suites. The runtime's own list also has suites without forward secrecy. */
+/** The default suites, as in Go. Bun's default list is not used, because it has suites without forward secrecy. */
 export const usualCiphers = [
   "AES128-GCM-SHA256",
   "AES256-GCM-SHA384",

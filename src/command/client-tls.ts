@@ -8,7 +8,7 @@ import { BadUsage, inPlace, type Setting } from "./bad-usage";
 
 export { clientTlsFlags } from "./connection-flags";
 
-/** The values of these flags as `commander` gives them. */
+/** The values of `clientTlsFlags`, as the library `commander` parses them. */
 export interface ClientTlsFlags {
   readonly cacert?: string | undefined;
   readonly cert?: string | undefined;
@@ -16,7 +16,7 @@ export interface ClientTlsFlags {
   readonly insecureSkipTlsVerify?: boolean | undefined;
 }
 
-/** What flags and variables say together. Empty ones count as not set. */
+/** A command's TLS settings, from its flags or else from ETCDCTL_* variables. Empty values count as not set. */
 export class ClientTlsSettings {
   readonly #authority: Setting | undefined;
   readonly #certificate: Setting | undefined;
@@ -39,19 +39,19 @@ export class ClientTlsSettings {
     this.#insecureSkipVerify = flags.insecureSkipTlsVerify ?? inPlace(variable, () => boolean.parse(skips));
   }
 
-  /** Whether servers without a scheme are asked over TLS. As with etcdctl, one of the files decides. */
+  /** Whether endpoints without a scheme use TLS. As in etcdctl, they do if a CA, certificate or key file is given. */
   get prefersTls(): boolean {
     return (this.#authority ?? this.#certificate ?? this.#key) !== undefined;
   }
 
-  /** The settings for these servers. Only if one of them has TLS do the files have to be usable. */
+  /** The TLS settings for these URLs. If no URL uses TLS, the result is empty and the files are not checked. */
   for(urls: readonly string[], warn: (line: string) => void): ClientTls {
     return urls.some(isSecure) ? this.checked(warn) : {};
   }
 
   /**
-   * The settings, after a look at the files. Throws {@link BadUsage} when they cannot be used, and calls `warn` when they
-   * should not be.
+   * Checks the files and returns the settings. Throws {@link BadUsage} for an unusable file. Calls `warn` for an
+   * expired certificate or a world-readable key.
    */
   checked(warn: (line: string) => void): ClientTls {
     if (this.#authority !== undefined) certificateIn(this.#authority);

@@ -235,7 +235,7 @@ function refuseSharedPorts(
   }
 }
 
-/** The first address in the URLs of this member by which other machines know it. */
+/** The first IP address in this member's peer URLs that is neither loopback nor unspecified (0.0.0.0, ::). */
 function memberAddress(peerUrls: readonly string[], warnings: string[]): string | undefined {
   const found = peerUrls
     .map((url) => /^https?:\/\/\[?([^\]/]*?)\]?:\d+$/.exec(url)?.[1] ?? "")

@@ -157,7 +157,8 @@ class ConfigReader {
     text.split("\n").forEach((line, at) => {
       if (/^\s*```/.test(line)) this.#refuse(at + 1, "a fence of Markdown stands here; take it out");
       if (/^\s*\/[/*]/.test(line)) this.#refuse(at + 1, "comments begin with #");
-      // This line may or may not be meant as indented. In JSON, indentation does not matter.
+      // Refused because it is unclear whether a leading no-break space is meant as indentation. JSON ignores
+      // indentation.
       if (!isJson && /^ *\u00a0[ \u00a0]*[^\s#]/.test(line)) {
         const fix = "write ordinary ones, or none";
         this.#refuse(at + 1, `a no-break space (U+00A0) stands at the start of the line; ${fix}`);
@@ -257,7 +258,7 @@ const resolved = (node: unknown, document: Document): unknown =>
 
 /** The pairs of a block. Those that it merges with `<<` come first, so that its own replace them. */
 function* pairsOf(map: YAMLMap, document: Document, seen = new Set<YAMLMap>()): Iterable<Pair> {
-  // A block may merge itself.
+  // Prevents endless recursion when a block merges itself through an alias.
   if (seen.has(map)) return;
   seen.add(map);
   const isMerge = ({ key }: Pair): boolean =>
@@ -292,7 +293,7 @@ function valueText(name: string, value: unknown, document: Document, shownAs: st
     throw new BadUsage(`${shownAs}: ${text} stands in typographic quotes; write "${text.slice(1, -1)}"`);
   }
   const flag = flagBehind(name);
-  // Old names without a flag are those of feature gates.
+  // A deprecated name that maps to no flag has become a feature gate, so its value is a boolean.
   const type = flag !== undefined ? flagOf(flag).type : oldNames.has(name) ? boolean : undefined;
   return type?.fromFile?.(text, value.type !== Scalar.PLAIN) ?? text;
 }

@@ -10,7 +10,7 @@ type Variables = Readonly<Record<string, string | undefined>>;
 
 export const endpointDefault = "127.0.0.1:2379";
 
-/** The flags for TLS with their descriptions, in the form of `commander`. */
+/** The TLS flags with their descriptions, as arguments for `option()` of the library `commander`. */
 export const clientTlsFlags = [
   ["--cacert <file>", "authority of the server's certificate (ETCDCTL_CACERT)"],
   ["--cert <file>", "own certificate (ETCDCTL_CERT)"],
@@ -18,7 +18,7 @@ export const clientTlsFlags = [
   ["--insecure-skip-tls-verify", "accept any certificate (ETCDCTL_INSECURE_SKIP_TLS_VERIFY)"],
 ] as const;
 
-/** All flags for connections, in the same form. */
+/** All connection flags with their descriptions, as arguments for `option()` of the library `commander`. */
 export const connectionFlags = [
   [
     "--endpoints <list>",
@@ -30,7 +30,7 @@ export const connectionFlags = [
   ["--dial-timeout <duration>", "time to connect to one member (default 2s)"],
 ] as const;
 
-/** The values of these flags as `commander` gives them. */
+/** The values of `connectionFlags`, as the library `commander` parses them. */
 export interface ConnectionFlags {
   readonly endpoints?: string | undefined;
   readonly cacert?: string | undefined;

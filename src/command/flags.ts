@@ -77,7 +77,7 @@ function refused(group: FlagGroup) {
   ): Flag<Value> => ({ group, type, fallback, description, status: { kind: "refused", reason, asks } });
 }
 
-/** Whether a value asks for the missing feature. An empty value or the default does not. */
+/** Whether the value of an unsupported flag would turn its feature on. An empty value or the default does not. */
 function asksForMore<Value>(type: FlagType<Value>, fallback: string, value: string): boolean {
   if (value === "" || value === fallback) return false;
   return fallback === "" || type.parse(value) !== type.parse(fallback);
@@ -212,9 +212,7 @@ const logOutputs = custom<readonly string[]>(
 const quotaBytes = { ...integer({ min: -Number.MAX_SAFE_INTEGER }), placeholder: "bytes" };
 const count = integer({ min: 0 });
 
-/**
- * etcd's feature gates. The value is the reason why a gate has no effect here, or undefined if it has one.
- */
+/** etcd's feature gates. Each maps to the reason why Keelson ignores it, or to undefined if it is implemented. */
 const featureGateEffects: ReadonlyMap<string, string | undefined> = new Map([
   ["LeaseCheckpoint", undefined],
   ["LeaseCheckpointPersist", "checkpointed lease times are always kept"],
@@ -690,7 +688,7 @@ export function isFlagName(name: string): name is FlagName {
   return knownFlags.has(name);
 }
 
-/** Returns a flag without the type of its value. */
+/** Looks up the definition of a flag. The type of its value is `unknown`. */
 export function flagOf(name: FlagName): Flag<unknown> {
   return flags[name];
 }

@@ -100,7 +100,7 @@ export async function runHealth(
 
 interface HealthArguments {
   readonly json: boolean;
-  /** Undefined for the member on this machine. */
+  /** The endpoints given on the command line. If undefined, the default is the member on this machine. */
   readonly endpoints: Setting | undefined;
   readonly tls: ClientTlsFlags;
   readonly serverFlags: readonly string[];
@@ -153,8 +153,8 @@ function ownOptions(flags: readonly string[], environment: Environment, io: Heal
 }
 
 /**
- * How to connect to the member on this machine without further settings: with its own certificate, which it accepts if it
- * asks for one. What it shows is not checked, because it may be for other addresses, and nothing secret is sent.
+ * TLS settings for checking the local member. The member's own certificate serves as the client certificate. The server
+ * certificate is not verified: it may not cover the local address, and nothing secret is sent.
  */
 function tlsToItself({ clientTls }: ServerOptions): ClientTls {
   if (clientTls === undefined) return {};
@@ -162,7 +162,7 @@ function tlsToItself({ clientTls }: ServerOptions): ClientTls {
   return { certFile, keyFile, insecureSkipVerify: true };
 }
 
-/** A URL at which this machine can reach the member's health check, without TLS if there is one. */
+/** The URL at which the local member serves /health. A listener without TLS is preferred. */
 function endpointOf(options: ServerOptions): string {
   const { listenClientEndpoints, listenClientHttpEndpoints, listenMetricsEndpoints } = options;
   const forClients = listenClientHttpEndpoints.length > 0 ? listenClientHttpEndpoints : listenClientEndpoints;

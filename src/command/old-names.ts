@@ -70,7 +70,7 @@ export const goneNames: ReadonlyMap<string, GoneName> = new Map<string, GoneName
   ["log-package-levels", { reason: "use log-level" }],
   ["next-cluster-version-compatible", { reason: "it concerns etcd 3.4 beside 3.5", standsAlone: true }],
   ["grpc-additional-server-options", { reason: "it is for programs that hold etcd inside" }],
-  // etcd has this key for both blocks, but compares addresses with the certificates of members alone.
+  // etcd accepts this key in the client and the peer block, but only checks the addresses of peers.
   [
     "client-transport-security.skip-client-san-verification",
     { reason: "the addresses of clients are never compared with their certificates" },

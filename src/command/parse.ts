@@ -79,7 +79,7 @@ export function parseCommandLine(
       case "help":
         return parseHelp(rest);
       default:
-        // The entrypoint of a container is already the program, but its command names the program again.
+        // Skips a repeated program name, as in `docker run IMAGE etcd --name m1`, where the entrypoint adds the first.
         if (/^(?:.*\/)?(?:etcd|keelson)$/s.test(command)) return parseCommandLine(rest, environment, "etcd");
         return unknownCommand(command);
     }

@@ -4,7 +4,7 @@ import { type Endpoint, hasTls, type TlsSettings, type TlsVersion } from "../ser
 import { usualCiphers } from "./cipher-suites";
 import type { FlagName, FlagValues } from "./flags";
 
-/** The flags of the two kinds of listeners. */
+/** The name of each TLS flag, for the client listeners and for the peer listener. */
 const flagsOf = {
   client: {
     certFile: "cert-file",
@@ -44,8 +44,8 @@ interface TlsInput {
 type Protocol = Pick<TlsSettings, "ciphers" | "minVersion" | "maxVersion">;
 
 /**
- * The settings of both kinds of listeners. Each is undefined when it has neither a certificate nor makes its own. Those for
- * clients are also undefined when all URLs are plain, because etcd does not look at the files then.
+ * Reads the client and the peer TLS settings. Each is undefined without a certificate file or auto TLS. The client
+ * settings are also undefined when no URL uses TLS, because etcd ignores the files then.
  */
 export function readTls(
   clientEndpoints: readonly Endpoint[],
@@ -134,7 +134,7 @@ function refuseHalfPair(certFile: FileFlag, keyFile: FileFlag, { values, refuse 
   if (values[certFile] === "" && values[keyFile] !== "") refuse(keyFile, `needs --${certFile} beside it`);
 }
 
-/** Warns in etcd's words of URLs that are served without TLS although the flags are there. */
+/** Warns, with etcd's text, about each URL that is served without TLS although TLS flags are set. */
 function warnPlain(
   kind: keyof typeof flagsOf,
   endpoints: readonly Endpoint[],
@@ -167,7 +167,7 @@ function readProtocol({ values, refuse, warnings }: TlsInput): Protocol {
     refuse("cipher-suites", "cipher suites cannot be configured when only TLS1.3 is enabled");
   }
   if (openssl !== "") return { ciphers: openssl, minVersion, maxVersion };
-  // As in Go, a list without any suite of TLS 1.2 leaves TLS 1.3 alone.
+  // The list names only TLS 1.3 suites. As in Go, that turns TLS 1.2 off.
   if (maxVersion === "TLSv1.2") refuse("cipher-suites", "names no cipher suite of TLS 1.2");
   return { ciphers: usualCiphers, minVersion: "TLSv1.3", maxVersion };
 }

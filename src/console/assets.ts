@@ -34,7 +34,9 @@ export const assetsPath = "/ui/assets/";
 
 /** The style sheets of individual features. They are appended to the common sheet and served as one file. */
 const sheets = [spaceSheet, activitySheet, plotsSheet, accessSheet, keysSheet, restoreSheet];
-/** The scripts of individual features. Each runs in its own block after the common script, and may call it. */
+/**
+ * The scripts of individual features. Each runs in its own block after the common script, whose functions it may use.
+ */
 const scripts = [plotsScript, accessScript, keysScript, paletteScript, restoreScript];
 
 const types = {
@@ -87,7 +89,7 @@ export const assetPaths = {
   monoFont: fonts["geist-mono.woff2"],
 } as const;
 
-/** Changes when any file changes. Open pages with another version then reload. */
+/** A hash that changes when any asset changes. Pages carry it in the attribute `data-assets`. */
 export const assetsVersion = createHash("sha256")
   .update([...files.keys()].join("\n"))
   .digest("base64url")

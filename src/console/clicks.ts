@@ -20,13 +20,13 @@ const curlFunction = `curl() {
 
 export interface Step {
   readonly atMs: number;
-  /** What the console said of the result. */
+  /** The message that the console showed after the action, such as "Role readers added". */
   readonly text: string;
-  /** Undefined if no command does the same, or it is too long to keep. */
+  /** The equivalent shell command. Undefined if there is none, or if it is too long to keep. */
   readonly command: string | undefined;
 }
 
-/** The steps of one session. */
+/** The changes made in one console session, recorded so that they can be exported as a shell script. */
 export class Clicks {
   steps: Step[] = [];
   /** Number of old steps that were dropped to stay within the limits. */
@@ -47,14 +47,14 @@ export class Clicks {
     this.dropped = 0;
   }
 
-  /** The script stops where a step is missing, because later ones may depend on it. */
+  /** Renders the steps as a bash script. It exits at a step without a command, because later steps may depend on it. */
   script(): string {
     const stop = (why: string): string => `echo '${why}' >&2; exit 1`;
     const parts = [head];
     if (this.steps.some(({ command }) => command?.includes("curl "))) parts.push(curlFunction);
     if (this.dropped > 0) parts.push(stop(`The first ${this.dropped} steps were not kept.`));
     for (const { atMs, text, command } of this.steps) {
-      // Keys and names may contain line ends, which would end the comment.
+      // Control characters are replaced: a newline in a key or name would end the shell comment.
       const comment = `# ${new Date(atMs).toISOString().slice(0, 19)}Z ${text.replace(/\p{C}/gu, " ")}`;
       parts.push(`${comment}\n${command ?? stop("This step has no command: do it in the console.")}`);
     }

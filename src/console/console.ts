@@ -48,10 +48,7 @@ import { SignIn } from "./sign-in";
 
 const consolePath = "/ui";
 const bodyBytesMaxDefault = 2 * 1024 * 1024;
-/**
- * Sections whose pages show the state of the cluster only in the status bar. There, figures may be up to
- * `stripAgeMsMax` old.
- */
+/** Sections that show cluster status only in the status bar. For them, status up to `stripAgeMsMax` old is enough. */
 const statusBarOnly: ReadonlySet<Section> = new Set([
   "keys",
   "watch",
@@ -61,7 +58,7 @@ const statusBarOnly: ReadonlySet<Section> = new Set([
   "help",
   "kit",
 ]);
-/** The pages that warn of an unprotected member. */
+/** The pages that show a warning when other machines can reach this member without authentication or TLS. */
 const warningPaths: ReadonlySet<string> = new Set(["/", "/members", "/users"]);
 const stripAgeMsMax = 2_000;
 const stripSharedMs = 100;
@@ -308,7 +305,9 @@ export class Console implements RestHandler {
     if (writesNothing || !isAllowed) throw refuse("permissionDenied");
   }
 
-  /** Undefined if the console has nothing at this URL. */
+  /**
+   * Whether the caller has permission for the page or action at `url`. Undefined if there is no such page or action.
+   */
   #mayUse(use: Use, url: string, call: Call): boolean | undefined {
     if (!url.startsWith(`${consolePath}/`)) return undefined;
     const path = url.slice(consolePath.length).split(/[?#]/)[0]!;
@@ -433,7 +432,7 @@ export class Console implements RestHandler {
     });
   }
 
-  /** The response with a whole document. A script that asks for it only gets the content of the page. */
+  /** Wraps a page's content in a full HTML document. A partial request from htmx gets only the content. */
   #document(
     visit: Visit,
     request: PageRequest,
@@ -464,7 +463,7 @@ export class Console implements RestHandler {
     };
   }
 
-  /** The page at this URL, if it has live cells. */
+  /** The page at this URL, if it is updated while open (`live: true`). */
   #livePage(target: string) {
     const path = rawTarget(target)?.path;
     if (path?.startsWith(`${consolePath}/`) !== true) return undefined;
@@ -484,7 +483,7 @@ export class Console implements RestHandler {
     return this.#strip.html;
   }
 
-  /** The live cells of a page, as this caller sees them. Undefined when the page has none. */
+  /** Renders the `<Live>` elements of a page with this caller's permissions. Undefined if the page is not live. */
   async #renderLive(target: string, call: Call): Promise<readonly LiveCell[] | undefined> {
     const strip = this.#liveStrip();
     if (target === stripTarget) return strip.cells;

@@ -21,7 +21,7 @@ export class Form {
     this.#files = files;
   }
 
-  /** Reads both encodings of HTML forms. Throws a Problem for any other. */
+  /** Parses a URL-encoded or multipart form. Throws a Problem for any other content type. */
   static async read(contentType: string | undefined, body: Uint8Array): Promise<Form> {
     if (/^application\/x-www-form-urlencoded\s*(?:;|$)/i.test(contentType ?? "")) {
       return new Form(queryParameters(Buffer.from(body).toString("latin1")), new Map());

@@ -11,7 +11,7 @@ export interface LiveCell {
 
 const noCells: readonly LiveCell[] = [];
 
-/** Finished markup, and the live cells in it. */
+/** Rendered markup, and the parts of it (`<Live>` elements) that are updated while the page is open. */
 export class Html {
   constructor(
     readonly text: string,

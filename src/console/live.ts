@@ -1,7 +1,7 @@
 /**
- * Updates open pages. All viewers of the same URL who are the same user form a room. Its page is rendered
- * once per second with the rights of that user, and
- * only the cells that have changed are sent, as `hx-partial` elements in one event.
+ * Updates open pages through server-sent events. The tabs in which one user has one URL open form a room. The room's
+ * page is rendered once per second with that user's permissions. Only the `<Live>` elements (cells) that have changed
+ * are sent, as `hx-partial` elements in one event.
  */
 import type { Answer, BodyWriter } from "../transport/http/answer";
 import { Problem } from "../transport/http/problem";
@@ -26,10 +26,10 @@ interface LiveOptions {
   keepAsking(): () => void;
 }
 
-/** Who has a page open. */
+/** A browser tab that has a page open and receives its updates. */
 interface Viewer {
   readonly call: Call;
-  /** Identifies the viewer anew. Throws when the session has ended or the page is no longer permitted. */
+  /** Authenticates the viewer again. Throws when the session has ended or the page is no longer permitted. */
   admitAgain(): Promise<Call>;
   onClose(listener: () => void): void;
 }
@@ -167,7 +167,7 @@ export class LiveRooms {
     for (const watcher of room.watchers) {
       const { writer } = watcher;
       if (writer.over || watcher.blocked) continue;
-      // Nothing is written to a slow viewer. It gets all cells once it reads again.
+      // A viewer that is new, or was skipped while its connection was full, gets all cells instead of only the changes.
       const text = watcher.behind
         ? (all ??= cells.map((cell) => partial(cell.id, cell.text)).join(""))
         : changed;

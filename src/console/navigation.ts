@@ -34,7 +34,7 @@ export const entries = [
   { group: "foot", section: "help", text: "Help", icon: "circle-help", letter: "h" },
 ] as const satisfies readonly Entry[];
 
-/** The entry that a page highlights. The gallery of components has none. */
+/** The menu entry that a page highlights. "kit" is the component gallery at /ui/kit, which has no entry. */
 export type Section = (typeof entries)[number]["section"] | "kit";
 
 export function sectionHref(section: Section): string {

@@ -9,7 +9,7 @@ export interface Notice {
   readonly tone: "ok" | "warn" | "bad";
   /** What happened, with the number first: "3 keys deleted at revision 812". */
   readonly text: string;
-  /** Further details, such as commands that do the same. */
+  /** Further details, such as the equivalent shell commands. */
   readonly body?: Html;
 }
 
@@ -22,7 +22,7 @@ export class Notices {
     { readonly notice: Notice; readonly user: string; readonly untilMs: number }
   >();
 
-  /** Stores a notice and returns its id. Only this user gets its details. */
+  /** Stores a notice and returns its id. Only `user` will be shown its `body`. */
   keep(notice: Notice, user: string, nowMs: number): string {
     const id = randomBytes(12).toString("base64url");
     this.#kept.set(id, { notice, user, untilMs: nowMs + keptMs });

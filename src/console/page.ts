@@ -49,14 +49,14 @@ export interface PageRequest extends StoreAccess {
   readonly may: Rights;
   /** The changes that this session has made. */
   readonly clicks: Clicks;
-  /** The token that every form must contain. The Form component adds it. */
+  /** The CSRF token that every form must contain. The Form component adds it. */
   readonly formToken: string;
   readonly theme: Theme;
-  /** The URL that the browser uses, such as http://127.0.0.1:2379. Commands to copy begin with it. */
+  /** The origin that the browser uses, such as http://127.0.0.1:2379. It is the endpoint in the commands shown. */
   readonly origin: string;
   /** Milliseconds since 1970. */
   readonly nowMs: number;
-  /** Whether a script requests only the content of the page. */
+  /** Whether the browser's JavaScript asks for only the page's content, without the surrounding document. */
   readonly partial: boolean;
   readonly requestId: string;
   /** A request header. The name must be in lower case. */
@@ -95,7 +95,7 @@ export interface Page {
   readonly permission: Permission;
   /** Whether a user without the role root may open the page with these parameters. Default true. */
   allows?(may: Rights, query: Query): boolean;
-  /** Whether the live cells are updated once per second while the page is open. Default false. */
+  /** Whether the page's `<Live>` elements are updated once per second while it is open. Default false. */
   readonly live?: boolean;
   /** Whether each visit is written to the audit log. Set for pages that export the store's data. */
   readonly audited?: boolean;
@@ -110,9 +110,9 @@ export type Outcome =
       readonly kind: "done";
       readonly to: string;
       readonly notice?: Notice;
-      /** Shell commands that make the same change, for the script of the session. They contain no secret. */
+      /** Equivalent shell commands, recorded for the page "My clicks as a script". They must not contain secrets. */
       readonly command?: string;
-      /** Starts a session of this user, whose password the form contained. */
+      /** The user to sign in after the action. Set only if the form contained that user's password. */
       readonly signIn?: string | undefined;
       readonly cookies?: readonly string[];
     }
@@ -131,7 +131,9 @@ export interface Action {
   readonly personal?: boolean;
   /** The largest size of the form in bytes. Default 2 MiB. */
   readonly bodyBytesMax?: number;
-  /** Whether a script may send a file of any size as the body, and the fields in the header Keelson-Form. */
+  /**
+   * Whether browser JavaScript may stream a file of any size as the body, with the fields in the Keelson-Form header.
+   */
   readonly streamed?: boolean;
   /** May throw Problems and StoreErrors, which are shown on an error page. */
   run(request: PostRequest): Outcome | Promise<Outcome>;

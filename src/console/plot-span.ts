@@ -1,4 +1,4 @@
-/** The time that plots show: the last minutes or hours, or a part that was zoomed into. */
+/** The time range of plots: the last minutes or hours, or a fixed interval that the user has zoomed into. */
 import { type RingName, rings } from "../service/status/series";
 import { windowsMs } from "../service/status/activity/windows";
 import type { Query } from "./query";
@@ -13,7 +13,7 @@ const stepsMin = 4;
 const settleMs = 2_000;
 
 export interface PlotSpan {
-  /** Undefined for a zoomed part, which does not move. */
+  /** The sliding range, such as "15m". Undefined for a fixed interval that the user has zoomed into. */
   readonly range: RangeName | undefined;
   readonly ring: RingName;
   /** The first and last time step in the ring buffer, and the number of steps per plotted point. */
@@ -37,7 +37,7 @@ function spanBetween(fromMs: number, toMs: number, ring: RingName, range?: Range
 
 export function lastSpan(range: RangeName, nowMs: number): PlotSpan {
   const ring = windowsMs[range] <= windowsMs["1h"] ? "hour" : "day";
-  // A minute is recorded when it is over.
+  // The "day" ring buffer records each minute only after it has ended, so the plot stops one step earlier.
   const toMs = nowMs - settleMs - (ring === "day" ? rings.day.stepMs : 0);
   return spanBetween(toMs - windowsMs[range], toMs, ring, range);
 }

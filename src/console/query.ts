@@ -30,7 +30,7 @@ export class Query {
 
   /** A non-negative integer. Undefined when the parameter is missing. */
   number(name: string): number | undefined {
-    // Figures that were copied from a page have spaces between groups of digits.
+    // Spaces are ignored, because numbers copied from a console page have them between groups of digits.
     const text = this.text(name)?.replace(/\s/g, "");
     return text !== undefined && /^\d{1,15}$/.test(text) ? Number(text) : undefined;
   }

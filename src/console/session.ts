@@ -29,7 +29,7 @@ export interface Session {
   readonly id: string;
   /** When the login by admin token expires, or 0 without one. Used only while authentication is off. */
   readonly provenUntilMs: number;
-  /** The token that every form of this session contains. */
+  /** The CSRF token that every form of this session contains. */
   readonly formToken: string;
   /** The Set-Cookie header that starts the session. Absent when the browser already has it. */
   readonly cookie?: string;
@@ -81,7 +81,7 @@ export class Sessions {
   readonly #wallMs: () => number;
   readonly #logins = new Map<string, Login>();
 
-  /** The cookie's name contains the cluster id, because clusters on the same host share their cookies. */
+  /** The cookie's name contains the cluster id, because a browser sends a host's cookies to all clusters on it. */
   constructor(access: AdminAccess, clusterId: string, wallMs: () => number) {
     this.#access = access;
     this.#name = `keelson-${clusterId.slice(0, 8)}`;
@@ -178,7 +178,7 @@ function cookieOf(name: string, value: string, origin: string): string {
   return `${name}=${value}; Path=/ui; HttpOnly; SameSite=Strict${origin.startsWith("https:") ? "; Secure" : ""}`;
 }
 
-/** Whether a form was made for this session. */
+/** The CSRF check: whether `given` is this session's form token. */
 export function isFormOf(session: Session, given: string | undefined): boolean {
   return given !== undefined && session.cookie === undefined && sameText(given, session.formToken);
 }

@@ -28,7 +28,7 @@ interface ShellInput {
   /** Undefined when the reader may not see the cluster. */
   readonly view: ClusterView | undefined;
   readonly bootId: string;
-  /** Whether this page is the response to a form. Then its URL cannot be loaded again. */
+  /** Whether this page answers a POST. Its URL then cannot be used in a reload link. */
   readonly posted?: boolean;
 }
 
@@ -41,7 +41,7 @@ function homeOf({ request, section = "overview", posted }: ShellInput): string {
   return sectionHref(section);
 }
 
-/** The live URL of the status bar. Pages without live cells of their own use it. */
+/** A page without live content of its own subscribes to this URL, to get updates of the status bar only. */
 export const stripTarget = "/ui/strip";
 
 const htmxConfig = JSON.stringify({
@@ -316,7 +316,7 @@ function ThemeChoice({ input }: { readonly input: ShellInput }): Html {
   );
 }
 
-/** The command palette. The script fills it with pages and members, and finds keys that are typed. */
+/** The dialog of the command palette (Ctrl+K). JavaScript in the browser fills in the results. */
 function Palette(): Html {
   return (
     <dialog id="palette" class="palette" aria-label="Go to">

@@ -6,10 +6,7 @@ import { shellQuoted } from "./components/values";
 import { countOf, spanOf, written } from "./text";
 import { plainLine } from "./values/visible";
 
-/**
- * Makes a text from outside, such as a member's name, safe to show: invisible and direction-changing
- * characters are named.
- */
+/** Makes untrusted text, such as a member's name, safe to show: invisible characters become codes like ⟨U+202E⟩. */
 export function plainText(text: string): string {
   return /^[ -~]*$/.test(text) ? text : plainLine(Buffer.from(text), 1_000);
 }
@@ -25,7 +22,7 @@ export function nameOfId(view: ClusterView, id: string): string {
   return member === undefined ? id.slice(0, 8) : nameOf(member);
 }
 
-/** Whether the figures of a member are recent. */
+/** Whether a member has reported its status recently. */
 export function isFresh({ ageMs }: MemberView): boolean {
   return ageMs !== undefined && ageMs <= freshMs;
 }
@@ -99,7 +96,7 @@ export function freeName({ members }: ClusterView): string {
   return `n${number}`;
 }
 
-/** Where a member with these URLs listens. A listener cannot be bound to a host name. */
+/** Turns advertised URLs into listen URLs. Host names become 0.0.0.0, because a listener needs an IP address. */
 export function listenUrls(urls: string): string {
   return urls.replace(/\/\/(?!(?:localhost|ADDRESS|[\d.]+):)[\w.-]+(?=:)/g, "//0.0.0.0");
 }
@@ -114,7 +111,7 @@ export interface NewPlace {
 /** The command that starts a new member which joins by itself. */
 export function joinCommand(view: ClusterView, name: string, fallback: string, place?: NewPlace): string {
   const ownUrl = clientUrlOf(view, fallback);
-  // On another machine, a loopback address would lead to that machine itself.
+  // A new member on another machine cannot reach this one at a loopback address, so a placeholder is shown.
   const isOutOfReach = isLocalUrl(ownUrl) && !isLocalUrl(place?.peerUrl ?? "");
   const clusterUrl = isOutOfReach
     ? ownUrl.replace(/\/\/(?:\[::1\]|[\w.]+)/, "//ADDRESS_OF_THIS_MEMBER")

@@ -33,7 +33,7 @@ function openedAtFirstLine(open: () => LogFile): LogOutput {
         (file ??= open()).write(text);
       } catch (error) {
         beforeOpen.add(error);
-        // Has the lost line reported now instead of after the next successful write, which may never come.
+        // `over` lets the loss be reported now. Normally that waits for a successful write, which may never come.
         beforeOpen.over();
       }
     },

@@ -21,7 +21,7 @@ export function greeting(
   return `\nKeelson ${keelsonVersion}\n\n${lines.join("")}\n`;
 }
 
-/** What etcdctl needs for an address with https, with words in place of file names. */
+/** The TLS flags that etcdctl needs for this URL, with placeholders for the file names. */
 function certificateFlags({ clientTls }: ServerOptions, url: string): string {
   if (clientTls === undefined || !/^(?:https|unixs):/.test(url)) return "";
   const server = clientTls.selfSigned === undefined ? " --cacert=CA" : " --insecure-skip-tls-verify";

@@ -1,7 +1,4 @@
-/**
- * Writes log lines to a file descriptor. Lines for a slow reader wait in memory, so
- * that the event loop does not.
- */
+/** Writes log lines to a file descriptor. Lines for a slow reader are buffered, so that the event loop never blocks. */
 import { writeSync } from "node:fs";
 import type { Losses } from "../log";
 
@@ -59,7 +56,7 @@ export class LineWriter {
     }
   }
 
-  /** After an error such as a full disk: drops the waiting lines. The next line is written again. */
+  /** Drops the waiting lines after an error such as a full disk. The next `write` tries the descriptor again. */
   #dropWaiting(error: unknown): void {
     this.losses.add(error, this.#waiting.length);
     this.#waiting.length = 0;

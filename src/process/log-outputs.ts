@@ -26,8 +26,7 @@ function withoutWaiting(descriptor: number): number {
   const isTerminal = isatty(descriptor);
   if (isTerminal || fstatSync(descriptor).isFIFO()) {
     try {
-      // Opens a new descriptor. The shell and other programs share the old one, and would be affected if it
-      // did not block.
+      // Reopens the stream. Setting O_NONBLOCK on the old descriptor would affect the shell, which shares it.
       return openSync(`/proc/self/fd/${descriptor}`, O_WRONLY | O_NONBLOCK | O_NOCTTY);
     } catch (error) {
       // A pipe that belongs to another user cannot be opened again. Then the shared

@@ -91,7 +91,7 @@ export async function serve(
       },
     );
   };
-  // Handled from here on, because the start may wait for other members.
+  // Stop signals are handled before `startServer`, because it may wait a long time for other members.
   signals.handle(stop);
   for (const signal of ignoredSignals) process.on(signal, () => {});
 

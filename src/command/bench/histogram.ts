@@ -3,7 +3,7 @@
  * recording takes the same short time for all durations.
  */
 
-/** Number of buckets until the duration doubles. So a bucket is at most 1/64 as wide as its lower bound. */
+/** Number of buckets per power of two. So a bucket is at most 1/64 as wide as its lower bound. */
 const bucketsPerDoubling = 64;
 const doublings = 32;
 
@@ -79,7 +79,7 @@ export class Histogram {
   }
 }
 
-/** The first 64 buckets are one microsecond wide. The next 64 are twice as wide, and so on. */
+/** The first 128 buckets are one microsecond wide. After them, the width doubles every 64 buckets. */
 function bucketOf(microseconds: number): number {
   if (microseconds < bucketsPerDoubling) return Math.floor(microseconds);
   const doubling = Math.min(Math.floor(Math.log2(microseconds / bucketsPerDoubling)), doublings - 1);

@@ -8,7 +8,7 @@ export class Measurement {
   readonly latency = new Histogram();
   readonly latencyByKind = new Map<string, Histogram>();
   succeeded = 0;
-  /** Number of successful calls, not counting a profile's reads and failed compares. */
+  /** Number of successful calls, without the reads and the failed compares of a --profile run. */
   written = 0;
   failed = 0;
   /** Number of failed calls that may still have taken effect. */
@@ -32,7 +32,7 @@ export class Measurement {
     const key = `${code} ${text}`;
     const known = this.errors.get(key);
     if (known !== undefined) known.count++;
-    // Limited, because a server may put something different into each text.
+    // At most 100 distinct errors are kept, because a server may send a different text each time.
     else if (this.errors.size < 100) this.errors.set(key, { code, text, count: 1 });
   }
 

@@ -1,4 +1,6 @@
-/** Makes the requests of a profile, and keeps what an API server would cache: each object's mod revision. */
+/**
+ * Makes the requests of a `bench --profile` run. Like a Kubernetes API server, it caches each object's mod revision.
+ */
 import { create, fromBinary } from "@bufbuild/protobuf";
 import { decodeUsual } from "../../proto/codec/decode";
 import { Encoder } from "../../proto/codec/encode";
@@ -46,7 +48,9 @@ export class ProfileLoad {
 
   readonly next = (): NextRequest => this.#weighted[this.#rng.below(this.#weighted.length)]!();
 
-  /** Lists the objects that an earlier run has left, so that their first updates are no conflicts. */
+  /**
+   * Loads the mod revisions of objects from an earlier run, so that the first update of each does not fail its compare.
+   */
   async fillCache(connection: Connection): Promise<void> {
     const { resource } = this.#profile.shares.find(({ kind }) => kind === "update")!;
     const rangeEnd = this.#key(resource, this.#options.keySpace);
@@ -66,7 +70,7 @@ export class ProfileLoad {
     }
   }
 
-  /** What the watchers watch. Like those of an API server, they ask for previous values. */
+  /** The key range of each watcher. Like those of a Kubernetes API server, the watchers ask for previous values. */
   watchedRanges(): WatchedRange[] {
     const watchers = Math.min(this.#profile.watchers, this.#options.keySpace);
     const objects = Math.floor(this.#options.keySpace / watchers);
@@ -117,7 +121,7 @@ export class ProfileLoad {
       success: [{ request: { case: "requestPut", value: put } }],
       failure: [{ request: { case: "requestRange", value: get } }],
     });
-    // New objects are numbered from the clock, so that they are new in a later run too.
+    // Numbers of created objects start at the current time, so that they do not collide with those of earlier runs.
     let count = kind === "create" ? Date.now() * 1_000 : 0;
     return () => {
       const index = kind === "create" ? count++ : count++ % this.#options.keySpace;

@@ -8,7 +8,7 @@ export type RequestKind = "update" | "create" | "put" | "get" | "list";
 
 export interface Share {
   readonly kind: RequestKind;
-  /** The keys are the key prefix, this name, a slash and a number. */
+  /** The name of a Kubernetes resource, such as "pods". Keys have the form `<key prefix><resource>/<number>`. */
   readonly resource: string;
   readonly weight: number;
   readonly valueBytes: number;
@@ -18,7 +18,7 @@ export interface Profile {
   /** The defaults of --rate and --key-space, which is the number of objects of each resource. */
   readonly ratePerSecond: number | undefined;
   readonly keySpace: number;
-  /** The watchers of each resource. They divide its objects among them, so each event is delivered once. */
+  /** Number of watchers per resource. Each watches a different part of the objects, so each event is delivered once. */
   readonly watchers: number;
   readonly shares: readonly Share[];
 }

@@ -102,7 +102,7 @@ async function measure(
     const warm = await warmUp(options, connections, progress, interrupted, mix);
     const writes = options.workload !== "range" && options.workload !== "lease-keepalive";
     const before = options.revisionCheck ? await storeRevision(first) : undefined;
-    // A member that lags behind would tell its watchers of earlier writes.
+    // A linearizable read waits until each member has caught up. Otherwise watchers could get events of earlier writes.
     await Promise.all(watchConnections.slice(0, options.targets.length).map(storeRevision));
     await watchers?.open(watchConnections);
     const probe = options.probe ? await startProbe(options.targets[0]!) : undefined;
@@ -326,7 +326,7 @@ function revisionCheck(
   writes: { readonly measurement: Measurement; readonly warm: Measurement } | undefined,
 ): RevisionCheck {
   const expectedMin = writes?.measurement.written ?? 0;
-  // Failed puts of the warm-up may have taken effect after it.
+  // A put that timed out in the warm-up may still take effect during the measurement.
   const expectedMax =
     expectedMin + (writes === undefined ? 0 : writes.measurement.indefinite + writes.warm.indefinite);
   const advanced = Number(after - before);

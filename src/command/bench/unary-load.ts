@@ -7,9 +7,9 @@ export interface NextRequest {
   readonly path: string;
   /** Only valid until the next request is made. */
   readonly bytes: Uint8Array;
-  /** In a mix of requests, each kind has a latency of its own. */
+  /** For --profile: the kind of request, such as "get". Latency is also reported per kind. */
   readonly kind?: string;
-  /** In a mix of requests: reads the response, and tells whether the request made a revision. Absent: it did. */
+  /** For --profile: tells from the response whether the request created a revision. If absent, that is assumed. */
   readonly wrote?: (answer: Uint8Array) => boolean;
 }
 

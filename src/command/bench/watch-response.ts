@@ -13,9 +13,7 @@ const watchResponseFields = { created: 3, canceled: 4, events: 11 } as const;
 const eventKeyValueField = 2;
 const keyValueValueField = 5;
 
-/**
- * Calls back for each field: with the number for a varint, with start and end for a length-delimited field.
- */
+/** Calls `visit` for each protobuf field, with the offsets at which its value starts and ends. */
 function eachField(
   bytes: Uint8Array,
   start: number,

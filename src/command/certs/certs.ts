@@ -5,7 +5,7 @@ import { BadFolder, CertificateFolder, type Made, type Wishes } from "./folder";
 import { authorityName, type MemberHosts, ownerName, parseMembers } from "./owners";
 
 const clientDefault = "client";
-/** A certificate must end before the year 10000, which its dates cannot say. */
+/** Limit for --days. Dates in X.509 have four digits for the year, so a certificate must expire before 10000. */
 const daysMax = 365_000;
 
 interface Flags {
@@ -50,7 +50,7 @@ function command(): Command {
     .configureOutput({ writeErr: () => {} });
 }
 
-/** An unset variable of a shell must not lead to the working directory. */
+/** Refuses an empty path, so that `--dir "$UNSET"` does not write into the working directory. */
 function folderPath(text: string): string {
   if (text === "") throw new InvalidArgumentError("It needs the name of a folder.");
   return text;

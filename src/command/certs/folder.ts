@@ -16,7 +16,7 @@ import { type CertificatePair, makeCertificate, signCertificate } from "../../ce
 import { authorityName, type MemberHosts, parseHost } from "./owners";
 
 const dayMs = 24 * 60 * 60 * 1000;
-/** Certificates begin this long ago, because the clocks of other machines may be slow. */
+/** Certificates are backdated by this time, because the clocks of other machines may be behind. */
 const clockSkewMs = 60 * 60 * 1000;
 const authorityDays = 3650;
 const authorityCommonName = "keelson-ca";
@@ -45,7 +45,7 @@ export interface Wishes {
   readonly days: number;
 }
 
-/** One certificate: where its files are, without their endings, and what it says. */
+/** A certificate to make or renew. `path` is that of its two files, without ".crt" and ".key". */
 interface Item {
   readonly path: string;
   readonly commonName: string;
@@ -79,7 +79,7 @@ export class CertificateFolder {
     this.#nowMs = nowMs;
   }
 
-  /** Whether there is an authority, or a part of one. */
+  /** Whether the CA's certificate or its key exists in the folder. */
   get hasAuthority(): boolean {
     return existsSync(this.#path("ca.crt")) || existsSync(this.#path("ca.key"));
   }
@@ -116,8 +116,8 @@ export class CertificateFolder {
   }
 
   /**
-   * Renews certificates. They keep their keys, so a running member never finds a pair that does not match, and the keys
-   * need not be here. They also keep their hosts, unless others are given.
+   * Renews certificates for their existing keys. So a running member never reads a certificate that does not match its
+   * key, and the key files are not needed here. The hosts stay the same unless new ones are given.
    */
   renew(wishes: Wishes): Made[] {
     const authority = this.#readAuthority();
@@ -152,7 +152,7 @@ export class CertificateFolder {
     const renewed = makeCertificate({ ...this.#authority(), until }, undefined, key);
     const path = this.#path("ca.crt");
     const copies = this.owners().members.map((name) => this.#path(name, "ca.crt"));
-    // Files may also hold other authorities, for a time in which both count.
+    // Only the old certificate is replaced in each file: during a CA rotation, a file also holds other CAs.
     const [old] = firstCertificate.exec(certificate)!;
     const outputs = [path, ...copies.filter((copy) => existsSync(copy))].map((file) => ({
       path: file,
@@ -191,7 +191,7 @@ export class CertificateFolder {
     return { commonName: authorityCommonName, uses: ["authority"], from: this.#from } as const;
   }
 
-  /** A member calls others, and itself, so its certificates are also those of a client. */
+  /** Lists the requested certificates. A member also opens connections, so its certificates allow client use too. */
   #items({ members, clients }: Wishes): Item[] {
     return [
       ...members.flatMap(({ name, hosts }) =>
@@ -267,7 +267,7 @@ function readCertificate(path: string, fix: string): X509Certificate {
   }
 }
 
-/** Whether a certificate says what this command writes for the item. The folder may also hold others. */
+/** Whether `keelson certs` made this certificate for the item, judged by its subject and its number of key usages. */
 function isFrom({ commonName, uses }: Item, certificate: X509Certificate): boolean {
   const { subject } = certificate.toLegacyObject();
   const usages: readonly string[] | undefined = certificate.keyUsage;
@@ -281,7 +281,7 @@ function hostsOf({ subjectAltName }: X509Certificate): string[] {
   );
 }
 
-/** Writes all files, or none of the new ones. */
+/** Writes the files. If one fails, the newly created files are removed again; replaced files stay replaced. */
 function write(outputs: readonly Output[]): void {
   const created: string[] = [];
   try {

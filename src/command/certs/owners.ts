@@ -13,8 +13,8 @@ export interface MemberHosts {
 export const authorityName = "ca";
 
 /**
- * Reads words such as "m1=10.0.0.1,m1.example" and "m2". The value of `--initial-cluster` is also one: addresses may be
- * URLs, and a comma may be followed by the next member. Throws {@link BadValue}.
+ * Parses arguments such as "m1=10.0.0.1,m1.example" and "m2". The syntax of `--initial-cluster` works too: addresses
+ * may be URLs, and a comma may be followed by the next member. Throws {@link BadValue}.
  */
 export function parseMembers(words: readonly string[]): MemberHosts[] {
   const hostsByName = new Map<string, string[] | undefined>();
@@ -37,7 +37,9 @@ export function parseMembers(words: readonly string[]): MemberHosts[] {
   return [...hostsByName].map(([name, hosts]) => ({ name, hosts }));
 }
 
-/** The name becomes that of a file, and the common name, for which X.520 allows 64 characters. */
+/**
+ * Validates the name of a member or client. It is used as a file name, and as a common name (at most 64 characters).
+ */
 export function ownerName(text: string): string {
   const name = memberName.parse(text);
   if (/^[.-]|\//.test(name)) {

@@ -1,4 +1,4 @@
-/** Reads the flags and subcommands of a command out of its help. So no command lists them a second time. */
+/** Parses a command's --help text for its flags and subcommands, so that completion needs no list of its own. */
 import type { Command, Flag, Offer } from "../ctl/grammar";
 
 function offerOf(name: string, placeholder: string, description: string): Offer {
@@ -36,7 +36,7 @@ export function commandFromHelp(help: string): Command {
   return { summary: "", flags, offers, ...(Object.keys(commands).length > 0 && { commands }) };
 }
 
-/** Runs this program for the help of a command. */
+/** Runs `keelson <path> --help` as a child process and returns its output. */
 export function helpOf(path: readonly string[]): string {
   const program = Bun.main.startsWith("/$bunfs/")
     ? [process.execPath]

@@ -2,7 +2,10 @@
 import { commonCommands, runProgram } from "../ctl/program";
 import { print } from "../terminal/output";
 
-/** The last line of an answer is a colon and a number: 0 for files, 6 for no space behind the word, otherwise 4. */
+/**
+ * The script for each shell. The last line that `__complete` prints tells the script what to do: ":0" completes file
+ * names, ":6" appends no space to the word, and ":4" is the normal case.
+ */
 const scripts: Readonly<Record<string, (name: string) => string>> = {
   bash: (name) => `# Load with: source <(${name} completion bash)
 _${name}() {

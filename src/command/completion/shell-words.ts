@@ -1,4 +1,4 @@
-/** Quoting by the rules of bash, which hands over the raw line and inserts an answer as it is. */
+/** Splits and quotes words by bash's rules. Bash passes the raw command line, and inserts completions unquoted. */
 
 /** The words of a line up to the cursor, the last one maybe empty, and the quote that is still open. */
 export function splitLine(line: string): { readonly words: string[]; readonly openQuote: string } {

@@ -1,4 +1,6 @@
-/** `restore`, `edit` and `rename`. Each writes only if nobody has changed what it read. */
+/**
+ * The ctl commands `restore`, `edit` and `rename`. Each writes only if the keys have not changed since it read them.
+ */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -22,7 +24,9 @@ async function read(session: Session, key: Uint8Array, revision = 0n): Promise<K
   return (await session.call("range", { key, revision })).kvs[0];
 }
 
-/** Writes a value in the place of `current`, with its lease. Returns the revision, or nothing if the value is the same. */
+/**
+ * Replaces the value of `current` and keeps its lease. Returns the new revision, or undefined if the value is equal.
+ */
 async function replace(session: Session, key: Uint8Array, current: KeyValue | undefined, value: Uint8Array) {
   if (current !== undefined && Buffer.compare(current.value, value) === 0) return undefined;
   const { succeeded, header } = await session.call("txn", {
@@ -58,9 +62,9 @@ export async function restore(session: Session): Promise<void> {
 
 async function runEditor(path: string): Promise<void> {
   const editor = process.env["EDITOR"] || process.env["VISUAL"] || "vi";
-  // Ctrl+C belongs to the editor.
+  // Ctrl+C typed in the editor must not end this process.
   catchInterrupts();
-  // Through a shell, because the variable may hold arguments.
+  // Runs through a shell, because $EDITOR may include arguments, as in "code --wait".
   const exitCode = await Bun.spawn(["/bin/sh", "-c", `trap : INT; ${editor} "$1"`, "sh", path], {
     stdio: ["inherit", "inherit", "inherit"],
   }).exited;
@@ -100,7 +104,7 @@ function* stepsOf(kvs: readonly KeyValue[]): Generator<KeyValue[]> {
   let step: KeyValue[] = [];
   let bytes = 0;
   for (const kv of kvs) {
-    // Old and new key are each compared and written.
+    // The transaction has four keys per rename: the old and the new key, each in a compare and in an operation.
     const size = 4 * kv.key.length + kv.value.length;
     if (step.length === stepKeysMax || (step.length > 0 && bytes + size > stepBytesMax)) {
       yield step;

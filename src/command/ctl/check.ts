@@ -45,7 +45,7 @@ async function prepare(session: Session, quotes: string) {
   return load;
 }
 
-/** Ends early at an interrupt, so that the keys are still deleted. */
+/** Runs the puts of a check. On Ctrl+C it returns early instead of exiting, so that the caller can delete the keys. */
 async function write(session: Session, { clients, total, keyBytes, valueBytes, durationMs }: Writes) {
   const { options } = await session.client();
   const interrupted = catchInterrupts();

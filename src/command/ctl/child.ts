@@ -13,7 +13,7 @@ const signalWords: Readonly<Record<string, string>> = {
   SIGTERM: "terminated",
 };
 
-/** The command gets no input, as with etcdctl. Throws a {@link Failure} with its exit code unless that is 0. */
+/** Runs a command without stdin, as etcdctl does. Throws a {@link Failure} with its exit code unless that is 0. */
 export async function runChild(
   command: readonly string[],
   variables: Readonly<Record<string, string>>,

@@ -1,4 +1,4 @@
-/** `diff`: how the keys below a prefix differ between two revisions. Both are read in pages, side by side. */
+/** `ctl diff`: compares the keys below a prefix at two revisions, reading both revisions page by page in key order. */
 import { structuredPatch } from "diff";
 import { utf8Text } from "../../bytes";
 import { pagesOf } from "../../client/pages";
@@ -9,7 +9,7 @@ import { goJson } from "./go-json";
 import { prefixRange } from "./keys";
 import type { Session } from "./session";
 
-/** Values that differ in more lines are shown whole, because the search takes quadratic time. */
+/** Values that differ in more lines than this are printed whole, because the diff algorithm takes quadratic time. */
 const editsMax = 2000;
 
 interface Change {
@@ -84,7 +84,7 @@ export async function diff(session: Session): Promise<void> {
       : BigInt(last);
   const keysOnly = session.line.isOn("keys-only");
   const isJson = session.format() === "json";
-  // Held back, so that nothing is printed for a revision that cannot be read.
+  // The JSON's opening waits for the first change, so that nothing is printed if a revision cannot be read.
   let opening = `{"from":${from},"to":${to},"changes":[`;
   for await (const change of changesBetween(keysAt(session, prefix, from), keysAt(session, prefix, to))) {
     const { type, key } = change;

@@ -3,7 +3,7 @@ import { serviceRecords } from "../../client/names";
 import { complain } from "../terminal/output";
 import type { CommandLine } from "./grammar";
 
-/** Returns them separated by commas. Throws when there is none that may be used. */
+/** Returns the discovered URLs, separated by commas. Throws when there is no usable SRV record. */
 export async function discoverEndpoints(line: CommandLine, lookUp = serviceRecords): Promise<string> {
   const suffix = line.text("discovery-srv-name");
   const serviceOf = (scheme: string) =>

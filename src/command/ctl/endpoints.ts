@@ -1,4 +1,4 @@
-/** Commands that ask each endpoint by itself: those under `endpoint`, and `defrag`. */
+/** The ctl commands that call each endpoint separately: `endpoint health`, `status`, `hashkv`, and `defrag`. */
 import { type GrpcClient, wasRefused } from "../../client/grpc-client";
 import { goDuration } from "../../go-duration";
 import { hexId } from "../../ids";
@@ -28,7 +28,7 @@ async function endpointsOf(session: Session, all: GrpcClient): Promise<Endpoint[
   return members.flatMap(({ clientURLs }) => clientURLs.map((name) => ({ name, client: all.at(name) })));
 }
 
-/** Asks all endpoints at once, and complains of those that fail. */
+/** Calls all endpoints in parallel. Prints an error line for each one that fails. */
 async function askEach<Response>(
   session: Session,
   subject: string,

@@ -4,7 +4,7 @@ import { bytesOf, hexEscaped, strayText, textOf } from "../terminal/byte-text";
 const escapeLetters = 'abfnrtv"\\';
 const escapedCharacters = '\x07\b\f\n\r\t\v"\\';
 
-/** Go's %q. */
+/** Quotes and escapes a string like Go's `%q` format. */
 export function quote(content: string | Uint8Array): string {
   const text = typeof content === "string" ? content : textOf(content);
   const escaped = text.replace(/[^ -~]|["\\]/gu, (character) => {
@@ -68,12 +68,12 @@ export function parseInteger(
   return value;
 }
 
-/** Go's %016x. */
+/** Formats a lease id as 16 hexadecimal digits, like Go's `%016x`. */
 export function leaseText(id: bigint): string {
   return id < 0n ? `-${(-id).toString(16).padStart(15, "0")}` : id.toString(16).padStart(16, "0");
 }
 
-/** A size such as "20 kB" or "1.5 MB". It is rounded twice, the second time to even, as in etcdctl. */
+/** Formats a size such as "20 kB" or "1.5 MB". Like etcdctl, rounds to one decimal, and from 10 on half to even. */
 export function humanBytes(bytes: number | bigint): string {
   if (bytes < 10) return `${bytes} B`;
   const power = Math.floor((String(bytes).length - 1) / 3);

@@ -77,7 +77,7 @@ export class CommandLine<Context = never> {
     return this;
   }
 
-  /** Finds the command, and returns the other words. */
+  /** Walks down the tree to the subcommand that `words` name. Returns the remaining flags and arguments. */
   #descend(words: readonly string[]): string[] {
     for (const [name, one] of Object.entries(this.command.flags ?? {})) this.flags.set(name, one);
     for (let at = 0; at < words.length && words[at] !== "--"; at++) {

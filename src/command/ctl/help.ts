@@ -13,7 +13,7 @@ function flagRow([name, { type, help, short, fallback, offer }]: [string, Flag])
   ];
 }
 
-/** A group without examples of its own shows the first of each of its commands. */
+/** The examples of a command. If it has none but has subcommands, the first example of each subcommand is used. */
 function examplesOf({ examples, commands }: Command, name: string): string[] {
   if (examples !== undefined) return examples.map((example) => example.replace("%", name));
   if (commands === undefined) return [name];

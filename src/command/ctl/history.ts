@@ -99,7 +99,7 @@ async function replay(session: Session, key: Buffer, limit: number, startRevisio
 export async function history(session: Session): Promise<void> {
   const key = bytesOf(session.exactly(1, "history needs one key")[0]);
   const limit = Number(session.line.number("limit")) || Infinity;
-  // Finds a member that answers, and fails as `get` would.
+  // This read selects a reachable endpoint for `askRest`, and gives the same errors as `get`, such as a denial.
   await session.call("range", { key, countOnly: true });
   const versions = await askRest(
     await session.client(),

@@ -1,4 +1,4 @@
-/** `get`, `put` and `del`. Transactions use their requests and views too. */
+/** The ctl commands `get`, `put` and `del`. `txn` reuses the functions that build their requests and print results. */
 import { prefixRangeEnd } from "../../bytes";
 import type { CallOptions, RequestOf } from "../../client/grpc-client";
 import type { DeleteRangeResponse, PutResponse, RangeResponse } from "../../proto/gen/etcd/rpc_pb";
@@ -11,10 +11,10 @@ import type { CommandLine } from "./grammar";
 import { fieldLines, type Printer } from "./printer";
 import type { Session } from "./session";
 
-/** By their numbers in the API. */
+/** Both lists are indexed by the enum values in RangeRequest. */
 const sortOrders = ["", "ASCEND", "DESCEND"];
 const sortTargets = ["KEY", "VERSION", "CREATE", "MODIFY", "VALUE"];
-/** Far above any limit of a server. Keeps an endless input from filling the memory. */
+/** Limit for a value read from stdin, so that endless input cannot fill the memory. Far above usual request limits. */
 const inputBytesMax = 256 * 1024 ** 2;
 
 export interface KeyRange {
@@ -67,7 +67,7 @@ export function rangeRequest(line: CommandLine): RequestOf<"range"> {
       throw new Failure(exit.feature, `getMin${kind}Rev(=${min}) > getMax${kind}Rev(=${max})`);
     return { [`min${kind}Revision`]: min, [`max${kind}Revision`]: max };
   };
-  // Keys ascend anyway, and a server that is asked to sort reads all of them despite a limit.
+  // Ascending by key is the default order, so it is not requested: a sort makes the server read beyond the limit.
   const sortOrder = sortTarget === 0 && order === 1 ? 0 : order;
   return {
     ...range,
@@ -83,7 +83,7 @@ export function rangeRequest(line: CommandLine): RequestOf<"range"> {
   };
 }
 
-/** `input` is the value if the command line has none. */
+/** Builds a put from the command line. `input` is the value read from stdin, if no argument gives one. */
 export function putRequest(line: CommandLine, input?: Uint8Array): RequestOf<"put"> {
   const [key, text] = line.arguments;
   const ignoreValue = line.isOn("ignore-value");
@@ -119,7 +119,7 @@ export async function deleteRequest(line: CommandLine): Promise<RequestOf<"delet
   return { ...range, prevKv: line.isOn("prev-kv") };
 }
 
-/** Tells the server which protected prefixes the user means to delete from. */
+/** Sends the --confirm prefixes as gRPC metadata. The server needs that to delete a range in a protected prefix. */
 export function confirmation(line: CommandLine): CallOptions {
   const encoded = line.all("confirm").map((prefix) => bytesOf(prefix).toString("hex").replace(/../g, "%$&"));
   return encoded.length === 0 ? {} : { metadata: { "keelson-confirm": encoded.join(",") } };

@@ -13,7 +13,7 @@ import { prefixRange, rangeView } from "./keys";
 import { type Session, warn } from "./session";
 
 const ttlDefaultSeconds = 60n;
-/** Sorted by the revision of creation. */
+/** Range options that select the key with the lowest create revision. `youngest` selects the highest. */
 const oldest = { sortTarget: 2, sortOrder: 1, limit: 1n } as const;
 const youngest = { ...oldest, sortOrder: 2 } as const;
 
@@ -49,7 +49,7 @@ async function waitForElders(
   }
 }
 
-/** Keeps the lease alive. The signal is aborted when that has failed. */
+/** Keeps the lease alive in the background. The returned signal aborts when the lease expires or renewing fails. */
 function keepUntilLost(client: GrpcClient, lease: bigint, ttlSeconds: bigint, whenLost: string): AbortSignal {
   const lost = new AbortController();
   const keep = async () => {

@@ -24,7 +24,7 @@ export interface View {
   readonly fields?: () => string[];
 }
 
-/** Lines of the format "fields". */
+/** Formats the `"Name" : value` lines of `--write-out=fields`. */
 export function fieldLines(
   fields: Readonly<Record<string, string | number | bigint | boolean | undefined>>,
   prefix = "",
@@ -41,7 +41,7 @@ function unsupported(format: string): Failure {
 export class Printer {
   #isHex: boolean | undefined;
 
-  /** `isLink` is true if the program was invoked as etcdctl or etcdutl. It then prints only what they print. */
+  /** `isLink` is true if the program was invoked as etcdctl or etcdutl. Its output must then match the original's. */
   constructor(
     readonly line: CommandLine,
     readonly isLink: boolean,
@@ -63,7 +63,7 @@ export class Printer {
     return (this.#isHex ??= this.line.isOn("hex"));
   }
 
-  /** Whether JSON is wanted also where etcdctl ignores `-w json`. */
+  /** Whether to print JSON even for commands where etcdctl ignores `-w json`. Never when invoked as etcdctl. */
   get addsJson(): boolean {
     return !this.isLink && this.line.text("write-out") === "json";
   }
@@ -95,7 +95,7 @@ export class Printer {
     this.show({ message, simple: () => [sentence], fields: () => this.headerFields(message) });
   }
 
-  /** For results that etcdctl prints as the same text in all formats. */
+  /** Prints a result for which etcdctl ignores `--write-out`: `lines`, or `json` if {@link addsJson} is true. */
   tell(lines: readonly string[], json: unknown): void {
     printLines(this.addsJson ? [goJson(json)] : lines);
   }

@@ -1,4 +1,4 @@
-/** What etcdctl and etcdutl share: from the words to the command, help, and from errors to the exit code. */
+/** Code shared by etcdctl and etcdutl: selects the command, prints help, and maps errors to exit codes. */
 import { etcdLevel } from "../../version";
 import { withoutPasswords } from "../passwords";
 import { textOf } from "../terminal/byte-text";
@@ -9,7 +9,7 @@ import { formats, type Printer } from "./printer";
 
 export const writeOutFlag = flag("text", "output format", { short: "w", fallback: "simple", offer: formats });
 
-/** The commands that both programs have. */
+/** The commands that etcdctl and etcdutl both have. */
 export function commonCommands(original: "etcdctl" | "etcdutl"): Record<string, Command<Printer>> {
   const api = etcdLevel.slice(0, etcdLevel.lastIndexOf("."));
   return {
@@ -33,7 +33,7 @@ export function commonCommands(original: "etcdctl" | "etcdutl"): Record<string, 
   };
 }
 
-/** The runtime replaces bytes that are not UTF-8 in arguments, which would name another key. Linux still has them. */
+/** Recovers arguments that are not UTF-8 from /proc. Bun replaces their invalid bytes, which would change a key. */
 function exactWords(words: readonly string[]): readonly string[] {
   if (process.platform !== "linux" || !words.some((word) => word.includes("\ufffd"))) return words;
   return textOf(process.getBuiltinModule("node:fs").readFileSync("/proc/self/cmdline"))
@@ -41,7 +41,7 @@ function exactWords(words: readonly string[]): readonly string[] {
     .slice(-words.length - 1, -1);
 }
 
-/** Reads the words and passes them to `run`, unless they ask for help. Returns the exit code. */
+/** Parses the arguments and calls `run`, or prints help if that was requested. Returns the exit code. */
 export async function runProgram<Context>(
   name: string,
   root: Command<Context>,
@@ -71,7 +71,7 @@ async function answerWithHelp(
 ): Promise<void> {
   const { helpOf, unknownCommand } = await import("./help");
   const topic = line.path[0] === "help" && !line.isOn("help") ? new CommandLine(root, line.arguments) : line;
-  // etcd's programs fail only for a wrong first word.
+  // etcdctl and etcdutl exit with 0 for an unknown subcommand. Only an unknown top-level command fails.
   if (topic.hasUnknownCommand)
     throw new Failure(isLink && line.path.length > 0 ? 0 : exit.error, unknownCommand(name, topic));
   printLines(helpOf(name, root, topic));

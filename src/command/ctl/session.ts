@@ -15,7 +15,7 @@ import { badArguments, errorText, exit, failsWith, Failure } from "./failure";
 import { Printer } from "./printer";
 
 const requestBytesDefault = 2 * 1024 ** 2;
-/** gRPC clients ping no more often than this, or servers close the connection. */
+/** The shortest keepalive interval. Servers close the connection of a gRPC client that pings too often. */
 const keepAliveShortestMs = 10_000;
 
 export function warn(line: string): void {
@@ -100,7 +100,7 @@ export class Session extends Printer {
     return (this.#client = new GrpcClient({ ...options, tls: { ...options.tls, serverName } }));
   }
 
-  /** `prefix` selects the flags for another cluster, such as `--dest-cert`. */
+  /** Builds client options from the flags. With the `prefix` "dest-", `--dest-cert` is read for `--cert`, and so on. */
   async clientOptions(endpoints: string, prefix = ""): Promise<ClientOptions> {
     const { line } = this;
     const [cert, key, cacert] = ["cert", "key", "cacert"].map((name) => {

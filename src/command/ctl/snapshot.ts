@@ -43,7 +43,7 @@ function create(path: string): number {
   }
 }
 
-/** A file that exists is replaced only by a whole snapshot. */
+/** Downloads to FILE.part and then renames it, so that an incomplete snapshot never replaces an existing file. */
 export async function save(session: Session): Promise<void> {
   const [path] = session.exactly(1, "snapshot save expects one argument <filename>");
   const client = await session.unconnected();

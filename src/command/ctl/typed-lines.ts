@@ -4,14 +4,14 @@ import { readLine } from "../terminal/input";
 import { exit, Failure } from "./failure";
 import { unquote } from "./go-text";
 
-/** Fails with `atEnd` when the input is over. */
+/** Reads the next line of stdin. At EOF, throws a failure with the message `atEnd`. */
 export async function nextLine(atEnd: string): Promise<string> {
   const line = await readLine();
   if (line === undefined) throw new Failure(exit.input, atEnd);
   return textOf(line).trim();
 }
 
-/** Splits at spaces. A word that begins with a quote goes to the closing one; in double quotes, Go's escapes count. */
+/** Splits a line at spaces, except within quotes. Go's escape sequences are decoded within double quotes. */
 export function wordsOf(line: string): string[] {
   return [...line.matchAll(/'(?<literal>[^']*)'|(?<quoted>"(?:\\.|[^\\"])*")|(?!['"])[^ \t\f\r]+/gs)].map(
     (found) => {

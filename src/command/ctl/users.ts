@@ -11,7 +11,7 @@ function userOf(session: Session): string {
 }
 
 async function newPassword({ line }: Session, name: string): Promise<string> {
-  // Only the first word counts, as with etcdctl: the same script must set the same password.
+  // Like etcdctl, takes only the first word of stdin as the password, so that scripts work alike with both.
   if (!line.isOn("interactive"))
     return /\S+/.exec(String((await readLine()) ?? (await readRest())))?.[0] ?? "";
   const ask = (prompt: string) => askPassword(prompt).catch(failsWith(exit.usage));

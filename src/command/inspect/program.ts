@@ -42,7 +42,7 @@ export function withConnection(command: Command): Command {
     .option("--token-file <path>", "file with the admin token, as of the server's --admin-token-file");
 }
 
-/** Parses the words and runs `work`, which gets the form of the output. Returns the exit code. */
+/** Parses the arguments and runs `work` with the output format, such as "table". Returns the exit code. */
 export async function runProgram(
   command: Command,
   words: readonly string[],

@@ -61,7 +61,7 @@ export function clipped(line: string, columns: number): string {
   return cut;
 }
 
-/** Cuts in the middle, because keys differ at both ends. */
+/** Shortens text by cutting out its middle, because both the start and the end of a key help to recognise it. */
 function squeezed(text: string, columns: number): string {
   if (Bun.stringWidth(text) <= columns) return text;
   const end = Math.floor((columns - 1) / 2);
@@ -80,9 +80,9 @@ export function hanging(head: string, text: string, { columns }: Screen, hard = 
 export interface Column<Row> {
   readonly head: string;
   readonly right?: boolean;
-  /** On a narrow screen such columns are left out, the last one first. */
+  /** Whether the column may be dropped on a narrow screen. The rightmost optional column goes first. */
   readonly optional?: boolean;
-  /** Must be {@link safe}. */
+  /** Returns the text of a cell, which must already be escaped with {@link safe}. */
   readonly cell: (row: Row) => string;
   readonly style?: (row: Row) => Style | undefined;
 }

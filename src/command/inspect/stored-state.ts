@@ -49,9 +49,9 @@ export function walHeaderOf(path: string): string | undefined {
 }
 
 /**
- * Copies a database that a member may be writing. A reader's lock would hold up the member's checkpoints, so
- * none is taken. Pages that change during the copy are all in the write-ahead log, which is copied after
- * them, unless it was restarted meanwhile.
+ * Copies a database that a member may be writing. It takes no read lock, which would block the member's checkpoints.
+ * Every page that changes during the copy is also in SQLite's WAL, so the WAL is copied second. If the WAL was
+ * restarted meanwhile, such pages may be missing, and the copy is repeated.
  */
 export function copyDatabase(path: string, to: string): void {
   for (let attempt = 0; attempt < copyAttemptsMax; attempt++) {
@@ -69,8 +69,8 @@ export function copyDatabase(path: string, to: string): void {
 }
 
 /**
- * Opens a temporary database that `fill` writes. Its file is unlinked as soon as it is open, so that no copy
- * of the store stays behind however the command ends. Until then, signals wait.
+ * Opens a temporary database that `fill` writes. Its file is unlinked as soon as it is open, so that no copy of the
+ * store stays behind. SIGINT, SIGTERM and SIGHUP are deferred until the file is unlinked.
  */
 export async function openTemporary(fill: (path: string) => void): Promise<Database> {
   const signals = ["SIGINT", "SIGTERM", "SIGHUP"] as const;

@@ -14,7 +14,7 @@ export async function chooseTarget(
   overwrites: boolean,
   display: Display,
 ): Promise<Target> {
-  // Only root may list users. So a missing permission shows before anything is written.
+  // Checks for the root role on both clusters before anything is written: only root may list users.
   for (const side of [source, store]) await side.call("userList", {});
   const { clusterId } = (await source.call("status", {})).header!;
   if (await store.isFrozen()) {

@@ -49,7 +49,7 @@ export async function compare(
     const { hash, compactRevision, header } = await source.call("hashKV", {}, hashTimeoutMs);
     if (Number(header!.revision) !== revision) return undefined;
     if (compactRevision > 0n) await target.compact(Number(compactRevision));
-    // HashKV depends on the compacted revision, and a target may have compacted more by itself.
+    // Skips target members that have compacted further than the source, because their HashKV covers less history.
     const hashes = (await hashesOfMembers(store, display)).filter(
       (own) => own.compactRevision <= compactRevision,
     );

@@ -16,7 +16,7 @@ import { type LeaseTtls, ttlsOf } from "./source";
 import { answerOf, inParallel, type Store } from "./store";
 import type { Display, Target } from "./target";
 
-/** Within etcd's default limits. */
+/** Limits for one transaction, chosen to fit etcd's default --max-txn-ops and --max-request-bytes. */
 const txnOpsMax = 128;
 const txnBytesMax = 1024 ** 2;
 const txnsAtOnce = 8;
@@ -32,7 +32,7 @@ export class EtcdTarget implements Target {
   #hasCopied = false;
   readonly #leases: LeaseKeeper;
 
-  /** `commonRevision` is the target's revision if the source had the same keys then. */
+  /** `commonRevision` is set if the target is an exact copy of the source at that revision, as after a restore. */
   constructor(
     readonly store: Store,
     readonly source: Store,
@@ -54,7 +54,7 @@ export class EtcdTarget implements Target {
     await this.grant(await ttlsOf(this.store, await this.store.leaseIds()));
   }
 
-  /** Writes only what differs, so a second run goes on where the first ended. */
+  /** Copies the source's current keys. Only differences are written, so a rerun resumes an interrupted copy. */
   async copy(): Promise<void> {
     const isFirst = !this.#hasCopied;
     this.#hasCopied = true;
@@ -146,7 +146,7 @@ export class EtcdTarget implements Target {
     return (await this.store.call("leaseTimeToLive", { ID, keys: true })).keys;
   }
 
-  /** Resolves with the target's new revision. Undefined when no single request makes these changes. */
+  /** Replays a source revision as one request. Returns the target's new revision, or undefined if no request can. */
   async #writeAsOne(changes: Changes): Promise<bigint | undefined> {
     if (changes.length > txnOpsMax && changes.every(({ version }) => version === 0n))
       return this.#deleteAsOne(changes);

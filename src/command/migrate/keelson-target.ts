@@ -1,4 +1,4 @@
-/** A Keelson cluster as the target. It takes the source's history as it is (`state/move-in.ts`). */
+/** A Keelson cluster as the target of a migration. It keeps the source's revisions and history (`state/move-in.ts`). */
 import { create, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import { toBinaryString } from "../../bytes";
 import type { ClusterId, LeaseId, Revision } from "../../ids";
@@ -19,12 +19,12 @@ interface Row {
   readonly record: Uint8Array;
 }
 
-/** A batch ends with the revision that reaches this size. It is sent in parts when it is much larger. */
+/** A batch ends at the first revision boundary after `batchBytes`. One request carries at most `partBytes` of it. */
 const batchBytes = 512 * 1024;
 const partBytes = 768 * 1024;
 const rowOverheadBytes = 64;
 const batchLeases = 2_000;
-/** Versions that the move adds get sub revisions from here on, higher than those of any transaction. */
+/** The first sub revision for the tombstones that `#missedDeletes` adds. No real transaction gets this high. */
 const firstAddedSub = 2 ** 31;
 
 export class KeelsonTarget implements Target {

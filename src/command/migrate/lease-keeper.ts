@@ -1,4 +1,4 @@
-/** Grants leases at an etcd, and keeps them alive while their holders still talk to the source. */
+/** Grants leases on a migration's target and keeps them alive, because clients still renew them only on the source. */
 import { wasRefused } from "../../client/grpc-client";
 import type { LeaseId } from "../../ids";
 import type { LeaseTtls } from "./source";
@@ -40,7 +40,7 @@ export class LeaseKeeper {
     });
   }
 
-  /** Gives every lease its whole TTL. Rejects if one has ended. */
+  /** Renews every lease to its full TTL. Rejects if one has already expired. */
   async renewAll(): Promise<void> {
     const ended = await this.#renew([...this.#leases.keys()]).catch((error: unknown) =>
       Promise.reject(this.store.failure(error)),
@@ -56,12 +56,12 @@ export class LeaseKeeper {
       .entries()
       .filter(([, { dueAtMs }]) => dueAtMs <= nowMs)
       .map(([id]) => id);
-    // The next tick tries again. A lease that ends nevertheless is found before the move is done.
+    // Errors are ignored, because the next tick retries. If a lease expires anyway, the final `renewAll` reports it.
     await this.#renew(due.toArray()).catch(() => 0);
     this.#isRenewing = false;
   }
 
-  /** Resolves with the number of leases that have ended. */
+  /** Sends a keep-alive for each lease. Resolves with the number of those that had already expired. */
   async #renew(ids: LeaseId[]): Promise<number> {
     let ended = 0;
     while (ids.length > 0) {

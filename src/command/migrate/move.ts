@@ -1,4 +1,4 @@
-/** A move between two running clusters: copy, follow, cut over, compare. */
+/** A live migration between two clusters: copies the data, follows new writes, cuts over and compares hashes. */
 import { wasRefused } from "../../client/grpc-client";
 import { isSecure } from "../../client/place";
 import { messageOf } from "../../errors";
@@ -31,7 +31,7 @@ export interface Moved extends Comparison {
 }
 
 const pollMs = 200;
-/** Before the cut-over, a source that still accepts writes must have had none for this long. */
+/** Unless writes to the source are blocked (--freeze-source), the cut-over waits until it had none for this long. */
 const quietMs = 2_000;
 /** How often leases and compactions are synced to the target, and progress is reported. */
 const upkeepIntervalMs = 10_000;
@@ -40,7 +40,7 @@ const copiesMax = 3;
 
 export class Move {
   #auth: AuthContents | undefined;
-  /** The leases whose TTL the target has. */
+  /** The source's leases that have already been granted on the target. */
   #leases = new Set<LeaseId>();
   #compactedRevision: Revision = 0;
   #hasCaughtUp = false;
@@ -103,7 +103,7 @@ export class Move {
     using opened = new DisposableStack();
     let taken: EtcdDatabase | undefined;
     const snapshot = async () => (taken ??= opened.use(await this.#snapshot()));
-    // Users come first, so that the keys are never open to everybody.
+    // Users and roles are copied first, so that the keys are never on the target without access control.
     await this.#copyAuth(async () => (await snapshot()).auth());
     await this.target.begin();
     await this.target.copy(snapshot);
@@ -117,7 +117,7 @@ export class Move {
     );
   }
 
-  /** A source without users and roles leaves those of the target alone. */
+  /** Copies users and roles if they have changed. If the source has none, the target keeps its own. */
   async #copyAuth(read: () => Promise<AuthContents>): Promise<void> {
     const { source, store } = this;
     if (await hasSameAuth(source, this.#auth)) return;
@@ -137,7 +137,7 @@ export class Move {
     this.#auth = auth;
   }
 
-  /** Follows until the cut-over. Undefined when the watch has gone silent and must be opened again. */
+  /** Applies the source's writes until the cut-over. Returns undefined if the watch stalls and must be reopened. */
   async #follow(): Promise<Comparison | undefined> {
     const { source, target, options } = this;
     using follower = new Follower(source, target.revision);
@@ -220,14 +220,14 @@ export class Move {
     this.#upkeep = { atMs: performance.now(), revision };
   }
 
-  /** Undefined when the source was written to meanwhile. */
+  /** Compares both clusters, then syncs leases and users. Returns undefined if the source was written to meanwhile. */
   async #cutOver(): Promise<Comparison | undefined> {
     const { source, target } = this;
     const comparison = await compare(source, this.store, target, this.options.display);
-    // All TTLs are asked for again: an id may have been revoked and granted anew.
+    // Forces all TTLs to be fetched again: a lease may have been revoked and granted again with the same id.
     this.#leases.clear();
     await this.#copyLeases();
-    // Users come last: a frozen source still lets them change, and its revision does not show that.
+    // Users are synced last: they can change even while writes are blocked, and the revision check would miss that.
     await this.#copyAuth(async () => {
       using snapshot = await this.#snapshot();
       return snapshot.auth();

@@ -1,4 +1,4 @@
-/** What a move reads from its source besides keys: snapshots, users and the TTLs of leases. */
+/** What a migration reads from the source cluster besides keys: snapshots, users and the TTLs of leases. */
 import { closeSync, openSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { messageOf } from "../../errors";
@@ -20,7 +20,7 @@ import {
 /** TTLs in seconds. */
 export type LeaseTtls = ReadonlyMap<LeaseId, bigint>;
 
-/** The TTL of a lease that has ended at the source. It only has to last until the deletes of its keys arrive. */
+/** The TTL given on the target to a lease that is gone from the source. It must last until its keys' deletes arrive. */
 const endedTtlSeconds = 60n;
 const downloadsMax = 3;
 

@@ -1,4 +1,4 @@
-/** A running cluster of etcd or Keelson, as the source or the target of a move. */
+/** A client for a running cluster of etcd or Keelson that is the source or the target of a migration. */
 import { setTimeout as sleep } from "node:timers/promises";
 import {
   type ClientOptions,
@@ -19,7 +19,7 @@ export const allKeys = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
 /** How long calls are retried when a cluster becomes unavailable, as in an election or a restart. */
 export const patienceMs = 30_000;
 export const callTimeoutMs = 20_000;
-/** A hash reads the whole store. */
+/** The timeout for HashKV and Snapshot. It is long because they read the whole store. */
 export const hashTimeoutMs = 600_000;
 const retryMs = 200;
 const pageBytes = 4 * 1024 ** 2;
@@ -56,7 +56,7 @@ export class Store {
   constructor(
     readonly flag: "--from" | "--to",
     readonly options: ClientOptions,
-    /** Ends all calls. */
+    /** Aborting this signal cancels all calls to the cluster. */
     public signal: AbortSignal,
     otherLogin?: Login,
   ) {
@@ -121,13 +121,13 @@ export class Store {
     return wasRefused(error, "requestTooLarge") ? "; start it with a higher --max-request-bytes" : "";
   }
 
-  /** A revision that has every write acknowledged so far. */
+  /** The current revision, read linearizably: it includes every write acknowledged so far. */
   async revision(): Promise<Revision> {
     try {
       return Number((await this.call("range", { key: allKeys.key, countOnly: true })).header!.revision);
     } catch (error) {
-      // etcd may refuse reads under our CORRUPT alarm. Listing alarms goes through Raft, so the member has
-      // caught up.
+      // etcd may refuse reads under the CORRUPT alarm that `freeze` raised, so Status gives the revision instead. It is
+      // current, because `isFrozen` has just made a request through Raft.
       if (!wasRefused(answerOf(error), "corrupt") || !(await this.isFrozen())) throw error;
       return Number((await this.call("status", {})).header!.revision);
     }

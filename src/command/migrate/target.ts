@@ -28,12 +28,12 @@ export interface Target extends Disposable {
   copy(snapshot: () => Promise<EtcdDatabase>): Promise<void>;
   /** Applies source revisions. The leases that they refer to must already be granted. */
   apply(revisions: readonly Changes[]): Promise<void>;
-  /** These leases do not expire until {@link finish}. */
+  /** Grants leases on the target. They do not expire before {@link finish}. */
   grant(leases: LeaseTtls): Promise<void>;
-  /** Removes all other leases that have no keys. */
+  /** Revokes the target's leases that are not in `ids` and have no keys. */
   keepLeases(ids: ReadonlySet<LeaseId>): Promise<void>;
   replaceAuth(auth: AuthContents): Promise<void>;
-  /** Follows a compaction of the source. */
+  /** Compacts the target after the source was compacted to `revision`. */
   compact(revision: Revision): Promise<void>;
   finish(): Promise<void>;
 }

@@ -121,7 +121,7 @@ export async function restoreBackup(source: string, flags: BackupFlags & MemberF
     makeDataDirectory(member, async (path) => {
       const { revision, appliedIndex } = await buildDatabase(store, plan, path, report);
       reachedRevision = revision;
-      // Members that were restored to different entries must not form one cluster.
+      // The cluster token derives from this hash, so members restored to different log indexes cannot form a cluster.
       return { sha256: Bun.SHA256.hash(`${sha256} ${appliedIndex}`, "hex"), alarms: alarms.length };
     }),
   );

@@ -17,7 +17,7 @@ export interface MemberFlags {
   readonly markCompacted?: boolean;
 }
 
-/** Adds all of them but `--data-dir`. */
+/** Adds the flags of {@link MemberFlags} to a command, except `--data-dir`. */
 export function addMemberFlags(command: Command): void {
   command
     .option("--wal-dir <directory>", "a separate directory for the log, if the member is started with one")

@@ -12,7 +12,7 @@ export interface OutputFlags {
   readonly progress: boolean;
 }
 
-/** Time between two lines of progress where there is no terminal. Short work prints none. */
+/** Interval between progress lines when stderr is not a terminal. Work that ends sooner prints none. */
 const lineIntervalMs = 10_000;
 
 export function withOutputFlags(command: Command, moreForms: readonly string[] = []): Command {
@@ -64,7 +64,7 @@ export async function withProgress<Result>(
   unit: "bytes" | "keys" = "bytes",
 ): Promise<Result> {
   if (!progress || writeOut === "json") return work(() => {});
-  // With `linewrap` the terminal's settings stay as they are, also after Ctrl-C.
+  // `linewrap` keeps the bar from changing terminal modes, which would stay changed after Ctrl+C.
   const bar = new SingleBar({ format: "{bar} {text}", stream: process.stderr, linewrap: true });
   const startedAtMs = performance.now();
   let shownMs = 0;

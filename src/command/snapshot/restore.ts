@@ -18,12 +18,11 @@ import {
 import { logExists } from "../../storage/wal/open-log";
 
 /**
- * Names that an empty data directory may contain. File systems create the first, members and interrupted
- * restores the others.
+ * A data directory with only these entries counts as empty. The last two are left by a member or an aborted restore.
  */
 const harmlessNames = ["lost+found", lockFileName, unfinishedName];
 
-/** The member that is to be made. */
+/** The member for which a restore or a migration creates a data directory. */
 export interface NewMember extends MemberPlaces {
   readonly name: string;
   readonly initialCluster: readonly InitialMember[];
@@ -71,8 +70,8 @@ export async function restore(options: RestoreOptions, progress: Progress): Prom
 }
 
 /**
- * Makes a member in an empty data directory, from the state database that `fill` writes. `besides` are names
- * that may be in the directory.
+ * Creates a member's data directory from the state database that `fill` writes. The directory must be empty, except for
+ * the entries named in `besides`.
  */
 export async function makeDataDirectory(
   member: NewMember,

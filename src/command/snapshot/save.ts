@@ -10,7 +10,7 @@ import { BadSnapshot, checkSnapshot, type Progress, type SnapshotFacts } from ".
 import { messageOf } from "../../errors";
 
 const pollMs = 200;
-/** Number of retries after a broken connection. Starts again when a download makes progress. */
+/** Number of retries after a broken connection. The count is reset whenever a download makes progress. */
 const retriesMax = 5;
 const retryMs = 500;
 /** A server that does not answer within this time is treated as unreachable, and the next one is asked. */

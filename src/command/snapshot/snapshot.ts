@@ -108,7 +108,7 @@ async function runSave(file: string, flags: SaveFlags): Promise<void> {
   print(flags, { file, ...saved });
 }
 
-/** The admin token wins over a user. */
+/** The Authorization header from the flags. --token-file takes precedence over --user. */
 function authorizationOf(flags: SaveFlags): string | undefined {
   if (flags.tokenFile !== undefined) return `Bearer ${readTokenFile(flags.tokenFile, "--token-file")}`;
   const user = flags.user ?? process.env["ETCDCTL_USER"] ?? "";

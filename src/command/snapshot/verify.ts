@@ -1,4 +1,4 @@
-/** `keelson snapshot verify`: makes a state database of a snapshot and opens it, as a restore and a start do. */
+/** `keelson snapshot verify`: a trial restore. Converts a snapshot to a temporary state database and opens it. */
 import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { messageOf } from "../../errors";

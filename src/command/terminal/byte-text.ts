@@ -32,7 +32,7 @@ export function bytesOf(text: string): Buffer {
   return bytes.subarray(0, end);
 }
 
-/** One byte as text. */
+/** Encodes one byte as a character: ASCII as itself, any other byte as the lone surrogate U+DC00 + byte. */
 export function strayText(byte: number): string {
   return String.fromCharCode(byte < 0x80 ? byte : strayBase + byte);
 }

@@ -63,7 +63,7 @@ export async function askPassword(prompt: string): Promise<string> {
   return typed ?? process.exit(130);
 }
 
-/** Edits a line as the terminal would. Undefined after Ctrl+C. */
+/** Reads a line in raw mode, handling Backspace and Ctrl+U. Returns undefined after Ctrl+C. */
 async function readTyped(): Promise<string | undefined> {
   const decoder = new TextDecoder();
   const typed: string[] = [];

@@ -1,7 +1,7 @@
 /**
  * Writes to standard output and error without `process.stdout`, whose streams take longer to load than a short command
- * runs. Writes block, so a slow reader slows the command and nothing piles up. A pipe gets the exact bytes, a terminal
- * nothing that it would obey.
+ * runs. Writes block, so no output piles up for a slow reader. A pipe gets the exact bytes; for a terminal, control
+ * characters are escaped.
  */
 import { bytesOf, harmless, textOf } from "./byte-text";
 
@@ -14,7 +14,7 @@ export class OutputFailed extends Error {
   }
 }
 
-/** What `node:tty` asks too. That module would load the streams. */
+/** The native function behind `isatty`. Importing `node:tty` instead would load the slow stream modules. */
 const { isTTY } = (
   process as unknown as { binding(name: "tty_wrap"): { isTTY: (descriptor: number) => boolean } }
 ).binding("tty_wrap");
@@ -24,13 +24,13 @@ export function isTerminal(descriptor: 1 | 2): boolean {
   return (terminals[descriptor] ??= isTTY(descriptor));
 }
 
-/** Stands for the escape character in our own colours. No key or value can contain it; see `byte-text.ts`. */
+/** Placeholder for ESC [ in our colour codes, so that `harmless` does not escape them. `textOf` never yields it. */
 const ownEscape = "\ud800[";
 const styles = { bold: 1, dim: 2, red: 31, green: 32, yellow: 33, cyan: 36 } as const;
 export type Style = keyof typeof styles;
 let colours = false;
 
-/** Turns colours on, if standard output is a terminal and the user has nothing against them. */
+/** Turns colours on if standard output is a terminal, unless NO_COLOR is set or TERM is "dumb". */
 export function allowColours(): void {
   colours = isTerminal(1) && !process.env["NO_COLOR"] && process.env["TERM"] !== "dumb";
 }
@@ -61,23 +61,23 @@ function writeBytes(descriptor: 1 | 2, bytes: Uint8Array): void {
   }
 }
 
-/** Throws {@link OutputFailed}. */
+/** Writes text to standard output. Throws {@link OutputFailed}. */
 export function print(text: string): void {
   write(1, text);
 }
 
-/** Spares binary data the way through text, unless it goes to a terminal. */
+/** Writes bytes to standard output: unchanged to a pipe or file, and with control characters escaped to a terminal. */
 export function printBytes(bytes: Uint8Array): void {
   if (isTerminal(1)) print(textOf(bytes));
   else writeBytes(1, bytes);
 }
 
-/** Every pipe takes this much whole or not at all (POSIX's PIPE_BUF). */
+/** POSIX's PIPE_BUF: a write to a pipe of up to this many bytes is atomic, never partial. */
 const atomicBytes = process.platform === "linux" ? 4096 : 512;
 
 /**
- * As {@link printBytes}, but a few bytes for a pipe or file do without `node:fs`, which takes 3 ms to load. Nothing else
- * may be printed until it resolves.
+ * Like {@link printBytes}, but a small write to a pipe or file avoids `node:fs`, which takes 3 ms to load. Nothing else
+ * may be printed until the promise resolves.
  */
 export async function printBytesAsync(bytes: Uint8Array): Promise<void> {
   if (bytes.length === 0) return;

@@ -14,7 +14,7 @@ import type { Printer } from "../ctl/printer";
 import { complain } from "../terminal/output";
 import { withProgress } from "../terminal/progress";
 
-/** Each step is checkpointed, so that a nearly full disk has room for it. */
+/** Pages freed per vacuum step. A checkpoint after each step keeps SQLite's WAL small enough for a nearly full disk. */
 const stepPages = 1024;
 
 function requireFlags({ line }: Printer, ...names: readonly string[]): void {

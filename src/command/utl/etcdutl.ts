@@ -75,7 +75,7 @@ export function printerFor(format: string): Printer {
   return new Printer(new CommandLine(utlTree, ["--write-out", format]), false);
 }
 
-/** Returns the exit code. */
+/** Runs an etcdutl command and returns its exit code. */
 export function runEtcdutl(words: readonly string[], name = "keelson"): Promise<number> {
   return runProgram(name, utlTree, words, (line, isLink) => line.command.run!(new Printer(line, isLink)));
 }

@@ -45,7 +45,7 @@ function statusOf(path: string, facts: SnapshotFacts) {
     };
   }
   using database = new EtcdDatabase(path);
-  // etcdutl takes the revision from the last row, and counts the empty key of --bump-revision.
+  // Like etcdutl, takes the revision from the last row, and counts the empty row that --bump-revision wrote as a key.
   let revision = 0;
   let totalKey = facts.keys;
   for (const { main, record } of database.rows()) {

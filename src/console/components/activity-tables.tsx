@@ -32,7 +32,7 @@ export interface ActivityList {
   readonly title: string;
   lead?(view: ActivityView): string;
   count(view: ActivityView): number;
-  /** The first rows, or with `sorting` all rows and columns. */
+  /** Renders up to `rowsMax` rows. `sorting` is given for the full-page view, which also shows the `extra` columns. */
   table(view: ActivityView, rowsMax: number, sorting?: Sorting): Html;
 }
 

@@ -117,7 +117,7 @@ function Line({ of }: { readonly of: DiffLine }): Html {
   );
 }
 
-/** One line. Its line end is shown if that may be what changed. */
+/** One line of a diff. On a changed line, CR LF or a missing newline is labelled, since it may be the only change. */
 function LineText({
   of,
   marked,

@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /**
- * A drawing of the cluster: the leader, and a line to each other member with the round-trip time. The
- * distance of a member from the vertical line at the end shows how far it is behind the committed entries.
+ * An SVG drawing of the cluster: the leader, and a line to each other member with the round-trip time. A vertical line
+ * on the right marks the commit index. The more a member lags, the further left of it the member is drawn.
  */
 import type { ClusterView, MemberView } from "../../service/status/cluster-status";
 import { lagWarningMs } from "../../service/status/verdict";
@@ -21,7 +21,7 @@ interface Frame {
   readonly bendX: number;
   /** X position of the vertical line, which stands for the committed entries. */
   readonly lineX: number;
-  /** The largest distance that can show a lag. */
+  /** The horizontal distance from `lineX` at which a member with the largest lag is drawn. */
   readonly lagMax: number;
   readonly nameMax: number;
   /** The leader's name gets less space, because lines pass beside it. */
@@ -147,7 +147,7 @@ function Lane({
   const gap = gapOf(member, frame);
   const nodeX = lineX - gap;
   const late = (member.lagMs ?? 0) >= lagWarningMs;
-  // A member that has never started is not a failure.
+  // A member without a name was added but never started, so its silence is not drawn as a failure.
   const expected = !answers && member.name === "";
   const silent = !answers && !expected && member.silentMs !== undefined;
   const classes = [

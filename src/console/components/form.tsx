@@ -107,7 +107,7 @@ export function TextInput({
   readonly type?: "text" | "password" | "number" | "search" | "url" | "datetime-local";
   readonly value?: string | number | undefined;
   readonly mono?: boolean;
-  /** The usual number of characters in this field. */
+  /** The width of the input, in characters. */
   readonly width?: number;
   readonly invalid?: boolean;
   readonly placeholder?: string;

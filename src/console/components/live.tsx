@@ -4,8 +4,8 @@ import { type Child, Html, join } from "../html";
 import { jsx } from "../jsx-runtime";
 
 /**
- * `id` must be unique on the page. The content must be the same for every reader, so
- * it may not have forms or tokens.
+ * An element that is updated while the page is open. `id` must be unique on the page. One rendering is sent to several
+ * sessions, so the content must not have forms or CSRF tokens.
  */
 export function Live({
   id,

@@ -25,8 +25,8 @@ export interface MarkdownText {
 }
 
 /**
- * The first heading becomes the title and is left out of the body. The rest is parsed when it is first read,
- * because the whole manual would take a fifth of a member's start.
+ * The first heading becomes the title and is left out of the body. The rest is parsed on first use, because parsing the
+ * whole manual would take a fifth of a member's startup time.
  */
 export function markdown(text: string): MarkdownText {
   let parsed: Omit<MarkdownText, "title" | "source"> | undefined;
@@ -83,7 +83,7 @@ function block(token: Token): Child {
     case "space":
       return undefined;
     case "html":
-      // Comments are marks for tests.
+      // HTML comments in the manual are markers for tests, so they are not shown.
       return /^<!--[^>]*-->\s*$/.test(token.raw) ? undefined : token.raw;
     default:
       return token.raw;

@@ -74,7 +74,7 @@ function combined(
   return total;
 }
 
-/** All plots, or those of `ids`. With `only`, they show that member alone. */
+/** The data for all plots, or for those in `ids`. If `only` is a member's id, the other members are left out. */
 export function plotInputs(
   view: ClusterView,
   all: AllSeries,
@@ -144,7 +144,7 @@ export function drawnOnce(
   return html;
 }
 
-/** The last 15 minutes of one member. */
+/** Plots of one member's requests, latency, CPU and fsync time over the last 15 minutes. */
 export async function memberPlots(
   { services, call, nowMs }: PageRequest,
   view: ClusterView,

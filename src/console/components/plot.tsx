@@ -33,7 +33,7 @@ export const formats = {
   percent: (value: number): Measured => ({ value: value.toFixed(value < 10 ? 1 : 0), unit: "%" }),
 } as const;
 
-/** The marks differ in shape, because the colours belong to the lines. */
+/** Markers for events on the time axis. They differ in shape, because colours already identify the lines. */
 const markShapes = [
   { bit: markBits.election, text: "election", path: "M0 -6v12" },
   { bit: markBits.snapshot, text: "snapshot", path: "M-3 0a3 3 0 1 0 6 0a3 3 0 1 0 -6 0" },
@@ -61,7 +61,7 @@ export interface PlotInput {
   /** For each point, a bit mask of events such as elections and snapshots. */
   readonly marks: Line["values"];
   readonly span: PlotSpan;
-  /** Whether the axis reaches up to outliers. */
+  /** Whether the y axis extends to the highest value. Otherwise outliers are clipped. */
   readonly whole?: boolean;
 }
 

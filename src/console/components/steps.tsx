@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** The numbered steps of a job that takes several. */
+/** A numbered step on a page that guides the user through a procedure. */
 import type { Child, Html } from "../html";
 import { Icon } from "./icon";
 

@@ -12,7 +12,7 @@ export interface Column<Row> {
   readonly headContent?: Child;
   /** Whether the column has numbers, which are aligned to the right. */
   readonly numeric?: boolean;
-  /** Whether this column has the name of the row. One column must have it. */
+  /** Whether this column's cells are the row headers (`<th scope="row">`). One column must set it. */
   readonly names?: boolean;
   /** Whether the cell is clear without its header. On narrow windows, other cells repeat their header. */
   readonly bare?: boolean;

@@ -23,7 +23,7 @@ function ask(target, init = {}) {
   return fetch("x-form-token" in headers ? `/ui${target}` : target, { ...init, headers });
 }
 
-/** The same request as a command. It names a variable in place of the token. */
+/** Formats a request as a curl command. `$TOKEN` stands in for the token. */
 function curlOf({ target, init: { method, headers, body } }) {
   const quoted = (text) => `'${text.replaceAll("'", "'\\''")}'`;
   const words = ["curl", ...(method === "GET" ? [] : ["-X", method]), quoted(location.origin + target)];
@@ -88,7 +88,7 @@ async function show(output, request, stop) {
   if (response.headers.get("content-type")?.includes("json")) output.textContent = text + formatted(body);
 }
 
-/** A list where the parameter has few values, otherwise a text field. */
+/** The input for a parameter: a drop-down for booleans and enums, otherwise a text field. */
 function inputOf({ schema = {}, example = "", in: place }) {
   const choices =
     schema.type === "boolean" ? ["true", "false"] : (schema.enum ?? schema.anyOf?.map((one) => one.const));
@@ -244,7 +244,7 @@ async function draw() {
       ),
     ),
   );
-  // The plain link would be refused, because it carries neither session nor token.
+  // Links to an in-memory copy of openapi.json. A link to the server would send no credentials and be refused.
   const file = URL.createObjectURL(new Blob([JSON.stringify(document_)], { type: "application/json" }));
   if (typedToken() !== "" || session.formToken)
     Object.assign(document.getElementById("document"), { href: file, download: "openapi.json" });

@@ -9,13 +9,13 @@ import { Problem } from "../../transport/http/problem";
 import { securityHeaders } from "../headers";
 import { isFormOf, type Session } from "../session";
 
-/** Below /ui. */
+/** The path prefix, relative to /ui, of REST calls that authenticate with the console's session. */
 export const sessionApiPath = "/api/";
 
 /** Answers a request to REST. `callerOf` may throw a Problem. */
 export type AskRest = (request: PlainRequest, callerOf: () => Caller) => Promise<Answer>;
 
-/** `caller` is undefined if nobody has signed in. */
+/** Answers /ui/api/session, and forwards other requests to the REST API. `caller` is undefined if not signed in. */
 export function sessionApiAnswer(
   ask: AskRest,
   request: PlainRequest,

@@ -74,7 +74,7 @@ function wholeList(name: ListName, view: ActivityView, place: Place, query: Quer
   );
 }
 
-/** Caches the HTML by view. A view implies its time range and members, so the links in the HTML stay right. */
+/** Caches the lists' HTML per ActivityView. Their links depend on the time range and member, which a view fixes. */
 const rendered = new WeakMap<ActivityView, Html>();
 
 function allLists(view: ActivityView, place: Place): Html {

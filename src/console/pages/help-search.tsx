@@ -12,7 +12,9 @@ const wordsMax = 8;
 
 type Topics = ReadonlyMap<string, { readonly text: MarkdownText }>;
 
-/** The sections that have all words. Those that have them in their heading come first. */
+/**
+ * The sections of the manual that contain every search word. Those with more of the words in the heading come first.
+ */
 function hitsOf(topics: Topics, words: readonly string[]) {
   const found = (text: string): number => words.filter((word) => text.toLowerCase().includes(word)).length;
   return [...topics]

@@ -24,10 +24,7 @@ import { JoinCommands } from "../components/join";
 import { isSilent } from "./members";
 
 const trail = [{ text: "Members", href: "/ui/members" }];
-/**
- * For the text of the page: a learner can be promoted when it is at most this many entries behind. The server
- * checks the real limit.
- */
+/** Above this lag in entries, the pages warn before a promotion or leader transfer. The leader makes its own check. */
 const readyEntriesMax = 5_000;
 
 /** An etcdctl command that begins with "member". */
@@ -108,7 +105,7 @@ export function peerUrlsOf(text: string): {
   return { urls, problem: undefined };
 }
 
-/** Name and client URL of the new member, as far as the form has them. */
+/** The name and client URL of a new member, for the command that starts it. */
 interface Place {
   readonly name: string;
   readonly clientUrl: string;
@@ -318,7 +315,7 @@ const doAddMember: Action = {
       request.call,
     );
     const id = hex16(member!.ID);
-    // The page shows the start command until the member has started. The URL has the values that it needs.
+    // The new member's page shows its start command. Name and client URL are not stored yet, so they go into the URL.
     const place = placeOf(services.status.view(request.call), urls, name, clientUrl);
     return {
       kind: "done",
@@ -549,7 +546,7 @@ const doMoveLeader: Action = {
   async run({ services, path, call }) {
     const shown = memberOf(services.status.view(call), path["id"]);
     await services.overview.moveLeader(idOf(shown), call);
-    // etcdctl looks for the leader among these.
+    // `etcdctl move-leader` needs the current leader among its endpoints, so all reachable voters are listed.
     const endpoints = services.status
       .view(call)
       .members.filter((one) => !one.learner && !isSilent(one))

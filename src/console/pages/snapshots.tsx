@@ -160,7 +160,7 @@ function hrefOf({ name }: SnapshotInfo): string {
   return `/ui/snapshots/${name}`;
 }
 
-/** Without seconds, so that the list is not sent again all the time. */
+/** A snapshot's age, without seconds. Otherwise the list would change, and be sent to the browser, every second. */
 function Age({ atMs, nowMs }: { readonly atMs: number; readonly nowMs: number }): Html {
   return nowMs - atMs < 60_000 ? (
     <span class="muted">just now</span>

@@ -126,7 +126,7 @@ async function yaml(value: Uint8Array): Promise<Decoded> {
     const laidOut = documents.map((document) => document.toString({ lineWidth: 0 })).join("---\n");
     return shown(laidOut, "Laid out for reading; comments and order are the value's own.");
   } catch (error) {
-    // Some texts can be parsed, but cause an error when they are written again.
+    // The `yaml` library parses some documents that it then fails to serialise.
     return noYaml(error);
   }
 }

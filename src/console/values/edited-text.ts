@@ -34,12 +34,12 @@ export function editableText(value: Uint8Array): Editable {
   return { editable: true, text: text.replaceAll("\r\n", "\n"), lineEnds };
 }
 
-/** The kind of line ends that a form names. LF when it names none. */
+/** Parses the hidden form field that records a value's line ends. The default is LF. */
 export function lineEndsOf(text: string | undefined): LineEnds {
   return text === "crlf" || text === "none" ? text : "lf";
 }
 
-/** Converts the text that a browser has sent back to the value. */
+/** Converts the submitted content of a text area to the value, restoring its original line ends. */
 export function valueOfText(sent: Uint8Array, lineEnds: LineEnds): Uint8Array {
   // Works on bytes, so that invalid UTF-8 is kept.
   const text = Buffer.from(sent).toString("latin1").replace(/\r\n?/g, "\n");

@@ -1,7 +1,7 @@
 /** Compares two structured values field by field. */
 import { utf8Text } from "../../bytes";
 
-/** The values are written as JSON. One is undefined where the field is absent. */
+/** A field that differs. `before` and `after` are its values as JSON text, or undefined where it is absent. */
 export interface FieldChange {
   readonly path: string;
   readonly before: string | undefined;
@@ -29,7 +29,7 @@ export function parsedJson(value: Uint8Array): unknown {
   }
 }
 
-/** Collects the plain values by their paths. False if they are nested too deeply. */
+/** Adds each leaf of a JSON value to `leaves` under its path. Returns false if a path is too deep or too long. */
 function flatten(value: unknown, path: string, depth: number, leaves: Map<string, string>): boolean {
   if (depth > depthMax) return false;
   const children = typeof value === "object" && value !== null ? Object.entries(value) : [];

@@ -41,8 +41,8 @@ export async function readImport(file: Uint8Array): Promise<ImportFile> {
   for (const { kind, bytes, line } of jsonPieces(plainText(file), ["keys", "kvs"])) {
     await pace();
     const value = within(line, () => readJson(bytes));
-    // The last line of an export, or the object around a list. When etcdctl finds no keys, its output is an
-    // object without a list.
+    // Recognises metadata that is not a key: the last line of an NDJSON export, the object around a list of keys, or
+    // etcdctl's output for an empty range, which has only a header.
     const isEnd =
       isObject(value) && (kind === "around" || value["end"] === true || isObject(value["header"]));
     within(line, () => (isEnd ? found.end(value) : found.add(value, kind === "item")));
@@ -139,7 +139,7 @@ function plainText(file: Uint8Array): Uint8Array {
   if (first === 0xef && second === 0xbb && third === 0xbf) return file.subarray(3);
   const isOther = first === 0 || second === 0 || (first ?? 0) >= 0xfe;
   if (!isOther) {
-    // The file is cut after its first zero byte. That is enough to report the error, and millions may follow.
+    // A NUL byte makes the file invalid. The first one suffices for the error, so the rest is not scanned.
     const zero = file.indexOf(0);
     return zero === -1 ? file : file.subarray(0, zero + 1);
   }

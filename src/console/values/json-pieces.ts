@@ -17,14 +17,12 @@ interface Piece {
 
 const [newline, quote, comma, colon, backslash] = [0x0a, 0x22, 0x2c, 0x3a, 0x5c];
 const [listOpens, listCloses, objectOpens, objectCloses] = [0x5b, 0x5d, 0x7b, 0x7d];
-/**
- * Within a value, `{` may only follow one of these. After anything else, the object before it was not closed.
- */
+/** In valid JSON, a nested `{` follows one of these bytes. Anywhere else it shows that an object was left unclosed. */
 const beforeObject: ReadonlySet<number> = new Set([comma, colon, listOpens]);
 
 const isSpace = (byte: number): boolean => byte === 0x20 || (byte >= 0x09 && byte <= 0x0d);
 
-/** Splits a text. `lists` are the names under which an object may contain the list. */
+/** Splits JSON text into pieces. `lists` names the properties, such as "kvs", whose arrays are split into elements. */
 export function* jsonPieces(bytes: Uint8Array, lists: readonly string[]): Generator<Piece, void> {
   const scan = new Scan(bytes, new Set(lists.map((name) => `"${name}"`)));
   for (;;) {
@@ -54,7 +52,7 @@ class Scan {
 
   constructor(
     readonly bytes: Uint8Array,
-    /** The names in quotes, as they appear in the text. */
+    /** The names of the properties whose arrays are split, with their JSON quotes. */
     readonly lists: ReadonlySet<string>,
   ) {}
 
@@ -73,7 +71,7 @@ class Scan {
       while (bytes[this.at] !== comma && bytes[this.at] !== listCloses) {
         const { at: start, line } = this;
         if (start >= bytes.length) {
-          // An open bracket alone makes the JSON parser fail.
+          // The list is never closed. Yielding a lone "[" makes the caller's JSON parser report that.
           yield { kind: "value", line: begins, bytes: Uint8Array.of(listOpens) };
           return false;
         }

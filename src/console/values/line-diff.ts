@@ -14,7 +14,9 @@ export interface DiffLine {
   readonly bytes: Uint8Array;
   /** For "skipped": how many equal lines are left out. */
   readonly count?: number;
-  /** The words that differ from the line that replaces or precedes this one, as a range of `bytes`. */
+  /**
+   * The range of `bytes` to highlight: the words that differ between a removed line and the added line paired with it.
+   */
   readonly marked?: readonly [start: number, end: number];
 }
 
@@ -35,9 +37,9 @@ export interface Diff {
 
 /** How many equal lines are shown before and after a change. */
 const contextLines = 3;
-/** The search stops at this many changed lines, because its cost grows with their square. */
+/** The diff algorithm gives up at this many changed lines, because its cost grows with the square of that number. */
 const editsMax = 200;
-/** Larger parts are not compared line by line. */
+/** If the differing parts of both values have more lines than this together, they are shown without a diff. */
 const comparedLinesMax = 20_000;
 const shownLinesMax = 2_000;
 

@@ -1,4 +1,4 @@
-/** Finds the names, strings and numbers in JSON and YAML that was laid out, to colour them. */
+/** A tokenizer for syntax highlighting of pretty-printed JSON and YAML. */
 
 export interface Token {
   readonly text: string;

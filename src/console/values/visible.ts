@@ -2,7 +2,7 @@
 import { utf8Text } from "../../bytes";
 import { type Piece, piecesOf } from "../text";
 
-/** As in `../text.ts`, but without line feeds and tabs. */
+/** Matches control and invisible characters, except space, line feed and tab. */
 const unseen = /(?![ \n\t])[\p{Cc}\p{Cf}\p{Z}\p{Co}\p{Cn}\p{Default_Ignorable_Code_Point}]/gu;
 
 /** Limit for values that are not text. Their bytes are converted one by one, which takes much longer. */
@@ -33,7 +33,7 @@ export function visible(
   return { pieces, bytes };
 }
 
-/** Bytes as one line of text with all invisible characters named. For titles and sentences. */
+/** Formats bytes as one line for titles and sentences. Invisible characters appear as codes, such as ⟨U+202E⟩. */
 export function plainLine(bytes: Uint8Array, bytesMax = 200): string {
   const text = piecesOf(bytes.subarray(0, bytesMax))
     .map((piece) => (piece.named ? `⟨${piece.text}⟩` : piece.text))
@@ -41,7 +41,7 @@ export function plainLine(bytes: Uint8Array, bytesMax = 200): string {
   return bytes.length > bytesMax ? `${text}…` : text;
 }
 
-/** Text that a text field can show and return unchanged. Undefined for other bytes. */
+/** Decodes bytes for a text input. Undefined if they have invisible characters or are not valid UTF-8. */
 export function fieldText(bytes: Uint8Array): string | undefined {
   const pieces = piecesOf(bytes);
   return pieces.some(({ named }) => named) ? undefined : pieces.map(({ text }) => text).join("");

@@ -11,7 +11,7 @@ function scalar(bytes: Uint8Array): string {
   const text = utf8Text(bytes);
   if (text === undefined || /(?![\n\r\t])[\p{C}\p{Zl}\p{Zp}]/u.test(text))
     return `!!binary ${Buffer.from(bytes).toString("base64")}`;
-  // In version 1.1 more words need quotes, such as "no".
+  // Quotes by the rules of YAML 1.1, because its parsers would read a bare word such as "no" as a boolean.
   return /^[\w/][\w./-]{0,200}$/.test(text)
     ? stringify(text, { version: "1.1" }).trimEnd()
     : JSON.stringify(text);

@@ -52,7 +52,7 @@ function damage(check: string, error: unknown): Finding {
 
 async function openDatabase(path: string): Promise<Database> {
   if (walHeaderOf(path) === undefined) {
-    // Without "immutable", even a reader makes files beside the database.
+    // Without "immutable", SQLite creates -wal and -shm files even for a read-only connection.
     const database = new Database(
       `${pathToFileURL(path).href}?immutable=1`,
       constants.SQLITE_OPEN_READONLY | constants.SQLITE_OPEN_URI,
@@ -199,8 +199,8 @@ export async function examineDirectory(
   serverFlags: readonly string[],
   hasSettings: boolean,
 ): Promise<Finding[]> {
-  // Ignore variables that repeat a flag, which the server rejects, and the config file variable, which would
-  // override the given directory.
+  // Matches the environment variables to drop: those that duplicate one of `serverFlags`, which the parser would
+  // reject, and CONFIG_FILE, which would override the given directory.
   const replaced = new RegExp(
     `^(?:ETCD|KEELSON)_(?:CONFIG_FILE|${serverFlags.map((flag) => flag.slice(2, flag.indexOf("=")).replace("-", "_")).join("|")})$`,
     "i",

@@ -34,7 +34,7 @@ const dayMs = 86_400_000;
 const fsyncWarningMs = 25;
 const openFilesMin = 8_192;
 const certificateWarningDays = 30;
-/** A daily backup may be a little late. */
+/** The backup age that causes a warning: a day plus two hours, because a daily backup may run late. */
 const backupAgeMsMax = 26 * 3_600_000;
 const fullShare = 0.8;
 const diskFreeBytesMin = 1024 ** 3;

@@ -67,7 +67,7 @@ export function examineDisk(directory: string): Finding {
   }
 }
 
-/** Tries to listen on a URL, and returns the error code on failure. A host name may mean any local address. */
+/** Tries to listen on a URL, and returns the error code on failure. For a host name, it binds 0.0.0.0. */
 function bindProblem(url: string): Promise<string | undefined> {
   const { hostname, port, protocol } = new URL(url);
   const address = hostname === "localhost" ? "127.0.0.1" : hostname.replace(/^\[|\]$/g, "");
@@ -110,7 +110,7 @@ export async function examinePorts(all: readonly string[]): Promise<Finding[]> {
   return problemsOr(findings, ok("ports", `Free: ${urls.join(", ")}.`));
 }
 
-/** A data directory does not say where certificates are; only the settings do. */
+/** Checks the expiry of the certificates that the settings name. A data directory does not record their paths. */
 export function examineCertificates(
   { clientTls, peerTls }: ServerOptions,
   urls: readonly string[],

@@ -24,7 +24,7 @@ function json(value: Value): string {
     : jsonText(value instanceof Uint8Array ? { base64: value.toBase64() } : value);
 }
 
-/** Keeps both ends of a long value, which is all that a cell can show. */
+/** The text of a table cell. The middle of a long value is dropped before escaping, since it would not fit anyway. */
 function cell(value: Value): string {
   const isLong =
     (typeof value === "string" || value instanceof Uint8Array) && value.length > cellCharactersMax;

@@ -87,7 +87,7 @@ async function converse(database: Database, form: string): Promise<void> {
     const { complete, rest } = statementsOf(typed);
     if (rest === "") {
       typed = "";
-      // Lets Ctrl+C end a query that takes too long.
+      // Leaves raw mode, so that Ctrl+C raises SIGINT and can end a long query.
       process.stdin.setRawMode(false);
       for (const sql of complete)
         await answer(database, sql, form).catch((error) =>

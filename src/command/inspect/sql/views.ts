@@ -10,7 +10,7 @@ import { RevisionRows } from "../../../state/mvcc/revision-rows";
 import { Journal } from "../../../state/position";
 import type { Progress } from "../../../storage/snapshot-file";
 
-/** SQLite's text functions stop at a NUL, so bytes with one stay a blob too. */
+/** Decodes UTF-8 bytes to text. Bytes with a NUL stay a blob, because SQLite's text functions stop at a NUL. */
 const readable = (bytes: Uint8Array): string | Uint8Array =>
   (bytes.includes(0) ? undefined : utf8Text(bytes)) ?? bytes;
 
@@ -32,7 +32,7 @@ const views = {
     (SELECT count(*) FROM keys) AS keys FROM position`,
 };
 
-/** The first levels of a key, with their slashes. */
+/** The SQL function `prefix`: the first path segments of a key. prefix('/a/b/c', 2) is '/a/b/'. */
 function prefixOf(key: unknown, levels: unknown): string | null {
   if (typeof key !== "string") return null;
   let end = key.startsWith("/") ? 1 : 0;

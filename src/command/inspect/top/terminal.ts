@@ -5,7 +5,7 @@ import { messageOf } from "../../../errors";
 import { screenFor } from "../screen";
 import type { Panel, Reading } from "./panel";
 
-/** The alternate screen, without cursor and line wrap. */
+/** Escape sequences that switch to the terminal's alternate screen, hide the cursor and turn line wrap off. */
 const enter = "\x1b[?1049h\x1b[?25l\x1b[?7l";
 const leave = "\x1b[?7h\x1b[?25h\x1b[?1049l";
 
@@ -17,7 +17,7 @@ function keysOf(text: string | undefined, { name = "", ctrl, shift, meta, sequen
   return [text !== undefined && /^\P{Cc}$/u.test(text) ? text : name];
 }
 
-/** Resolves with the exit code. */
+/** Shows `keelson top` and refreshes it every `intervalMs` until the user quits. Resolves with the exit code. */
 export async function runPanel(
   panel: Panel,
   read: () => Promise<Reading>,

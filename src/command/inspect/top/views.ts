@@ -16,9 +16,9 @@ export interface Cell {
 }
 
 export interface Field extends Omit<Column<never>, "cell" | "style"> {
-  /** The key that sorts by this column. */
+  /** The keyboard key that sorts the list by this column. */
   readonly sortKey?: string;
-  /** Also shown below the list, for the selected row. */
+  /** Whether the selected row's value in this column is repeated below the list. */
   readonly noted?: boolean;
 }
 

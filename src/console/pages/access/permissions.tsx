@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** Permissions in words, and the fields that name their keys. */
+/** Describes the permissions of a role as text, and has the form fields for choosing a key range. */
 import { compareBytes, emptyBytes, prefixRangeEnd } from "../../../bytes";
 import { Permission_Type as Type } from "../../../proto/gen/etcd/auth_pb";
 import type { Grant, Keys } from "../../../service/rights";
@@ -18,7 +18,7 @@ export const accesses = [
   { value: "readwrite", text: "read and write", type: Type.READWRITE },
 ] as const;
 
-/** Clients can store a type that does not exist. It permits nothing. */
+/** The label of a permission type. The API also accepts unknown enum values, which permit nothing. */
 export function accessWords(type: Type): string {
   return accesses.find((access) => access.type === type)?.text ?? "nothing";
 }
@@ -63,7 +63,7 @@ export function KeysWords({ of }: { readonly of: Keys }): Html {
   );
 }
 
-/** A form or a query. */
+/** Submitted field values, from a posted form or from the URL's query. */
 type Given = Pick<Query, "text" | "bytes">;
 
 export function KeysFields({

@@ -18,7 +18,7 @@ import { backupsArea, trail } from "./status";
 
 const rowsMax = 500;
 
-/** A form that was refused. */
+/** The values of a rejected restore form and its error message, for showing the form again. */
 interface Refused {
   readonly point: string;
   readonly series: string | undefined;

@@ -112,7 +112,7 @@ export function RegistryWarning({ keys }: { readonly keys: readonly Uint8Array[]
   );
 }
 
-/** Stands in for the value of a secret. `target` is the address of the page, with its query. */
+/** Shown instead of a Kubernetes secret's value, with a link to reveal it. `target` is the page's path and query. */
 export function HiddenSecret({ target }: { readonly target: string }): Html {
   return (
     <NoticeBox tone="warn" title="This is a Kubernetes secret: its value is hidden">

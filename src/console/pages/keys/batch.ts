@@ -7,7 +7,7 @@ import { type TxnRequest, TxnRequestSchema } from "../../../proto/gen/etcd/rpc_p
 import type { StoreAccess } from "../../page";
 import { deleteOp, oneKey, putOp, unchanged } from "./store";
 
-/** Well below the smallest request limits that a server may have. */
+/** Limits for one transaction, well below the server's default request limits. */
 const batchKeysMax = 64;
 const batchBytesMax = 512 * 1024;
 
@@ -22,7 +22,7 @@ export interface Write {
   readonly source?: { readonly key: Uint8Array; readonly base: bigint };
 }
 
-/** The writes with each rename as a put and a deletion. */
+/** Expands each rename into a put of the new key and a delete of the old one. */
 export function singleWrites(writes: readonly Write[]): Write[] {
   return writes.flatMap((write) =>
     write.source === undefined ? [write] : [write, { ...write.source, value: undefined }],
@@ -40,7 +40,7 @@ export function txnOf(writes: readonly Write[]): TxnRequest {
   });
 }
 
-/** An upper limit of what a write adds to a transaction. */
+/** An upper bound of the bytes that a write adds to a transaction. */
 export function sizeOf({ key, value, source }: Write): number {
   return 2 * (key.length + (source?.key.length ?? 0)) + (value?.length ?? 0) + 128;
 }

@@ -20,7 +20,7 @@ export function argumentOf(bytes: Uint8Array): string | undefined {
   return `$'${quoted}'`;
 }
 
-/** The path of a key in the REST API, in the form that works for all keys. */
+/** The REST path of a key. Keys with "." or ".." segments use base64, because clients normalise such paths. */
 function keyPath(key: Uint8Array): string {
   const escaped = escapeBytes(key);
   const dots = /(?:^|\/)\.{1,2}(?:\/|$)/.test(Buffer.from(key).toString("latin1"));
@@ -79,7 +79,7 @@ export function curlTxn(origin: string, body: object, guards: readonly string[] 
   );
 }
 
-/** The option of curl that confirms protected prefixes, with a space before it. */
+/** The curl option, with a leading space, for the header that permits deleting from these protected prefixes. */
 export function confirmOption(guards: readonly string[]): string {
   return guards.length === 0 ? "" : ` -H ${shellQuoted(`Keelson-Confirm: ${confirmationOf(guards)}`)}`;
 }

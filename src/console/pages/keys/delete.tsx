@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /**
- * Deletes keys, prefixes, or the hits of a search. First shows what would be deleted. Then everything is
- * deleted in one transaction, or nothing; only many hits go in batches.
+ * Deletes keys, prefixes, or search results, after a preview. Everything is deleted in one transaction, except for
+ * large sets of search results, which are deleted in batches.
  */
 import { fromBinaryString, toBinaryString } from "../../../bytes";
 import { Problem } from "../../../transport/http/problem";
@@ -51,7 +51,7 @@ interface Plan {
   readonly fresh: boolean;
   /** The protected prefixes from which keys would be deleted. */
   readonly guards: readonly string[];
-  /** Set for the hits of a search. `targets` is then empty. */
+  /** The search whose results are to be deleted, if any. `targets` is then empty. */
   readonly hits?: Selection;
 }
 
@@ -226,7 +226,9 @@ function Confirm({ request, plan }: { readonly request: PageRequest; readonly pl
   );
 }
 
-/** A line for each key and prefix. etcdctl cannot confirm a protected prefix. */
+/**
+ * Equivalent curl and etcdctl commands. etcdctl is omitted for protected prefixes, whose deletion it cannot confirm.
+ */
 function deleteCommands(
   { origin }: PageRequest,
   { targets: { keys, prefixes }, guards }: Plan,

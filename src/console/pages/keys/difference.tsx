@@ -13,7 +13,7 @@ import { isKubernetes, readObject } from "../../values/kubernetes/object";
 import { diffOf } from "../../values/line-diff";
 import { kubernetesPart } from "./store";
 
-/** Undefined where the key does not exist. */
+/** A key's value on one side of a comparison. Undefined if the key does not exist on that side. */
 type Value = Uint8Array | undefined;
 
 async function structureOf(value: Uint8Array): Promise<unknown> {
@@ -22,7 +22,7 @@ async function structureOf(value: Uint8Array): Promise<unknown> {
   return typeof read === "string" ? undefined : read.object;
 }
 
-/** Undefined when the values have no fields, or differ only in their layout. */
+/** The changed fields of a JSON or Kubernetes value. Undefined for other values, or if only the formatting differs. */
 async function changesOf(before: Value, after: Value): Promise<FieldChange[] | undefined> {
   if (before === undefined || after === undefined) return undefined;
   const changes = fieldChanges(await structureOf(before), await structureOf(after));
@@ -61,7 +61,7 @@ function Fields({
   );
 }
 
-/** The whole difference. Kubernetes objects are compared as YAML. */
+/** Renders the full diff of two values: changed fields, then lines. Kubernetes objects are compared as YAML. */
 export async function difference(before: Value, after: Value, label: string): Promise<Html> {
   const readable = async (value: Uint8Array = emptyBytes): Promise<Uint8Array> => {
     const decoded = isKubernetes(value) ? await decode(value, "kubernetes") : undefined;

@@ -47,7 +47,7 @@ export const exportKeys: Page = {
       return download(request, selection, revision, format);
     if (format !== undefined) throw new Problem("bad-parameter", "The format is json, ndjson or yaml.");
 
-    // Hits and keys of an old revision are not counted, because that would mean reading all of them.
+    // Search results, and keys at an old revision, are not counted, because that would mean reading all of them.
     const count =
       asked === undefined && search === undefined
         ? await countSelected(request, selection, revision)

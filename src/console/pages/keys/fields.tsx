@@ -10,7 +10,7 @@ import type { PageRequest } from "../../page";
 import { fieldText } from "../../values/visible";
 import { base64Url } from "./place";
 
-/** A prefix with bytes that no text field can hold is shown, and sent along unchanged. */
+/** The input for a key prefix. If a text input cannot hold its bytes, it is read-only and submitted in base64. */
 export function PrefixField({
   prefix,
   label = "Prefix",

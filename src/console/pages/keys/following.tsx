@@ -13,12 +13,12 @@ import { address } from "../../query";
 import { parameter, prefixOf, withParameters } from "./place";
 import { RollbackBanner } from "../rollbacks";
 
-/** The keys with a prefix, or with `exact` the one key. */
+/** The key range of a prefix or, with `exact`, of that single key. */
 export function boundsOf(prefix: Uint8Array, exact = false): Bounds {
   return (exact ? keyBounds : prefixBounds)(toBinaryString(prefix));
 }
 
-/** The `liveFrom` of a page that shows these keys. */
+/** The URL of a small live page that reports when these keys last changed. Key pages use it as their `liveFrom`. */
 export function stampHref(prefix: Uint8Array, exact = false): string | undefined {
   const href = address("/ui/keys/stamp", { ...parameter("prefix", prefix), exact });
   // The update stream rejects longer URLs, so such a page gets no live updates.
@@ -89,12 +89,12 @@ export function Standing({
   );
 }
 
-/** How long a request works on a scan. The first one is short, so that the page appears at once. */
+/** How long one request may scan keys. The first request of a scan gets little, so that the page appears at once. */
 export function effortMs({ query }: PageRequest): number {
   return query.has("scan") ? 400 : 20;
 }
 
-/** The revision of the scan that the URL continues. If that was compacted meanwhile, it begins anew. */
+/** The revision at which to scan keys: `?scan=` for a scan in progress, or the current one if that is not readable. */
 export function scanRevision({ query, services: { store } }: PageRequest): number {
   const revision = query.number("scan") ?? store.revision;
   return revision < store.compactedRevision || revision > store.revision ? store.revision : revision;

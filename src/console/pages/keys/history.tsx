@@ -135,12 +135,12 @@ export const keyHistory: Page = {
   },
 };
 
-/** The oldest version of a key may be from before the compaction. It is read at the compacted revision. */
+/** The revision at which a version can be read. One written before the last compaction is read at that compaction. */
 function readable({ services }: PageRequest, revision: number): number {
   return Math.max(revision, services.store.compactedRevision);
 }
 
-/** A hidden field with the key, for forms that only open another URL. */
+/** A hidden form field with the key in base64url. */
 function KeyField({ keyBytes }: { readonly keyBytes: Uint8Array }): Html {
   return <input type="hidden" name="k64" value={base64Url(keyBytes)} />;
 }

@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** The table of the list of keys: levels that open in place, keys, and the hits of a search. */
+/** The table on the Keys page. Its rows are expandable prefixes, keys, or search results. */
 import { fromBinaryString, toBinaryString } from "../../../bytes";
 import type { KeyPage, ListedKey, ListedPrefix } from "../../../service/key-browser";
 import { prefixBounds } from "../../../service/key-scanner";
@@ -15,7 +15,7 @@ import { Marked } from "./hits";
 import { LeaseLink } from "./links";
 import { base64Url, keyHref, keysHref, type KeysPlace, openMax } from "./place";
 
-/** How many entries of an expanded level are shown. The others are on a page of their own. */
+/** How many children of an expanded prefix are shown. A link leads to the rest. */
 const openRowsMax = 50;
 
 /** One row in the tree. */
@@ -35,7 +35,7 @@ export type Line =
       readonly flat?: true;
       readonly excerpt?: Html | undefined;
     }
-  /** Stands for the entries of an expanded level that are not shown. */
+  /** A "More in this level" link, for the children of an expanded prefix that are not shown. */
   | { readonly kind: "rest"; readonly depth: number; readonly prefix: Uint8Array };
 
 export function KeyTable({

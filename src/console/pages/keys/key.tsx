@@ -28,7 +28,7 @@ import { readsKey } from "./rights";
 import { selectionQuery } from "./selection";
 import { askedRevision, orThrow } from "./when";
 
-/** Links to the levels above a key. */
+/** The breadcrumb links for a key: to all keys, and to its parent prefix. */
 export function trailOf(
   key: Uint8Array,
   revision?: number,
@@ -159,7 +159,7 @@ function Actions({
   );
 }
 
-/** An invisible link to the edit page. The keyboard shortcut "e" opens it. */
+/** The button that opens the edit page, with the keyboard shortcut "e". `off` is the reason if writing is disabled. */
 function EditLink({ href, off }: { readonly href: string; readonly off: string | undefined }): Html {
   return off === undefined ? (
     <a class="button primary" href={href} data-key="e">
@@ -197,7 +197,7 @@ function Missing({
   );
 }
 
-/** How long the page waits for the remaining time of a lease. After that it is shown without it. */
+/** How long the key page waits for a lease's remaining TTL before it renders without that figure. */
 const leaseWaitMs = 800;
 
 /**

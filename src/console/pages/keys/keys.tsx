@@ -38,7 +38,7 @@ import { getKey, kubernetesPart } from "./store";
 import { askedRevision, whenOf } from "./when";
 
 const rowsMax = 100;
-/** Larger values are not read again for an excerpt. */
+/** A search result shows an excerpt of its value only if the value is at most this large. */
 const excerptBytesMax = 64 * 1024;
 const sortFields: Readonly<Record<string, SortField>> = {
   size: "valueBytes",
@@ -125,7 +125,7 @@ export const keys: Page = {
   },
 };
 
-/** Sends the ticked keys on to the action whose button was pressed. */
+/** Redirects the keys selected in the list to the export, copy, rename or delete page, by the button pressed. */
 export const selectedKeysPage: Page = {
   path: "/keys/selected",
   section: "keys",
@@ -493,7 +493,7 @@ function Nothing(shown: Shown): Html {
   );
 }
 
-/** No command searches values or sorts by size, so none is shown for that. */
+/** Shell commands equivalent to the current list. There are none for searching values or sorting by size. */
 function listCommands(
   { origin }: PageRequest,
   { prefix, search, sort, ascending, revision }: KeysPlace,

@@ -9,7 +9,7 @@ import { address, type Query } from "../../query";
 import type { Position } from "../../../service/key-scanner";
 import type { SearchText } from "../../../service/key-search";
 
-/** How many levels may be expanded at the same time. */
+/** How many prefixes in the key tree may be expanded at the same time. */
 export const openMax = 16;
 
 type Parameters = Readonly<Record<string, string | number | bigint | Uint8Array | boolean | undefined>>;
@@ -22,12 +22,12 @@ export interface KeysPlace {
   /** Separates the levels of the tree. Empty for a flat list. */
   readonly delimiter: Uint8Array;
   readonly search: SearchText | undefined;
-  /** "keys" and "bytes" sort a level. The others sort all keys below the prefix, as a flat list. */
+  /** "keys" and "bytes" sort the prefix's direct children by key count or size. The others give a flat, sorted list. */
   readonly sort: (typeof sorts)[number] | undefined;
   readonly ascending: boolean;
   /** Where this page of the list begins. */
   readonly from: Position | undefined;
-  /** The expanded levels: their entries are shown below them. */
+  /** The prefixes that are expanded in the tree, so that their children are shown. */
   readonly open: readonly Uint8Array[];
   /** The revision to show. Undefined for the newest. */
   readonly revision: number | undefined;
@@ -66,7 +66,7 @@ export function base64Url(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString("base64url");
 }
 
-/** The search in a URL. Undefined when it has no word. Throws a Problem. */
+/** Reads the search text and options from the URL. Undefined if the text is blank; throws a Problem if too long. */
 export function searchOf(query: Query): SearchText | undefined {
   const text = toBinaryString(queryBytes(query, "find") ?? none);
   if (text.length > searchBytesMax)
@@ -96,7 +96,7 @@ export function prefixHref(prefix: Uint8Array, revision?: number): string {
   return address("/ui/keys", { ...parameter("prefix", prefix), rev: revision });
 }
 
-/** Adds parameters to a URL that may have some. */
+/** Appends query parameters to a URL, which may already have a query. */
 export function withParameters(href: string, more: Parameters): string {
   return href + address("", more).replace("?", href.includes("?") ? "&" : "?");
 }
@@ -121,10 +121,7 @@ export function placeOf(query: Query, revision: number | undefined): KeysPlace {
   };
 }
 
-/**
- * The URL of the key list after a change. If another list results, it starts at its first page with no
- * expanded levels.
- */
+/** The URL of the key list with some parameters changed. Unless `change` sets `from` or `open`, both are reset. */
 export function keysHref(place: KeysPlace, change: Partial<KeysPlace> = {}): string {
   const base = "from" in change || "open" in change ? place : { ...place, from: undefined, open: [] };
   const { prefix, delimiter, search, sort, ascending, from, open, revision } = { ...base, ...change };
@@ -161,7 +158,7 @@ export function keyOf(query: Query): Uint8Array {
   return key;
 }
 
-/** All levels above and including a prefix, shortest first. Used for the links above the heading. */
+/** The breadcrumbs of a prefix: "a/b/c" gives "a/", "a/b/" and "a/b/c". */
 export function levelsOf({ prefix, delimiter }: KeysPlace): Uint8Array[] {
   if (delimiter.length === 0) return prefix.length === 0 ? [] : [prefix];
   const text = toBinaryString(prefix);

@@ -37,7 +37,7 @@ export interface WritePlan {
 /** A requested write. `base` is the mod revision that the key must still have; by default its current one. */
 type Wanted = Omit<Write, "base"> & { readonly base?: bigint };
 
-/** Compares keys with their newest values. Keys with equal values are not written. */
+/** Plans the requested writes by comparing them with the store. Writes that would change nothing are left out. */
 export async function planWrites(
   access: StoreAccess,
   keys: AsyncIterable<Wanted> | Iterable<Wanted>,

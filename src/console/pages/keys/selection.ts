@@ -25,7 +25,7 @@ export interface Targets {
 }
 
 export interface Selection {
-  /** All selected keys begin with it. */
+  /** The prefix that all selected keys share. */
   readonly prefix: Uint8Array;
   readonly search?: SearchText | undefined;
   readonly ticked?: Targets;
@@ -75,7 +75,7 @@ export function selectionOf(query: Query): Selection {
   return { prefix, ticked };
 }
 
-/** The query of a URL that {@link selectionOf} reads. */
+/** Encodes a selection as a query string. The inverse of {@link selectionOf}. */
 export function selectionQuery({ prefix, search, ticked }: Selection): string {
   if (ticked === undefined)
     return address("", { ...parameter("prefix", prefix), ...searchParameters(search) }).slice(1) || "prefix=";
@@ -91,7 +91,7 @@ export function selectedRanges({ prefix, ticked }: Selection): Range[] {
   return ticked === undefined ? [prefixRange(prefix)] : rangesOf(ticked);
 }
 
-/** Such as: keys below app/ with “blue” in key or value. */
+/** Describes a selection in words, for example: keys below app/ with “blue” in key or value. */
 export function selectionText({ prefix, search, ticked }: Selection): string {
   if (ticked?.keys.length === 1 && ticked.prefixes.length === 0) return plainLine(ticked.keys[0]!);
   const below = prefix.length === 0 ? "" : ` below ${plainLine(prefix)}`;

@@ -1,4 +1,7 @@
-/** The two sides of a comparison. Each is an uncompacted revision, or a named moment whose revision was compacted. */
+/**
+ * The old and new side of a comparison of keys. Each is an uncompacted revision, or a moment: a named revision that
+ * stays readable after compaction.
+ */
 import { fromBinaryString, toBinaryString } from "../../../bytes";
 import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
 import type { ChangeKind, Progress } from "../../../service/key-scanner";
@@ -16,7 +19,7 @@ const heldBytesMax = 64 * 1024 ** 2;
 
 export interface Side {
   readonly revision: number;
-  /** The name of the moment to read from, if the revision was compacted. */
+  /** Set if `revision` was compacted: the name of the moment (a named revision) that still keeps its keys. */
   readonly moment?: string;
 }
 
@@ -29,7 +32,7 @@ export interface Sides {
 interface Difference {
   readonly key: string;
   readonly kind: ChangeKind;
-  /** The key's old version, if it was already read. Saves a slow lookup in a named moment. */
+  /** The key's version on the `before` side, if it was already read. Reading a compacted revision again is slow. */
   readonly old?: KeyValue | undefined;
 }
 
@@ -113,7 +116,7 @@ export function differencesOf(
   return request.services.browser.scans.compare(question, effortMs, request.call);
 }
 
-/** The index no longer knows what has changed since a compacted moment, so both sides are read whole. */
+/** Compares by reading both sides in full. Needed when `before` was compacted, so the key index lacks its history. */
 async function merged(
   request: PageRequest,
   { prefix, before, after }: Sides,

@@ -7,7 +7,7 @@ import { PullStream } from "../../../api/pull-stream";
 import type { StoreAccess } from "../../page";
 import type { Range } from "./store";
 
-/** Reads the next piece only when it is requested. Throws `compacted` and `futureRev` at the first key. */
+/** Yields the keys of a range, fetching them on demand. A compacted or future revision makes the first `next` throw. */
 export async function* keysOf(
   { services, call: asked }: StoreAccess,
   range: Range,

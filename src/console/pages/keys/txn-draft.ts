@@ -19,7 +19,7 @@ import { deleteOp, oneKey, prefixRange, putOp, type Range } from "./store";
 export const parts = ["if", "success", "failure"] as const;
 export type Part = (typeof parts)[number];
 export const rowsMax = 16;
-/** A get returns this many keys, and counts the others. */
+/** The limit of a get in the transaction builder. Further keys are only counted. */
 const gotKeysMax = 10;
 
 export const targets = {
@@ -139,7 +139,7 @@ function jsonOf(row: Row): object {
   return { [verb]: verb === "put" ? { key, value, lease: lease || undefined } : { [scope]: key } };
 }
 
-/** A line of `etcdctl txn`. Undefined for a condition on a lease, which it cannot read. */
+/** Formats a row as an input line of `etcdctl txn`. Undefined for a compare of a lease, which etcdctl cannot parse. */
 function lineOf(row: Row): string | undefined {
   const { part, kind, sign, value, lease } = row;
   const key = JSON.stringify(row.key);

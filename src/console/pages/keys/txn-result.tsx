@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** What a transaction would do, and what it has done. */
+/** Renders the dry run of a transaction, and the results of a real run. */
 import { create } from "@bufbuild/protobuf";
 import { hex16 } from "../../../ids";
 import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";

@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** The transaction builder. A transaction runs only after a dry run, and exactly as that has shown it. */
+/** The transaction builder page. The user first sees a dry run, and then confirms that same transaction. */
 import { isRefusal } from "../../../errors";
 import { confirming } from "../../../service/protection";
 import { NoticeBox } from "../../components/boxes";
@@ -133,7 +133,7 @@ function contentOf(
       <>
         {above}
         <Form request={request} action="/txn" class="bare txn">
-          {/* Enter presses the first button of a form, which must not remove a row. */}
+          {/* Enter triggers a form's first button. Without this hidden one, that would be "Remove row". */}
           <button hidden>Try</button>
           {parts.map((part) => (
             <fieldset>

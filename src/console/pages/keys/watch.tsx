@@ -39,7 +39,7 @@ const kinds = [
   { value: "delete", text: "Deletions" },
 ] as const;
 
-/** An event, or with `subject` alone a note about events that are not shown. */
+/** A row of the event table. A row with only `subject` is a note about omitted events. */
 interface Row {
   readonly subject: Html;
   readonly revision?: bigint;

@@ -23,11 +23,11 @@ export function timeOfText(text: string, nowMs: number): number | undefined {
   if (day === undefined && hours === undefined) return undefined;
   const timeMs = Date.parse(`${day ?? "1970-01-01"}T${hours?.replace(/^\d:/, "0$&") ?? "00:00"}${zone}`);
   if (Number.isNaN(timeMs)) return undefined;
-  // A time without a date is today or yesterday.
+  // A time without a date means its most recent occurrence: today, or else yesterday.
   return day === undefined ? nowMs - ((nowMs - timeMs) % dayMs) : timeMs;
 }
 
-/** The revision that a text means. Undefined for the present. A Problem says what is wrong with it. */
+/** Resolves a typed revision, time or moment name to a revision. Undefined for "now"; a Problem for bad input. */
 export async function revisionOfText(
   { services, call, nowMs }: PageRequest,
   given: string,
@@ -63,7 +63,7 @@ export function whenOf({ query }: PageRequest): string {
   return query.text("rev") ?? query.text("at") ?? query.text("time") ?? "";
 }
 
-/** The revision that the URL names. With `step`, that of the neighbouring change of these keys. */
+/** The revision in the URL. With `step=before` or `step=after`, the previous or next change of a key in `bounds`. */
 export async function askedRevision(
   request: PageRequest,
   bounds: Bounds,
@@ -74,7 +74,7 @@ export async function askedRevision(
   return request.services.browser.scans.neighbour({ bounds, at }, step, request.call);
 }
 
-/** For pages that have no field at which to show the problem. */
+/** Throws the value if it is a Problem. For pages that have no form field next to which to show the error. */
 export function orThrow<Value>(value: Value | Problem): Value {
   if (value instanceof Problem) throw value;
   return value;

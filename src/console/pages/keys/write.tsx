@@ -1,5 +1,7 @@
 /** @jsxImportSource #console */
-/** Shows a plan of writes, and carries it out: as one transaction where that is wanted and fits, else as a job. */
+/**
+ * Previews planned writes and runs them: as one transaction if requested and small enough, else as a background job.
+ */
 import { refuse } from "../../../errors";
 import { hex16 } from "../../../ids";
 import { byteField } from "../../../transport/http/byte-fields";

@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** The list of named moments, and the form that names one. */
+/** Lists the moments (named revisions that survive compaction), with a form to create one. */
 import { fromBinaryString } from "../../../bytes";
 import { isRefusal } from "../../../errors";
 import { faultOfName, momentKeptMsDefault } from "../../../service/moments";

@@ -17,7 +17,7 @@ export function compareHref({ name, prefix }: MomentInfo, narrower = fromBinaryS
   return address("/ui/keys/compare", { ...parameter("prefix", narrower), from: name });
 }
 
-/** Its path in the REST API. */
+/** The path of a named moment in the REST API. */
 export function momentPath(name: string): string {
   return `/moments/${escapeBytes(Buffer.from(name)).replaceAll("/", "%2F")}`;
 }
@@ -28,7 +28,7 @@ export function dateText(timeMs: number): string {
 
 export const untilProblem = "Write a date in the future, such as 2099-01-02 or 2099-01-02 15:40.";
 
-/** Undefined unless the text is a time in the future. */
+/** Parses an expiry time into milliseconds since 1970. Undefined if it is invalid or not in the future. */
 export function untilOf(text: string, nowMs: number): number | undefined {
   const timeMs = timeOfText(text.trim(), nowMs);
   return timeMs !== undefined && timeMs > nowMs ? timeMs : undefined;

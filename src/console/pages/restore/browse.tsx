@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** The keys of an opened snapshot, level by level, compared with now. */
+/** Browses the key tree of a snapshot that was opened for a restore, and compares it with the current store. */
 import { emptyBytes, fromBinaryString, toBinaryString } from "../../../bytes";
 import type { Counts, LevelRow, Preview, SnapshotFacts } from "../../../service/restore/previews";
 import type { Answer } from "../../../transport/http/answer";
@@ -184,7 +184,7 @@ export function LevelTable({
   );
 }
 
-/** `counts` are those of all keys. */
+/** A table of keys, leases, users and roles in the snapshot and now. `counts` must cover the whole key space. */
 export function Holdings({
   request,
   facts,

@@ -16,7 +16,7 @@ import { listOf, momentOf, namesOf } from "../snapshots";
 import { forRoot, home, prefixOf, previewHref, previewOf } from "./common";
 import { Unconfirmed } from "./replace";
 
-/** Without scripts the file comes in a form, which is read into memory. */
+/** Upload limit for browsers without JavaScript. They send the snapshot in a form, which is read into memory. */
 const formBytesMax = 32 * 1024 ** 2;
 
 export const choosePage: Page = {

@@ -31,7 +31,7 @@ export function previewHref(
   return address(`/ui/restore/${id}${page}`, parameters);
 }
 
-/** The level that lists this key or prefix. */
+/** The parent prefix of a key or prefix: "a/b/c" and "a/b/c/" both give "a/b/". */
 export function parentOf(name: Uint8Array): Uint8Array {
   return name.subarray(0, name.subarray(0, -1).lastIndexOf("/".charCodeAt(0)) + 1);
 }

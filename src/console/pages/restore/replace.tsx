@@ -123,7 +123,7 @@ export const replaceStore: Action = {
   },
 };
 
-/** A notice for each restore whose old state is still kept. */
+/** Shows a notice for each unconfirmed restore. Members keep the replaced database until it is confirmed. */
 export function Unconfirmed({ request }: { readonly request: PageRequest }): Html {
   const waiting = request.services.restores.list(request.call).filter(({ confirmed }) => !confirmed);
   return (

@@ -35,7 +35,7 @@ export function Counting(): Html {
   );
 }
 
-/** What is being freed at the moment. */
+/** Shows the progress of a running compaction or defragmentation. */
 export function Progress({ request: { services, call, query } }: { readonly request: PageRequest }): Html {
   const job = services.jobs.get(query.text("job") ?? "", call);
   return (

@@ -104,7 +104,7 @@ function trailOf(prefix: string): { text: string; href: string }[] {
   ];
 }
 
-/** A link with an id keeps the focus when its table is updated. */
+/** A stable element id for a link, so that it keeps the keyboard focus when its table is updated. */
 function idOf(table: string, key: string): string {
   return `${table}-${Bun.hash(key).toString(36)}`;
 }

@@ -13,9 +13,9 @@ export interface Manager {
 }
 
 interface KubernetesObject {
-  /** Without `managedFields`, as kubectl shows it. */
+  /** The decoded object. `metadata.managedFields` is left out, as in kubectl's output. */
   readonly object: Readonly<Record<string, unknown>>;
-  /** The latest writer is first. */
+  /** The entries of `managedFields`, the most recent first. */
   readonly managers: readonly Manager[];
 }
 

@@ -27,7 +27,7 @@ function numberOf(raw: Raw = 0n): number | bigint {
 class Decoder {
   #fields = 0;
 
-  /** The occurrences of each field of a message. */
+  /** Splits a protobuf message into its raw values, by field number. */
   fields(raw: Raw | undefined): Map<number, Raw[]> {
     const reader = new BinaryReader(bytesOf(raw));
     const fields = new Map<number, Raw[]>();
@@ -46,7 +46,7 @@ class Decoder {
     return fields;
   }
 
-  /** The fields 1 to 3 of a message. */
+  /** The raw values of fields 1 to 3. That covers small messages such as map entries and timestamps. */
   parts(raw: Raw | undefined): (Raw | undefined)[] {
     const fields = this.fields(raw);
     return [1, 2, 3].map((number) => fields.get(number)?.at(-1));

@@ -1,6 +1,6 @@
-/** The layout of the embedded schemas. */
+/** The types of `schemas.json.gz`, which describes the protobuf messages of Kubernetes. */
 
-/** Types that JSON writes as a plain value. Those from "time" on are messages in protobuf. */
+/** Field types with their own JSON form. The first four are protobuf scalars; the others are wrapper messages. */
 export type PlainType =
   | "string"
   | "bool"
@@ -14,8 +14,8 @@ export type PlainType =
   | "strings";
 
 /**
- * `name` is the name in JSON, or empty if the fields of this message stand in its parent. A number as `type`
- * is a position in `messages`. Kubernetes encodes unset fields too; "omitEmpty" ones are then not shown.
+ * One field of a protobuf message. `name` is its JSON name, or empty if its fields are inlined into the parent. A
+ * numeric `type` is an index into `messages`. Kubernetes also encodes unset fields; "omitEmpty" hides them.
  */
 export type FieldSchema = readonly [
   name: string,
