@@ -104,13 +104,13 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
     if (body !== undefined) {
       if (body.kind === "json") this.#checkMediaType(body.optional === true);
       if (this.header("content-range") !== undefined) throw partialBody();
-      this.requestBytes = bytes.length;
       const coding = this.header("content-encoding");
       if (body.kind !== "raw" || !body.streamed) bytes = await this.plain.readBody(bytesMax);
       else if (coding !== undefined)
         throw new Problem("unsupported-encoding", "This body may not be packed.", {
           fix: "Send it as it is.",
         });
+      this.requestBytes = bytes.length;
       if (coding !== undefined) bytes = await decompressed(bytes, coding, bytesMax);
       if (body.kind === "raw") this.body = bytes;
       else if (bytes.length === 0 && body.optional === true) this.body = {};
@@ -185,7 +185,10 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
   }
 
   async *pieces(): AsyncIterable<Uint8Array> {
-    yield* this.plain.pieces?.() ?? [await this.plain.readBody(Infinity)];
+    for await (const piece of this.plain.pieces?.() ?? [await this.plain.readBody(Infinity)]) {
+      this.requestBytes += piece.length;
+      yield piece;
+    }
   }
 
   call(rpc?: DescMethod): PlainCall {
