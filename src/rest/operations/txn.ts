@@ -68,7 +68,9 @@ const CompareShape = named("Compare", {
 const GetShape = named("TransactionGet", {
   ...bounds,
   limit: Type.Optional(Type.Integer({ minimum: 1, maximum: 10_000 })),
-  keysOnly: Type.Optional(Type.Boolean()),
+  keysOnly: Type.Optional(
+    Type.Boolean({ description: 'Do not return values. Each key then has "value": "", whatever is stored.' }),
+  ),
 });
 const PutShape = named("TransactionPut", {
   ...bytesProperties("key", "The key"),
