@@ -21,4 +21,9 @@ export class RecordCache {
     this.#sequences[slot] = sequence;
     this.#records[slot] = record;
   }
+
+  delete(sequence: number): void {
+    const slot = sequence % slots;
+    if (this.#sequences[slot] === sequence) this.#records[slot] = undefined;
+  }
 }

@@ -92,6 +92,16 @@ export class RevisionRows {
     return record;
   }
 
+  /** Like {@link read}, but does not add the record to the cache. */
+  readOnce(sequence: number): Uint8Array {
+    return this.#cache.get(sequence) ?? this.#readRow(sequence);
+  }
+
+  /** Drops a row's record from the cache. */
+  evict(sequence: number): void {
+    this.#cache.delete(sequence);
+  }
+
   #readRow(sequence: number): Uint8Array {
     this.#journal.read();
     const row = this.#one.values(sequence)[0] as RowValues | undefined;
@@ -109,7 +119,7 @@ export class RevisionRows {
     const records: Uint8Array[] = [];
     let bytes = 0;
     for (const sequence of sequences) {
-      const record = this.#cache.get(sequence) ?? this.#readRow(sequence);
+      const record = this.readOnce(sequence);
       records.push(record);
       bytes += record.length;
       if (bytes >= bytesMax) break;

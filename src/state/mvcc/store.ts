@@ -136,6 +136,8 @@ export class MvccStore {
       const alive = sequence > 0;
       if (entry.live !== alive) this.index.adjustLive(alive ? 1 : -1);
       if (entry.lease !== undefined && entry.lease !== lease) entry.lease.keys.delete(key);
+      // Replaced versions are rarely read again, and would fill the cache when keys are updated often.
+      if (entry.live) this.rows.evict(entry.sequence);
       this.index.account(entry, -1);
       entry.supersede(main, sequence, create, version, lease, bytes);
       this.index.account(entry, 1);
@@ -157,8 +159,10 @@ export class MvccStore {
 
   /** The record of a key for a reader at `revision`. */
   record(key: string, revision: Revision): Uint8Array | undefined {
-    const sequence = this.index.find(key)?.sequenceAt(revision) ?? 0;
-    return sequence === 0 ? undefined : this.rows.read(sequence);
+    const entry = this.index.find(key);
+    const sequence = entry?.sequenceAt(revision) ?? 0;
+    if (sequence === 0) return undefined;
+    return sequence === entry?.sequence ? this.rows.read(sequence) : this.rows.readOnce(sequence);
   }
 
   /** Up to `keysMax` existing keys of a range, in order, from `from` on. */
