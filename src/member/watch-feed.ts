@@ -2,6 +2,7 @@
  * Creates the watch hub of a member. The hub sends events to watchers in slices, so that
  * other work can run in between.
  */
+import { fragmentOverheadBytes } from "../watch/bounds";
 import { WatchHub } from "../watch/hub";
 import type { Headers } from "./headers";
 import type { MemberOptions } from "./options";
@@ -12,7 +13,7 @@ import type { StateMachine } from "../state/state-machine";
 interface WatchHost {
   readonly state: Pick<StateMachine, "history">;
   readonly headers: Pick<Headers, "bytes">;
-  readonly options: Pick<MemberOptions, "watchProgressIntervalMs">;
+  readonly options: Pick<MemberOptions, "requestBytesMax" | "watchProgressIntervalMs">;
   readonly stopping: boolean;
 }
 
@@ -36,6 +37,7 @@ export function watchHubOf(
     history: member.state.history,
     header: (revision) => member.headers.bytes(revision),
     wake: feed,
+    fragmentBytes: member.options.requestBytesMax + fragmentOverheadBytes,
     progressIntervalMs: member.options.watchProgressIntervalMs,
     jitter: () => rng.below(1_000_000) / 1_000_000,
   });

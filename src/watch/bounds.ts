@@ -29,10 +29,11 @@ export const tailRevisionsMax = 16_384;
  */
 export const tailBytesMax = 8 * 1024 ** 2;
 /**
- * A response with more bytes of events is split into fragments for watchers that asked for fragments. As in
- * etcd: the default request limit (1.5 MiB) plus 512 KiB.
+ * For watchers that asked for fragments, a response is split when its events exceed --max-request-bytes by this
+ * much, as in etcd.
  */
-export const fragmentBytesDefault = 1_572_864 + 524_288;
+export const fragmentOverheadBytes = 512 * 1024;
+export const fragmentBytesDefault = 1_572_864 + fragmentOverheadBytes;
 /** Time between two periodic progress notifications of a stream. */
 export const progressIntervalMsDefault = 600_000;
 
