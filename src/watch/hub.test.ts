@@ -803,6 +803,24 @@ describe("cost", () => {
     );
   });
 
+  test("W30 revisions stay in memory only while a watcher is behind", () => {
+    const client = open(1);
+    client.create("a");
+    for (let i = 0; i < 100; i++) put("a", String(i));
+    hub.tick(100);
+    hub.flush();
+    hub.tick(200);
+    expect(hub.stats.revisionsInMemory).toBe(100);
+    client.drain();
+    settle();
+    hub.tick(300);
+    expect(hub.stats.revisionsInMemory).toBe(0);
+    const later = open();
+    later.create("a", { start: store.revision - 9 });
+    settle();
+    expect(later.reader.messages.flatMap((message) => message.events)).toHaveLength(10);
+  });
+
   test("W30 previous values count as memory, and do not swell a message without bound", () => {
     const value = "x".repeat(64 * 1024);
     const keys = Array.from({ length: 400 }, (_, i) => `k${i}`);

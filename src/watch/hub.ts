@@ -251,8 +251,11 @@ export class WatchHub implements StreamHub {
     this.#tail.trim();
   }
 
-  /** Sends the periodic progress notifications that are due at this monotonic time. */
+  /** Periodic work: frees memory, and sends the progress notifications that are due at this monotonic time. */
   tick(nowMs: number): void {
+    // The tail is for watchers that are behind. Without any, it would only hold memory.
+    if (this.#tail.size > 0 && this.#dirty.length === 0 && this.stats.catchingUp === 0)
+      this.#tail.restart(this.#revision + 1);
     if (nowMs < this.#progressDueAtMs) return;
     this.flush();
     let dueAtMs = Infinity;
