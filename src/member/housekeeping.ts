@@ -11,6 +11,7 @@ import { DatabaseFullError, DatabaseJobError } from "../storage/jobs/jobs";
 import { isDiskFull } from "../storage/disk-full";
 import type { DurableLog } from "../storage/wal/types";
 import { startAutoCompaction } from "./auto-compaction";
+import { Checkpoints } from "./checkpoints";
 import { Commits } from "./commits";
 import { scratchName } from "./data-directory";
 import type { MemberOptions } from "./options";
@@ -54,20 +55,8 @@ interface HousekeepingParts {
   readonly fatal: (error: unknown) => void;
 }
 
-/** A checkpoint is made when the log has grown by this many bytes. */
-const checkpointBytes = 64 * 1024 ** 2;
-/** A checkpoint is made at least this often. */
-const checkpointIntervalMs = 60_000;
-/**
- * While disk space is short, checkpoints are made this often, because the log
- * can be truncated after each one.
- */
-const shortDiskIntervalMs = 3_000;
-/**
- * The minimum time between two checkpoints that `checkpointEntries` triggers. After each checkpoint SQLite
- * restarts its WAL with an fsync, which blocks the event loop for about 60 ms on a busy disk.
- */
-const checkpointPauseMs = 30_000;
+/** An estimate of the database pages that change when a compaction removes one row, in bytes. */
+const removedRowBytes = 1024;
 /** Pages that one step of a defragmentation returns to the file system. */
 const vacuumPages = 64;
 const vacuumPauseMs = 1;
@@ -112,15 +101,11 @@ export class Housekeeping {
   readonly #parts: HousekeepingParts;
   readonly #clock: Clock;
   readonly #commits: Commits;
+  readonly #checkpoints: Checkpoints;
   #jobs: DatabaseJobs;
   #stopped = false;
   #flushTimer: CancelTimer | undefined;
   #stopAutoCompaction: CancelTimer = () => {};
-  #checkpoint: Promise<void> | undefined;
-  /** The last checkpoint found no disk space. */
-  #checkpointRefused = false;
-  #checkpointedAtMs = 0;
-  #checkpointedAtBytes = 0;
   #compacting = false;
   #compactingSinceMs = 0;
   /** Callers that wait until all compacted rows are removed. */
@@ -151,12 +136,23 @@ export class Housekeeping {
         }),
       wake: parts.wake,
     });
+    this.#checkpoints = new Checkpoints({
+      state: parts.member.state,
+      options: parts.member.options,
+      clock: this.#clock,
+      jobs: () => this.#jobs,
+      isDiskShort: () => parts.member.space.isShort,
+      loggedBytes: parts.loggedBytes,
+      cutLog: (coveredIndex) => this.#cutLog(coveredIndex),
+      wake: parts.wake,
+      warn: (message, fields) => parts.report("warn", message, fields),
+      fatal: parts.fatal,
+    });
   }
 
   start(): void {
     const { member } = this.#parts;
-    this.#checkpointedAtMs = this.#clock.monotonicMs();
-    this.#watchCheckpoint();
+    this.#tickCheckpoints();
     this.#flushWhenIdle();
     if (member.state.compactionPending) this.compact();
     const { autoCompaction } = member.options;
@@ -226,7 +222,7 @@ export class Housekeeping {
     if (member.state.pending || this.#jobs.holding) return this.applied();
     member.state.flush();
     member.space.measureDatabase();
-    if (this.#parts.loggedBytes() - this.#checkpointedAtBytes >= checkpointBytes) this.#runCheckpoint();
+    this.#checkpoints.committed();
   }
 
   #flushWhenIdle(): void {
@@ -238,53 +234,22 @@ export class Housekeeping {
     });
   }
 
-  #watchCheckpoint(): void {
-    const { member } = this.#parts;
+  #tickCheckpoints(): void {
     this.#clock.after(1_000, () => {
       if (this.#stopped) return;
-      const ageMs = this.#clock.monotonicMs() - this.#checkpointedAtMs;
-      const entries = member.state.flushedIndex - this.#jobs.coveredIndex;
-      const { checkpointEntries, bounds } = member.options;
-      const pauseMs = bounds?.checkpointPauseMs ?? checkpointPauseMs;
-      const manyEntries = entries >= checkpointEntries && ageMs >= pauseMs;
-      const intervalMs = member.space.isShort ? shortDiskIntervalMs : checkpointIntervalMs;
-      // A checkpoint also helps when a commit has failed on a full disk: SQLite can then reuse its WAL file
-      // instead of growing it.
-      const isWanted = entries > 0 || member.state.commitRefused;
-      if (manyEntries || (isWanted && ageMs >= intervalMs)) this.#runCheckpoint();
-      this.#watchCheckpoint();
+      this.#checkpoints.tick();
+      this.#tickCheckpoints();
     });
   }
 
-  #runCheckpoint(): void {
-    if (this.#checkpoint !== undefined || this.#stopped) return;
-    const { log, member, keepFrom, logCut, loggedBytes, fatal } = this.#parts;
-    this.#checkpointedAtBytes = loggedBytes();
-    const startedAtMs = this.#clock.monotonicMs();
-    this.#checkpoint = this.#jobs
-      .checkpoint()
-      .then(async (coveredIndex) => {
-        member.options.observer?.checkpointEnded(this.#clock.monotonicMs() - startedAtMs);
-        this.#checkpointRefused = false;
-        const behind = coveredIndex - member.options.catchupEntries;
-        const cutIndex = Math.min(behind, keepFrom() ?? behind, this.keepForArchive ?? behind);
-        if (cutIndex <= log.firstIndex || this.#stopped) return;
-        const term = log.term(cutIndex);
-        await log.cut(cutIndex);
-        logCut(cutIndex, term);
-      })
-      .catch((error: unknown) => {
-        if (!(error instanceof DatabaseFullError)) return fatal(error);
-        // Nothing is lost: the log keeps the entries, and the next checkpoint tries again.
-        if (!this.#checkpointRefused)
-          this.#parts.report("warn", "no room for a checkpoint of the database", { error: error.message });
-        this.#checkpointRefused = true;
-      })
-      .finally(() => {
-        this.#checkpoint = undefined;
-        this.#checkpointedAtMs = this.#clock.monotonicMs();
-        this.#parts.wake();
-      });
+  async #cutLog(coveredIndex: LogIndex): Promise<void> {
+    const { log, member, keepFrom, logCut } = this.#parts;
+    const behind = coveredIndex - member.options.catchupEntries;
+    const cutIndex = Math.min(behind, keepFrom() ?? behind, this.keepForArchive ?? behind);
+    if (cutIndex <= log.firstIndex || this.#stopped) return;
+    const term = log.term(cutIndex);
+    await log.cut(cutIndex);
+    logCut(cutIndex, term);
   }
 
   /** Starts the physical compaction: removes the compacted rows in batches, with pauses between them. */
@@ -316,6 +281,7 @@ export class Housekeeping {
         observer?.compactionStep(this.#clock.monotonicMs() - startedAtMs, step.removed);
         this.applied();
         this.#compactedRows += step.removed;
+        this.#checkpoints.rewrote(step.removed * removedRowBytes);
         reportProgress(this.#compactionWaiters, this.#compactedRows, 0);
         if (!step.done) return this.#compactionStep(step.waiting ? pinnedPauseMs : nextPauseMs);
         this.#compacting = false;
@@ -391,7 +357,9 @@ export class Housekeeping {
         const before = this.#freeBytes();
         const done = member.state.vacuumStep(vacuumPages);
         this.applied();
-        this.#vacuumedBytes += Math.max(0, before - this.#freeBytes());
+        const returnedBytes = Math.max(0, before - this.#freeBytes());
+        this.#vacuumedBytes += returnedBytes;
+        this.#checkpoints.rewrote(returnedBytes);
         reportProgress(this.#vacuumWaiters, this.#vacuumedBytes, this.#vacuumedBytes + this.#freeBytes());
         if (!done) return this.#vacuumStep();
         this.#vacuuming = false;
@@ -436,7 +404,7 @@ export class Housekeeping {
 
   /** Ends all work on the database files. Called before a snapshot replaces the state. */
   async releaseJobs(reason: string): Promise<void> {
-    await Promise.all([this.#checkpoint, this.#jobs.close(reason)]);
+    await Promise.all([this.#checkpoints.running, this.#jobs.close(reason)]);
   }
 
   /**
@@ -470,6 +438,6 @@ export class Housekeeping {
     for (const { reject } of [...this.#compactionWaiters.splice(0), ...this.#vacuumWaiters.splice(0)]) {
       reject(refuse("stopped"));
     }
-    await Promise.all([this.#checkpoint, this.#jobs.close()]);
+    await Promise.all([this.#checkpoints.running, this.#jobs.close()]);
   }
 }

@@ -1,0 +1,71 @@
+import { expect, test } from "bun:test";
+import { VirtualClock } from "../../test/sim/clock";
+import { Checkpoints } from "./checkpoints";
+
+const mebibyte = 1024 ** 2;
+
+function stage() {
+  const clock = new VirtualClock();
+  const state = { flushedIndex: 0, commitRefused: false };
+  const seen = { checkpoints: 0, cuts: [] as number[] };
+  const checkpoints = new Checkpoints({
+    state,
+    options: { checkpointEntries: 10_000 },
+    clock,
+    jobs: () => ({
+      async checkpoint() {
+        seen.checkpoints++;
+        return state.flushedIndex;
+      },
+    }),
+    isDiskShort: () => false,
+    loggedBytes: () => state.flushedIndex * mebibyte,
+    cutLog: async (index) => void seen.cuts.push(index),
+    wake() {},
+    warn() {},
+    fatal: (error) => expect.unreachable(String(error)),
+  });
+  /** Commits entries of 1 MiB each. */
+  const commit = (entries: number) => {
+    state.flushedIndex += entries;
+    checkpoints.committed();
+    return checkpoints.running;
+  };
+  return { clock, seen, checkpoints, commit };
+}
+
+test("checkpoints are small, and only a few of them cut the log", async () => {
+  const { seen, commit } = stage();
+  for (let i = 0; i < 130; i++) await commit(1);
+  expect(seen).toEqual({ checkpoints: 65, cuts: [64, 128] });
+});
+
+test("a compaction causes checkpoints although it logs nothing", async () => {
+  const { seen, checkpoints, commit } = stage();
+  for (let i = 0; i < 10; i++) {
+    checkpoints.rewrote(mebibyte);
+    await commit(0);
+  }
+  expect(seen).toEqual({ checkpoints: 5, cuts: [] });
+});
+
+test("after a load the log is cut once, even if a checkpoint has covered everything already", async () => {
+  const { clock, seen, checkpoints, commit } = stage();
+  await commit(2);
+  for (let second = 0; second < 200; second++) {
+    clock.run(1_000);
+    checkpoints.tick();
+    await checkpoints.running;
+  }
+  expect(seen).toEqual({ checkpoints: 2, cuts: [2] });
+});
+
+test("a cut that becomes due during a checkpoint follows the next one", async () => {
+  const { clock, seen, checkpoints, commit } = stage();
+  clock.run(60_000);
+  const running = commit(2);
+  checkpoints.tick();
+  await running;
+  await commit(2);
+  expect(seen.cuts).toEqual([4]);
+});

@@ -1,0 +1,120 @@
+/** Decides when the database is checkpointed, and when the Raft log is cut behind a checkpoint. */
+import type { LogIndex } from "../ids";
+import type { Clock, DatabaseJobs } from "../ports";
+import type { StateMachine } from "../state/state-machine";
+import { DatabaseFullError } from "../storage/jobs/job-thread";
+import type { MemberOptions } from "./options";
+
+interface CheckpointsParts {
+  readonly state: Pick<StateMachine, "flushedIndex" | "commitRefused">;
+  readonly options: Pick<MemberOptions, "bounds" | "checkpointEntries" | "observer">;
+  readonly clock: Clock;
+  readonly jobs: () => Pick<DatabaseJobs, "checkpoint">;
+  readonly isDiskShort: () => boolean;
+  /** Bytes written to the Raft log since the start. They estimate what the entries wrote to SQLite's WAL. */
+  readonly loggedBytes: () => number;
+  /** Removes old log entries. The synced database file contains all entries up to `coveredIndex`. */
+  readonly cutLog: (coveredIndex: LogIndex) => Promise<void>;
+  /** Called after each checkpoint, because applying entries may have paused for it. */
+  readonly wake: () => void;
+  readonly warn: (message: string, fields: Record<string, unknown>) => void;
+  readonly fatal: (error: unknown) => void;
+}
+
+/**
+ * A checkpoint is made when about this many bytes were written to the database. Kept small, because a sync of the
+ * Raft log waits while the disk writes a checkpoint's pages.
+ */
+const checkpointBytes = 2 * 1024 ** 2;
+/**
+ * The log is cut when it has grown by this many bytes. Cutting after every checkpoint would force a snapshot on a
+ * follower that was away for only a moment.
+ */
+const cutBytes = 64 * 1024 ** 2;
+/** While there are new entries, the log is cut at least this often. */
+const cutIntervalMs = 60_000;
+const shortDiskCutIntervalMs = 3_000;
+/** The minimum time between two cuts that `checkpointEntries` triggers. */
+const cutPauseMs = 30_000;
+
+export class Checkpoints {
+  readonly #parts: CheckpointsParts;
+  #running: Promise<void> | undefined;
+  /** True if the last checkpoint found no disk space. */
+  #wasRefused = false;
+  #isCutDue = false;
+  #rewrittenBytes = 0;
+  #checkpointedAtBytes = 0;
+  #cutAtBytes = 0;
+  #cutAtMs: number;
+  #coveredIndexAtCut: LogIndex = 0;
+
+  constructor(parts: CheckpointsParts) {
+    this.#parts = parts;
+    this.#cutAtMs = parts.clock.monotonicMs();
+  }
+
+  /** Resolves when the running checkpoint has ended. Undefined when none is running. */
+  get running(): Promise<void> | undefined {
+    return this.#running;
+  }
+
+  /** Counts database writes that have no log entry: those of compaction and defragmentation. */
+  rewrote(bytes: number): void {
+    this.#rewrittenBytes += bytes;
+  }
+
+  /** Call this after a commit of the database. */
+  committed(): void {
+    const loggedBytes = this.#parts.loggedBytes();
+    this.#isCutDue ||= loggedBytes - this.#cutAtBytes >= cutBytes;
+    if (loggedBytes - this.#checkpointedAtBytes + this.#rewrittenBytes >= checkpointBytes) this.#start();
+  }
+
+  /** Call this once a second. */
+  tick(): void {
+    const { state, options, clock, isDiskShort } = this.#parts;
+    const ageMs = clock.monotonicMs() - this.#cutAtMs;
+    const entries = state.flushedIndex - this.#coveredIndexAtCut;
+    const pauseMs = options.bounds?.checkpointPauseMs ?? cutPauseMs;
+    const intervalMs = isDiskShort() ? shortDiskCutIntervalMs : cutIntervalMs;
+    // After a commit that found no disk space, a checkpoint lets SQLite overwrite its WAL instead of growing it.
+    const isWanted = entries > 0 || state.commitRefused;
+    this.#isCutDue ||=
+      (entries >= options.checkpointEntries && ageMs >= pauseMs) || (isWanted && ageMs >= intervalMs);
+    if (this.#isCutDue) this.#start();
+  }
+
+  #start(): void {
+    this.#running ??= this.#run(this.#isCutDue).finally(() => {
+      this.#running = undefined;
+      this.#parts.wake();
+    });
+  }
+
+  async #run(cuts: boolean): Promise<void> {
+    const { options, clock, jobs, loggedBytes, cutLog, warn, fatal } = this.#parts;
+    const startedAtMs = clock.monotonicMs();
+    this.#rewrittenBytes = 0;
+    this.#checkpointedAtBytes = loggedBytes();
+    if (cuts) this.#cutAtBytes = this.#checkpointedAtBytes;
+    try {
+      const coveredIndex = await jobs().checkpoint();
+      options.observer?.checkpointEnded(clock.monotonicMs() - startedAtMs);
+      this.#wasRefused = false;
+      if (!cuts) return;
+      this.#coveredIndexAtCut = coveredIndex;
+      await cutLog(coveredIndex);
+    } catch (error) {
+      if (!(error instanceof DatabaseFullError)) return fatal(error);
+      // Nothing is lost: the log keeps the entries, and the next checkpoint tries again.
+      if (!this.#wasRefused) warn("no room for a checkpoint of the database", { error: error.message });
+      this.#wasRefused = true;
+    } finally {
+      if (cuts) {
+        this.#isCutDue = false;
+        this.#cutAtMs = clock.monotonicMs();
+      }
+    }
+  }
+}
