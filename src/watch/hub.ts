@@ -37,8 +37,8 @@ export interface WatchHubOptions {
   /** The encoded etcdserverpb.ResponseHeader with this revision and the member's present ids and term. */
   readonly header: (revision: Revision) => Uint8Array;
   /**
-   * Called when {@link WatchHub.work} has something to do, and not again until `work` has returned false. The
-   * function must not call the hub directly. It should plan a later call.
+   * Called when {@link WatchHub.work} has something to do, and not again until `work` has returned false.
+   * `wake` must schedule a call of `work`, not call the hub synchronously.
    */
   readonly wake?: () => void;
   /**
@@ -63,7 +63,7 @@ interface WatchStats {
   readonly catchingUp: number;
   /** Streams whose client does not keep up. */
   readonly paused: number;
-  /** Events handed to sinks since the start. */
+  /** The number of events sent to clients since the start. */
   readonly eventsSent: number;
   /** Events that wait for {@link WatchHub.flush}. */
   readonly eventsPending: number;
@@ -86,16 +86,16 @@ export class WatchHub implements StreamHub {
 
   readonly #streams = new Set<WatchStream>();
   readonly #groups = new Map<string, Group>();
-  /** Groups that watch a single key, by that key. */
+  /** Watcher groups that watch a single key, by that key. */
   readonly #exact = new Map<string, Group[]>();
   readonly #ranges = new IntervalIndex<Group>();
   readonly #tail: Tail;
-  /** Streams with watchers that are behind, and whose client takes messages. The first one is served next. */
+  /** Streams that have unsynced watchers and are not paused by backpressure. The first one is served next. */
   readonly #runnable = new Set<WatchStream>();
   /** Streams that have watchers with periodic progress. */
   readonly #notified = new Set<WatchStream>();
 
-  /** Groups with pending events. */
+  /** Watcher groups with events that wait for the next {@link flush}. */
   #dirty: Group[] = [];
   #pendingEvents = 0;
   #pendingBytes = 0;
@@ -195,8 +195,8 @@ export class WatchHub implements StreamHub {
   }
 
   /**
-   * The store was compacted at this revision. Watchers that still need older events are canceled, each as
-   * soon as its client takes messages.
+   * The store was compacted at this revision. Watchers that still need older events are canceled, each as soon
+   * as its stream is not paused by backpressure.
    */
   compacted(revision: Revision): void {
     assert(revision <= this.#revision, `compaction at ${revision} above revision ${this.#revision}`);
@@ -444,8 +444,8 @@ export class WatchHub implements StreamHub {
   // --- Catching up -----------------------------------------------------------------------------------------------
 
   /**
-   * Returns the unsynced watcher whose turn it is (round robin). Cancels those on the way whose next events
-   * were compacted.
+   * Returns the unsynced watcher whose turn it is (round robin). Watchers whose next revision was compacted are
+   * canceled and skipped.
    */
   #nextLead(): Watcher | undefined {
     for (const stream of this.#runnable) {
@@ -475,7 +475,8 @@ export class WatchHub implements StreamHub {
     if (from >= this.#tail.from) {
       const entries = this.#tail.read(from, revisionsMax, bytesMax);
       const last = entries[entries.length - 1];
-      // The hub's revision can be above the last revision that changed a key.
+      // After the newest entry, the next revision follows the hub's own. That can be higher than the entry's,
+      // because revisions that changed no key have no entry.
       const complete = last === undefined || last === this.#tail.newest;
       return { from, entries, next: complete ? this.#revision + 1 : last.revision + 1 };
     }
@@ -494,8 +495,8 @@ export class WatchHub implements StreamHub {
   }
 
   /**
-   * The lead and other watchers whose next revision lies in the window. Looks at a limited number of
-   * watchers, even when few of them match.
+   * Returns the watchers that can share one read of history: `lead`, for which it was read, and others whose
+   * next revision is in [lead.next, windowNext). The search is bounded, so it may miss some.
    */
   #gather(lead: Watcher, windowNext: Revision, watchersMax: number): Watcher[] {
     const fed = [lead];
@@ -652,14 +653,14 @@ interface SharedBatch {
   readonly events: readonly PendingEvent[];
   /** The first revision that `events` do not cover. */
   readonly next: Revision;
-  /** The last message made of `events`, for watchers with this `id`. */
+  /** The response that was last built from `events`. It is reused for further watchers whose watch id is `id`. */
   message: EncodedMessage | undefined;
   id: bigint;
 }
 
 /**
- * The events of a window, from revision `from` on, that an interest matches. They can end before the window
- * does: the window limits the bytes of changes only, and previous values may be much larger.
+ * The events in `window`, from revision `from` on, that match `interest`. Stops early after `scanBytesMax`
+ * bytes of events, because previous values (`prev_kv`) can make them much larger than the scanned changes.
  */
 function eventsFrom(
   window: ScanWindow,
