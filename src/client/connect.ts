@@ -1,6 +1,6 @@
 /**
- * Opens sockets of `node:net` to servers. Those of Bun are in `fast-socket.ts`, which loads faster.
- * HTTP requests are in `direct-fetch.ts`.
+ * Opens `node:net` sockets to servers. For native Bun sockets see `fast-socket.ts`, which loads faster. For HTTP
+ * requests see `direct-fetch.ts`.
  */
 import { connect, isIP, type Socket } from "node:net";
 import { connect as connectTls, type TLSSocket } from "node:tls";
@@ -11,14 +11,14 @@ import type { TlsOptions } from "./tls";
 export { isSecure, type Place, placeOf } from "./place";
 export type { Target } from "./fast-socket";
 
-/** Leaves from `localAddress`, if one is given and fits the server's address. */
+/** Opens a plain socket. `localAddress` is its source address, unless the server's IP version differs. */
 export function openSocket(place: Place, localAddress?: string): Socket {
   return connect(
     "path" in place ? place : { ...place, ...leavingFrom(localAddress, place.host), lookup, noDelay: true },
   );
 }
 
-/** An IPv4 address cannot reach one of IPv6, or the other way round. */
+/** Socket options that set the source address. Empty if it is IPv4 and `host` is IPv6, or the other way round. */
 function leavingFrom(localAddress: string | undefined, host: string) {
   const family = isIP(localAddress ?? "");
   const isOther = isIP(host) !== 0 && isIP(host) !== family;

@@ -16,7 +16,7 @@ export function connectionProblem(error: unknown, url: string): string {
   if (code === "ECONNREFUSED") return "nobody listens there";
   if (code === "ENOENT" && url.startsWith("unix")) return "there is no such socket";
   if (/ENOTFOUND|EAI_AGAIN/.test(code)) return "no address is known for this name";
-  // Bun adds advice for programmers.
+  // Strip the hint that Bun appends to the message: it is meant for programmers, not for users.
   const message = error.message.replace(/\.? For more information, pass .*$/s, "");
   if (code === "ECONNRESET") {
     return isSecure(url)

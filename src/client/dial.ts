@@ -9,7 +9,10 @@ const headStartMs = 150;
 const streamWindowBytes = 4 * 1024 ** 2;
 export const dialTimeoutDefaultMs = 2000;
 
-/** No server answered. The message names each endpoint with its cause. `definite`: the request was not sent. */
+/**
+ * No server answered. The message lists each endpoint with its error. `definite` is true if the request was never sent,
+ * so it cannot have taken effect.
+ */
 export class Unreachable extends StoreError {
   constructor(text: string, definite: boolean, code: GrpcCode = GrpcCode.unavailable) {
     super(code, text, definite);

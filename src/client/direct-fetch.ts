@@ -1,6 +1,6 @@
 /**
- * HTTP requests of our own commands, and of a member that starts, to other servers. Plain `fetch` would use
- * `http_proxy` for every address, also for local ones that a proxy cannot reach.
+ * Sends HTTP requests for the command-line tools and for a starting member. Plain `fetch` would use `http_proxy` for
+ * every address, even local ones that a proxy cannot reach.
  */
 import { isIP } from "node:net";
 

@@ -1,4 +1,4 @@
-/** Opens sockets of Bun to servers. */
+/** Opens native Bun sockets to servers. */
 import type { SocketHandler } from "bun";
 import type { TlsOptions } from "./tls";
 

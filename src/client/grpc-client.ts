@@ -34,7 +34,7 @@ export interface ClientOptions extends DialOptions {
   /** URLs (http, https, unix, unixs), tried in this order. */
   readonly endpoints: readonly string[];
   readonly login?: Login | undefined;
-  /** Keeps trying until a call's time is over, as etcdctl does. Otherwise each endpoint is tried once. */
+  /** If set, a call is retried until its timeout, as in etcdctl. Otherwise each endpoint is tried once. */
   readonly waitsForServer?: boolean;
   readonly requestBytesMax?: number;
   readonly responseBytesMax?: number;
@@ -52,13 +52,13 @@ export interface CallOptions {
   readonly metadata?: Metadata;
   /** Makes a member without a leader refuse or end the call. */
   readonly requiresLeader?: boolean;
-  /** For {@link GrpcClient.stream}: hands out a large response in parts, each with some of its fields. */
+  /** For {@link GrpcClient.stream}: yields a large response as several partial messages while it arrives. */
   readonly inParts?: boolean;
 }
 
 export interface ClientStream<Name extends MethodName> extends AsyncIterable<ResponseOf<Name>> {
   send(request: RequestOf<Name>): void;
-  /** Ends the responses without an error. Leaving `for await` does it too. */
+  /** Cancels the call, so that iteration ends without an error. Breaking out of `for await` also cancels it. */
   cancel(): void;
 }
 
@@ -87,12 +87,12 @@ const retryFirstMs = 25;
 const retryLongestMs = 500;
 const timerLongestMs = 2 ** 31 - 1;
 
-/** Whether a server answered with one of these refusals. */
+/** Whether `error` is one of the server errors in `names`. Errors are compared by their message. */
 export function wasRefused(error: unknown, ...names: readonly RefusalName[]): boolean {
   return error instanceof StoreError && names.some((name) => refusals[name].text === error.message);
 }
 
-/** What the attempts of one call share. */
+/** State shared by all retries of one call. */
 interface Attempts {
   responses?: Pick<Responses<unknown>, "stop"> | undefined;
   lastError?: unknown;
@@ -115,7 +115,7 @@ export class GrpcClient {
     this.#order = options.endpoints;
   }
 
-  /** A client with the same settings for one endpoint. It is closed with this one. */
+  /** A client with the same options that uses only `endpoint`. Closing the parent client closes it too. */
   at(endpoint: string): GrpcClient {
     const single = this.#singles.get(endpoint) ?? new GrpcClient({ ...this.options, endpoints: [endpoint] });
     this.#singles.set(endpoint, single);
@@ -195,7 +195,7 @@ export class GrpcClient {
     );
   }
 
-  /** Starts a call, and retries it where that is safe until its timeout. */
+  /** Starts a call and waits for its first response. Retries until the timeout, if a retry is safe. */
   async #begin<Name extends MethodName>(name: Name, request: object, options: CallOptions, isUnary: boolean) {
     const { timeoutMs, signal } = options;
     signal?.throwIfAborted();
@@ -323,7 +323,7 @@ export class GrpcClient {
     return (error.definite || repeatable.has(name)) && (waitsForServer || hasOthers);
   }
 
-  /** Later calls begin with another endpoint. Calls that are under way at this one go on. */
+  /** Moves `endpoint` to the end of the dial order. Calls already running on it may finish. */
   #preferOthers(endpoint: string): void {
     if (this.#order.length < 2) return;
     this.#order = [...this.#order.filter((one) => one !== endpoint), endpoint];

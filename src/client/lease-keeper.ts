@@ -6,7 +6,7 @@ import { type CallOptions, type GrpcClient, Unreachable } from "./grpc-client";
 const retryMs = 100;
 const pauseLongestMs = 3_600_000;
 
-/** The response has no TTL when the lease is gone. */
+/** Renews a lease once. The response's TTL is not positive if the lease has expired or was revoked. */
 export async function renewLease(
   client: GrpcClient,
   id: bigint,

@@ -1,8 +1,7 @@
 /**
- * Resolves host names. The system's `getaddrinfo` blocks a thread of the small pool that also syncs the log:
- * two names that get no answer could block every write. So /etc/hosts and DNS are asked with c-ares, which
- * needs no threads. The system's resolver is only asked when these report at once that the name does not
- * exist, because it may know other sources of names.
+ * Resolves host names. The system's `getaddrinfo` blocks a thread of the small pool that also fsyncs the Raft log, so
+ * two hanging lookups could block every write. Names are therefore looked up in /etc/hosts and DNS with c-ares, which
+ * needs no threads. Only if that lookup fails at once is `getaddrinfo` tried, because it may have other sources.
  */
 import dns from "node:dns";
 import { statSync } from "node:fs";
@@ -21,10 +20,7 @@ export interface NameSources {
   monotonicMs(): number;
 }
 
-/**
- * When earlier addresses of a name are known, a new lookup may take this long. After
- * that the earlier ones are used.
- */
+/** If a name's addresses are cached and a new lookup takes longer than this, the cached addresses are used. */
 const lookupTimeoutMs = 300;
 /** How long an answer of the system's resolver is reused. */
 const systemAnswerMs = 10_000;
@@ -71,7 +67,7 @@ export class Names {
   #ask(host: string): Promise<readonly Address[]> {
     const asked = this.#find(host).finally(() => this.#asked.delete(host));
     this.#asked.set(host, asked);
-    // Callers may have got the known addresses already, so that nobody handles a rejection.
+    // Avoids an unhandled rejection: callers may already have returned the cached addresses.
     asked.catch(() => {});
     return asked;
   }

@@ -4,7 +4,7 @@ import { socketPathOf } from "../socket-url";
 /** Where a server listens: host and port, or the path of a Unix socket. */
 export type Place = { readonly host: string; readonly port: number } | { readonly path: string };
 
-/** The place that a URL names. Throws when it is not a URL. */
+/** The host and port, or the socket path, of a URL. Throws if the URL is invalid. */
 export function placeOf(url: string): Place {
   const path = socketPathOf(url);
   if (path !== undefined) return { path };

@@ -10,20 +10,20 @@ const unreadBytesMax = 1024 ** 2;
 export interface ResponseOptions {
   readonly typeName: string;
   readonly bytesMax: number;
-  /** Hands out each response in parts of whole fields as they arrive, so that it is never in memory at once. */
+  /** If set, each response is yielded as partial messages while it arrives, so it is never in memory as a whole. */
   readonly inParts: boolean;
   /** Makes the error for a call that ended without a status from the server. */
   readonly lost: (reason: string) => Error;
 }
 
 export class Responses<Response> implements CallHandler {
-  /** Set by whoever opens the call. */
+  /** The HTTP/2 stream of the call. `GrpcClient` sets it after opening the stream. */
   stream: Stream | undefined;
   readonly #options: ResponseOptions;
   readonly #unread: Buffer[] = [];
   #unreadBytes = 0;
   readonly #cutter = new FieldCutter();
-  /** What has arrived of the current prefix or response, and how much of it is missing. */
+  /** The bytes received so far of the current length prefix or message, and how many are still missing. */
   #pieces: Buffer[] = [];
   #missingBytes = prefixBytes;
   #inPrefix = true;

@@ -1,6 +1,6 @@
 /**
- * How this program secures the connections that it makes to servers. The files are read again for each
- * connection, so certificates that were renewed count at once.
+ * TLS settings for outgoing connections. The files are read again for each connection, so renewed certificates take
+ * effect at once.
  */
 import { readFileSync } from "node:fs";
 import { isIP } from "node:net";
@@ -8,7 +8,7 @@ import { readSavedText } from "../saved-text";
 
 /** The TLS settings of a client, named as those of etcdctl. */
 export interface ClientTls {
-  /** PEM file with the authorities that servers are checked against. Absent: those of the system. */
+  /** PEM file with the CA certificates that verify servers. Default: the system's CAs. */
   readonly caFile?: string | undefined;
   /** PEM files of the client certificate, with its chain, and of its key. Both or none. */
   readonly certFile?: string | undefined;
@@ -44,7 +44,7 @@ export function readClientTls(tls: ClientTls): TlsOptions {
     ...(caFile === undefined ? {} : { ca: readPem(caFile) }),
     ...(certFile === undefined ? {} : { cert: readPem(certFile) }),
     ...(keyFile === undefined ? {} : { key: readPem(keyFile) }),
-    // A name is sent in the handshake, where an address is not allowed.
+    // The server name is sent as SNI, which does not allow IP addresses.
     ...(serverName === undefined || isIP(serverName) !== 0 ? {} : { servername: serverName, serverName }),
   };
 }
@@ -59,11 +59,11 @@ export function readPem(path: string): string {
     throw new Error(`cannot read ${path} (${code})`, { cause: error });
   }
   try {
-    // The runtime takes a file with a byte-order mark, or an indented one, for an empty one.
+    // Strip any byte-order mark and indentation: Bun treats PEM text that has them as empty.
     const text = readSavedText(bytes).replaceAll(/^[ \t]+/gm, "");
     if (text.includes("-----BEGIN ")) return text;
   } catch {
-    // It is no text, for example a certificate in DER form.
+    // The file is binary, for example a DER certificate. The error below covers this case.
   }
   throw new Error(`${path} holds nothing in PEM form`);
 }

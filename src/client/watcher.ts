@@ -5,7 +5,7 @@ import { type CallOptions, type ClientStream, type GrpcClient, wasRefused } from
 
 export type WatchWish = Partial<Omit<WatchCreateRequest, "$typeName" | "$unknown">>;
 
-/** The values of the API's enum, copied here because the generated module is slow to load. */
+/** The values of etcd's `EventType` enum, copied here because the generated module is slow to load. */
 export const eventType = { put: 0, delete: 1 } as const;
 
 const reopenMs = 50;
@@ -23,12 +23,12 @@ export class Watcher implements AsyncIterable<WatchResponse> {
     this.#startRevision = wish.startRevision ?? 0n;
   }
 
-  /** Asks for a response without events. A server sends none while the watcher is behind. */
+  /** Requests a progress notification. The server sends none while this watch is still catching up. */
   requestProgress(): void {
     this.#stream?.send({ requestUnion: { case: "progressRequest", value: {} } });
   }
 
-  /** All responses, with one that says `created` for each connection. Ends after one that says `canceled`. */
+  /** Yields all responses, including a `created` response after each reconnect. Ends after a `canceled` response. */
   async *[Symbol.asyncIterator](): AsyncGenerator<WatchResponse> {
     for (let logins = 0; ; await Bun.sleep(reopenMs)) {
       const value = { ...this.wish, startRevision: this.#startRevision };

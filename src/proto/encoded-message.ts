@@ -1,4 +1,4 @@
-/** A message that was put together from stored bytes. Its encoding is the concatenation of the chunks. */
+/** A protobuf message that is already encoded, built from stored bytes. Its encoding is all chunks concatenated. */
 export class EncodedMessage {
   constructor(readonly chunks: readonly Uint8Array[]) {}
 }

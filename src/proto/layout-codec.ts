@@ -1,6 +1,7 @@
 /**
- * Encodes and decodes etcd's messages for commands that must start fast. The objects are those of the protobuf library,
- * but loading its descriptors takes longer than a whole `etcdctl get`. Unknown fields are skipped.
+ * Encodes and decodes etcd's messages for commands that must start fast. Messages have the same shape as with the
+ * protobuf library, which is avoided because loading its descriptors takes longer than a whole `etcdctl get`. Unknown
+ * fields are skipped.
  */
 import { messageLayouts } from "./gen/etcd/layouts";
 import { varint64Size, writeVarint64 } from "./wire";
@@ -175,7 +176,7 @@ export function decodeMessage<Shape>(typeName: string, bytes: Buffer): Shape {
   return new Reader(bytes).message(typeName, bytes.length) as Shape;
 }
 
-/** Cuts a message that arrives in pieces into smaller messages of whole fields. Merged, they are the message. */
+/** Splits an arriving protobuf message at field boundaries, so that each part can be decoded by itself. */
 export class FieldCutter {
   #pieces: Uint8Array[] = [];
   #heldBytes = 0;
@@ -186,7 +187,7 @@ export class FieldCutter {
     return this.#heldBytes === 0;
   }
 
-  /** Returns the fields that end in this piece, if any. Keeps the piece. */
+  /** Adds a piece and returns the bytes of the fields it completes, if any. The caller must not reuse `piece`. */
   add(piece: Uint8Array): Buffer | undefined {
     this.#pieces.push(piece);
     this.#heldBytes += piece.length;

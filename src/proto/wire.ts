@@ -1,4 +1,4 @@
-/** The parts of the protobuf wire format that frequent operations write by hand. */
+/** Protobuf encoding primitives for hot paths that bypass the protobuf library. */
 
 /** Number of bytes of a non-negative integer as a varint. */
 export function varintSize(value: number): number {

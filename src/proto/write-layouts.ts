@@ -9,7 +9,7 @@ function describeField(field: DescField): string {
   return [field.number, field.name, field.localName, type, ...(group === undefined ? [] : [group])].join(" ");
 }
 
-/** All methods of etcd's API and of moves, and the messages that they use. */
+/** All methods of etcd's API and of the `Move` service, and the message types that they use. */
 export function describeApi() {
   const methods = [...file_etcd_rpc.services, Move].flatMap((service) => service.methods);
   const messages = new Set<DescMessage>(methods.flatMap(({ input, output }) => [input, output]));

@@ -16,7 +16,7 @@ const searchPauseMs = 1_000;
 export interface RoomPort {
   /** How many connections are open. */
   readonly connections: number;
-  /** How many places are reserved for this port. */
+  /** How many connections this port may have even when the shared limit is reached. */
   readonly reserved: number;
   /** Closes one connection that had no call for at least this long. Returns false when there is none. */
   closeIdle(idleMs: number): boolean;
@@ -46,8 +46,8 @@ export class ConnectionRoom {
   }
 
   /**
-   * Takes a place for a new connection of this port. Returns false when there is
-   * none. Call `leave` when the connection is closed.
+   * Counts a new connection of `port`. At the limit, tries to close an idle connection first. Returns false if the new
+   * connection must be refused. Otherwise, call `leave` when it closes.
    */
   enter(port: RoomPort): boolean {
     const free = this.#taken < this.connectionsMax || port.connections < port.reserved * this.#reservedShare;
@@ -78,7 +78,7 @@ export function openFilesMax(): number {
 
 let room: ConnectionRoom | undefined;
 
-/** The instance of this process. All ports use the same one, because they share the file descriptors. */
+/** The process-wide `ConnectionRoom`. All ports use it, because they share the limit of file descriptors. */
 export function processRoom(): ConnectionRoom {
   return (room ??= new ConnectionRoom(openFilesMax()));
 }

@@ -30,7 +30,7 @@ export interface HttpServerLike extends ClosesIdle {
   emit(event: "connection", socket: Duplex): boolean;
 }
 
-/** What the URLs of one address allow. */
+/** Whether an address accepts plain connections, TLS connections, or both. */
 interface Schemes {
   readonly plain: boolean;
   readonly secure: boolean;
@@ -44,14 +44,14 @@ interface Handlers {
   readonly http?: HttpServerLike;
 }
 
-/** How a port serves URLs with TLS, and what it does about clients that mistook the scheme. */
+/** How a port serves TLS, and how it logs clients that use TLS on a plain port or the reverse. */
 export interface SecurityOptions {
   /**
-   * Makes what secures the connections of https and unixs URLs, and gives each one back with `secured`. Needed when there
-   * are such URLs.
+   * Creates the TLS acceptor, which calls `secured` with each socket after a successful handshake. Required if there
+   * are https or unixs URLs.
    */
   readonly tls?: (secured: (socket: Socket) => void) => { accept(socket: Socket): void };
-  /** Logs connections that begin with TLS where there is none, or without it where it is needed. */
+  /** Logs clients that use TLS on a plain port, or no TLS on a TLS port. */
   readonly rejections?: Rejections;
 }
 
@@ -67,7 +67,7 @@ interface PortOptions extends SecurityOptions {
   readonly firstByteTimeoutMs?: number;
   /** Limit of open connections. Further ones are closed at once. Default 65536. */
   readonly connectionsMax?: number;
-  /** Connections that this port may have even when other ports use up all the rest. Default 0. */
+  /** How many connections this port may have even when the process-wide limit is reached. Default 0. */
   readonly reserved?: number;
   /** Counts the connections of all ports together. Default: the instance of this process. */
   readonly room?: ConnectionRoom;
@@ -75,8 +75,8 @@ interface PortOptions extends SecurityOptions {
 }
 
 /**
- * Ports that are bound before the servers behind them exist. Connections wait until `open` is called. With
- * etcd they wait too, in the system's queue.
+ * Ports that are bound before their gRPC and HTTP servers exist. Connections wait until `open` is called, as they wait
+ * in the kernel's listen backlog while etcd starts.
  */
 export interface BoundPorts {
   /** The URLs with the actual port numbers. */
@@ -113,17 +113,17 @@ export interface Listener {
 }
 
 const connectionsMaxDefault = 65_536;
-/** Limit of connections that wait for `open`: as many as the system's queue holds. */
+/** How many connections may wait for `open`. This is the size of Linux's default listen backlog. */
 const earlyConnectionsMax = 4_096;
 /** After this many bytes, a connection that waits for `open` is not read further. */
 const earlyBytesMax = 16 * 1024;
 
 /** The first byte of every TLS handshake. No request begins with it. */
 const handshakeByte = 0x16;
-/** The answers to clients that mistook the scheme. The second one is Go's. */
+/** Responses to a TLS client on a plain port, and to a plain client on a TLS port (the text of Go's HTTP server). */
 const noTlsHere = "HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Length: 0\r\n\r\n";
 const onlyTlsHere = "HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n";
-/** How long such a client may take to read its answer. */
+/** How long a client that used the wrong scheme has to read the error before its socket is closed. */
 const farewellMs = 1_000;
 
 /** The HTTP/2 connection preface. No HTTP/1.1 request begins with it. */
@@ -160,7 +160,7 @@ class ClientPorts implements BoundPorts, Listener, RoomPort {
   readonly #options: PortOptions;
   readonly #servers: Server[] = [];
   readonly #tls: { accept(socket: Socket): void } | undefined;
-  /** The bound URLs, by their address without TLS. */
+  /** Maps each configured URL, normalized by `withoutTls`, to the bound URL with its actual port. */
   readonly #bound = new Map<string, string>();
   readonly #sockets = new Set<Socket>();
   #handlers: Handlers | undefined;
@@ -266,7 +266,7 @@ class ClientPorts implements BoundPorts, Listener, RoomPort {
     this.#awaitFirstBytes(socket, schemes);
   }
 
-  /** Takes a place for a new connection. Returns false when there is none. */
+  /** Counts a new connection against the limits of the port and the process. Returns false if it must be refused. */
   #hasRoom(): boolean {
     const { connectionsMax = connectionsMaxDefault, log } = this.#options;
     if (this.#sockets.size >= (this.#handlers === undefined ? earlyConnectionsMax : connectionsMax))
@@ -282,8 +282,8 @@ class ClientPorts implements BoundPorts, Listener, RoomPort {
   }
 
   /**
-   * Waits until the first bytes show who gets the connection. `schemes` is absent for connections that are secured
-   * already.
+   * Waits until the first bytes show the protocol: TLS, HTTP/2 or HTTP/1.1. `schemes` is absent if the TLS handshake is
+   * already done.
    */
   #awaitFirstBytes(socket: Socket, schemes?: Schemes): void {
     let seen: Buffer | undefined;
@@ -337,7 +337,7 @@ class ClientPorts implements BoundPorts, Listener, RoomPort {
     this.#tls!.accept(socket);
   }
 
-  /** Refuses a client that mistook the scheme, in words that it can read. */
+  /** Answers with HTTP status 400 when a client uses TLS on a plain port, or no TLS on a TLS port. */
   #reject(socket: Socket, isHandshake: boolean): void {
     this.#options.rejections?.report(socket, isHandshake ? tlsToPlain : notTls);
     setTimeout(() => socket.destroy(), farewellMs).unref();
@@ -364,7 +364,7 @@ class ClientPorts implements BoundPorts, Listener, RoomPort {
   }
 }
 
-/** The same address without TLS. */
+/** Replaces the scheme https with http, and unixs with unix. */
 function withoutTls(url: string): string {
   return url.replace(/^(http|unix)s(?=:)/i, "$1");
 }

@@ -1,7 +1,7 @@
 /**
- * A minimal gRPC client over HTTP/2 for our own commands. A call takes a few microseconds of CPU time, where a
- * general client takes tens. So the server reaches its limit before the client does. An object is one
- * connection. Its frames are collected in a buffer and written once per turn of the event loop.
+ * A minimal gRPC client over HTTP/2 for the command-line tools. A call costs a few microseconds of CPU time, where a
+ * general client needs tens, so a benchmark saturates the server before the client. Each `Connection` collects its
+ * frames in a buffer and writes them once per turn of the event loop.
  */
 import type { Socket } from "bun";
 
@@ -25,23 +25,23 @@ import { encodeMetadata, type Metadata, RequestHeaderEncoder } from "./request-h
 import { messageOf } from "../../errors";
 
 const grpcPrefixBytes = 5;
-/** The server may send more (WINDOW_UPDATE) each time this many bytes were received. */
+/** A WINDOW_UPDATE for the connection is sent each time this many bytes have been received. */
 const windowRefillBytes = 2 ** 28;
 const connectTimeoutMs = 5000;
 
 interface ConnectionOptions {
-  /** Time to connect. */
+  /** Timeout for connecting. */
   readonly timeoutMs?: number;
-  /** Gives up connecting. Has no effect afterwards. */
+  /** Aborts the connection attempt. Has no effect once connected. */
   readonly signal?: AbortSignal | undefined;
-  /** How much the server may still send on a call that is paused. */
+  /** The receive window of each stream: the most that the server can still send on a paused call. */
   readonly streamWindowBytes?: number;
   readonly keepAlive?: { readonly intervalMs: number; readonly timeoutMs: number } | undefined;
 }
 
 /** Receives the responses of one call. */
 export interface CallHandler {
-  /** Set to get the data as it arrives, prefixes included, instead of whole responses. */
+  /** If set, `message` gets raw DATA payloads, with gRPC's length prefixes, instead of whole responses. */
   readonly raw?: boolean;
   /** Called for each response. The bytes are only valid until this function returns. */
   message(bytes: Uint8Array): void;
@@ -57,7 +57,7 @@ export interface Stream {
   finish(): void;
   /** Cancels the call. The handler's `end` gets code 1. */
   cancel(): void;
-  /** While paused, the server gets no new window for this call. */
+  /** While the call is paused, no WINDOW_UPDATE is sent for it, so the server soon has to stop sending. */
   pause(paused: boolean): void;
 }
 
@@ -199,8 +199,7 @@ export class Connection implements FrameSink {
           ),
         error: (_, error) => this.#fail(problem(error)),
         handshake: (_, success, error) => {
-          // Also called for a certificate that could not be verified. When the handshake itself fails, the
-          // connection is closed as well.
+          // Bun also calls this handler when the server's certificate fails verification, so check `error` too.
           if (this.target.tls?.rejectUnauthorized !== false && (!success || error !== null)) {
             this.#fail(error === null ? "the TLS handshake failed" : problem(error));
           }

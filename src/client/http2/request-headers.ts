@@ -7,8 +7,8 @@ import {
 } from "../../proto/http2/hpack";
 
 /**
- * Size of the header table that the encoder uses. If the server's table is smaller, the encoder does not use
- * it. So it never has to remove entries.
+ * The size of the HPACK dynamic table that the encoder may fill. It never evicts entries. If the server's table is
+ * smaller, the encoder adds no entries at all.
  */
 const usableTableBytes = tableBytesDefault;
 

@@ -9,14 +9,14 @@ import { Reader } from "./reader";
 
 type Decoder = (reader: Reader, end: number, depth: number) => Message;
 
-/** Deeper messages are left to the library, whose callers set the real limit. */
+/** Messages nested deeper than this are not refused here, but fall back to the protobuf library. */
 const depthMax = 16;
 const decoders = new Map<DescMessage, Decoder>();
 const reader = new Reader();
 
 /**
- * Decodes a message as encoders usually write it: only known fields, each once, in the order of their
- * numbers. Undefined for any other, and for malformed ones. The result refers to `bytes`.
+ * Decodes a message in canonical form: only known fields, in field number order, and no singular field twice. Returns
+ * undefined for other or malformed input. The `bytes` fields of the result are views of the input.
  */
 export function decodeUsual<Schema extends DescMessage>(
   schema: Schema,

@@ -1,4 +1,4 @@
-/** Encodes messages with a function that is compiled from their schema. The bytes are the library's. */
+/** Encodes messages with a function compiled from their schema. The output is identical to the protobuf library's. */
 import { type DescMessage, type Message, type MessageShape, toBinary } from "@bufbuild/protobuf";
 import { compile, type Field, fieldsOf, leaveToLibrary } from "./fields";
 import { Writer } from "./writer";
@@ -7,7 +7,10 @@ type Write = (writer: Writer, message: Message) => void;
 
 const writes = new Map<DescMessage, Write>();
 
-/** Its results share buffers, and each keeps its buffer alive. So use one encoder for similar lifetimes only. */
+/**
+ * Encoded messages share buffers, and one retained message keeps its whole buffer in memory. So use separate encoders
+ * for short-lived and long-lived messages.
+ */
 export class Encoder {
   readonly #writer = new Writer();
 

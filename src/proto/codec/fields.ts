@@ -2,7 +2,7 @@
 import { type DescField, type DescMessage, ScalarType } from "@bufbuild/protobuf";
 import { emptyBytes } from "../../bytes";
 
-/** Thrown inside compiled code for whatever it leaves to the protobuf library. Made once, so it is cheap. */
+/** Thrown by compiled codecs to fall back to the protobuf library. One shared instance keeps throwing cheap. */
 export const unusual = new Error("left to the protobuf library");
 
 interface Scalar {
@@ -34,12 +34,12 @@ export interface Field {
   /** A "plain" field is left out when it has the default value, an "optional" one when it is undefined. */
   readonly shape: "plain" | "optional" | "list" | "oneof";
   readonly tag: number;
-  /** At most one of these two is set. Neither: a list of numbers, which is left to the library. */
+  /** At most one of `scalar` and `message` is set. Packed lists have neither: the protobuf library handles them. */
   readonly scalar: Scalar | undefined;
   readonly message: DescMessage | undefined;
 }
 
-/** The fields in the order of their numbers. Undefined if the library must handle every such message. */
+/** The schema's fields, sorted by number. Undefined if compiled codecs do not support one of them, such as a map. */
 export function fieldsOf(schema: DescMessage): Field[] | undefined {
   const fields = schema.fields.toSorted((a, b) => a.number - b.number).map(fieldOf);
   return fields.every((field) => field !== undefined) ? fields : undefined;
@@ -69,9 +69,9 @@ function shapeOf(field: DescField): Field["shape"] {
 }
 
 /**
- * Makes a function of source code, which must come from a schema alone. In it, `nested10` is the function for
- * the message in the field with tag 10. That one is compiled at its first use, because types may contain
- * themselves, and most cases of a oneof never occur.
+ * Compiles generated source code into a function. `source` must be derived from a schema only, never from input. It may
+ * call `nested<tag>`, such as `nested10`, for the message in the field with that tag. These nested functions are
+ * compiled at first use, because types may be recursive and most cases of a oneof never occur.
  */
 export function compile<Compiled>(
   source: string,

@@ -62,12 +62,12 @@ export class Reader {
 
   string(): string {
     const bytes = this.bytes();
-    // The library decides what becomes of a byte-order mark.
+    // 0xef may start a byte-order mark. Fall back to the protobuf library, so that both decoders treat it alike.
     if (bytes[0] === 0xef) throw unusual;
     return utf8.decode(bytes);
   }
 
-  /** Reads into `word`, computing with 32-bit numbers. */
+  /** Reads a 64-bit varint into the scratch buffer `word`, as two 32-bit halves to avoid bigint arithmetic. */
   #varint64(): void {
     let low = 0;
     let high = 0;

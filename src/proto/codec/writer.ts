@@ -7,7 +7,7 @@ import { unusual } from "./fields";
 
 const sharedBytes = 16 * 1024;
 const varintBytesMax = 10;
-/** Room in front of a large value for the small fields that usually surround it. */
+/** Extra bytes allocated when the buffer grows, so that small fields next to a large value fit without another copy. */
 const spareBytes = 512;
 const int64Min = -(2n ** 63n);
 const int64Max = 2n ** 63n - 1n;
@@ -28,7 +28,7 @@ export class Writer {
   /** Returns the current message and begins the next. */
   take(): Uint8Array {
     const message = this.#buffer.subarray(this.#at, this.#end);
-    // A later message must not keep a large buffer alive.
+    // Drop an oversized buffer. Otherwise the next small message would share it and keep it in memory.
     if (this.#buffer.length > sharedBytes) {
       this.#buffer = new Uint8Array(0);
       this.#at = 0;

@@ -21,7 +21,7 @@ export interface HeaderSink {
   header(field: HeaderField): void;
 }
 
-/** How many bytes an entry counts in addition to its name and value. */
+/** Bytes that HPACK adds to the lengths of name and value when it computes the size of a table entry. */
 export const entryOverheadBytes = 32;
 /** The size of the dynamic table, unless settings change it. The decoder below always keeps this size. */
 export const tableBytesDefault = 4096;
@@ -110,7 +110,7 @@ export class HpackDecoder {
   #bytes: Uint8Array = empty;
   #at = 0;
   #end = 0;
-  /** Changes together with the dynamic table. The same bytes may then stand for other headers. */
+  /** Incremented whenever the dynamic table changes, which invalidates cached results of `decode`. */
   version = 0;
 
   /** Passes the headers in `block[start, end)` to `sink`. Throws an Error when the block is invalid. */
@@ -217,7 +217,7 @@ export class HpackDecoder {
   }
 }
 
-/** Encodes an integer (RFC 7541, section 5.1). `pattern` has the bits in front of it in the first byte. */
+/** Encodes an HPACK integer (RFC 7541, section 5.1). `pattern` holds the high bits of the first byte. */
 export function integerBytes(pattern: number, prefixBits: number, value: number): Buffer {
   const mask = (1 << prefixBits) - 1;
   if (value < mask) return Buffer.of(pattern | value);

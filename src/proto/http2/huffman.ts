@@ -50,20 +50,17 @@ function buildTree(): number[] {
 }
 
 /**
- * A table for decoding four bits at once. For each inner node of the tree and each value of four bits, it has
- * the next node and the symbol that is completed on the way, if any. There is at most one, because every code
- * has at least five bits. Each step is computed when it is first needed, because all would take a tenth of a short
- * command's time. Until then it is 0. A step that really is 0 is just computed again.
+ * A lookup table that decodes four bits per step. For each inner tree node and each 4-bit value, it holds the next node
+ * and the symbol completed on the way, if any. Codes have at least five bits, so a step completes at most one symbol.
+ * Entries are computed lazily, because filling the table would take a tenth of a short command's run time. 0 means not
+ * computed yet; an entry whose real value is 0 is simply computed each time.
  */
 let steps: Int32Array | undefined;
-/**
- * Nodes at which a string may end. Its last byte is filled up with up to seven
- * bits of the end-of-string symbol, which are all ones.
- */
+/** The tree nodes at which a valid string may end: those reached by its padding of up to seven 1 bits. */
 const mayEnd = new Set<number>();
 
 const noSymbol = 0x1ff;
-/** Marks steps that no valid string contains. */
+/** Marks entries of `steps` that decode the end-of-string symbol, which is invalid inside a string. */
 const broken = -1;
 
 function computeStep(index: number): number {

@@ -14,9 +14,9 @@ import { KeyValueJson } from "./key-value-json";
 const onePieceBytes = 32 * 1024;
 /** An answer is converted at once if its lists have no more items than this. */
 const onePieceItems = 200;
-/** While a large answer is copied, other work can run each time after this many bytes. */
+/** While joining the chunks of a large response, yield after this many bytes so that other work can run. */
 const copyBytesPerPiece = 256 * 1024;
-/** While a large answer is indexed, other work can run each time after this many fields. */
+/** While scanning the fields of a large response, yield after this many so that other work can run. */
 const fieldsPerPiece = 2_000;
 
 const options = { useProtoFieldName: true } as const;
@@ -40,7 +40,7 @@ function isLongList(desc: DescMessage, message: Message): boolean {
   });
 }
 
-/** The whole JSON text if that takes no noticeable time. Otherwise undefined: then use {@link jsonPieces}. */
+/** The JSON text of a small response. Undefined for a large one, which needs {@link jsonPieces}. */
 export function jsonText(desc: DescMessage, answer: Answer<DescMessage>): string | undefined {
   if (answer instanceof EncodedMessage) {
     if (bytesIn(answer.chunks) > onePieceBytes) return undefined;
@@ -115,13 +115,13 @@ function emptyOf(desc: DescMessage): Message {
 }
 
 /**
- * Where values of a field are: pairs of start and end in one chunk, or
- * the parts of one value that spans several chunks.
+ * The location of a field's encoded values: either start and end offsets (`spans`) within one chunk, or the `parts` of
+ * a single value that crosses chunk boundaries.
  */
 type Run =
   { readonly bytes: Uint8Array; readonly spans: number[] } | { readonly parts: readonly Uint8Array[] };
 
-/** Where the values of a message field are, in their order. */
+/** The locations of all encoded values of one message-typed field, in order. */
 interface Places {
   readonly field: DescField;
   readonly runs: Run[];
@@ -198,8 +198,8 @@ function* indexOf(desc: DescMessage, chunks: readonly Uint8Array[]): Generator<s
 }
 
 function* encodedPieces(desc: DescMessage, chunks: readonly Uint8Array[]): Generator<string, void> {
-  // Chunks of ranges contain whole records, so they need not be joined. For
-  // 100 MB, that would take another 100 MB of memory.
+  // Try without joining the chunks first, because joining doubles the memory in use. This works for Range responses,
+  // whose chunks contain whole key-values.
   const index = yield* indexOf(desc, chunks);
   if (index === undefined) {
     assert(chunks.length > 1, "an encoded answer ends within a field");

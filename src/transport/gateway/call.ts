@@ -129,7 +129,7 @@ export abstract class GatewayCall extends Cancelable implements Call, ClientMeta
     return metadataOf(this.request.headers, name);
   }
 
-  /** A stream may outlive the login of its caller, so its caller is determined anew each time. */
+  /** The authenticated caller. Not cached for streams, because a token may expire while the stream is open. */
   get caller(): Caller {
     const { admission } = this.core;
     if (!admission.callers.enabled) return nobody;
@@ -138,12 +138,12 @@ export abstract class GatewayCall extends Cancelable implements Call, ClientMeta
     return this.#caller;
   }
 
-  /** As in etcd, the name in a client certificate does not count here. */
+  /** The call's auth token. As in etcd, the gateway does not authenticate users by client certificate. */
   get token(): string | undefined {
     return tokenIn((name) => this.metadata(name));
   }
 
-  /** Calls `begin` when it is known who calls, which is at once almost always. */
+  /** Calls `begin`, usually at once. A token just issued by another member must first be applied on this one. */
   protected settled(begin: () => void): void {
     const settled = this.core.admission.settle(this);
     if (settled === undefined) return begin();
@@ -271,10 +271,7 @@ export abstract class GatewayCall extends Cancelable implements Call, ClientMeta
     }
   }
 
-  /**
-   * Throws the reason when the call is not served. `serializable`
-   * is the value of that field in a range request.
-   */
+  /** Throws if admission control refuses the call. `serializable` is the flag of that name in a Range request. */
   protected admit(serializable: boolean): void {
     this.core.admission.admitRpc(this.bound, this.caller, this, serializable);
     if (this.bound.kind === "stream" && this.hasLeader) this.core.leaderWatch.add(this);

@@ -25,7 +25,7 @@ const answerBytesMaxDefault = Math.floor(unreadRangeBytesMax / 2);
 export interface GatewayOptions {
   readonly methods: BoundMethods;
   readonly log: Logger;
-  /** Decides which calls are served. Default: as on a voter that always has a leader. */
+  /** Admission control for calls. The default assumes a voting member that always has a leader. */
   readonly admission?: Admission;
   /** How often the gateway checks that there is a leader, for streams with `hasleader`. Default 1000. */
   readonly electionTimeoutMs?: number;

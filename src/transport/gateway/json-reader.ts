@@ -104,7 +104,7 @@ function fieldsByName(desc: DescMessage): Fields {
 /** Half of a surrogate pair, which alone stands for no character. */
 const loneSurrogate = /\p{Surrogate}/u;
 
-/** A number or a literal at the position `lastIndex`. */
+/** Matches a JSON number, `true`, `false` or `null` at `lastIndex`. */
 const plainToken = /[^\s,\]}:]+/y;
 
 class Reader {

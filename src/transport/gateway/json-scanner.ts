@@ -238,15 +238,15 @@ export class JsonScanner {
   }
 
   /**
-   * Called when a number has ended before this byte. Outside of
-   * objects and arrays, the byte belongs to the next value.
+   * Ends a number and processes the byte after it. Returns false, without consuming the byte, if the number was a
+   * top-level value.
    */
   #endNumber(byte: number): boolean {
     this.#closeValue();
     return this.#complete ? false : this.#step(byte);
   }
 
-  /** Processes one byte. False when the value has ended before it. */
+  /** Processes one byte. Returns false if the byte was not consumed because a top-level number ended before it. */
   #step(byte: number): boolean {
     switch (this.#state) {
       case State.Value:

@@ -33,7 +33,7 @@ class RequestQueue<Item> implements AsyncIterable<Item> {
 
   constructor(private readonly onRoom: () => void) {}
 
-  /** How full the queue is. From 1 on, nothing more should be added. */
+  /** How full the queue is, as a fraction of its limits. At 1 or more, the caller should stop adding requests. */
   get share(): number {
     return Math.max(this.#items.length / waitingRequestsMax, this.bytes / waitingBytesMax);
   }
@@ -108,7 +108,7 @@ export class StreamGatewayCall extends GatewayCall implements ServerStream<DescM
       this.#waiting.push(message);
       return false;
     }
-    // The connection is closed. The call will be cancelled by the event for that, so the sender should wait.
+    // The connection is closed, and its "close" event will cancel the call. Until then, tell the sender to wait.
     if (this.response.destroyed) return false;
     const text = jsonText(this.method.output, message);
     if (text !== undefined) return this.#writeLine(text);
@@ -203,10 +203,7 @@ export class StreamGatewayCall extends GatewayCall implements ServerStream<DescM
     }
   }
 
-  /**
-   * The rest of the body cannot be understood. Earlier requests
-   * are still answered. Then the client gets the error.
-   */
+  /** Handles an invalid or oversized request in the body. Earlier requests are answered before the error is sent. */
   #refuse(error: unknown): void {
     if (this.over) return;
     const status = this.statusOf(error);

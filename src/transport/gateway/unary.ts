@@ -35,10 +35,7 @@ export class UnaryGatewayCall extends GatewayCall {
   #message: Message | undefined;
   #given: Answer<DescMessage> | undefined;
 
-  /**
-   * The sizes are those of the encoded messages, as over gRPC.
-   * They are only computed when somebody reads them.
-   */
+  /** Details for metrics and logs. Sizes are protobuf sizes, as over gRPC, and are computed only on access. */
   protected override get handled(): HandledCall {
     const { input, output } = this.method;
     const [request, answer] = [this.#message, this.#given];
@@ -140,8 +137,8 @@ export class UnaryGatewayCall extends GatewayCall {
   }
 
   /**
-   * Only a range may be refused here, because repeating it is
-   * harmless. Other calls may have written something.
+   * Refuses a Range if its response would push the bytes being written over `answerBytesMax`. Other methods are never
+   * refused this late, because they may already have changed the store.
    */
   #refuseBeside(bytes: number): void {
     const { answerBytes, answerBytesMax } = this.core;

@@ -1,6 +1,6 @@
 /**
- * For the gateway, a WebSocket looks like an HTTP request with its response. The client's messages are the
- * body, and each line of the answer becomes a message.
+ * Adapts a WebSocket to the HTTP request and response that the gateway expects. The client's messages form the request
+ * body, and each line of the response becomes a message.
  */
 import type { IncomingHttpHeaders } from "node:http";
 import { type Duplex, PassThrough, Writable } from "node:stream";
@@ -86,8 +86,7 @@ export function closeWith(socket: Duplex, code: number | undefined): void {
   if (socket.destroyed || socket.writableEnded) return;
   const payload = Buffer.alloc(code === undefined ? 0 : 2);
   if (code !== undefined) payload.writeUInt16BE(code);
-  // The time begins only when everything has been sent, so
-  // that a slow client still gets all of a large answer.
+  // Start the close timeout only after everything is sent, so that a slow client still gets the whole response.
   socket.end(encodeFrame(Opcode.close, payload), () => {
     setTimeout(() => socket.destroy(), closingMs).unref();
   });

@@ -149,6 +149,6 @@ function serve(
   });
   body.on("error", () => {});
   if (head.length > 0) receive(head);
-  // `body` and `answer` have everything that the gateway uses of a request and a response.
+  // The casts are safe: `body` and `answer` implement every request and response member that the gateway uses.
   gateway.handle(body as unknown as IncomingMessage, answer as unknown as ServerResponse, path);
 }

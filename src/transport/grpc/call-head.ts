@@ -1,4 +1,4 @@
-/** The meaning of a call's headers. Calls with the same headers share one object. */
+/** The parsed and validated headers of a gRPC call. Calls with identical headers may share one instance. */
 import { GrpcCode, StoreError } from "../../errors";
 import type { RequestHeaders } from "../http2/request";
 import type { HeaderList } from "../http2/stream";
@@ -22,8 +22,8 @@ export class CallHead implements Credentials {
   /** Whether the client may compress its messages with gzip. */
   gzip = false;
   /**
-   * Whether answers are compressed too. As in grpc-go, this follows the
-   * client's own messages, unless it does not accept gzip.
+   * Whether responses are compressed. As in grpc-go they are if the requests are, unless `grpc-accept-encoding` leaves
+   * out gzip.
    */
   compressesAnswers = false;
 

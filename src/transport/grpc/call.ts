@@ -57,7 +57,7 @@ export function decodeRequest(
   try {
     return fromBinary(schema, bytes, ignoreUnknownFields);
   } catch (error) {
-    // The only fault left is a string that is not valid UTF-8.
+    // `wireProblem` has checked the structure, so this error can only be a string with invalid UTF-8.
     const reason = messageOf(error);
     throw new StoreError(GrpcCode.internal, `grpc: ${what}: ${reason}`);
   }
@@ -132,7 +132,7 @@ export abstract class GrpcCall extends Cancelable implements Call, StreamReceive
     return undefined;
   }
 
-  /** A stream may outlive the login of its caller, so its caller is determined anew each time. */
+  /** The authenticated caller. Not cached for streams, because a token may expire while the stream is open. */
   get caller(): Caller {
     const { admission } = this.core.settings;
     if (!admission.callers.enabled) return nobody;
@@ -172,8 +172,8 @@ export abstract class GrpcCall extends Cancelable implements Call, StreamReceive
   }
 
   /**
-   * Runs at a fixed interval. Ends the call if its client has read nothing of the waiting answer since the
-   * last time. Streams that are still active are left alone.
+   * Called periodically. Ends the call if the client has read none of the queued response since the previous check.
+   * Streaming calls that are still running are exempt.
    */
   giveUpUnread(): void {
     const { queuedBytes } = this.stream;
@@ -190,14 +190,14 @@ export abstract class GrpcCall extends Cancelable implements Call, StreamReceive
   abstract onEnd(): void;
   onDrain(): void {}
 
-  /** Called when everything was sent, with status OK. A failed call is already closed then. */
+  /** Called when the whole response has been sent. Records status OK, unless the call has already failed. */
   onFinished(): void {
     if (!this.over) this.close(GrpcCode.ok);
   }
 
   /**
-   * Throws the reason when the call is not served. Checked first: whether this connection has too many unread
-   * answer bytes, a limit that etcd does not have.
+   * Throws if admission control refuses the call, or if the client has left too many response bytes unread on this
+   * connection. etcd has no limit on unread bytes.
    */
   protected admit(serializable: boolean): void {
     const { admission, connectionAnswerBytesMax } = this.core.settings;
@@ -267,7 +267,7 @@ export abstract class GrpcCall extends Cancelable implements Call, StreamReceive
       return;
     }
     if (error instanceof InvariantError) {
-      // The state may be wrong, so nothing is sent to the client.
+      // After a broken invariant the member's state cannot be trusted, so the client gets no response.
       if (!this.over) this.close(GrpcCode.internal);
       this.core.settings.onFatal(error);
       return;

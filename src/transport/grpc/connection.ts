@@ -59,7 +59,7 @@ export class Connection implements CallConnection, SessionHandler, ConnectionFac
     this.session.start(this);
   }
 
-  /** The common name of the client's verified certificate, if it stands for a user. Only read when that matters. */
+  /** The user name from the client's verified certificate, if certificates authenticate users. Read at first use. */
   get commonName(): string | undefined {
     if (this.#commonName === null) this.#commonName = this.core.settings.userOf?.(this.socket);
     return this.#commonName;
@@ -72,14 +72,15 @@ export class Connection implements CallConnection, SessionHandler, ConnectionFac
     return calls;
   }
 
-  /** Allows the client's next ping in any case, as grpc-go does after each write. */
+  /** Called after each write. As in grpc-go, a write exempts the client's next ping from the ping rate limit. */
   wrote(): void {
     this.#pings.wrote();
   }
 
   callClosed(atMs: number): void {
     this.activeCalls--;
-    // If the client was slow to read the answer, the call ended when the client last asked for more data.
+    // `atMs` excludes the time that a slow client took to read the response. So also consider when its last frame
+    // arrived, or the connection would count as idle too early.
     this.lastCallMs = Math.max(atMs, this.session.chunkAtMs);
     if (this.#goingAway && this.activeCalls === 0) setImmediate(() => this.#closeIfIdle());
   }

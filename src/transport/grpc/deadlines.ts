@@ -1,13 +1,13 @@
 /**
- * The deadlines of many calls with one timer. Nearly every call has a deadline, but hardly any passes. So it
- * must be cheap to set and remove one: there is one set of calls for each tick of a few milliseconds.
+ * Tracks the deadlines of many calls with one timer. Nearly every call has a deadline but few expire, so adding and
+ * removing one must be cheap. Calls are grouped by deadline into buckets of `tickMs`.
  */
 interface Expiring {
   expire(): void;
 }
 
 const tickMs = 5;
-/** The timer sleeps until the next deadline, but looks no further ahead than this. */
+/** The longest sleep of the timer, in ticks. It bounds the search for the next deadline. */
 const sleepTicksMax = 200;
 
 export class Deadlines {

@@ -84,7 +84,7 @@ export class FrameReader {
     this.compressed = this.#buffer[start] === compressedFlag;
     this.#start = end;
     if (end < this.#end) return Buffer.from(this.#buffer.subarray(start + prefixBytes, end));
-    // The last message is not copied: it keeps this buffer.
+    // The last message in the buffer is returned as a view, not a copy. So the buffer must not be reused.
     const message = this.#buffer.subarray(start + prefixBytes, end);
     this.#buffer = none;
     this.#start = 0;
@@ -94,7 +94,7 @@ export class FrameReader {
 
   #grow(bytes: number): void {
     const held = this.heldBytes;
-    // Once half of a message has arrived, the buffer gets exactly its size, so that no memory is wasted.
+    // Double the buffer, but not beyond the message's announced size if that is enough.
     const wanted = held >= prefixBytes ? prefixBytes + readUint32(this.#buffer, this.#start + 1) : 0;
     const doubled = 2 * bytes;
     const grown = Buffer.allocUnsafeSlow(wanted >= bytes && wanted < doubled ? wanted : doubled);

@@ -1,6 +1,6 @@
 /**
- * Compresses and decompresses messages with gzip, the only encoding that every gRPC library has. Large
- * messages are processed in other threads, one at a time, because the same threads also sync the log.
+ * Compresses and decompresses messages with gzip, the only encoding that every gRPC library has. Large messages go to
+ * the thread pool, one at a time, because that pool also fsyncs the Raft log.
  */
 import { constants, createGzip, gunzip, gunzipSync, gzipSync } from "node:zlib";
 import { pipeline } from "node:stream/promises";
@@ -10,7 +10,7 @@ import { GrpcCode, messageOf, StoreError } from "../../errors";
 import { Gate } from "../../api/gate";
 import type { Call } from "../../api/call";
 
-/** Messages up to these sizes take some hundred microseconds at most, so they are processed at once. */
+/** Messages up to these sizes (compressed, uncompressed) are processed synchronously, in well under 1 ms. */
 const compressedAtOnceMax = 4 * 1024;
 const atOnceMax = 64 * 1024;
 

@@ -10,7 +10,7 @@ type TransportLog = (level: LogLevel, message: string, fields: Readonly<Record<s
 
 export interface GrpcServerOptions {
   readonly methods: BoundMethods;
-  /** Decides which calls are served. Default: as on a voter that always has a leader. */
+  /** Admission control for calls. The default assumes a voting member that always has a leader. */
   readonly admission?: Admission;
   /** How often the server checks that there is a leader, for streams with `hasleader`. Default 1000. */
   readonly electionTimeoutMs?: number;
@@ -60,7 +60,7 @@ export interface GrpcServerOptions {
   readonly responseBytesInFlightMax?: number;
   readonly observer?: GrpcObserver;
   readonly log?: TransportLog;
-  /** The user that the client's certificate stands for. Absent where certificates do not stand for users. */
+  /** Returns the user name in the client's certificate. Absent if certificates do not authenticate users. */
   readonly userOf?: (socket: Duplex) => string | undefined;
   /**
    * Called when a handler has broken an invariant. The process must

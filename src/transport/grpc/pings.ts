@@ -5,7 +5,7 @@
 
 /** How many pings may come too early. The next one closes the connection. */
 const strikesMax = 2;
-/** The interval for clients without open calls, which have no reason to ping more often. */
+/** The minimum time between pings of a client that has no open calls. */
 const idleMinTimeMs = 2 * 3_600_000;
 
 export class PingPolicy {
@@ -18,10 +18,7 @@ export class PingPolicy {
     this.#minTimeMs = minTimeMs;
   }
 
-  /**
-   * Called when the server has sent something other than control
-   * frames. The next ping is then allowed in any case.
-   */
+  /** Called when the server has sent headers or data. The client's next ping is then exempt from the limit. */
   wrote(): void {
     this.#forgiven = true;
   }

@@ -1,7 +1,4 @@
-/**
- * A streaming call. When the handler is slow, the client has to
- * wait. When the client is slow, the handler has to.
- */
+/** A streaming gRPC call, with backpressure in both directions between the client and the handler. */
 import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
 import { GrpcCode, StoreError } from "../../errors";
 import { KV } from "../../proto/gen/etcd/rpc_pb";
@@ -20,7 +17,7 @@ const ended: Done = { done: true, value: undefined };
 
 export class StreamCall extends GrpcCall implements ServerStream<DescMessage, DescMessage> {
   #started = false;
-  /** Set if the caller was not known at once. It is checked before the handler starts. */
+  /** Set if the log entry that issued the auth token is not applied here yet. The handler starts after it resolves. */
   #settled: Promise<void> | undefined;
   /**
    * Set while the stream is not read, because the handler is slow or a message is
@@ -34,7 +31,7 @@ export class StreamCall extends GrpcCall implements ServerStream<DescMessage, De
   #inputError: StoreError | undefined;
   /** Set while a message is being decompressed. Later messages wait. */
   #decompressing = false;
-  /** The sending of the latest compressed answer. The next one waits for it, so that they leave in order. */
+  /** Resolves when the latest compressed response is sent. The next response awaits it, to keep their order. */
   #compressing: Promise<void> | undefined;
   #queue: { readonly request: Request; readonly bytes: number }[] = [];
   #queuedBytes = 0;
@@ -57,13 +54,13 @@ export class StreamCall extends GrpcCall implements ServerStream<DescMessage, De
   };
 
   /**
-   * Checks whether the call is served, and starts the handler. If the client may only send one
-   * request, the handler starts when it has arrived.
+   * Runs admission control and starts the handler. For a server-streaming method, the handler starts later, when the
+   * request has arrived.
    */
   begin(): void {
     try {
       this.#settled = this.core.settings.admission.settle(this.head);
-      // An error is told when the handler would start. That may be never, if no request arrives.
+      // Avoids an unhandled rejection. `#run` reports the error, but is never called if no request arrives.
       this.#settled?.catch(() => {});
       if (this.#settled === undefined) this.#admit();
       if (this.row.kind !== "server_streaming") this.#run();

@@ -59,7 +59,7 @@ export function message(bytes: Uint8Array): Buffer {
 }
 
 export function session(url: string): ClientHttp2Session {
-  // In MiB. With the default, the client would refuse to send its own large requests.
+  // `maxSessionMemory` is in MiB. With the default, the client would refuse to send large requests.
   const client = connect(url, { maxSessionMemory: 1_024 });
   client.on("error", () => {});
   return client;

@@ -112,8 +112,7 @@ export class UnaryCall extends GrpcCall implements HandledCall {
     try {
       const encoded = encodeAnswer(this.method.output, answer);
       const { bytes } = encoded;
-      // Only a range may be refused here, because repeating it is
-      // harmless. Other calls may have written something.
+      // Only a Range may be refused after its handler ran. Other methods may already have changed the store.
       if (bytes >= largeAnswerBytes && this.method === KV.method.range) this.refuseBesideUnread(bytes);
       this.core.settings.observer.sent?.(this.row, bytes);
       this.connection.wrote();

@@ -1,6 +1,6 @@
 /**
- * Refuses requests with fields of the wrong wire type, as etcd does and with its texts. The protobuf decoder
- * does not check the type and could take other bytes for a key.
+ * Refuses requests with fields of the wrong protobuf wire type, with etcd's error messages. The protobuf library does
+ * not check wire types, so it could misread unrelated bytes as a key.
  */
 import type { DescField, DescMessage } from "@bufbuild/protobuf";
 import { ScalarType } from "@bufbuild/protobuf";

@@ -7,7 +7,7 @@
 import { isIP } from "node:net";
 import type { IncomingHttpHeaders } from "node:http";
 
-/** A set of names. It contains every name when it is empty or lists "*". */
+/** A set of allowed names. An empty list, or one with "*", allows every name. */
 class AllowList {
   readonly all: boolean;
   readonly #names: ReadonlySet<string>;
@@ -23,8 +23,8 @@ class AllowList {
 }
 
 /**
- * The host name in a Host header, without port and without the brackets of an IPv6 address. Undefined when it
- * is not a valid name. An example is "evil.example#.local", which only ends like a private name.
+ * The host name in a Host header, without port or IPv6 brackets. Undefined for an invalid name such as
+ * "evil.example#.local", which would otherwise pass as a private ".local" name.
  */
 export function hostName(host: string): string | undefined {
   if (isIP(host) === 6) return host;

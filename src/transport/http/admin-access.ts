@@ -1,9 +1,8 @@
 /**
- * Decides who may use REST. While authentication is on, these are users, and the holder of the admin token acts
- * as root. While it is off, nobody needs a user. With a token file, that is whoever sends the token. Otherwise it is only
- * callers on this machine. A request that came through a proxy counts as coming from another machine,
- * even if the proxy runs on this one. Not every proxy can be recognised: HAProxy, and nginx from 1.29.7
- * on, add nothing to a request that would show them.
+ * Decides who may use REST. With authentication on, callers log in as users, and the admin token acts as root. With
+ * authentication off, callers need the admin token if one is configured; otherwise they must be on this machine. A
+ * proxied request counts as remote, even if the proxy runs on this machine. Not every proxy can be detected: HAProxy,
+ * and nginx from 1.29.7 on, leave no trace in a request.
  */
 import { createHash, createHmac, timingSafeEqual } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
@@ -47,7 +46,7 @@ export function visitorOf({ message: { headers, httpVersion, socket }, remote }:
   return { remoteAddress: socket.remoteAddress, httpVersion, headers, remote, socket };
 }
 
-/** Reading a certificate takes longer than a request, so it is done once for each connection. */
+/** Caches the common name per connection, because parsing a certificate takes longer than serving a request. */
 const certificateNames = new WeakMap<Duplex, string | undefined>();
 
 /** The common name of the client certificate. Ignored for proxied requests, where it would identify the proxy. */
@@ -81,7 +80,7 @@ function proxySign({ httpVersion, headers }: Visitor): string | undefined {
     : undefined;
 }
 
-/** When more wrong tokens than this arrive within a second, the others are answered with status 429. */
+/** Wrong tokens beyond this many per second are answered with status 429. */
 const wrongTokensPerSecondMax = 10;
 const tokenCharactersMin = 16;
 
@@ -124,7 +123,7 @@ export class AdminAccess {
 
   constructor(
     token: string | undefined,
-    /** Absent where there are no users. */
+    /** Authenticates users. If absent, only the admin token and the caller's address are checked. */
     readonly logins?: HttpLogins,
   ) {
     this.#tokenDigest = token === undefined ? undefined : digest(token);
@@ -135,7 +134,10 @@ export class AdminAccess {
     return this.logins?.enabled === true;
   }
 
-  /** What has to be awaited before {@link callerOf} can tell. Undefined almost always. */
+  /**
+   * Starts any asynchronous check of the credentials, such as verifying a password. Await the result before
+   * {@link callerOf}. Usually returns undefined, which means that there is nothing to wait for.
+   */
   settle({
     headers: { authorization },
     remote,
@@ -191,7 +193,7 @@ export class AdminAccess {
     );
   }
 
-  /** Like {@link callerOf}, for callers that are not known at once. */
+  /** Like {@link callerOf}, but first awaits any asynchronous check of the credentials. */
   async settledCallerOf(visitor: Visitor): Promise<Caller> {
     if (this.needsUser) await this.settle(visitor);
     return this.callerOf(visitor);

@@ -1,6 +1,6 @@
 /**
- * Closes connections that do not send a complete request in time or stay idle between requests. The timeouts
- * of `node:http` only work for sockets that its server accepted itself. These sockets come from the listener.
+ * Closes connections that do not send a complete request in time or stay idle between requests. The timeouts of
+ * `node:http` cannot be used: they cover only sockets that it accepted itself, and ours come from a `Listener`.
  */
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Duplex } from "node:stream";
@@ -43,7 +43,7 @@ export class ConnectionDeadlines {
     this.#checkMs = Math.max(10, Math.min(headersMs, idleMs, bodyMs, 2000) / 2);
   }
 
-  /** Whether the connection is watched. */
+  /** Whether this object tracks a deadline for the connection. */
   has(socket: Duplex): boolean {
     return this.#watched.has(socket);
   }
@@ -129,8 +129,8 @@ export function watchConnections(
   return (request, response) => {
     const { socket } = request;
     if (!deadlines.has(socket)) return;
-    // A request without a body gets no deadline for it. It would never be removed, because the event "end"
-    // only comes when somebody reads the body.
+    // Set no body timeout if there is no body. The "end" event that clears the timeout fires only if the handler reads
+    // the body.
     deadlines.set(socket, !hasBody(request) || bodyIsStream(request) ? Infinity : timeouts.bodyMs);
     let answered = false;
     request.on("end", () => {

@@ -51,7 +51,7 @@ export interface HttpDoorOptions {
   readonly healthTimeoutMs?: number;
   /** Default: 10 s for the first headers, 2 min for a body, 5 min between requests. */
   readonly timeouts?: Partial<ConnectionTimeouts>;
-  /** Counts answers that clients have not read yet. Give `rest` the same object. Default: a new one. */
+  /** Counts response bytes that clients have not read yet. Share it with the `rest` handler. Default: a new one. */
   readonly waiting?: WaitingAnswers;
 }
 
@@ -92,7 +92,7 @@ function malformation(request: IncomingMessage): { status: 400 | 501; text: stri
   if (!validHost.test(headers.host ?? ""))
     return { status: 400, text: "400 Bad Request: malformed Host header" };
   const coding = headers["transfer-encoding"];
-  // The runtime does not decode other transfer codings. It would take the encoded bytes for the body.
+  // Only "chunked" is supported. With other transfer codings, Bun would pass on the body without decoding it.
   return coding === undefined || coding.toLowerCase() === "chunked"
     ? undefined
     : { status: 501, text: "501 Not Implemented: Unsupported transfer encoding" };
@@ -139,8 +139,9 @@ export function createHttpDoor(options: HttpDoorOptions): HttpDoor {
     gateway !== undefined && (path.startsWith("/v3/") || path.startsWith("/v3beta/"));
 
   /**
-   * Why a request is refused, or undefined. A gateway call without an Origin header may use any Host name,
-   * unless --host-whitelist is set. Browsers always send that header with such calls, so it comes from no web page.
+   * Why a request is refused, or undefined. A gateway call without an Origin header may use any Host name, unless
+   * --host-whitelist is set. Browsers send Origin with every POST and WebSocket handshake, so a call without it cannot
+   * be a DNS rebinding attack.
    */
   const denialOf = (request: IncomingMessage, path: string | undefined): Denial | undefined => {
     const { method = "", headers } = request;
@@ -278,8 +279,7 @@ export function createHttpDoor(options: HttpDoorOptions): HttpDoor {
       }
     },
   );
-  // With --cors=* every answer needs CORS headers. Only
-  // Node's HTTP server sets them, so it gets all requests.
+  // With --cors=* every response needs CORS headers. The `KeyLane` fast path does not set them, so it is skipped.
   const first =
     options.keys === undefined || access.allowedOrigin(undefined) !== undefined
       ? server

@@ -36,7 +36,7 @@ interface HttpServerOptions {
  */
 function wholeResponses({ waiting, deadlines }: HttpServerOptions) {
   return class extends ServerResponse {
-    /** Sends a chunk together with its length and its line end: in one packet instead of three. */
+    /** Corks the socket, so that a chunk's size line, data and CRLF go out in one packet instead of three. */
     override write(...rest: unknown[]): boolean {
       const { socket } = this;
       socket?.cork();
@@ -79,9 +79,8 @@ export function createHttpServer(
       requestTimeout: 0,
       headersTimeout: 0,
       keepAliveTimeout: 0,
-      // After a switch, the runtime no longer handles the connection. An answer that is still
-      // being sent would not learn that the client reads again or has disconnected. So there
-      // is no switch while a request is being answered.
+      // Do not upgrade while an earlier response is still being sent. After an upgrade Bun's HTTP server lets go of the
+      // socket, so that response would miss its "drain" and "close" events.
       shouldUpgradeCallback: (request) =>
         upgrades?.takes(request) === true && !pipeline.isBusy(request.socket),
     },

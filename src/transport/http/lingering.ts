@@ -12,7 +12,7 @@ export class Lingering {
   /** The latest request of each connection. */
   readonly #asked = new WeakMap<Duplex, IncomingMessage>();
 
-  /** Replaces the function with which the runtime closes this connection. */
+  /** Wraps `socket.destroySoon`, so that closing is delayed while a request body is still arriving. */
   watch(socket: Duplex & { destroySoon?: () => void }): void {
     const { destroySoon } = socket;
     if (destroySoon === undefined) return;

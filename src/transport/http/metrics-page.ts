@@ -11,10 +11,7 @@ import type { Reply } from "./health-checks";
 const compress = promisify(gzip);
 
 export class MetricsPage {
-  /**
-   * The text that is being made. Everybody who asks meanwhile gets
-   * the same one, so many scrapes cost as much as one.
-   */
+  /** The rendering of the page that is in progress. Concurrent scrapes share it, so they cost as much as one. */
   #text: Promise<string> | undefined;
   #compressed: Promise<Buffer> | undefined;
 

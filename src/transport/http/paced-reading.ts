@@ -1,7 +1,7 @@
 /**
- * Passes pipelined requests to the HTTP parser a few at a time. The parser cannot be paused within a
- * chunk of the socket: it starts all requests in it, which may be thousands, at 50 µs each. It also
- * keeps reading when nobody reads the body of a request.
+ * Adds backpressure to Bun's HTTP parser. The parser starts all pipelined requests in a socket chunk without a pause,
+ * possibly thousands at 50 µs each, so chunks are split. It also keeps reading a request body that no handler consumes,
+ * so the socket is paused then.
  */
 import type { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
@@ -30,14 +30,13 @@ export function cutBehindHeads(chunk: Uint8Array): Uint8Array[] {
 }
 
 /**
- * Has all data of this socket split by `cutBehindHeads`, both what it reads and what is put
- * back. The socket can be paused between two pieces.
+ * Wraps the socket's `push` and `unshift` to split all data with `cutBehindHeads`. The socket can then be paused
+ * between pipelined requests.
  */
 export function paceReading(socket: Duplex): void {
   const { push, unshift } = socket;
   socket.push = (chunk: unknown, encoding?: BufferEncoding): boolean => {
-    // A paused stream never reports its end. A client that closes its
-    // side has left, so the socket is closed at once.
+    // A null chunk means that the client has closed its side. A paused stream would not emit "end", so close now.
     if (chunk === null && socket.isPaused()) socket.destroy();
     if (!(chunk instanceof Uint8Array)) return push.call(socket, chunk, encoding);
     let takesMore = true;

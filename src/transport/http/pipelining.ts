@@ -35,8 +35,8 @@ export class PipelinedRequests {
       return;
     }
     queue.push({ response, begin });
-    // Pauses only the stream; the socket stops by itself once the stream's buffer is full. A socket paused
-    // directly would not report that the client left.
+    // Use `Readable`'s pause, because after `socket.pause()` a disconnect would go unnoticed. The socket still stops
+    // reading once the stream's buffer is full.
     if (queue.length >= queuedMax) Readable.prototype.pause.call(socket);
   }
 
@@ -66,8 +66,7 @@ export class PipelinedRequests {
   #next(socket: Duplex): void {
     const queue = this.#queues.get(socket);
     const first = queue?.shift();
-    // After the last answer of a connection, no further answer
-    // can be sent. So the waiting requests are dropped.
+    // If the connection is closing, queued requests can no longer be answered, so they are dropped.
     if (first === undefined || socket.destroyed || socket.writableEnded) {
       this.#queues.delete(socket);
       return;

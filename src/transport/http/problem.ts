@@ -181,7 +181,7 @@ export function problemDocument(
   };
 }
 
-/** The kinds of those refusals for which `kindByCode` would be wrong or too general. */
+/** Problem kinds for store errors whose gRPC code (see `kindByCode`) would give a wrong or too general kind. */
 const kindOfRefusal: Partial<Record<RefusalName, ProblemKind>> = {
   emptyKey: "empty-key",
   compacted: "compacted",
@@ -201,7 +201,7 @@ const kindOfRefusal: Partial<Record<RefusalName, ProblemKind>> = {
   corrupt: "corrupt",
   userEmpty: "unauthorized",
   authOldRevision: "unauthorized",
-  // The services of locks and elections give these the code Unknown.
+  // The Lock and Election services report the next two errors with gRPC code Unknown.
   permissionDenied: "permission-denied",
   invalidAuthToken: "unauthorized",
   idempotencyKeyReused: "idempotency-key-reused",

@@ -53,12 +53,12 @@ export function percentDecode(text: string, plusIsSpace: boolean): Uint8Array | 
 }
 
 /**
- * A segment "." or "..". Also found next to an encoded slash, because some
- * proxies decode a path before they resolve such segments.
+ * Matches a path segment "." or "..", even when percent-encoded or next to an encoded slash: some proxies decode a path
+ * before they resolve these segments.
  */
 const dotSegment = /(?:^|\/|%2[fF])(?:\.|%2[eE]){1,2}(?:\/|%2[fF]|$)/;
 
-/** The key in the rest of a path. Throws a Problem for invalid escapes, dot segments and an empty key. */
+/** Decodes the part of a URL path that names a key. Throws a Problem for bad escapes, dot segments or an empty key. */
 export function keyOfPath(raw: string): Uint8Array {
   if (raw === "")
     throw new Problem("empty-key", "The path names no key: nothing stands behind its last slash.");

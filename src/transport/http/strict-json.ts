@@ -44,7 +44,7 @@ export function readJson(bytes: Uint8Array): unknown {
   try {
     value = JSON.parse(text);
   } catch (error) {
-    // Zero bytes come from a power cut or a full disk. For these, `savedText` throws a clearer error.
+    // NUL bytes suggest a file damaged by a power cut or a full disk. `savedText` throws a clearer error for them.
     if (text.includes("\0")) savedText(bytes);
     const { line, cause } = jsonFault(text) ?? { line: 1, cause: String(error) };
     throw new BadJson(line, cause);
@@ -55,7 +55,7 @@ export function readJson(bytes: Uint8Array): unknown {
 
 function textOf(bytes: Uint8Array): string {
   const [first = 0x20, second = 0x20] = bytes;
-  // Any other start is a byte-order mark or another encoding.
+  // UTF-8 JSON starts with an ASCII byte and has no NUL after it. Otherwise `savedText` detects the encoding.
   const plain = first !== 0 && first < 0x80 && second !== 0;
   return (plain ? utf8Text(bytes) : undefined) ?? savedText(bytes);
 }

@@ -26,7 +26,7 @@ interface Waiting {
 }
 
 export class WaitingAnswers {
-  /** Ordered by the time when they began to wait. */
+  /** The sockets with unread responses, the longest-waiting first. */
   readonly #waiting = new Map<Duplex, Waiting>();
   #bytes = 0;
 
@@ -44,8 +44,7 @@ export class WaitingAnswers {
    * buffer, until they are sent or the socket is closed.
    */
   count(socket: Duplex): void {
-    // With less in its buffer, the socket does not emit
-    // "drain", so nothing would tell when the bytes are sent.
+    // Skip a socket below its high-water mark: it will not emit "drain", so its bytes would stay counted.
     if (!socket.writableNeedDrain || this.#waiting.has(socket)) return;
     const bytes = socket.writableLength;
     this.#waiting.set(socket, { bytes, sinceMs: this.nowMs() });

@@ -13,8 +13,8 @@ const chunkCharacters = 64 * 1024;
 const stalledMs = 120_000;
 
 /**
- * Resolves when the response accepts more data or is closed, but never immediately. If a sender only waited
- * for promises that are already settled, the event loop could not report that the client has disconnected.
+ * Resolves when the response accepts more data or is closed. Always yields to the event loop: a sender that looped on
+ * settled promises would never see the client disconnect.
  */
 export function whenWritable(response: ServerResponse): Promise<void> {
   return new Promise((resolve) => {
@@ -53,7 +53,7 @@ export async function writePieces(
     if (text.length >= chunkCharacters) {
       const takesMore = response.write(text);
       text = "";
-      // The client may take the text at once, so this wait does not replace the pause below.
+      // With a fast client this may never wait, so the time check below is still needed to yield to the event loop.
       if (!takesMore) await writableInTime(response, timeoutMs);
     }
     if (performance.now() >= sliceEndMs) {

@@ -39,7 +39,7 @@ export function answerBytes({ status, headers, body }: LaneAnswer, close: boolea
   let head = statusLine(status);
   for (const name in headers) {
     const value = headers[name]!;
-    // If a value could contain a line end, whoever chose the value could write the rest of the answer.
+    // Prevents response splitting through a line break in a header value.
     assert(!unprintable.test(value), "a response header holds a control character");
     if (name !== "connection") head += `${name}: ${value}\r\n`;
   }

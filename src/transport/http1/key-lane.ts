@@ -15,8 +15,8 @@ import { remoteAddress as addressOf } from "../remote-address";
 /** Requests with a larger body are left to Node's HTTP server. */
 const bodyBytesMax = 64 * 1024;
 /**
- * A request head that arrives in more pieces is left to Node's HTTP server. This code parses the head from
- * its start with each piece; that server does not.
+ * A request head that is still incomplete after this many chunks goes to Node's HTTP server, which parses
+ * incrementally. This fast path parses the head again from its start for each chunk.
  */
 const headPiecesMax = 4;
 /**
@@ -135,8 +135,7 @@ class LaneConnection {
     this.lane.pendingBytes += chunk.length;
     this.#pending = this.#pending.length === 0 ? chunk : Buffer.concat([this.#pending, chunk]);
     if (!this.#busy && !this.#blocked) this.#next();
-    // More has arrived while a request is being answered than is
-    // kept here. The rest waits in the client's buffers.
+    // Backpressure: stop reading if too much pipelined data arrives while an earlier request is being answered.
     else if (this.#pending.length > headBytesMax) this.socket.pause();
   }
 
@@ -183,7 +182,7 @@ class LaneConnection {
   #takes({ method, target, block }: RequestHead): boolean {
     const { handler, letsIn, waiting } = this.lane.options;
     if (block.contentLength > bodyBytesMax || !handler.takes(target)) return false;
-    // While too many answers are unread, Node's HTTP server refuses the request and says why.
+    // Hand the GET to Node's HTTP server if clients have too many responses unread. It answers with status 429.
     if (method === "GET" && waiting.isFull()) return false;
     return block === this.#admittedBlock || letsIn(method, block.headers, this.#encrypted);
   }

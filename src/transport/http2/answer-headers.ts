@@ -1,7 +1,7 @@
 /**
- * Encodes the headers of answers. Nearly all calls have the same headers and the same OK
- * trailers. These are added to the client's HPACK table once, and then take only two bytes
- * and one byte. All other headers are sent in full.
+ * Encodes response headers with HPACK. Nearly all calls have the same headers and OK trailers, so these are added to
+ * the client's dynamic table once. After that the headers take two bytes and the trailers one. All other headers are
+ * sent as literals.
  */
 import { integerBytes, tableBytesDefault } from "../../proto/http2/hpack";
 import type { Output } from "./output";
@@ -18,7 +18,7 @@ const grpcContentType = "application/grpc";
 const statusName = 8;
 const status200 = 0x88;
 const contentTypeName = 31;
-/** References to the newest entry in the client's table, and to the one before it. */
+/** HPACK indexed fields for the newest and the second-newest entry of the client's dynamic table. */
 const newest = 0x80 | 62;
 const second = 0x80 | 63;
 
@@ -47,7 +47,7 @@ const okWrittenOut = literal(0, "grpc-status", "0");
 const okNewest = Buffer.of(newest);
 const tableIsZero = Buffer.of(0x20);
 
-/** More than any of the blocks above needs with its frame header. */
+/** Upper bound for the size of a HEADERS frame with one of the precomputed header blocks above. */
 const commonFrameBytesMax = 64;
 
 /**
@@ -72,7 +72,8 @@ export class AnswerHeaders {
   tableBytes(bytes: number): void {
     if (bytes >= tableBytesDefault || !this.#mayEnter) return;
     this.#mayEnter = false;
-    // The next block has to announce the new size (RFC 7541, section 4.2). Size 0 is within every limit.
+    // The next header block must start with a table size update (RFC 7541, section 4.2). It announces size 0, which
+    // fits any limit of the client.
     this.#sizeUpdateDue = true;
   }
 

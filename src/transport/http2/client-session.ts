@@ -1,7 +1,7 @@
 /**
- * The client's side of an HTTP/2 connection between members (RFC 9113). It is made for a few long-lived
- * streams that send much, and a few simple requests. Everything that is sent in one turn is written at once.
- * Whatever the other side sends, no exception leaves this code, and its memory stays within limits.
+ * The client side of an HTTP/2 connection between members (RFC 9113), built for a few busy, long-lived streams and a
+ * few simple requests. All frames of one event-loop turn are written together. No input from the server can make it
+ * throw or use unbounded memory.
  */
 import type { Duplex } from "node:stream";
 import { ClientStream, type ClientReceiver, type SentHeaders } from "./client-stream";
@@ -22,10 +22,10 @@ import {
 } from "../../proto/http2/protocol";
 import { messageOf } from "../../errors";
 
-/** How much the server may send on one stream before it is read. */
+/** The flow-control window for receiving on each stream. */
 const streamWindowBytes = 4 * 1024 ** 2;
 const headerListBytesMax = 16 * 1024;
-/** How many frames without effect the server may send in one period. */
+/** Flood limit: how many frames without body data, such as PING or empty DATA, the server may send per `periodMs`. */
 const idleFramesMax = 20_000;
 /** Limit for the size of sent frames, so that streams take turns. */
 const sentFrameBytesMax = frameBytesDefault;
@@ -43,7 +43,7 @@ interface ClientSessionOptions {
 
 export class Http2ClientSession extends Http2Connection<ClientStream> {
   readonly last = true;
-  /** Set when something was received. The user of the session resets it. */
+  /** Set whenever bytes arrive. The session's owner clears it at each liveness check. */
   heard = false;
   readonly #options: ClientSessionOptions;
   readonly #decoder = new HpackDecoder();
@@ -112,7 +112,7 @@ export class Http2ClientSession extends Http2Connection<ClientStream> {
     this.output.append(Buffer.from("peer-rtt", "latin1"));
   }
 
-  /** Sends what there is room for and ends this side. The other side then closes the connection. */
+  /** Sends the queued data that flow control allows, then half-closes the socket. The server closes the other half. */
   finish(): void {
     if (this.closed) return;
     for (const stream of this.ready.splice(0)) stream.receiver?.onRoom(stream);
@@ -136,7 +136,7 @@ export class Http2ClientSession extends Http2Connection<ClientStream> {
     this.#options.closed(reason);
   }
 
-  // Methods for the streams.
+  // Methods that `ClientStream` calls.
 
   /** How many of these bytes the stream may send now, by the flow-control windows and the output buffer. */
   roomFor(stream: ClientStream, bytes: number): number {
@@ -150,7 +150,7 @@ export class Http2ClientSession extends Http2Connection<ClientStream> {
     this.forget(stream);
   }
 
-  /** Called at the end of each turn in which the output has something to do. */
+  /** Writes pending frames. Called at the end of an event-loop turn, after `output.schedule()`. */
   turnEnded(): void {
     this.output.turnEnded();
     this.flush();
@@ -158,7 +158,9 @@ export class Http2ClientSession extends Http2Connection<ClientStream> {
     if (this.ready.length > 0 && !this.output.blocked && this.sendWindow > 0) this.output.schedule();
   }
 
-  /** Lets the streams send now what there is room for, instead of at the end of the turn. */
+  /**
+   * Sends the streams' queued data now, as far as flow control allows, instead of at the end of the event-loop turn.
+   */
   flush(): void {
     if (this.closed) return;
     const ready = this.ready;
@@ -173,7 +175,7 @@ export class Http2ClientSession extends Http2Connection<ClientStream> {
     this.output.flush();
   }
 
-  // Reading.
+  // Handling of received frames.
 
   #receive(chunk: Buffer): void {
     if (this.closed) return;
@@ -208,7 +210,7 @@ export class Http2ClientSession extends Http2Connection<ClientStream> {
     const stream = this.byId.get(id);
     if (stream === undefined) return;
     const status = Number(headers.get(":status"));
-    // Informational answers come before the final one (RFC 9110, section 15.2). Trailers have no status.
+    // Ignore informational 1xx responses (RFC 9110, section 15.2), and trailers, which have no status.
     if (status >= 200) stream.receiver?.onHeaders(status, headers);
     if (last) this.#ended(stream);
   }

@@ -19,14 +19,14 @@ export interface ClientReceiver {
   onEnd(): void;
   /** The stream was reset, or the connection is closed. */
   onAbandoned(reason: string): void;
-  /** Called after {@link ClientStream.wantRoom}, at the end of the turn or once more can be sent. */
+  /** Tells the receiver that it may write to the stream. Called once after {@link ClientStream.wantRoom}. */
   onRoom(stream: ClientStream): void;
 }
 
 /** What a stream needs from its connection. */
 interface ClientStreamSession {
   readonly output: Output;
-  /** Lists the stream among those that have something to send. */
+  /** Adds the stream to the connection's queue of streams with data to send. */
   listStream(stream: ClientStream): void;
   /** How many of these bytes may be sent now, by the flow-control windows and the output buffer. */
   roomFor(stream: ClientStream, bytes: number): number;
@@ -39,7 +39,7 @@ export class ClientStream {
   receiver: ClientReceiver | undefined;
   /** This side has ended the stream. */
   localClosed = false;
-  /** Bytes received since the window was last opened for this stream. */
+  /** Bytes received since the last WINDOW_UPDATE was sent for this stream. */
   receivedBytes = 0;
   /** Whether the session lists this stream among those that have something to send. */
   listed = false;

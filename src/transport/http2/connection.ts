@@ -34,9 +34,9 @@ interface ConnectedStream {
   readonly id: number;
   /** How many bytes the other side allows to be sent. Negative if it has reduced its window. */
   sendWindow: number;
-  /** Bytes received since the window was last opened for this stream. */
+  /** Bytes received since the last WINDOW_UPDATE was sent for this stream. */
   receivedBytes: number;
-  /** Whether the stream is listed among those that take turns to send. */
+  /** Whether the stream is in `ready`, the connection's queue of streams with data to send. */
   listed: boolean;
   /** Whether the stream has something to send. */
   readonly waiting: boolean;
@@ -46,15 +46,15 @@ interface ConnectionOptions {
   readonly budget: OutputBudget;
   readonly receivesFrom: "client" | "server";
   readonly headerListBytesMax: number;
-  /** How much the other side may send on one stream before it is read. */
+  /** The flow-control window for receiving on each stream. */
   readonly streamWindowBytes: number;
-  /** How many frames without effect the other side may send in one period. */
+  /** Flood limit: how many no-op frames, such as PRIORITY or empty DATA, the other side may send per `periodMs`. */
   readonly idleFramesMax: number;
 }
 
-/** How much the other side may send on all streams before it is read. */
+/** The flow-control window for receiving on the whole connection. */
 export const connectionWindowBytes = 16 * 1024 ** 2;
-/** The receive window of the connection is opened again after this many bytes. */
+/** A WINDOW_UPDATE for the connection is sent each time this many bytes have been received. */
 const connectionRefillBytes = connectionWindowBytes / 4;
 const settingsMax = 200;
 export const periodMs = 10_000;
@@ -68,7 +68,7 @@ export abstract class Http2Connection<Stream extends ConnectedStream> implements
   protected readonly byId = new Map<number, Stream>();
   /** The stream of the last frame. The next frame is nearly always for the same one. */
   protected recent: Stream | undefined;
-  /** Streams that have something to send, in the order of their turns. */
+  /** Streams with data to send, in round-robin order. */
   protected ready: Stream[] = [];
   protected sendWindow = windowBytesDefault;
   protected peerStreamWindow = windowBytesDefault;
@@ -184,14 +184,14 @@ export abstract class Http2Connection<Stream extends ConnectedStream> implements
     return !this.closing;
   }
 
-  /** Counts a frame without effect. */
+  /** Counts a no-op frame, such as PRIORITY or empty DATA. Throws if the other side sends too many. */
   protected idle(): void {
     if (this.#idleFrames.exceeded()) {
       throw new ConnectionError(errorCode.enhanceYourCalm, "too many frames without content");
     }
   }
 
-  /** Lists the stream among those that have something to send. */
+  /** Adds the stream to `ready`, the queue of streams with data to send. */
   listStream(stream: Stream): void {
     if (stream.listed || this.closed) return;
     stream.listed = true;
@@ -205,7 +205,7 @@ export abstract class Http2Connection<Stream extends ConnectedStream> implements
     this.output.turnBytes += bytes;
   }
 
-  /** Opens the receive window of a stream again, once a quarter of it is used. */
+  /** Sends a WINDOW_UPDATE for the stream once a quarter of its receive window is used. */
   protected openWindow(stream: Stream): void {
     if (stream.receivedBytes < this.streamWindowBytes / 4) return;
     writeWindowUpdate(this.output, stream.id, stream.receivedBytes);

@@ -3,8 +3,8 @@
  */
 export interface TurnEnded {
   /**
-   * True: called after the others. Connections to other members
-   * use this, so that clients get their answers first.
+   * If true, this object's `turnEnded` runs after those without the flag. Outgoing peer connections set it, so that
+   * responses to clients are written first.
    */
   readonly last?: boolean;
   turnEnded(): void;

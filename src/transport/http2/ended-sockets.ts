@@ -1,10 +1,10 @@
 /**
- * Closes the sockets that clients have ended, in slices. The runtime reports all that have ended in one turn, and closing
- * thousands there would hold up heartbeats.
+ * Spreads the closing of sockets over several event-loop turns. When thousands of clients disconnect together, closing
+ * all their sockets in one turn would delay Raft heartbeats.
  */
 import type { Duplex } from "node:stream";
 
-/** Closing a TLS socket takes about 50 µs. */
+/** How many sockets are closed per event-loop turn. Closing a TLS socket takes about 50 µs. */
 const closesPerTurn = 100;
 
 const waiting: (() => void)[] = [];
@@ -14,7 +14,7 @@ let closedInTurn = 0;
 export function closeWhenEnded(socket: Duplex, close: () => void): void {
   socket.on("end", () => {
     if (closedInTurn < closesPerTurn) return closeNow(close);
-    // Otherwise the runtime closes it in this turn.
+    // Without `allowHalfOpen`, Bun would close the socket itself in this event-loop turn.
     socket.allowHalfOpen = true;
     waiting.push(close);
   });

@@ -13,15 +13,12 @@ const pooledMax = 64;
 const pool: Buffer[] = [];
 const none: Buffer = Buffer.alloc(0);
 
-/** Up to this size, bytes for a TLS socket are copied, see {@link Output}. */
+/** Writes to a TLS socket up to this size are copied, so that the output buffer can be reused. */
 const copiedBytesMax = 4 * 1024;
 
 /** How much one connection may have in its buffer, and may send per turn, while clients read fast enough. */
 const highWaterBytes = 256 * 1024;
-/**
- * The limit for each connection while too many bytes wait for slow clients. Every
- * connection can still send, but needs less memory.
- */
+/** Replaces `highWaterBytes` while the `OutputBudget` is used up, so that each connection buffers less. */
 const highWaterBytesWhenShort = 16 * 1024;
 
 /** Counts the bytes that wait in sockets for slow clients, over all connections. */
@@ -36,8 +33,8 @@ export class OutputBudget {
 }
 
 /**
- * A TLS socket keeps what it gets until the end of the tick. Each write would then cost a new buffer, so small ones are
- * copied.
+ * Buffers the outgoing frames of one connection. A TLS socket holds on to written bytes until the end of the tick,
+ * which prevents reusing the buffer. So small writes to a TLS socket are copied.
  */
 export class Output {
   readonly #keepsBytes: boolean;
@@ -70,7 +67,7 @@ export class Output {
     return this.end < highWater && this.turnBytes < highWater;
   }
 
-  /** Has the owner's `turnEnded` called at the end of this turn. */
+  /** Schedules one call of `owner.turnEnded` at the end of this event-loop turn. */
   schedule(): void {
     if (this.#due) return;
     this.#due = true;

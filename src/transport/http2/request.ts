@@ -4,7 +4,7 @@
  */
 import { type HeaderField, HpackDecoder, type HeaderSink } from "../../proto/http2/hpack";
 
-/** How large a header block may be to be remembered, and how many blocks each connection remembers. */
+/** Limits of each connection's cache of decoded header blocks: the size of a block, and the number of blocks. */
 const rememberedBytesMax = 128;
 const rememberedBlocksMax = 8;
 
@@ -26,9 +26,7 @@ export class RequestHeaders {
   malformed = false;
   /** Set when the headers are larger than the limit. What is above the limit was dropped. */
   tooLong = false;
-  /**
-   * Anything that the user of the session has computed from the headers. It is remembered together with them.
-   */
+  /** A slot for a value computed from these headers, such as gRPC's `CallHead`, so that it is cached with them. */
   derived: unknown;
   readonly #names: string[] = [];
   readonly #values: string[] = [];

@@ -1,7 +1,7 @@
 /**
- * The server's side of one HTTP/2 connection (RFC 9113) over any socket, made for many short calls. Frames
- * are read directly in the received chunk, and requests are passed on while it is read. Answers are collected
- * in one buffer. Whatever a client sends, no exception leaves this code, and its memory stays within limits.
+ * The server side of one HTTP/2 connection (RFC 9113) over any socket, built for many short calls. Frames are parsed in
+ * place and requests are dispatched during parsing. Responses are collected in one buffer. No input from a client can
+ * make it throw or use unbounded memory.
  */
 import type { Duplex } from "node:stream";
 import { AnswerHeaders } from "./answer-headers";
@@ -25,7 +25,7 @@ export interface SessionHandler {
   request(stream: Http2Stream, headers: RequestHeaders): void;
   /** A ping has arrived. False means that there were too many and the connection was ended. */
   ping(): boolean;
-  /** Called after DATA was sent that had to wait. */
+  /** Called after a stream's queued DATA was written to the output. */
   wrote(): void;
   /** The connection is closed, and all open streams were abandoned before. */
   closed(): void;
@@ -40,12 +40,12 @@ interface SessionOptions {
    */
   readonly headerListBytesMax: number;
   readonly budget: OutputBudget;
-  /** How much a client may send on one stream before it is read. Default 1 MiB. */
+  /** The flow-control window for receiving on each stream. Default 1 MiB. */
   readonly streamWindowBytes?: number;
   readonly failed: (reason: string) => void;
 }
 
-/** How much a client may send on one stream before it is read. */
+/** The default flow-control window for receiving on each stream. */
 const streamWindowBytesDefault = 1024 ** 2;
 /**
  * How many open streams may be reset in one period. A reset stream costs
@@ -53,16 +53,13 @@ const streamWindowBytesDefault = 1024 ** 2;
  */
 const resetsMax = 20_000;
 /**
- * How many frames without effect the client may send in one period. Normal clients may send one per call,
- * when they end a stream while its answer is on the way.
+ * Flood limit: how many no-op frames the client may send per `periodMs`. It is high because normal clients may send one
+ * per call, by ending a stream that the server has just closed.
  */
 const idleFramesMax = 200_000;
-/**
- * How many streams that the server has reset are remembered.
- * The client may still send on them before it knows.
- */
+/** How many ids of streams reset by the server are remembered, to tolerate frames that were already in flight. */
 const resetIdsMax = 64;
-/** How long a client has to read why its connection ends. */
+/** How long a closing connection stays open, so that the client can read the GOAWAY frame. */
 const lingerMs = 1_000;
 /** Messages up to this size are written directly to the output. */
 const directBytesMax = 64 * 1024;
@@ -70,7 +67,7 @@ const directBytesMax = 64 * 1024;
 export class Http2Session extends Http2Connection<Http2Stream> implements StreamSession {
   readonly answers: AnswerHeaders;
   queuedBytes = 0;
-  /** Set when something was received. The user of the session resets it. */
+  /** Set whenever bytes arrive. The session's owner clears it at each liveness check. */
   heard = true;
   /** When the current chunk was received, by `performance.now()`. */
   chunkAtMs = 0;
@@ -81,8 +78,8 @@ export class Http2Session extends Http2Connection<Http2Stream> implements Stream
   #lastTakenUp = 0;
   #refusing = false;
   /**
-   * Streams that are answered, but whose client has not ended its
-   * side: those of this turn, and of the one before.
+   * Streams whose response is complete but whose client has not sent END_STREAM, from this event-loop turn and the
+   * previous one. Those still open after the second turn are reset.
    */
   #answered: Http2Stream[] = [];
   #answeredBefore: Http2Stream[] = [];
@@ -188,7 +185,7 @@ export class Http2Session extends Http2Connection<Http2Stream> implements Stream
     if (!stream.paused && !stream.remoteClosed && !stream.closed) this.openWindow(stream);
   }
 
-  /** Called at the end of each turn in which the output has something to do. */
+  /** Writes pending frames. Called at the end of an event-loop turn, after `output.schedule()`. */
   turnEnded(): void {
     this.output.turnEnded();
     if (this.closed || this.closing) return;
@@ -206,7 +203,7 @@ export class Http2Session extends Http2Connection<Http2Stream> implements Stream
     this.#holdBack();
   }
 
-  // Reading.
+  // Handling of received frames.
 
   #receive(chunk: Buffer): void {
     if (this.closing) return;
@@ -232,8 +229,7 @@ export class Http2Session extends Http2Connection<Http2Stream> implements Stream
       this.streamError(stream.id, errorCode.streamClosed);
       return;
     }
-    // Set before the receiver gets the data. If it answers at once, the
-    // stream then ends without waiting for the client.
+    // Set `remoteClosed` before `onData`, so that a synchronous response can close the stream at once.
     if (last) stream.remoteClosed = true;
     if (end > start) stream.receiver?.onData(bytes, start, end);
     if (last) this.#remoteEnded(stream);
@@ -320,7 +316,7 @@ export class Http2Session extends Http2Connection<Http2Stream> implements Stream
     if (id > this.#highestId || (id & 1) === 0) {
       throw new ConnectionError(errorCode.protocolError, `${what} on an idle stream`);
     }
-    // Normal clients may still open the window of an answer that has just ended, so this does not count.
+    // A WINDOW_UPDATE for a stream that has just closed is normal, so it does not count toward the flood limit.
     if (what !== "WINDOW_UPDATE") this.idle();
   }
 
@@ -332,10 +328,7 @@ export class Http2Session extends Http2Connection<Http2Stream> implements Stream
     else this.#abandon(stream);
   }
 
-  /**
-   * Ends a stream early. This counts against a limit, whether
-   * the client has reset the stream or made an error.
-   */
+  /** Aborts a stream after the client reset it or broke the protocol on it. Both count toward `resetsMax`. */
   #abandon(stream: Http2Stream): void {
     const receiver = stream.receiver;
     this.#remove(stream);
@@ -353,7 +346,7 @@ export class Http2Session extends Http2Connection<Http2Stream> implements Stream
     this.forget(stream);
   }
 
-  // Writing.
+  // Sending of frames.
 
   #pump(): void {
     const ready = this.ready;
@@ -411,7 +404,7 @@ export class Http2Session extends Http2Connection<Http2Stream> implements Stream
     this.cutter.close();
     this.block = undefined;
     this.output.finish(() => this.#lingerOn());
-    // Reads and discards what still arrives. Otherwise the client might never get the reason.
+    // Keep reading and discarding input. Closing with unread input causes a TCP reset, which can lose the GOAWAY.
     if (this.#readingPaused) this.socket.resume();
   }
 

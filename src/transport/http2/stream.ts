@@ -38,12 +38,12 @@ export interface StreamSession {
   maySend(stream: Http2Stream, bytes: number): boolean;
   /** Counts bytes of DATA that were written to the output. */
   sent(bytes: number): void;
-  /** Lists the stream among those that have something to send. */
+  /** Adds the stream to the connection's queue of streams with data to send. */
   listStream(stream: Http2Stream): void;
   /** Called when the end of the stream was sent. */
   streamFinished(stream: Http2Stream): void;
   resetStream(stream: Http2Stream, code: number): void;
-  /** Lets the client send as many bytes again as were received. */
+  /** Replenishes the stream's receive window with a WINDOW_UPDATE, if one is due. */
   giveBack(stream: Http2Stream): void;
 }
 
@@ -57,7 +57,7 @@ export class Http2Stream {
   receiver: StreamReceiver | undefined;
   /** How many bytes the client allows to be sent. Negative if it has reduced its window. */
   sendWindow: number;
-  /** Bytes received since the window was last opened for this stream. */
+  /** Bytes received since the last WINDOW_UPDATE was sent for this stream. */
   receivedBytes = 0;
   /** The client has ended its side. */
   remoteClosed = false;
@@ -66,7 +66,7 @@ export class Http2Stream {
   /** The stream is over: nothing is sent or received any more. */
   closed = false;
   headersSent = false;
-  /** While this is set, the receive window is not opened again, so the client has to wait. */
+  /** While set, no WINDOW_UPDATE is sent for this stream, so the client soon has to stop sending. */
   paused = false;
   /** Whether the session lists this stream among those that have something to send. */
   listed = false;
@@ -87,14 +87,14 @@ export class Http2Stream {
     this.sendWindow = sendWindow;
   }
 
-  /** Sends status 200 and the content type. Messages may follow, and trailers have to. */
+  /** Sends status 200 and the content type. The caller may then send messages, and must end with trailers. */
   respond(contentType: string): void {
     if (this.closed || this.headersSent) return;
     this.headersSent = true;
     this.session.answers.head(this.id, contentType);
   }
 
-  /** Sends headers that include the status. Messages may follow, and trailers have to. */
+  /** Sends `headers`, which must include `:status`. The caller may then send messages, and must end with trailers. */
   respondWith(headers: HeaderList): void {
     if (this.closed || this.headersSent) return;
     this.headersSent = true;
@@ -102,8 +102,8 @@ export class Http2Stream {
   }
 
   /**
-   * Sends one message. False means that it has to wait, and the sender should wait too.
-   * `messageFlag` says whether the message is compressed.
+   * Sends one gRPC message. Returns false if it was queued: the caller should then wait for `onDrain`. `messageFlag` is
+   * gRPC's compressed flag.
    */
   send(chunks: readonly Uint8Array[], totalBytes: number, messageFlag = 0): boolean {
     if (this.closed || this.localClosed) return true;
@@ -169,7 +169,7 @@ export class Http2Stream {
     if (this.#queuedBytes === 0) this.#sendTrailers(trailers);
   }
 
-  /** Drops the unsent rest of a message and sends the trailers behind it at once. */
+  /** After `finish`: drops the rest of a partly sent message, and sends the pending trailers at once. */
   finishNow(): void {
     const ending = this.#ending;
     if (this.closed || this.localClosed || typeof ending !== "object") return;
@@ -190,7 +190,7 @@ export class Http2Stream {
     if (!this.closed) this.session.resetStream(this, code);
   }
 
-  /** Stops opening the receive window. The client can only send what still fits into it. */
+  /** Stops sending WINDOW_UPDATE for this stream. The client can only use up its remaining window. */
   pause(): void {
     this.paused = true;
   }

@@ -1,4 +1,4 @@
-/** Joins the messages of one stream, however the network has divided them. */
+/** Reassembles peer messages from the chunks of one HTTP/2 stream. */
 import type { MemberId } from "../../ids";
 import type { PeerMessage } from "../../member/requests/peer-message";
 import { Malformed } from "./bytes";
@@ -43,8 +43,7 @@ export class MessageAssembler {
       if (next > end) break;
       verify(bytes, at, next);
       if (refersToBytes(bytes, body)) {
-        // The decoded message refers to its bytes. They are copied, so that they
-        // do not keep the socket's whole chunk in memory.
+        // The decoded message will hold views of these bytes. Copy them, or it would keep the whole chunk in memory.
         const own = Buffer.allocUnsafeSlow(next - body);
         bytes.copy(own, 0, body, next);
         this.sink(decodeMessage(own, 0, own.length, this.from, this.to));

@@ -32,7 +32,7 @@ interface Ends {
  */
 type Fields<M> = M extends unknown ? Omit<M, "from" | "to"> : never;
 
-/** The position in this list is the number that is sent. So new kinds may only be added at the end. */
+/** A message kind is encoded as its index in this list, so new kinds may only be appended. */
 const kinds = [
   "pre-vote",
   "vote",
@@ -59,15 +59,12 @@ const kindNumbers: ReadonlyMap<WireKind, number> = new Map(kinds.map((kind, numb
 const refusalReasons = ["not-leader", "overloaded"] as const;
 const outcomes = ["ok", "refused", "failed"] as const;
 
-/** Kinds whose decoded messages refer to the received bytes. */
+/** Message kinds that hold views of the input buffer after decoding. */
 const referring: ReadonlySet<number> = new Set(
   (["append", "propose", "call", "call-answer"] as const).map((kind) => kindNumbers.get(kind)!),
 );
 
-/**
- * Whether the message decoded from these bytes refers to them.
- * That depends on its kind, the byte at `start + 1`.
- */
+/** Whether the message at `start` will hold views of `bytes` after decoding. Its second byte, the kind, decides. */
 export function refersToBytes(bytes: Uint8Array, start: number): boolean {
   return referring.has(bytes[start + 1]!);
 }
@@ -105,7 +102,7 @@ export function decodeMessage(
   if (kind === undefined) throw new Malformed(`message of kind ${number}`);
   const message = readFields(reader, kind) as Fields<PeerMessage> & Partial<Ends>;
   reader.finish();
-  // `from` and `to` are assigned, because a copy of the object would cost more than reading all its fields.
+  // Set `from` and `to` in place, because copying the message would cost more than decoding it.
   message.from = from;
   message.to = to;
   return message as PeerMessage;

@@ -15,7 +15,7 @@ export interface PeerContext {
   /** How often connections are checked and pings are sent. */
   readonly checkMs: number;
   readonly dialTimeoutMs: number;
-  /** Counts the bytes that wait in sockets for slow members. The queues have limits of their own. */
+  /** Counts the bytes buffered in sockets to slow members. The send queue of each `Lane` is limited separately. */
   readonly budget: OutputBudget;
 }
 
@@ -44,8 +44,8 @@ export function warnSeldom(
 }
 
 /**
- * The cause without its numbers. Whoever sends invalid data can choose
- * them, and each number would count as another cause.
+ * Masks the numbers in an error text. Warnings are rate-limited per text, and a sender of invalid data could otherwise
+ * flood the log by varying a number.
  */
 export function withoutNumbers(reason: string): string {
   return reason.replaceAll(/\d+/g, "#");

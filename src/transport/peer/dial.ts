@@ -9,9 +9,9 @@ import { handshakeProblem } from "../tls/rejections";
 
 /** How connections to members are secured. */
 export interface OutgoingTls {
-  /** Asked for each connection. Throws when a file cannot be read. */
+  /** Returns the TLS options. Called for each new connection. Throws if a certificate or key file cannot be read. */
   options(): TlsOptions;
-  /** Why the certificate of a member is refused although it is valid. */
+  /** Checks the peer's verified certificate against the allowed names. Returns the reason if it is refused. */
   problemOf(socket: TLSSocket): string | undefined;
 }
 
@@ -77,7 +77,7 @@ export function dial(
       ? openSecureSocket(place, outgoingTls.options(), localAddress)
       : openSocket(place, localAddress);
   } catch (error) {
-    // A file of certificates cannot be used.
+    // A certificate or key file is unusable. Report it asynchronously, like any other dial error.
     return clock.after(0, () => failed(error instanceof Error ? error.message : String(error), false));
   }
   let done = false;

@@ -6,12 +6,9 @@
 export const etcdLines = {
   connected: "established TCP streaming connection with remote peer",
   disconnected: "lost TCP streaming connection with remote peer",
-  /** A member of this cluster wanted to reach another member than this one. */
+  /** Logged when a known member connects here but addresses a different member id. */
   idMismatch: "ignored streaming request; ID mismatch",
-  /**
-   * The first text is logged by the member that was contacted, the
-   * second one by the member that has made the contact.
-   */
+  /** Cluster ids differ: the accepting member logs `otherClusterCame`, the dialing one `otherClusterAnswered`. */
   otherClusterCame: "request cluster ID mismatch",
   otherClusterAnswered: "request sent was ignored by remote peer due to cluster ID mismatch",
   clusterMismatch: "cluster ID mismatch",

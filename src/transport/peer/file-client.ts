@@ -20,7 +20,7 @@ export class FileClient {
   #connecting: Promise<Http2ClientSession> | undefined;
   #session: Http2ClientSession | undefined;
   #silence: Silence | undefined;
-  /** Whether the member itself has answered on this connection. */
+  /** Whether a response on this connection came from the expected member, and not from some other server. */
   #isThere = false;
   #usedAtMs = 0;
   #closed = false;
@@ -29,10 +29,7 @@ export class FileClient {
     private readonly context: PeerContext,
     private readonly from: MemberId,
     urls: readonly string[],
-    /**
-     * Returns a connection that the other member has opened to this
-     * one, for use while it cannot be reached otherwise.
-     */
+    /** Returns a reverse connection (see `offers.ts`), if the other member cannot be dialed and has opened one. */
     private readonly spare: () => Duplex | undefined,
   ) {
     this.#urls = urls;
@@ -62,7 +59,7 @@ export class FileClient {
     });
   }
 
-  /** Checks the connection. `lateMs` says how much later than planned this call comes. */
+  /** Pings the connection, or closes it if it is unused or silent. `lateMs` is how late the check's timer fired. */
   check(nowMs: number, lateMs: number): void {
     const session = this.#session;
     if (session === undefined || this.#silence === undefined) return;
@@ -122,7 +119,7 @@ export class FileClient {
       closed: () => {
         if (this.#session !== session) return;
         this.#session = undefined;
-        // Something accepts connections at this URL, but it is not the member. The next URL is tried.
+        // The expected member never answered on this connection, so try its next URL.
         if (!this.#isThere) this.#urlAt++;
       },
       pinged: () => {},

@@ -1,6 +1,6 @@
 /**
- * How members introduce themselves, in the headers of each request and each answer.
- * Also lists all reasons for refusing a connection.
+ * The peer handshake: the headers by which members identify themselves in each request and response, and all reasons
+ * for refusing a connection.
  */
 import type { FeatureLevels } from "../../feature-level";
 import { type ClusterId, hexId, type MemberId } from "../../ids";
@@ -13,14 +13,11 @@ export const messagePaths = {
   bulk: "/keelson/peer/messages/bulk",
 } as const;
 export const filePath = "/keelson/peer/file";
-/**
- * A request to this path offers the connection to the other member, so
- * that it can send messages on it. See `offers.ts`.
- */
+/** A member that cannot be dialed requests this path to open a reverse connection. See `offers.ts`. */
 export const offerPath = "/keelson/peer/offer";
 export type LaneName = keyof typeof messagePaths;
 
-/** The introduction of a member. */
+/** What a member says about itself in the handshake headers of a request. */
 export interface Hello {
   /** The feature levels that the member supports. */
   readonly levels: FeatureLevels;
@@ -30,13 +27,13 @@ export interface Hello {
   readonly from: MemberId;
   readonly to: MemberId;
   readonly incarnation: bigint;
-  /** Where the member can be reached. Empty when it has not said so. */
+  /** The sender's peer URLs. Empty if it sent none. */
   readonly peerUrls: readonly string[];
   /** Whether the member has no data yet. */
   readonly isFresh: boolean;
 }
 
-/** If the peer URLs of a member are longer than this together, they are left out. */
+/** The header `keelson-peer-urls` is left out if its value would be longer than this. */
 const peerUrlBytesMax = 2_048;
 /** The form of a peer URL that fits into a header: ASCII characters only. */
 const peerUrlForm = /^(?:http|unix)s?:\/\/[\x21-\x7e]+$/;
@@ -109,7 +106,7 @@ export function helloHeaders(identity: PeerIdentity, to: MemberId): SentHeaders 
   ];
 }
 
-/** Parses the headers of an introduction. Undefined when they are incomplete or malformed. */
+/** Parses the handshake headers of a request. Undefined if they are incomplete or malformed. */
 export function readHello(get: (name: string) => string | undefined): Hello | undefined {
   const levels = /^(\d{1,6})-(\d{1,6})$/.exec(get("keelson-protocol") ?? "");
   const clusterId = readId(get("keelson-cluster"));
@@ -162,7 +159,7 @@ export function refusalBody(reason: RefusalReason): Buffer {
 /** How many characters of a refusal's text are used. */
 const shownTextMax = 200;
 
-/** Parses the body of a refusal. If it is not one, the HTTP status is returned instead of its text. */
+/** Parses the JSON body of a refused peer request. Any other body gives the reason "not-a-member". */
 export function readRefusal(
   status: number,
   body: string,
@@ -174,7 +171,7 @@ export function readRefusal(
       return { reason: reason!, message: message!, retry: parsed.retry === true };
     }
   } catch {
-    // The answer does not come from a member.
+    // The body is not JSON, so the server is not a Keelson member.
   }
   return { reason: "not-a-member", message: `HTTP status ${status}`, retry: false };
 }

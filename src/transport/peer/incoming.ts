@@ -1,6 +1,6 @@
 /**
- * One HTTP/2 connection at the peer port: its introduction,
- * its messages, and its requests for pieces and pages.
+ * One incoming HTTP/2 connection at the peer port. Handles the handshake, Raft messages, file downloads, and pages such
+ * as /members.
  */
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
@@ -71,8 +71,8 @@ export class IncomingConnection implements SessionHandler {
       budget: port.budget,
       streamWindowBytes,
       failed: (reason) => {
-        // Once a request has arrived, the member was accepted or refused, and that is logged already. Such a
-        // member resets the connection when it stops, which needs no warning.
+        // Warn only about failures before the first request. Later ones are normal: a member resets its connections
+        // when it stops.
         if (!this.#answered) port.warnEnded(reason, undefined, this.#address);
       },
     });
@@ -86,7 +86,9 @@ export class IncomingConnection implements SessionHandler {
     this.#session.destroy();
   }
 
-  /** Checks the connection. `lateMs` says how much later than planned this call comes. */
+  /**
+   * Closes the connection if its handshake is overdue or it is silent. `lateMs` is how late the check's timer fired.
+   */
   check(nowMs: number, lateMs: number): void {
     const session = this.#session;
     if (session.closing) return;
@@ -178,8 +180,8 @@ export class IncomingConnection implements SessionHandler {
   }
 
   /**
-   * Checks who makes a request, and answers it if it is refused. All requests of a
-   * connection have to come from the same process of a member.
+   * Validates a request's handshake headers. If they are refused, sends the error and returns undefined. All requests
+   * on a connection must come from the same member process.
    */
   #introduced(stream: Http2Stream, headers: RequestHeaders): Hello | undefined {
     const hello = readHello((name) => headers.get(name));
@@ -212,7 +214,7 @@ export class IncomingConnection implements SessionHandler {
     stream.answer(fields, refusalBody(reason));
   }
 
-  /** gRPC clients show the text of the status to their users and do not try again after this code. */
+  /** Answers a gRPC client on the peer port with FailedPrecondition (9), which clients display and do not retry. */
   #mistakenGrpc(stream: Http2Stream): void {
     this.#foreignRequests++;
     this.#port.warnRefused("a gRPC client came to the peer port", undefined, this.#address);

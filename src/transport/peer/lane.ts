@@ -37,13 +37,14 @@ import {
 import { etcdLines } from "./etcd-log-lines";
 
 /**
- * With TLS 1.3, the handshake succeeds before the other side looks at the certificate, and members say no more when they
- * refuse it. Scripts look for etcd's words in the brackets.
+ * The likely cause when a TLS connection closes before any response. With TLS 1.3 the client's handshake completes
+ * before the server checks the client certificate, and a member that rejects it just closes the connection. The text in
+ * parentheses is etcd's, which scripts search for.
  */
 const certificateRefused =
   "closed without an answer, as by a member that refuses this certificate (remote error: tls: bad certificate)";
 
-/** The ends of sent messages are removed from `#ends` when there are this many. */
+/** The end offsets of sent messages are removed from `Lane.#ends` in batches of this size. */
 const sentEndsMax = 4096;
 const refusalBytesMax = 4096;
 
@@ -53,9 +54,9 @@ export interface LaneEvents {
   /** Called when messages were dropped here, because there is no connection or the queue is full. */
   dropped(messages: number): void;
   roundTrip(ms: number): void;
-  /** Takes a connection that the other member has opened for messages to it. Undefined when there is none. */
+  /** Takes an unused reverse connection that the other member has opened (see `offers.ts`), if there is one. */
   spare(): Duplex | undefined;
-  /** Whether another process of the member is connected that counts as the later one. */
+  /** Whether this incarnation (process run) of the member has been replaced by a newer one that is connected. */
   isSuperseded(incarnation: bigint): boolean;
 }
 
@@ -78,7 +79,7 @@ export class Lane implements ClientReceiver {
   #stream: ClientStream | undefined;
   #silence: Silence | undefined;
   #pingSentAtMs: number | undefined;
-  /** The incarnation of the process that has answered. Undefined when its release does not send it. */
+  /** The id of the peer's process run, from the handshake response. Undefined if its release does not send one. */
   #incarnation: bigint | undefined;
   #status = 0;
   #answer: ReadonlyMap<string, string> = new Map();
@@ -125,7 +126,7 @@ export class Lane implements ClientReceiver {
     return !this.open && this.#absences >= Math.max(1, this.#urls.length);
   }
 
-  /** Whether messages are sent on a connection that the member itself has opened. */
+  /** Whether the lane is open over a reverse connection, which the other member dialed (see `offers.ts`). */
   get isOpenBySpare(): boolean {
     return this.open && this.#bySpare;
   }
@@ -179,13 +180,16 @@ export class Lane implements ClientReceiver {
     if (this.#roomWanted) this.#session?.flush();
   }
 
-  /** Called when a process of the member has introduced itself. From now on, messages go to this process. */
+  /**
+   * Called when the other member has connected to this one. Reconnects if the lane is down, or if it still leads to an
+   * earlier process of that member.
+   */
   greeted(incarnation: bigint): void {
     if (this.#state !== "open" || (this.#incarnation ?? incarnation) === incarnation) this.kick();
     else this.#session?.destroy("a later process of the member introduced itself");
   }
 
-  /** Ends a pause between attempts to connect, because something was just received from the member. */
+  /** Cuts the reconnect backoff short, because the member has just connected to this one or its URLs have changed. */
   kick(): void {
     if (this.#state !== "waiting") return;
     const { clock } = this.#context.options;
@@ -195,9 +199,7 @@ export class Lane implements ClientReceiver {
     else this.#cancel = clock.after(waitMs, () => this.#attempt());
   }
 
-  /**
-   * If there is no connection, uses one that the member has opened for this purpose. Returns true if it does.
-   */
+  /** If the lane is not connected, tries a reverse connection (see `offers.ts`). Returns whether there was one. */
   useSpare(): boolean {
     if (this.#state !== "waiting" && this.#state !== "dialing") return false;
     const socket = this.#events.spare();
@@ -209,7 +211,7 @@ export class Lane implements ClientReceiver {
     return true;
   }
 
-  /** Checks the connection. `lateMs` says how much later than planned this call comes. */
+  /** Pings the connection, or closes it if it was silent too long. `lateMs` is how late the check's timer fired. */
   check(nowMs: number, lateMs: number): void {
     const session = this.#session;
     if (session === undefined || this.#silence === undefined) return;
@@ -225,7 +227,7 @@ export class Lane implements ClientReceiver {
     session.ping();
   }
 
-  /** Sends what the connection still takes, and then closes it. Resolves when it is closed. */
+  /** Sends the queued messages that flow control allows, then closes the connection. Resolves when it is closed. */
   close(): Promise<void> {
     if (this.#state === "closed") return Promise.resolve();
     this.#state = "closed";
@@ -389,7 +391,7 @@ export class Lane implements ClientReceiver {
     }
     if (lasted >= settledMs) {
       this.#failures = 0;
-      // The URL of a connection that has lasted is tried first again.
+      // The connection was stable, so retry the same URL. This offsets the increment in `#failed`.
       this.#urlAt += this.#urls.length - 1;
     }
     this.#failed(reason);
@@ -440,7 +442,7 @@ export class Lane implements ClientReceiver {
     this.#pingSentAtMs = undefined;
   }
 
-  // The queue.
+  // Management of the send queue.
 
   #refuseMessage(start: number, kind: string, tooLong: boolean): void {
     const bytes = this.#queue.end - start;

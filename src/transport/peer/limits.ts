@@ -10,9 +10,7 @@ export const queueMessagesMax = { urgent: 16_384, bulk: 65_536 } as const;
 export const dialingQueueBytesMax = 4 * 1024 ** 2;
 /** When a queue is empty and its buffer is larger than this, the buffer is released. */
 export const queueBytesKept = 4 * 1024 ** 2;
-/**
- * Larger calls and answers are sent in the lane of the appends, so that heartbeats never wait behind them.
- */
+/** Larger `call` and `call-answer` messages use the bulk connection, so that they cannot delay heartbeats. */
 export const urgentMessageBytesMax = 16 * 1024;
 /**
  * Limit for one message: the largest request that `--max-request-bytes` can allow, and a little more for the
@@ -20,19 +18,19 @@ export const urgentMessageBytesMax = 16 * 1024;
  * and a request that one of them has accepted must reach the others.
  */
 export const messageBytesMax = 1024 ** 3 + 16 * 1024 ** 2;
-/** How much a member may send on one stream before it is read. */
+/** The HTTP/2 flow-control window for receiving on each stream from another member. */
 export const streamWindowBytes = 8 * 1024 ** 2;
 /** If more bytes than this wait in sockets for slow members, each connection gets a much smaller buffer. */
 export const answerBytesInFlightMax = 64 * 1024 ** 2;
 
-/** Limits for pieces of files. */
+/** Limits for file downloads between members: the size of one piece, and the length of a file name. */
 export const pieceBytesMax = 4 * 1024 ** 2;
 export const fileNameBytesMax = 512;
-/** A request for a piece is cancelled after this time without progress. */
+/** The download of a piece of a file is cancelled after this time without progress. */
 export const pieceIdleMs = 30_000;
-/** How many requests for pieces a member may have open at the same time. */
+/** How many pieces of files may be requested at the same time on one connection. */
 export const piecesAtOnceMax = 4;
-/** A connection for pieces is closed after this time without use. */
+/** A connection for file downloads is closed after being idle this long. */
 export const fileConnectionIdleMs = 30_000;
 
 /** Limit for the connections at the peer port. Further ones are closed at once. */
@@ -41,10 +39,7 @@ export const connectionsMax = 512;
 export const helloTimeoutMs = 5_000;
 /** How many requests one connection may have open at the same time. */
 export const streamsPerConnectionMax = 16;
-/**
- * How many requests one connection may make that do not come from a known member:
- * for pages, and with introductions that are refused.
- */
+/** How many refused or non-peer requests, such as GET /members, one connection may make before it is closed. */
 export const foreignRequestsMax = 100;
 /** Limits for a request over HTTP/1.1: the size of its head, and the time until the head has arrived. */
 export const pageHeadBytesMax = 16 * 1024;
@@ -54,31 +49,25 @@ export const pageTimeoutMs = 5_000;
  */
 export const pageLingerBytesMax = 1024 ** 2;
 export const pageLingerMs = 1_000;
-/** A member that cannot be reached opens connections for messages to it. This many unused ones are kept. */
+/** How many unused reverse connections (see `offers.ts`) are kept from each other member. */
 export const sparesMax = 3;
-/**
- * A member that cannot be reached opens connections for messages
- * to it. This many to one other member may be in use.
- */
+/** How many reverse connections (see `offers.ts`) from this member to one other member may be in use. */
 export const offersUsedMax = 4;
 /** How many pings a connection may send in 10 s. */
 export const pingsMax = 2_000;
 
 /** A silent connection is considered broken after the election timeout, but never earlier than this. */
 export const deadMsMin = 500;
-/** How often each connection is checked during the time after which it counts as broken. */
+/** How many liveness checks run per `deadMs`, the silence after which a connection counts as broken. */
 export const checksPerDeadTime = 2;
 /** The shortest timeout for connecting, and for the handshake. */
 export const dialTimeoutMsMin = 1_000;
-/**
- * Pauses between attempts to connect. They are doubled from the first to the
- * last, and each is shortened at random by up to half.
- */
+/** Bounds of the exponential reconnect backoff. Jitter shortens each delay by up to half. */
 export const retryFirstMs = 20;
 export const retryLastMs = 1_000;
-/** The pause after a refusal that does not change by itself. */
+/** The reconnect delay after a permanent error, such as a cluster id mismatch. */
 export const retryRefusedMs = 5_000;
-/** After a connection that has lasted this long, the pauses start with the shortest one again. */
+/** A connection that stays open this long resets the reconnect backoff. */
 export const settledMs = 1_000;
 /** How long sending the last messages may take when the transport closes. */
 export const lingerMs = 200;

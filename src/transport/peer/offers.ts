@@ -1,8 +1,7 @@
 /**
- * Opens connections on which another member can send messages to this one. They are needed when the
- * address of this member has changed: it can reach the others, but they cannot reach it. Such a
- * connection begins with an HTTP/1.1 request that exchanges the roles. After that, the other member
- * uses it as if it had opened the connection itself.
+ * Opens reverse connections: this member dials, but the other member sends on them. They are needed when this member's
+ * address has changed, so that it can reach the others but they cannot reach it. A reverse connection starts with an
+ * HTTP/1.1 upgrade request. After that, the other member acts as the HTTP/2 client.
  */
 import type { Socket } from "node:net";
 import type { MemberId } from "../../ids";
@@ -12,8 +11,8 @@ import { helloHeaders, offerPath } from "./handshake";
 import { offersUsedMax, pageHeadBytesMax, retryRefusedMs } from "./limits";
 
 /**
- * After this many checks without messages from the other member, it gets a connection.
- * Before that, it may still be connecting by itself.
+ * A reverse connection is opened once this many checks in a row find that the other member has not connected here.
+ * Until then, it may still be dialing.
  */
 const missedChecksMax = 2;
 
@@ -36,8 +35,8 @@ export class Offers {
   }
 
   /**
-   * Checks whether the other member needs a connection. `url` is where this member has reached it, if it has.
-   * `isHeard` says whether the other member can send here.
+   * Opens a reverse connection if the other member needs one. `url` is the URL at which this member is connected to it,
+   * if any. `isHeard` is true if the other member already has connections for sending to this one.
    */
   check(url: string | undefined, isHeard: boolean): void {
     this.#url = url;
@@ -54,13 +53,13 @@ export class Offers {
   }
 
   /**
-   * Replaces a connection that the other member should have used by now. The other member may have closed it,
-   * or a firewall may have forgotten it, which nobody notices without traffic.
+   * Closes a reverse connection that has stayed unused too long, so that a new one is opened. The other member or a
+   * firewall may have dropped it, which goes unnoticed without traffic.
    */
   #dropUnused(): void {
     const { options, dialTimeoutMs } = this.#context;
     if (this.#spare === undefined) return;
-    // The other member may try another address or an older connection first. That takes at most this long.
+    // Allow two dial timeouts, because the other member may first try another address or an older connection.
     if (options.clock.monotonicMs() - this.#spare.sinceMs < 2 * dialTimeoutMs) return;
     this.#spare.cancel();
     this.#spare = undefined;

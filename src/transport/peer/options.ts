@@ -14,7 +14,7 @@ export interface MemberPage {
   readonly isLearner: boolean;
 }
 
-/** What the peer port tells anybody over plain HTTP. */
+/** The data behind the peer port's informational pages, such as /members and /version. */
 export interface PeerPages {
   readonly clusterId: bigint;
   /** Undefined while the list may be incomplete. Missing members would look as if they had been removed. */
@@ -29,7 +29,7 @@ export interface PeerTransportOptions {
   readonly listenUrls: readonly string[];
   /** How https URLs are served. */
   readonly security?: SecurityOptions;
-  /** How members with https URLs are reached. Absent: with the authorities of the system, and no certificate. */
+  /** TLS settings for dialing https peer URLs. Default: the system's CAs, and no client certificate. */
   readonly outgoingTls?: OutgoingTls;
   /** The address of this machine from which members are dialed. Absent: the system picks one. */
   readonly localAddress?: string;

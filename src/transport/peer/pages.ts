@@ -37,8 +37,8 @@ export class PeerPageServer {
   }
 
   /**
-   * Serves HTTP/1.1 connections. `offered` gets the requests with which members offer their connection. It
-   * returns undefined when it has taken the connection.
+   * Serves HTTP/1.1 connections. `offered` handles requests for reverse connections (see `offers.ts`), and returns
+   * undefined if it has taken over the socket.
    */
   http1(offered: (request: PageRequest) => PageAnswer | undefined): HttpServerLike {
     return createSingleRequestServer({

@@ -36,8 +36,8 @@ interface Peer {
   readonly bulk: Lane;
   readonly files: FileClient;
   /**
-   * `offers` opens connections on which the other member can send messages. `spares` are unused connections
-   * that the other member has opened so that this one can send.
+   * Reverse connections (see `offers.ts`). `offers` opens them for the other member to send on. `spares` are unused
+   * ones that the other member has opened for this member to send on.
    */
   readonly offers: Offers;
   readonly spares: Duplex[];
@@ -204,7 +204,7 @@ class HttpPeers implements PeerTransport, PortHost {
       return;
     }
     const { spares, urgent, bulk } = peer;
-    // The oldest one is closed, because it is the most likely to be broken.
+    // At the limit, close the oldest spare connection, which is the most likely to be broken.
     if (spares.length >= sparesMax) spares.shift()!.destroy();
     spares.push(socket);
     socket.on("close", () => {

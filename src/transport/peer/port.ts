@@ -22,11 +22,11 @@ export interface PortHost {
   readonly pages: PeerPageServer;
   isMember(id: MemberId): boolean;
   /**
-   * Called when a member has introduced itself, because it can probably be reached now. `isOffered` says
-   * whether this member has opened the connection for it.
+   * Called after another member's handshake was accepted, a sign that dialing it may now succeed. `isOffered` is true
+   * on a reverse connection, which this member dialed (see `offers.ts`).
    */
   greeted(id: MemberId, incarnation: bigint, isOffered: boolean): void;
-  /** Called when a member has opened this connection for messages to it. */
+  /** Called when member `id` has opened a reverse connection, on which this member can send to it. */
   spared(id: MemberId, socket: Duplex): void;
   received(id: MemberId, bytes: number): void;
   receiveFailed(id: MemberId): void;
@@ -41,9 +41,7 @@ export class PeerPort {
     readonly logging: Parameters<typeof warnSeldom>[0],
   ) {}
 
-  /**
-   * Takes over an HTTP/2 connection. `isOffered` says whether this member has opened it for the other one.
-   */
+  /** Serves an HTTP/2 connection. `isOffered` is true for a reverse connection, which this member dialed. */
   accept(socket: Duplex, isOffered = false): void {
     const closed = () => void this.#connections.delete(connection);
     const connection = new IncomingConnection(this, socket, closed, isOffered);
@@ -63,7 +61,7 @@ export class PeerPort {
     return this.#connections.size;
   }
 
-  /** Checks all connections. `lateMs` says how much later than planned this call comes. */
+  /** Runs the liveness check of every incoming connection. `lateMs` is how late the check's timer fired. */
   check(nowMs: number, lateMs: number): void {
     for (const connection of this.#connections) connection.check(nowMs, lateMs);
   }
@@ -72,7 +70,7 @@ export class PeerPort {
     for (const connection of this.#connections) connection.cut();
   }
 
-  /** The reason for refusing an introduction. Undefined when it comes from a member that may connect. */
+  /** The reason for refusing a peer handshake. Undefined if the member may connect. */
   judge(hello: Hello | undefined): RefusalReason | undefined {
     const { context, presence } = this.host;
     if (hello === undefined) return "malformed-hello";
@@ -94,8 +92,8 @@ export class PeerPort {
   }
 
   /**
-   * Called when a member offers its connection for messages to it. Returns the
-   * refusal, or undefined when the connection was taken.
+   * Handles another member's request for a reverse connection (see `offers.ts`). Returns the error response, or
+   * undefined if the connection was accepted.
    */
   offered(request: PageRequest): PageAnswer | undefined {
     const hello = readHello((name) => request.header(name));
@@ -117,12 +115,12 @@ export class PeerPort {
 
   /** Logs that a connection was refused, at most once per minute for the same cause. */
   warnRefused(reason: string, hello: Hello | undefined, address: string): void {
-    // This happens whenever a cluster starts, and the other member tries again.
+    // "not-ready" is normal while a cluster starts, and the other member retries.
     if (reason === "not-ready") return;
-    // This process has connected to itself, to find out where a URL leads.
+    // Do not warn when this process has dialed itself to test a peer URL (see `self-check.ts`).
     const own = this.host.context?.identity;
     if (hello !== undefined && hello.from === own?.memberId && hello.incarnation === own.incarnation) return;
-    // A stranger can send any id, so it is identified by its address.
+    // Rate-limit warnings about non-members by address, because they can claim any member id.
     const known = hello !== undefined && this.host.isMember(hello.from);
     const who = known ? hexId(hello.from) : address.replace(/:\d+$/, "");
     let message: string = "the peer port refused a connection";

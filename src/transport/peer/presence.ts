@@ -19,7 +19,7 @@ interface Connected {
 }
 
 interface PresenceEvents {
-  /** Called when both lanes of a member are connected, and when one of them is lost again. */
+  /** Called when a member's urgent and bulk connections are both up, and again when either is lost. */
   activeChanged(id: MemberId, active: boolean): void;
 }
 
@@ -33,7 +33,7 @@ export class Presence {
     private readonly events: PresenceEvents,
   ) {}
 
-  /** Since when both lanes of a member are connected. Undefined when they are not. */
+  /** Since when the member's urgent and bulk connections have both been up. Undefined if either is down. */
   activeSinceMs(id: MemberId): number | undefined {
     return this.#members.get(id)?.sinceMs;
   }
@@ -43,11 +43,11 @@ export class Presence {
     return known?.sinceMs === undefined ? undefined : known.newestLevel;
   }
 
-  /** Whether another process of this member is connected that counts as the later one. */
+  /** Whether this incarnation (process run) of the member has been replaced by a newer one that is connected. */
   isSuperseded(id: MemberId, incarnation: bigint): boolean {
     const known = this.#members.get(id);
-    // Incarnations are random and have no order. The process that came last counts as the
-    // later one while it is connected. README.md says why.
+    // Incarnation ids are random, so they cannot be ordered. The process that connected last counts as the newer one
+    // for as long as it stays connected. README.md says why.
     return known !== undefined && known.lanes.size > 0 && this.#earlier.get(id)?.has(incarnation) === true;
   }
 
@@ -108,7 +108,7 @@ export class Presence {
     return `${hexId(id)}/${hexId(this.#members.get(id)?.incarnation ?? 0n)}`;
   }
 
-  /** The last few processes of each member before the current one. */
+  /** For each member, the incarnation ids of its last few processes before the current one. */
   readonly #earlier = new Map<MemberId, Set<bigint>>();
 
   #rememberEarlier(id: MemberId, earlier: bigint, now: bigint): void {

@@ -1,7 +1,4 @@
-/**
- * Checks whether a peer URL leads to this process. Another
- * machine may have the address that the cluster knows.
- */
+/** Checks whether a peer URL reaches this process. The registered address may now belong to another machine. */
 import type { ClientReceiver } from "../http2/client-stream";
 import { Http2ClientSession } from "../http2/client-session";
 import type { PeerContext } from "./context";
@@ -27,8 +24,8 @@ export function leadsHere(context: PeerContext, url: string): Promise<boolean> {
       const end = (): void => session.destroy("answered");
       const cancelTimer = options.clock.after(dialTimeoutMs, end);
       const receiver: ClientReceiver = {
-        // A member refuses an introduction from itself. The headers
-        // of the refusal say which process it comes from.
+        // The request is refused, because it names this member as its sender. The response headers still identify the
+        // process that answered.
         onHeaders(_status, headers) {
           const [from, incarnation] = ["keelson-from", "keelson-incarnation"].map((name) =>
             headers.get(name),

@@ -58,7 +58,7 @@ function serveOne(socket: Duplex, { answer, malformed }: ServerParts): void {
     answered = true;
     socket.end(bytes);
     clearTimeout(timer);
-    // If a connection is closed while received bytes are unread, it is reset, and the answer may be lost.
+    // Keep reading for a while. Closing with unread input causes a TCP reset, which can lose the response.
     timer = setTimeout(() => socket.destroy(), pageLingerMs);
   };
   const onData = (chunk: Buffer): void => {

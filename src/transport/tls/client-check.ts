@@ -1,4 +1,4 @@
-/** What etcd asks of a client's certificate beyond its authority. The reasons are in etcd's words. */
+/** The checks that etcd makes on a client certificate after CA verification, with etcd's error messages. */
 import { X509Certificate } from "node:crypto";
 import { promises as dns } from "node:dns";
 import { isIP } from "node:net";
@@ -7,7 +7,7 @@ import type { PeerCertificate, TLSSocket } from "node:tls";
 import { names } from "../../client/names";
 import type { TlsSettings } from "../../server-options";
 
-/** Whether a certificate is for a host. As in Go, the common name does not count. */
+/** Whether the certificate's subject alternative names match `host`. As in Go, the common name is ignored. */
 function isFor(certificate: X509Certificate, host: string): boolean {
   if (isIP(host) !== 0) return certificate.checkIP(host) !== undefined;
   return certificate.checkHost(host, { subject: "never" }) !== undefined;
@@ -24,7 +24,7 @@ export function altNames(
     .map((one) => one.slice(kind.length + 1));
 }
 
-/** As in Go, the last one counts where there are several. */
+/** The certificate's common name. If it has several, the last one is used, as in Go. */
 function commonNameOf(certificate: X509Certificate): string {
   const { CN: names = "" } = certificate.toLegacyObject().subject as { readonly CN?: string | string[] };
   return typeof names === "string" ? names : names.at(-1)!;
@@ -48,7 +48,7 @@ export function nameProblem(certificate: X509Certificate, settings: TlsSettings)
   return isAllowed ? undefined : "client certificate authentication failed";
 }
 
-/** Why one of these certificates is refused: it was revoked. */
+/** The error message if one of the certificates is revoked, otherwise undefined. */
 export function revocationProblem(
   certificates: readonly X509Certificate[],
   revoked: ReadonlySet<string>,
@@ -57,7 +57,10 @@ export function revocationProblem(
   return serial === undefined ? undefined : `transport: certificate serial ${serial.toLowerCase()} revoked`;
 }
 
-/** Why a certificate is refused when its owner comes from this address. A name in it must lead to the address. */
+/**
+ * Checks the client's IP address against the certificate's subject alternative names, resolving DNS names. Returns the
+ * error message if the certificate has such names and none matches.
+ */
 export async function addressProblem(
   certificate: X509Certificate,
   address: string,

@@ -1,4 +1,4 @@
-/** The certificates of --auto-tls and --peer-auto-tls. Clients cannot check them, so they only encrypt. */
+/** Self-signed certificates for --auto-tls and --peer-auto-tls. They give encryption, but no authentication. */
 import { randomUUID, X509Certificate } from "node:crypto";
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
@@ -9,7 +9,7 @@ const dayMs = 86_400_000;
 /** A certificate is replaced this long before it expires. */
 const renewalMs = 30 * dayMs;
 
-/** Makes the certificate and its key, unless there are some that hold for a while yet. */
+/** Creates a self-signed certificate and key, unless the existing certificate is valid for more than `renewalMs`. */
 export function keepOwnCertificate({ certFile, keyFile, selfSigned }: TlsSettings): void {
   if (selfSigned === undefined || holds(certFile, keyFile)) return;
   const { years, hosts } = selfSigned;
@@ -17,7 +17,7 @@ export function keepOwnCertificate({ certFile, keyFile, selfSigned }: TlsSetting
     commonName: "keelson",
     hosts,
     uses: ["server", "client"],
-    // Clocks of other machines may be behind.
+    // Backdated by a day, because the clocks of other machines may be behind.
     from: new Date(Date.now() - dayMs),
     until: new Date(Date.now() + years * 365 * dayMs),
   });
@@ -35,7 +35,7 @@ function holds(certFile: string, keyFile: string): boolean {
   }
 }
 
-/** Readers see the old content or the new one. */
+/** Replaces a file atomically, so that readers never see partial content. */
 function write(path: string, text: string): void {
   const scratch = `${path}.${randomUUID()}`;
   writeFileSync(scratch, text, { mode: 0o600 });

@@ -8,7 +8,7 @@ import { altNames } from "./client-check";
 /** The listener on which a connection arrived, by etcd's name for it. */
 export type EndpointKind = "client" | "peer";
 
-/** A connection, as far as it is known. */
+/** The remote address of a refused connection, if it is known. */
 export interface RefusedConnection {
   readonly remoteAddress?: string | undefined;
   readonly remotePort?: number | undefined;
@@ -28,7 +28,7 @@ export class Rejections {
   /** Logs one line per minute for each cause and address. */
   report(connection: RefusedConnection, error: string, certificate?: X509Certificate, serverName = ""): void {
     const { remoteAddress = "unix", remotePort } = connection;
-    // Port scans and health checks of load balancers end like this, so etcd logs it at level debug too.
+    // Port scans and load balancer health checks cause "EOF", so it is logged at debug level, as in etcd.
     const level = error === "EOF" ? "debug" : "warn";
     this.#seldom.run(`${remoteAddress} ${error.replaceAll(/\d+/g, "#")}`, (suppressed) =>
       this.log[level](`rejected connection on ${this.endpoint} endpoint`, {
@@ -58,7 +58,7 @@ export function certificateOf(socket: TLSSocket): X509Certificate | undefined {
 
 const unverified = "tls: failed to verify certificate: x509: ";
 
-/** Go's words for the errors of a handshake, by the runtime's codes. */
+/** Maps Bun's TLS error codes to the messages of Go's TLS library, which etcd logs. */
 const wordsOfGo: Readonly<Record<string, string>> = {
   ERR_SSL_PEER_DID_NOT_RETURN_A_CERTIFICATE: "tls: client didn't provide a certificate",
   UNABLE_TO_VERIFY_LEAF_SIGNATURE: `${unverified}certificate signed by unknown authority`,
@@ -74,13 +74,13 @@ const wordsOfGo: Readonly<Record<string, string>> = {
   ERR_SSL_NO_SHARED_CIPHER: "tls: no cipher suite supported by both client and server",
   ERR_SSL_NO_APPLICATION_PROTOCOL: "tls: client requested unsupported application protocols",
   ERR_TLS_HANDSHAKE_TIMEOUT: "tls: the handshake took too long",
-  // A client of OpenSSL that does not trust the server's certificate ends the handshake like this.
+  // The next two errors occur when an OpenSSL client aborts because it does not trust the server's certificate.
   ERR_SSL_BAD_PACKET_LENGTH: "local error: tls: bad record MAC",
   ERR_SSL_DECRYPTION_FAILED_OR_BAD_RECORD_MAC: "local error: tls: bad record MAC",
   ECONNRESET: "EOF",
 };
 
-/** The alerts with which a client refuses this server, as Go calls them. */
+/** Go's names for the TLS alerts with which the other side aborts a handshake. */
 const alerts: readonly (readonly [RegExp, string])[] = [
   [/ALERT_BAD_CERTIFICATE$/, "bad certificate"],
   [/ALERT_UNKNOWN_CA$/, "unknown certificate authority"],
@@ -93,7 +93,7 @@ const alerts: readonly (readonly [RegExp, string])[] = [
   [/ALERT_PROTOCOL_VERSION$/, "protocol version not supported"],
 ];
 
-/** The error of a client whose server's certificate is for other names. */
+/** A TLS error. `host` and `cert` are set if the server's certificate does not match the host name. */
 interface NameError extends NodeJS.ErrnoException {
   readonly host?: string;
   readonly cert?: { readonly subjectaltname?: string };
@@ -107,7 +107,7 @@ function wrongName({ host = "", cert }: NameError): string {
     : `${unverified}cannot validate certificate for ${host} because it doesn't contain any IP SANs`;
 }
 
-/** Why a handshake failed, in Go's words as far as there are some. */
+/** Why a TLS handshake failed. Uses the message of Go's TLS library, as etcd does, if there is an equivalent. */
 export function handshakeProblem(error: NameError, certificate?: X509Certificate): string {
   const { code = "", message } = error;
   if (code === "ERR_TLS_CERT_ALTNAME_INVALID") return wrongName(error);

@@ -10,7 +10,8 @@ export function revokedSerials(file: Buffer): ReadonlySet<string> {
   const bytes = text === undefined ? file : Buffer.from(text, "base64");
   const [content] = derChildren(bytes, readDer(bytes, 0));
   const fields = derChildren(bytes, content!);
-  // Version (may be absent), algorithm, issuer, date, next date (may be absent), revoked certificates (may be absent).
+  // The CRL's fields are: [version], signature, issuer, thisUpdate, [nextUpdate], [revokedCertificates]. Those in
+  // brackets are optional. Start at thisUpdate.
   let at = fields[0]?.tag === derTag.integer ? 3 : 2;
   const isDate = (tag: number | undefined) => tag === derTag.utcTime || tag === derTag.generalizedTime;
   if (!isDate(fields[at]?.tag)) throw new Error("is no revocation list");

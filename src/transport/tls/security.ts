@@ -9,7 +9,7 @@ import { certificateOf, type EndpointKind, Rejections } from "./rejections";
 import { TlsDoor, type TlsDoorOptions } from "./tls-door";
 import type { TlsFiles } from "./tls-files";
 
-/** What a listener of one kind needs to serve URLs with TLS, and to report who speaks the wrong protocol. */
+/** The TLS acceptor and the logger of rejected connections, for a client or peer listener. */
 export function listenerTls(
   files: TlsFiles | undefined,
   kind: EndpointKind,
@@ -25,16 +25,16 @@ export function listenerTls(
   };
 }
 
-/** How this server secures the connections that it opens to servers with these settings. */
+/** Derives the TLS settings for outgoing connections from a listener's settings. */
 export function clientTlsOf(settings: TlsSettings | undefined): ClientTls {
   if (settings === undefined) return {};
   const { certFile, keyFile } = settings.outgoing ?? settings;
-  // Nobody can check the certificates that members make themselves.
+  // Self-signed certificates (--auto-tls, --peer-auto-tls) have no CA to verify them against.
   const insecureSkipVerify = settings.selfSigned !== undefined;
   return { certFile, keyFile, caFile: settings.trustedCaFile, insecureSkipVerify };
 }
 
-/** The same for the connections to other members, with the rules for versions and names that etcd has there. */
+/** TLS settings for dialing other members. As in etcd, the limits on versions, ciphers and names apply here too. */
 export function outgoingTls(settings: TlsSettings): OutgoingTls {
   const { ciphers, minVersion, maxVersion } = settings;
   const files = clientTlsOf(settings);

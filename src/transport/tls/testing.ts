@@ -58,7 +58,7 @@ export function revocationList(...certificates: readonly (string | Buffer)[]): B
   const date = der(derTag.utcTime, Buffer.from("260101000000Z"));
   const entries = certificates.map((certificate) => {
     const serial = Buffer.from(new X509Certificate(certificate).serialNumber, "hex");
-    // A number whose first bit is set would be negative.
+    // DER integers are signed, so a serial number with its top bit set needs a leading zero byte.
     return sequence(der(derTag.integer, serial[0]! >= 0x80 ? Buffer.of(0) : Buffer.of(), serial), date);
   });
   const list = entries.length === 0 ? [] : [sequence(...entries)];

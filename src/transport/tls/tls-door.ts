@@ -1,4 +1,4 @@
-/** Secures the connections that a listener accepts, and refuses those whose certificate is not good enough. */
+/** Runs the TLS handshake on accepted connections, and refuses clients whose certificate fails a check. */
 import { X509Certificate } from "node:crypto";
 import type { Socket } from "node:net";
 import { createServer, type Server, type TLSSocket } from "node:tls";
@@ -10,33 +10,35 @@ import type { TlsFiles } from "./tls-files";
 const handshakeTimeoutMs = 10_000;
 
 /**
- * Each handshake takes up to a millisecond. When thousands of clients come back at once, heartbeats and other calls go on
- * in between.
+ * How many TLS handshakes start per event-loop turn. Each takes up to 1 ms, so without a limit thousands of
+ * reconnecting clients would delay heartbeats and calls.
  */
 const handshakesPerTurn = 4;
 
-/** The problem with a certificate that cannot even be shown. Whoever connects may send anything. */
+/** The error logged when a client's certificate cannot be parsed. */
 const unreadable = "tls: the client's certificate cannot be read";
 
 export interface TlsDoorOptions {
   readonly files: TlsFiles;
   /**
-   * The protocols to offer. Clients that offer several get the first one of this list: browsers and curl take HTTP/1.1 if
-   * they can, gRPC clients offer HTTP/2 alone.
+   * The ALPN protocols, in the server's order of preference. Browsers and curl offer both and get the first one listed.
+   * gRPC clients offer only HTTP/2.
    */
   readonly protocols: readonly ("http/1.1" | "h2")[];
   readonly rejections: Rejections;
   readonly handshakeTimeoutMs?: number;
 }
 
-/** Secures connections. It does not listen itself: a listener passes connections to it. */
+/** Terminates TLS. It does not listen itself: a listener passes connections to it. */
 export class TlsDoor {
   readonly #options: TlsDoorOptions;
   readonly #server: Server;
   readonly #secured: (socket: Socket) => void;
   #content: ReturnType<TlsFiles["current"]>;
   readonly #waiting: Socket[] = [];
-  /** The addresses by the sockets below TLS. A closed socket does not tell its own any more. */
+  /**
+   * Client addresses by underlying TCP socket. Saved for logging, because a closed socket no longer has its address.
+   */
   readonly #clients = new WeakMap<object, RefusedConnection>();
 
   /** `secured` gets each connection whose handshake succeeded. */
@@ -82,7 +84,7 @@ export class TlsDoor {
     const content = this.#options.files.current();
     if (content !== this.#content) {
       this.#content = content;
-      // Replaces all options, so those that did not change are given again. Open connections go on.
+      // `setSecureContext` replaces all options, so unchanged ones are passed too. Open connections are unaffected.
       this.#server.setSecureContext(this.#contextOptions());
     }
     const { remoteAddress, remotePort } = socket;
@@ -121,15 +123,15 @@ export class TlsDoor {
   }
 
   #refuse(socket: TLSSocket, problem: string, certificate?: X509Certificate): void {
-    // The runtime keeps the socket below TLS under this name, which is not documented.
+    // `_parent` is Bun's undocumented reference from a TLS socket to its underlying TCP socket.
     const client = this.#clients.get((socket as { _parent?: object })._parent ?? socket) ?? socket;
     this.#options.rejections.report(client, problem, certificate, nameOf(socket));
-    // After a timeout, nobody else closes the connection.
+    // Bun does not close the socket after a handshake timeout.
     socket.destroy();
   }
 }
 
-/** The name that the client asked for. */
+/** The server name that the client sent (SNI), or "". */
 function nameOf(socket: TLSSocket): string {
   const { servername } = socket as TLSSocket & { servername?: string | false };
   return servername || "";

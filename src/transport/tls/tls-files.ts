@@ -7,7 +7,7 @@ import type { Logger } from "../../log";
 import type { TlsSettings } from "../../server-options";
 import { revokedSerials } from "./revocation-list";
 
-/** What the files hold. */
+/** The loaded contents of the certificate, key, CA and CRL files. */
 interface TlsContent {
   readonly cert: string;
   readonly key: string;
@@ -18,7 +18,7 @@ interface TlsContent {
 
 export interface CertificateExpiry {
   readonly file: string;
-  /** When the first certificate of a chain ends, or the last one of several authorities. */
+  /** When the file expires: the earliest expiry in a certificate chain, or the latest in a CA bundle. */
   readonly atMs: number;
 }
 
@@ -43,8 +43,8 @@ export class TlsFiles {
   }
 
   /**
-   * The present content. Asked for each new connection, as etcd does it. While the files do not fit together, for
-   * example because only one of them was replaced yet, the earlier content stays in use.
+   * Returns the files' contents, reloading them if they have changed. Called for each new connection, as in etcd. If
+   * the new files are unusable, say the certificate was replaced but not yet its key, the old contents stay in use.
    */
   current(): TlsContent {
     const state = this.#look();
@@ -61,7 +61,7 @@ export class TlsFiles {
     return this.#content;
   }
 
-  /** Changes when a file changes, also by a switched symbolic link, as in volumes of Kubernetes. */
+  /** A fingerprint of the files' metadata. It follows symbolic links, which Kubernetes swaps to update a volume. */
   #look(): string {
     return this.#paths
       .map((path) => {

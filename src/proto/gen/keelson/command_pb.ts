@@ -48,8 +48,8 @@ export const file_keelson_command: GenFile =
  */
 export type Command = Message<"keelson.Command"> & {
   /**
-   * The feature level at which the command was written. It says how the command is applied. A member that does not know the
-   * level ends there.
+   * The feature level at which the command was written. It decides how the command is applied.
+   * A member that does not support the level stops at this entry.
    *
    * @generated from field: uint32 version = 1;
    */
@@ -96,7 +96,7 @@ export type Command = Message<"keelson.Command"> & {
   requestHash: Uint8Array;
 
   /**
-   * Where the client is: an IPv4 address as a number, which is shorter, or any other one as text. Earlier releases skip them.
+   * The client's address: IPv4 as a number to save space, any other as text. Earlier releases ignore both fields.
    *
    * @generated from field: fixed32 client_ipv4 = 8;
    */
@@ -113,7 +113,7 @@ export type Command = Message<"keelson.Command"> & {
   byAdminToken: boolean;
 
   /**
-   * The call's keelson-confirm: the protected prefixes in which it may delete ranges.
+   * The request's keelson-confirm header: the protected prefixes in which the command may delete ranges.
    *
    * @generated from field: string confirm = 11;
    */
@@ -487,7 +487,7 @@ export type AuthChange = Message<"keelson.AuthChange"> & {
 export const AuthChangeSchema: GenMessage<AuthChange> = /*@__PURE__*/ messageDesc(file_keelson_command, 6);
 
 /**
- * The password was right: every member gives the user the token made of this prefix and the entry's index.
+ * A login whose password was verified. Each member derives the same token from token_prefix and the entry's index.
  *
  * @generated from message keelson.Login
  */
@@ -510,7 +510,7 @@ export type Login = Message<"keelson.Login"> & {
 export const LoginSchema: GenMessage<Login> = /*@__PURE__*/ messageDesc(file_keelson_command, 7);
 
 /**
- * Puts or deletes a named record of the cluster.
+ * Puts or deletes a record: replicated cluster metadata that is stored outside the keyspace.
  *
  * @generated from message keelson.RecordChange
  */
@@ -556,7 +556,7 @@ export const RecordChangeSchema: GenMessage<RecordChange> =
   messageDesc(file_keelson_command, 8);
 
 /**
- * Keeps the keys of a revision readable until a time, whatever is compacted.
+ * Names a revision, and keeps its keys under prefix readable until until_ms, even after compaction.
  *
  * @generated from message keelson.NameMoment
  */
@@ -567,7 +567,7 @@ export type NameMoment = Message<"keelson.NameMoment"> & {
   name: string;
 
   /**
-   * 0 = the newest one.
+   * 0 = the current revision.
    *
    * @generated from field: int64 revision = 2;
    */
@@ -639,7 +639,7 @@ export type EndRollback = Message<"keelson.EndRollback"> & {
   keep: boolean;
 
   /**
-   * Set by the leader when the time is up.
+   * Set when the leader rolls the put back because it was not confirmed in time.
    *
    * @generated from field: bool by_member = 3;
    */

@@ -46,7 +46,7 @@ export type MoveInRequest = Message<"keelson.MoveInRequest"> & {
   data: Uint8Array;
 
   /**
-   * Counts from 0.
+   * Which part of the MoveBatch is in data, counted from 0.
    *
    * @generated from field: uint32 part = 4;
    */
@@ -69,7 +69,7 @@ export const MoveInRequestSchema: GenMessage<MoveInRequest> = /*@__PURE__*/ mess
  */
 export type MoveInResponse = Message<"keelson.MoveInResponse"> & {
   /**
-   * 0 when no move is under way.
+   * The cluster id of the store that is being migrated. 0 when no migration is running.
    *
    * @generated from field: uint64 source = 1;
    */
@@ -128,7 +128,7 @@ export type MoveBatch = Message<"keelson.MoveBatch"> & {
   subs: number[];
 
   /**
-   * Revisions of etcd's records without a key.
+   * Revisions at which etcd stored a record without a key, only to raise the store's revision.
    *
    * @generated from field: repeated int64 bumps = 6;
    */
@@ -147,7 +147,7 @@ export type MoveBatch = Message<"keelson.MoveBatch"> & {
   auth?: MoveBatch_Auth | undefined;
 
   /**
-   * Ends the move: the store takes writes again, and the time of leases begins.
+   * Ends the migration: the store accepts writes again, and lease TTLs start to count down.
    *
    * @generated from field: bool is_last = 9;
    */
@@ -223,7 +223,7 @@ export const MoveBatch_AuthSchema: GenMessage<MoveBatch_Auth> =
  */
 export const Move: GenService<{
   /**
-   * Takes the next step of a move. A request without a source only asks where the move is.
+   * Applies the next step of a migration. A request without a source only queries the progress.
    *
    * @generated from rpc keelson.Move.MoveIn
    */
