@@ -31,6 +31,7 @@ export async function access(camera: Camera): Promise<void> {
     });
     await ctl.run([`--user=alice:${passwordOf("alice")}`, "put", "/registry/secrets/x", "1"]);
     await camera.visit(page, origin, {
+      "access-users-on": "/ui/users",
       "access-add": "/ui/users/add",
       "access-alice": "/ui/user?name=alice",
       "access-roles": "/ui/roles",

@@ -12,6 +12,8 @@ const heightMax = 2_600;
 export class Camera {
   /** Pages that scroll sideways, by name. */
   readonly sideways: string[] = [];
+  /** The addresses of what was taken. */
+  readonly urls: string[] = [];
   taken = 0;
 
   constructor(
@@ -30,6 +32,8 @@ export class Camera {
   /** The page as it is now; not `whole` is what a window shows of it. */
   async take(name: string, page: Page, { whole = true }: { readonly whole?: boolean } = {}): Promise<void> {
     if (!this.wants(name)) return;
+    await page.waitForLoadState();
+    this.urls.push(page.url());
     await page
       .locator("#connection[data-state=live]")
       .waitFor({ timeout: 700 })

@@ -3,12 +3,14 @@
  *
  *     bun test/shots/run.ts DIRECTORY [PART-OF-A-NAME...]
  *
- * Each state is NAME.WIDTH.THEME.png; names begin with the scene that they are from. The README's picture:
+ * Each state is NAME.WIDTH.THEME.png; names begin with the scene that they are from. A run of all scenes
+ * fails if it leaves out a page. The README's picture:
  *
  *     bun test/shots/run.ts web/docs/images readme
  */
 import { Camera } from "./camera";
 import { TestBrowser } from "../console/browser";
+import { pagesMissing } from "./coverage";
 import { readme, scenes } from "./scenes";
 
 const [directory = "shots", ...only] = process.argv.slice(2);
@@ -28,4 +30,6 @@ for (const [name, scene] of Object.entries(wanted)) {
 }
 await browser.close();
 for (const one of [...camera.sideways, ...browser.incidents.found]) console.log(one);
-process.exit(failed);
+const missing = only.length === 0 ? pagesMissing(camera.urls) : [];
+for (const path of missing) console.error(`No scene shows ${path}`);
+process.exit(failed + missing.length);

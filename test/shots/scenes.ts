@@ -3,7 +3,8 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import type { Page } from "playwright-core";
-import { AlarmType, KV, Lease, Maintenance } from "../../src/proto/gen/etcd/rpc_pb";
+import { AlarmType, KV, Lease, Maintenance, Watch } from "../../src/proto/gen/etcd/rpc_pb";
+import { workSteadily } from "../tools/busy-registry";
 import { Cluster, startCluster } from "../tools/cluster";
 import { GrpcClient } from "../tools/grpc-client";
 import { freePorts, scratchDir } from "../tools/server";
@@ -92,8 +93,7 @@ async function fill(client: GrpcClient): Promise<void> {
 }
 
 async function submit(page: Page, button: string): Promise<void> {
-  await page.getByRole("button", { name: button }).first().click();
-  await page.waitForLoadState();
+  await Promise.all([page.waitForEvent("load"), page.getByRole("button", { name: button }).first().click()]);
 }
 
 async function three(camera: Camera): Promise<void> {
@@ -110,6 +110,8 @@ async function three(camera: Camera): Promise<void> {
       const ids = (await page.evaluate(
         `[...document.querySelectorAll("a[data-place]")].map((a) => a.getAttribute("href").split("/").pop())`,
       )) as string[];
+      const plottedAtMs = Date.now() + 45_000;
+      const leader = cluster.members.indexOf(await cluster.leader());
       await Bun.sleep(3_000);
       await camera.visit(page, origin, {
         "three-overview": "/ui/",
@@ -118,7 +120,7 @@ async function three(camera: Camera): Promise<void> {
         "three-member-other": `/ui/members/${ids[1]}`,
         "three-members-add": "/ui/members/add",
         "three-member-remove": `/ui/members/${ids[1]}/remove`,
-        "three-member-lead": `/ui/members/${ids[1]}/lead`,
+        "three-member-lead": `/ui/members/${ids[leader === 1 ? 2 : 1]}/lead`,
         "three-keys": "/ui/keys",
         "three-keys-open": `/ui/keys?open=${coded("services/")}&open=${coded("services/api/")}`,
         "three-keys-level": "/ui/keys?prefix=config/",
@@ -156,6 +158,7 @@ async function three(camera: Camera): Promise<void> {
         "three-help-clusters": "/ui/help/clusters",
         "three-help-rest": "/ui/help/rest",
         "three-help-limits": "/ui/help/limits",
+        "three-help-performance": "/ui/help/performance",
         "three-kit": "/ui/kit",
         "three-explorer": "/docs",
         "three-not-found": "/ui/members/0000000000000001",
@@ -172,9 +175,9 @@ async function three(camera: Camera): Promise<void> {
       await page.click(".menu-button");
       await camera.take("three-menu", page);
       if (camera.wants("three-metrics")) {
-        await Bun.sleep(45_000);
+        await Bun.sleep(Math.max(0, plottedAtMs - Date.now()));
         await page.goto(`${origin}/ui/metrics`);
-        await page.hover(".canvas >> nth=1");
+        await page.hover(".canvas >> nth=1", { position: { x: 360, y: 40 } });
         await camera.take("three-metrics", page);
         await page.goto(`${origin}/ui/metrics`);
         await page.click("summary >> nth=0");
@@ -218,7 +221,7 @@ async function treading(camera: Camera, page: Page, origin: string, client: Grpc
   }
   if (camera.wants("three-flow-restore")) {
     await page.goto(`${origin}/ui/key/history?k=config/web.json`);
-    await page.click("text=Restore >> nth=2");
+    await page.click(".row-actions a >> nth=2");
     await camera.take("three-flow-restore", page);
   }
   if (camera.wants("three-flow-delete")) {
@@ -260,11 +263,8 @@ async function treading(camera: Camera, page: Page, origin: string, client: Grpc
   }
   if (camera.wants("three-flow-copy")) {
     await page.goto(`${origin}/ui/keys/copy?prefix=services/web/`);
-    await page
-      .fill("main input[type=text], main input:not([type]) >> nth=-1", "services/web-copy/")
-      .catch(() => {});
-    await page.locator("main form button").first().click();
-    await page.waitForLoadState();
+    await page.fill("#to", "services/web-copy/");
+    await submit(page, "Compare with what is stored");
     await camera.take("three-flow-copy-plan", page);
   }
   if (camera.wants("three-flow-snapshot")) {
@@ -276,7 +276,7 @@ async function treading(camera: Camera, page: Page, origin: string, client: Grpc
     await page.click("tbody th a");
     await camera.take("three-flow-snapshot", page);
     await submit(page, "Verify");
-    await page.waitForSelector("text=Sound");
+    await page.waitForSelector(".job[data-state=done]");
     await camera.take("three-flow-snapshot-verified", page);
     await page.click("main >> text=Delete");
     await camera.take("three-flow-snapshot-delete", page);
@@ -295,12 +295,13 @@ async function waiting(camera: Camera, page: Page, origin: string): Promise<void
   await camera.take("three-flow-member-preview", page);
   await submit(page, "Add learner");
   await camera.take("three-flow-member-added", page);
+  const learner = new URL(page.url()).pathname;
   await page.goto(`${origin}/ui/`);
   await Bun.sleep(3_500);
   await camera.take("three-flow-member-overview", page);
   await page.goto(`${origin}/ui/members`);
   await camera.take("three-flow-member-list", page);
-  await page.click("text=Promote");
+  await page.goto(`${origin}${learner}/promote`);
   await camera.take("three-flow-member-promote", page);
 }
 
@@ -317,6 +318,21 @@ async function one(camera: Camera): Promise<void> {
       "one-delete-nothing": "/ui/keys/delete?prefix=",
       "one-snapshots": "/ui/snapshots",
       "one-metrics-empty": "/ui/metrics",
+      ...Object.fromEntries(
+        [
+          "activity",
+          "watch",
+          "leases",
+          "locks",
+          "moments",
+          "protected",
+          "rollbacks",
+          "restore",
+          "users",
+          "roles",
+          "script",
+        ].map((name) => [`one-${name}-empty`, `/ui/${name}`]),
+      ),
     });
     await fill(client);
     const { header } = await client.call(KV.method.put, { key: utf8("a"), value: utf8("b") });
@@ -334,11 +350,7 @@ const bidi = "evil/\u202e<script>alert(1)</script>\u0000\u2066&\"'";
 const longKey = `/registry/deployments.apps/${"a-very-long-name-".repeat(14)}end`;
 
 async function hostile(camera: Camera): Promise<void> {
-  const names = [
-    "n1",
-    "rack-17-frankfurt-am-main-database-member-two.internal.example.com",
-    "<b>three\u202eeerht",
-  ];
+  const names = ["n1", "rack-17-frankfurt-am-main-database-member-two.internal.example.com", "<b>three"];
   await withCluster(
     { size: 3, name: (at) => names[at]!, flags: ["--max-txn-ops=200"] },
     async (cluster, client) => {
@@ -506,9 +518,6 @@ async function denied(camera: Camera): Promise<void> {
     await page.locator("main button").first().click();
     await page.waitForLoadState();
     await camera.take("denied-signed-in", page);
-    const forged = await camera.browser.page([origin]);
-    await forged.setExtraHTTPHeaders({ "x-forwarded-for": "10.0.0.1" });
-    await forged.context().close();
     await page.context().close();
   });
   await withCluster({ size: 1, name: () => "n1" }, async (cluster) => {
@@ -558,8 +567,13 @@ export async function readme(camera: Camera): Promise<void> {
   await withCluster({ size: 3, name: (at) => `n${at + 1}` }, async (cluster, client) => {
     await fill(client);
     const origin = cluster.members[0]!.clientUrl;
-    const beat = (): void => void putAll(client, [["services/heartbeat", new Date().toISOString()]]);
-    const writing = setInterval(beat, 40);
+    const stops = cluster.members.map(({ clientUrl }) => workSteadily(clientUrl));
+    const watching = cluster.members.map(({ clientUrl }) => new GrpcClient(clientUrl));
+    const streams = watching.map((watcher) => watcher.stream(Watch.method.watch));
+    for (let at = 0; at < 200; at++) {
+      const value = { key: utf8(`services/api/instances/${1_000 + at}`) };
+      streams[at % 3]!.send({ requestUnion: { case: "createRequest", value } });
+    }
     const page = await camera.browser.page([origin]);
     try {
       await page.goto(`${origin}/ui/snapshots`);
@@ -567,9 +581,10 @@ export async function readme(camera: Camera): Promise<void> {
       await page.waitForSelector("text=Done");
       await Bun.sleep(75_000);
       await page.goto(`${origin}/ui/`);
-      await camera.picture("overview", page, 888, "light");
+      await camera.picture("overview", page, 900, "light");
     } finally {
-      clearInterval(writing);
+      await Promise.all(stops.map((stop) => stop()));
+      for (const watcher of watching) watcher.close();
       await page.context().close();
     }
   });
