@@ -56,6 +56,7 @@ const iconNames = [
   "split",
   "sun",
   "terminal",
+  "text-cursor-input",
   "timer",
   "trash-2",
   "triangle-alert",

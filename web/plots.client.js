@@ -22,10 +22,11 @@ const timeAt = (plot, share) => Number(plot.dataset.fromMs) + pointAt(plot, shar
 
 function readout(plot, share) {
   const at = pointAt(plot, share);
-  const values = all(".line", plot).map(({ dataset }) => {
+  const values = all(".line", plot).flatMap(({ dataset }) => {
     const value = dataset.values.split(",")[at];
-    return `${dataset.name} ${value ? figure(Number(value), plot.dataset.unit) : "–"}`;
+    return value ? `${dataset.name} ${figure(Number(value), plot.dataset.unit)}` : [];
   });
+  if (values.length === 0) values.push("no data");
   const marks = all(`[data-mark][data-at="${at}"]`, plot).map(({ dataset }) => dataset.mark);
   return [`${new Date(timeAt(plot, share)).toISOString().slice(11, 19)} UTC`, ...values, ...marks].join(
     " · ",

@@ -3,7 +3,7 @@
 import { type Problem, type ProblemKind, problemKinds } from "../transport/http/problem";
 import { NoticeBox } from "./components/boxes";
 import { LinkButton } from "./components/button";
-import { Commands, Fact, Facts, Time } from "./components/values";
+import { Commands, ExactTime, Fact, Facts } from "./components/values";
 import type { PageContent, PageRequest } from "./page";
 
 /** Advice for the console, where it differs from the advice for users of the REST API. */
@@ -23,16 +23,18 @@ export function errorPage(problem: Problem, request: PageRequest, posted: boolea
   const back = pageBefore(request);
   const lacksToken = problem.kind === "forbidden" && problem.details.fix === undefined;
   return {
-    title,
+    title: problem.kind === "not-found" ? "Not found" : title,
     status: problem.status,
     body: (
       <>
         <NoticeBox tone={problem.status >= 500 ? "bad" : "warn"} title={problem.message} role="alert">
-          <p>
-            {posted && !problem.definite
-              ? "It is not known whether the change happened: look at its effect before you repeat it."
-              : "Nothing was changed."}
-          </p>
+          {posted && (
+            <p>
+              {problem.definite
+                ? "Nothing was changed."
+                : "It is not known whether the change happened: look at its effect before you repeat it."}
+            </p>
+          )}
           <p>{problem.details.fix ?? fixesHere[problem.kind] ?? fix}</p>
         </NoticeBox>
         {lacksToken && (
@@ -43,12 +45,12 @@ export function errorPage(problem: Problem, request: PageRequest, posted: boolea
         )}
         <Facts class="list narrow-page">
           <Fact label="When">
-            <Time atMs={nowMs} nowMs={nowMs} />
+            <ExactTime atMs={nowMs} nowMs={nowMs} />
           </Fact>
           <Fact label="Request">
             <code>{requestId}</code>
           </Fact>
-          {problem.details.cause !== undefined && (
+          {problem.details.cause !== undefined && problem.details.cause.message !== problem.message && (
             <Fact label="etcd's words">
               <code>{problem.details.cause.message}</code>
             </Fact>

@@ -37,9 +37,11 @@ export function loginPage(request: PageRequest, to: string, user = "", problem?:
           label={needsUser ? "Password" : "Admin token"}
           for="token"
           help={
-            needsUser
-              ? undefined
-              : "The line in the file that the server was started with: --admin-token-file."
+            needsUser ? undefined : (
+              <>
+                The content of the server's <code class="nowrap">--admin-token-file</code>.
+              </>
+            )
           }
           problem={problem?.message}
         >

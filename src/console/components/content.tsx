@@ -65,6 +65,10 @@ const lineBytesMax = 2_000;
 /** The difference between two values. */
 export function DiffView({ of, label }: { readonly of: Diff; readonly label: string }): Html {
   const { removed, added, hex, coarse, cut, lines } = of;
+  // Most values end without a line end. That is only worth a mark if the other value has one.
+  const endDiffers =
+    lines.filter(({ kind, bytes }) => (kind === "added" || kind === "removed") && bytes.at(-1) !== 0x0a)
+      .length === 1;
   const sum =
     removed + added === 0
       ? "No difference"
@@ -82,7 +86,7 @@ export function DiffView({ of, label }: { readonly of: Diff; readonly label: str
             <caption class="unseen">{label}</caption>
             <tbody>
               {lines.map((line) => (
-                <Line of={line} />
+                <Line of={line} endDiffers={endDiffers} />
               ))}
             </tbody>
           </table>
@@ -93,7 +97,7 @@ export function DiffView({ of, label }: { readonly of: Diff; readonly label: str
   );
 }
 
-function Line({ of }: { readonly of: DiffLine }): Html {
+function Line({ of, endDiffers }: { readonly of: DiffLine; readonly endDiffers: boolean }): Html {
   const { kind, before, after, bytes, count = 0 } = of;
   if (kind === "skipped") {
     return (
@@ -111,7 +115,7 @@ function Line({ of }: { readonly of: DiffLine }): Html {
         {words[kind] !== "" && <span class="unseen">{words[kind]}</span>}
       </td>
       <td class="text">
-        <LineText of={bytes} marked={of.marked} changed={kind !== "same"} />
+        <LineText of={bytes} marked={of.marked} changed={kind !== "same"} endDiffers={endDiffers} />
       </td>
     </tr>
   );
@@ -122,10 +126,12 @@ function LineText({
   of,
   marked,
   changed,
+  endDiffers,
 }: {
   readonly marked: DiffLine["marked"];
   readonly of: Uint8Array;
   readonly changed: boolean;
+  readonly endDiffers: boolean;
 }): Html {
   const ended = of.at(-1) === 0x0a;
   const crlf = ended && of.at(-2) === 0x0d;
@@ -147,7 +153,7 @@ function LineText({
             shown(body.subarray(marked[1])),
           ]}
       {changed && crlf && <span class="named">CR LF</span>}
-      {changed && !ended && <span class="named">no line end</span>}
+      {changed && endDiffers && !ended && <span class="named">no line end</span>}
     </code>
   );
 }

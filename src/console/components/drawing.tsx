@@ -29,7 +29,7 @@ interface Frame {
 }
 
 const frames: Readonly<Record<"wide" | "narrow", Frame>> = {
-  wide: { width: 640, hubX: 40, bendX: 136, lineX: 520, lagMax: 250, nameMax: 22, hubNameMax: 15 },
+  wide: { width: 560, hubX: 16, bendX: 112, lineX: 452, lagMax: 210, nameMax: 22, hubNameMax: 15 },
   narrow: { width: 358, hubX: 24, bendX: 76, lineX: 268, lagMax: 120, nameMax: 14, hubNameMax: 9 },
 };
 

@@ -29,8 +29,9 @@ export function JoinCommands({
       {local !== undefined && isElsewhere && (
         <NoticeBox tone="muted" title={`Other machines cannot join yet: ${local} is for this machine only`}>
           <p>
-            First restart each member with its machine's address in <code>--listen-client-urls</code> and{" "}
-            <code>--listen-peer-urls</code>, and in the advertised URLs if you set those.{" "}
+            First restart each member with its machine's address in{" "}
+            <code class="nowrap">--listen-client-urls</code> and{" "}
+            <code class="nowrap">--listen-peer-urls</code>, and in the advertised URLs if you set those.{" "}
             <a href="/ui/help/clusters">The manual</a> shows that, and how to try a cluster on one machine.
           </p>
         </NoticeBox>

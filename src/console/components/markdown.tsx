@@ -157,8 +157,11 @@ function inline(tokens: readonly Token[] | undefined): Child {
         return <strong>{inline((token as Tokens.Strong).tokens)}</strong>;
       case "em":
         return <em>{inline((token as Tokens.Em).tokens)}</em>;
-      case "codespan":
-        return <code>{plain((token as Tokens.Codespan).text)}</code>;
+      case "codespan": {
+        const { text } = token as Tokens.Codespan;
+        // Browsers would break a flag after its dashes. Longer ones have to break to fit a phone.
+        return <code class={/^-.{1,35}$/.test(text) ? "nowrap" : undefined}>{plain(text)}</code>;
+      }
       case "br":
         return <br />;
       case "link": {

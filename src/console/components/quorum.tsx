@@ -40,7 +40,7 @@ export function QuorumChange({
       cell: (row) => (row.of(before) === row.of(after) ? row.of(after) : <strong>{row.of(after)}</strong>),
     },
   ];
-  const names = needed.map((id) => (id === "new" ? "the new member" : nameOfId(view, id)));
+  const names = needed.map((id) => (id === "new" ? "the new member" : nameOfId(view, id))).toSorted();
   return (
     <div class="quorum stack">
       <Table caption="The quorum before and after" columns={columns} rows={rows} class="narrow-table" />

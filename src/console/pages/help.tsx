@@ -96,10 +96,10 @@ const shortcuts: readonly { readonly keys: readonly string[]; readonly does: str
   { keys: ["/"], does: "Search on this page" },
   ...entries.map(({ letter, text }) => ({ keys: ["g", letter], does: text })),
   { keys: ["j"], does: "Next row" },
-  { keys: ["k"], does: "Row before" },
+  { keys: ["k"], does: "Previous row" },
   { keys: ["Enter"], does: "Open the row" },
   { keys: ["e"], does: "Edit the value" },
-  { keys: ["Esc"], does: "Leave a field, close what floats" },
+  { keys: ["Esc"], does: "Leave a field, close a dialog" },
   { keys: ["?"], does: "This list" },
 ];
 
@@ -145,7 +145,7 @@ const help: Page = {
                 </div>
               ))}
             </dl>
-            <p class="muted note">None of them counts while you type in a field.</p>
+            <p class="muted note">Single letters do nothing while you type in a field.</p>
           </section>
         </>
       ),

@@ -127,8 +127,8 @@ function Alarms({ view, origin }: { readonly view: ClusterView; readonly origin:
             title={`Alarm NOSPACE: the database of ${nameOfId(view, member)} has no room`}
           >
             <p>
-              Puts are refused, reads and deletes go on. Delete keys and compact, or make room on a full disk.
-              The alarm then ends by itself. <a href="/ui/help/alarms#nospace">More in the manual</a>
+              <a href="/ui/space">Space</a> shows which keys take the room, and what compaction would free.{" "}
+              <a href="/ui/help/alarms#nospace">More in the manual</a>
             </p>
             <Commands
               title="The cure, step by step"
@@ -265,7 +265,7 @@ function Data({ view, nowMs }: { readonly view: ClusterView; readonly nowMs: num
             {countOf(status.keys)}
           </Live>
         </Fact>
-        <Fact label="In use, of the file">
+        <Fact label="Database in use">
           <Live id="size" still>
             <Amount of={bytesOf(status.databaseBytesInUse)} /> <span class="muted">of</span>{" "}
             <Amount of={bytesOf(databaseBytes)} />
@@ -379,7 +379,8 @@ function ClusterFacts({
               view,
               ({ status }) => status?.settingsHash,
               () => (view.members.length === 1 ? "in force" : "the same on all"),
-            )}{" "}
+            )}
+            {", "}
             <a href={`/ui/members/${view.self}#settings`}>show</a>
           </Live>
         </Fact>
@@ -421,7 +422,7 @@ function PostureWords({ of, needsUser }: { readonly of: Posture; readonly needsU
       ) : (
         <li>
           Console and REST answer this machine only, and whoever a proxy on it lets through. Behind nginx or
-          HAProxy, set <code>--admin-token-file</code>
+          HAProxy, set <code class="nowrap">--admin-token-file</code>
         </li>
       )}
       {!needsUser && <li class="muted">Users and roles are off: clients may do everything</li>}

@@ -62,7 +62,7 @@ const snapshots: Page = {
               tone="warn"
               title={`${silent.map((id) => names.get(id) ?? id).join(", ")} ${silent.length === 1 ? "does" : "do"} not answer`}
             >
-              <p>Snapshots that only lie there are not in this list.</p>
+              <p>Snapshots that are stored there are not in this list.</p>
             </NoticeBox>
           )}
           {job !== undefined && (
@@ -92,8 +92,8 @@ const snapshots: Page = {
             </Button>
           </Form>
           <p class="muted note">
-            It lies in that member's data directory until it is deleted. Copy it elsewhere: a disk that dies
-            takes both with it. A <a href="/ui/backups">schedule</a> does so by itself.
+            It stays in that member's data directory until it is deleted. Copy it elsewhere, in case that disk
+            fails. A <a href="/ui/backups">schedule</a> does so by itself.
           </p>
           <Live id="snapshots" as="div" class="section">
             <Table
@@ -261,9 +261,9 @@ const snapshot: Page = {
               of={restoreCommands(request, info)}
             />
             <p class="muted note">
-              For several members, run restore once for each of them from the same file, with the same
-              --initial-cluster. Watches that go on from an old revision are told so only with
-              --mark-compacted.
+              For several members, run restore once for each of them from the same file, with the same{" "}
+              <code class="nowrap">--initial-cluster</code>. Watches that go on from an old revision are told
+              so only with <code class="nowrap">--mark-compacted</code>.
             </p>
           </Section>
         </>
@@ -332,18 +332,18 @@ const deleteSnapshotPage: Page = {
     ).length;
     return {
       title: "Delete this snapshot?",
-      trail: [...trail, { text: info.name, href: hrefOf(info) }],
+      trail: [...trail, { text: `Snapshot of revision ${info.revision}`, href: hrefOf(info) }],
       body: (
         <>
           <p class="lead">
             {all.length === 1
-              ? "It is the only one that members hold: there would be none."
+              ? "The members hold no other snapshot."
               : newer === 0
                 ? `It is the newest of ${all.length}: going back would lose what came after an older one.`
                 : `${plural(newer, "newer one")} ${newer === 1 ? "stays" : "stay"}.`}
             {" Copies that were downloaded are not touched. This cannot be undone."}
           </p>
-          <Facts>
+          <Facts class="key-facts">
             <Fact label="Taken">
               <Time atMs={info.takenAtMs} nowMs={request.nowMs} />
             </Fact>

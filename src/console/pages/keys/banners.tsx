@@ -93,7 +93,7 @@ export function StaleNotice({ request }: { readonly request: PageRequest }): Htm
         Reading goes on, writing waits for a leader.
       </p>
       <p>
-        <a href={request.target}>Reload</a> · <a href={address("/ui/")}>How the cluster is</a>
+        <a href={request.target}>Reload</a> · <a href={address("/ui/")}>Go to the overview</a>
       </p>
     </NoticeBox>
   );

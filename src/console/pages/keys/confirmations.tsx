@@ -88,9 +88,9 @@ export function CountField({
   const isWrong = "form" in request && typed !== undefined && !isCountTyped(request.form, count);
   return (
     <Field
-      label="How many keys go?"
+      label={`Type ${count} to confirm`}
       for="typed"
-      help={`Type ${count} to show that you mean it.`}
+      help="The number of keys that will be deleted."
       problem={isWrong ? `This is not ${count}: nothing was deleted.` : undefined}
     >
       <TextInput

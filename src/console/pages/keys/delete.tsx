@@ -163,7 +163,9 @@ function planContent(request: PageRequest, plan: Plan, problem?: "moved" | "mist
               <p class="lead">
                 {plan.hits !== undefined
                   ? `Only the ${selectionText(plan.hits)} go, as of revision ${revision}. None is deleted that is written before you confirm. History keeps the values until it is compacted.`
-                  : `${plural(count, "key")} ${count === 1 ? "goes" : "go"}, in one step, as of revision ${revision}. If any of them is written before that, nothing is deleted. History keeps the values until it is compacted.`}
+                  : count === 1
+                    ? `The key is deleted unless it is written after revision ${revision}. History keeps the value until it is compacted.`
+                    : `${plural(count, "key")} go in one step. If any of them is written after revision ${revision}, nothing is deleted. History keeps the values until it is compacted.`}
               </p>
             )}
             {targets.prefixes.length > 0 && !all && (

@@ -107,10 +107,10 @@ function editContent(
             <KeepLease kv={kv} />
             <div class="actions">
               <Button kind="primary">Review the change</Button>
+              <kbd class="needs-script wide-only">Ctrl Enter</kbd>
               <LinkButton href={keyHref(key)} kind="quiet">
                 Cancel
               </LinkButton>
-              <kbd class="needs-script wide-only">Ctrl Enter</kbd>
             </div>
           </Form>
         ) : (
@@ -354,7 +354,7 @@ async function previewContent(
         <p class="lead">
           {created
             ? `A new key of ${plural(draft.value.length, "byte")}. It is written only if nobody creates it first.`
-            : `Version ${countOf(kv.version)} becomes version ${countOf(kv.version + 1n)}, ${plural(kv.value.length, "byte")} become ${plural(draft.value.length, "byte")}. It is written only if the key is still at revision ${kv.modRevision}.`}
+            : `Version ${countOf(kv.version)} (${plural(kv.value.length, "byte")}) becomes version ${countOf(kv.version + 1n)} (${plural(draft.value.length, "byte")}). It is written only if the key is still at revision ${kv.modRevision}.`}
           {kv !== undefined &&
             kv.lease !== 0n &&
             (draft.keepLease ? " It stays attached to its lease." : " It is detached from its lease.")}

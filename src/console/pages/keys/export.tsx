@@ -66,12 +66,14 @@ export const exportKeys: Page = {
               <p>Whoever has it can read everything below /registry/secrets/.</p>
             </NoticeBox>
           )}
-          <Facts>
+          <Facts class="key-facts">
             <Fact label="What">{selectionText(selection)}</Fact>
             <Fact label="At revision" help="later writes are not in the file">
               {revision}
             </Fact>
-            <Fact label="Left out">leases, which belong to running clients</Fact>
+            <Fact label="Left out" help="they belong to running clients">
+              leases
+            </Fact>
           </Facts>
           <div class="actions decide">
             <LinkButton href={href("ndjson")} kind="primary" icon="download" download>
@@ -85,8 +87,8 @@ export const exportKeys: Page = {
             </LinkButton>
           </div>
           <p class="muted note">
-            A line per key, and a last line that says the file is whole. Import takes all three forms, and
-            what etcdctl prints as JSON.
+            NDJSON has a line per key, and a last line that says the file is whole. Import takes all three
+            forms, and what etcdctl prints as JSON.
           </p>
           <div class="section">
             <Commands

@@ -82,7 +82,7 @@ export function Standing({
       data-follows={follows}
     >
       {`At revision ${revision}`}
-      <span class="moved">, changed since</span>
+      <span class="moved">, changed since.</span>
       <a href={href}>Update</a>
       <Stamp request={request} bounds={bounds} />
     </span>

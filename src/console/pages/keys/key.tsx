@@ -144,6 +144,7 @@ function Actions({
       {exists && (
         <LinkButton
           href={`/ui/keys/rename?${selectionQuery({ prefix: keyBytes, ticked: { keys: [keyBytes], prefixes: [] } })}`}
+          icon="text-cursor-input"
           reason={off}
         >
           Rename
@@ -277,7 +278,7 @@ function Hidden({
 }): Html {
   return (
     <NoticeBox tone="warn" title="This is a Kubernetes secret: its value is hidden">
-      <p>Who sees your screen would see it too.</p>
+      <p>Anyone who sees your screen would see it too.</p>
       <div class="actions">
         <LinkButton href={keyHref(keyBytes, "", { ...past, show: true })}>Show the secret</LinkButton>
       </div>
@@ -322,7 +323,7 @@ async function valueOf(request: PageRequest, kv: KeyValue, past: { readonly rev?
             wrap={view !== "hex"}
             coloured={["kubernetes", "json", "yaml"].includes(view)}
           />
-          {decoded.note !== undefined && <p class="muted note">{decoded.note} Only shown: never saved.</p>}
+          {decoded.note !== undefined && <p class="muted note">{decoded.note} This view is never saved.</p>}
           <Managers of={decoded.managers ?? []} nowMs={request.nowMs} />
         </>
       ) : (

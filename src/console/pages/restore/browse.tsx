@@ -210,7 +210,7 @@ export function Holdings({
   return (
     <Table
       caption="The snapshot beside the store"
-      class="holdings"
+      class="narrow-table"
       rows={rows}
       columns={[
         { head: "What", names: true, cell: ([text]) => text },

@@ -1,0 +1,14 @@
+/** @jsxImportSource #console */
+import { expect, test } from "bun:test";
+import { diffOf } from "../values/line-diff";
+import { DiffView } from "./content";
+
+test.each([
+  ["a", "b", false],
+  ["a\n", "b\n", false],
+  ["a", "a\n", true],
+  ["a\n", "b", true],
+])("from %j to %j, a missing line end is marked: %p", (before, after, isMarked) => {
+  const view = <DiffView of={diffOf(Buffer.from(before), Buffer.from(after))} label="Difference" />;
+  expect(view.text.includes("no line end")).toBe(isMarked);
+});
