@@ -19,6 +19,11 @@ test("texts become markup of ours, and nothing in them does", () => {
   expect(body.text).not.toMatch(/<script|<i>|<b>/);
 });
 
+test("cells of a wide table name their column, because phones hide the head", () => {
+  const { body } = markdown("# T\n\n| Load | Keelson | `etcd` |\n| - | - | - |\n| put | 1 | 2 |\n");
+  expect(body.text).toContain('<td data-label="Keelson">1</td><td data-label="etcd">2</td>');
+});
+
 test("pages of the manual find each other", () => {
   const { body } = markdown("# T\n\n[a](rest.md#the-token), [b](does-not-start.md), [c](../x.md)");
   expect(body.text).toBe(

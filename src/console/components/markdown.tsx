@@ -126,8 +126,14 @@ function table({ header, rows }: Tokens.Table): Html {
           {rows.map(([name, ...cells]) => (
             <tr>
               <th scope="row">{inline(name?.tokens)}</th>
-              {cells.map(({ tokens }) => (
-                <td>{inline(tokens)}</td>
+              {cells.map(({ tokens }, at) => (
+                <td
+                  data-label={
+                    cells.length > 1 ? header[at + 1]?.text.replaceAll("`", "") || undefined : undefined
+                  }
+                >
+                  {inline(tokens)}
+                </td>
               ))}
             </tr>
           ))}

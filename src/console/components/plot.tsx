@@ -237,7 +237,8 @@ export function Sparkline({ values: all }: Pick<Line, "values">): Html {
       preserveAspectRatio="none"
       aria-hidden="true"
     >
-      <path d={pathOf(values, y) + lonePoints(values, y)} />
+      <path d={pathOf(values, y)} />
+      <path class="dots" d={lonePoints(values, y)} />
     </svg>
   );
 }
