@@ -65,7 +65,7 @@ export const member: Page = {
                 {follower?.snapshot === undefined ? (
                   "It was added, and has not been started yet."
                 ) : (
-                  <Feed follower={follower} />
+                  <Feed member={shown} view={view} />
                 )}
               </p>
             )}
@@ -246,7 +246,11 @@ function Replication({
         {figure(
           "feed",
           "Replication",
-          shown.id === view.leader ? <span class="muted">leads itself</span> : <Feed follower={follower} />,
+          shown.id === view.leader ? (
+            <span class="muted">leads itself</span>
+          ) : (
+            <Feed member={shown} view={view} />
+          ),
         )}
         {receiving !== undefined &&
           figure(

@@ -71,9 +71,15 @@ const followerWords = {
 } as const;
 
 /** How the leader replicates to a member: by log entries, or by a snapshot with its progress in bytes. */
-export function Feed({ follower }: { readonly follower: FollowerStatus | undefined }): Html {
+export function Feed({ member, view }: { readonly member: MemberView; readonly view: ClusterView }): Html {
+  const follower = followerOf(view, member.id);
   if (follower === undefined) return unknown;
   const { snapshot } = follower;
+  // Raft keeps a follower's last state when it dies. `active` is also false for a moment after each quorum
+  // check, so two signs must agree.
+  const leader = view.members.find(({ id }) => id === view.leader);
+  const signs = [!follower.active, !isFresh(member), leader?.status?.roundTripsMs[member.id] === undefined];
+  if (snapshot === undefined && signs.filter(Boolean).length >= 2) return <>no answer</>;
   if (follower.state !== "snapshot" || snapshot === undefined) return <>{followerWords[follower.state]}</>;
   const { doneBytes, totalBytes } = snapshot;
   const share = doneBytes / Math.max(1, totalBytes);
@@ -282,11 +288,7 @@ function columnsOf(view: ClusterView): readonly Column<MemberView>[] {
         memberCell(
           member,
           "feed",
-          member.id === view.leader ? (
-            <span class="muted">leads</span>
-          ) : (
-            <Feed follower={followerOf(view, member.id)} />
-          ),
+          member.id === view.leader ? <span class="muted">leads</span> : <Feed member={member} view={view} />,
         ),
     },
     lagColumn,

@@ -15,13 +15,14 @@ import { Live } from "../components/live";
 import { QuorumChange } from "../components/quorum";
 import { Step } from "../components/steps";
 import { TextField } from "../components/text-field";
+import { Commands } from "../components/values";
 import type { Html } from "../html";
 import type { Action, Page, PageContent, PageRequest } from "../page";
 import { address, type Query } from "../query";
 import { plural } from "../text";
 import { isFresh, lagOf, nameOf, plainText } from "../words";
 import { memberOf } from "./member";
-import { Feed, followerOf, MemberStateWords } from "./members";
+import { Feed, MemberStateWords } from "./members";
 import { idOf, memberCommand, peerUrlsOf, placeOf, placeProblems } from "./membership";
 
 const route = { path: "/members/:id/replace", section: "members", permission: "root" } as const;
@@ -117,6 +118,7 @@ async function beforeRemoval(
               reason={isSelf ? "Not at this member" : undefined}
             >{`Remove ${name} and go on`}</Button>
           </Form>
+          <Commands of={[{ tool: "etcdctl", text: memberCommand(request, `remove ${old.id}`) }]} />
         </Step>
         <Step number={2} title="Start the new member" state="later" />
         <Step number={3} title="Let it catch up" state="later" />
@@ -170,7 +172,7 @@ function Progress({
         {joined === undefined && <p class="muted">It joins as a learner, and gets its vote by itself.</p>}
         {joined !== undefined && !votes && (
           <p>
-            Replication: <Feed follower={followerOf(view, joined.id)} />. Entries behind: {lagOf(joined)}
+            Replication: <Feed member={joined} view={view} />. Entries behind: {lagOf(joined)}
           </p>
         )}
         {votes && (
