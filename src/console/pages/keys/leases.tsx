@@ -19,6 +19,7 @@ import type { Action, Outcome, Page, PageContent, PageRequest } from "../../page
 import { countOf, plural, spanOf, written } from "../../text";
 import { StaleNotice } from "./banners";
 import { commands, curl, etcdctl } from "./commands";
+import { leasePage } from "./lease-page";
 import { KeyLink, leaseHref, LeaseLink } from "./links";
 import { writesSome } from "./rights";
 
@@ -66,92 +67,80 @@ function Holder({
   return <WriterName writer={services.history.writerOf(BigInt(revision), call)} />;
 }
 
-const list: Page = {
-  path: "/leases",
-  section: "leases",
-  permission: "user",
-  live: true,
-  async render(request): Promise<PageContent> {
-    const {
-      services: { browser },
-      call,
-      query,
-      origin,
-    } = request;
-    const fresh = await browser.confirm(call);
-    const { rows, next } = await browser.leases.page(query.number("from") ?? 0, rowsMax, call);
-    const times = await browser.leases.remainingMs(fresh ? rows.map(({ id }) => id) : [], call);
-    return {
-      title: "Leases",
-      actions: (
-        <LinkButton href="/ui/leases/new" kind="primary" icon="plus">
-          Grant a lease
-        </LinkButton>
-      ),
-      body: (
-        <>
-          <Live id="leases" as="div" still>
-            {!fresh && <StaleNotice request={request} />}
-            {rows.length === 0 ? (
-              <Empty title="No leases to show">
-                <p>A lease ends unless a client keeps it alive, and takes its keys with it.</p>
-              </Empty>
-            ) : (
-              <Table
-                caption="Leases, oldest first"
-                class="stacked"
-                rows={rows}
-                rowId={({ id }) => `lease-${hex16(id)}`}
-                columns={[
-                  { head: "Lease", names: true, cell: ({ id }) => <LeaseLink request={request} id={id} /> },
-                  {
-                    head: "Ends in",
-                    priority: 1,
-                    cell: (lease) => (
-                      <Countdown remainingMs={times.get(lease.id)} ttlSeconds={lease.grantedTtlSeconds} />
+const list = leasePage("/leases", "leases", async (request, { leases, staleNotice, timesOf }) => {
+  const { call, query, origin } = request;
+  const { rows, next } = await leases.page(query.number("from") ?? 0, rowsMax, call);
+  const times = await timesOf(rows.map(({ id }) => id));
+  return {
+    title: "Leases",
+    actions: (
+      <LinkButton href="/ui/leases/new" kind="primary" icon="plus">
+        Grant a lease
+      </LinkButton>
+    ),
+    body: (
+      <>
+        <Live id="leases" as="div" still>
+          {staleNotice}
+          {rows.length === 0 ? (
+            <Empty title="No leases to show">
+              <p>A lease ends unless a client keeps it alive, and takes its keys with it.</p>
+            </Empty>
+          ) : (
+            <Table
+              caption="Leases, oldest first"
+              class="stacked"
+              rows={rows}
+              rowId={({ id }) => `lease-${hex16(id)}`}
+              columns={[
+                { head: "Lease", names: true, cell: ({ id }) => <LeaseLink request={request} id={id} /> },
+                {
+                  head: "Ends in",
+                  priority: 1,
+                  cell: (lease) => (
+                    <Countdown remainingMs={times.get(lease.id)} ttlSeconds={lease.grantedTtlSeconds} />
+                  ),
+                },
+                { head: "TTL", numeric: true, cell: (lease) => secondsText(lease.grantedTtlSeconds) },
+                { head: "Holder", cell: (lease) => <Holder request={request} lease={lease} /> },
+                {
+                  head: "Keys",
+                  bare: true,
+                  cell: ({ keys: [key], keyCount }) =>
+                    key === undefined ? (
+                      <span class="muted">no keys</span>
+                    ) : (
+                      <>
+                        <KeyLink of={fromBinaryString(key)} />
+                        {keyCount > 1 && <span class="muted">{` and ${countOf(keyCount - 1)} more`}</span>}
+                      </>
                     ),
-                  },
-                  { head: "TTL", numeric: true, cell: (lease) => secondsText(lease.grantedTtlSeconds) },
-                  { head: "Holder", cell: (lease) => <Holder request={request} lease={lease} /> },
-                  {
-                    head: "Keys",
-                    bare: true,
-                    cell: ({ keys: [key], keyCount }) =>
-                      key === undefined ? (
-                        <span class="muted">no keys</span>
-                      ) : (
-                        <>
-                          <KeyLink of={fromBinaryString(key)} />
-                          {keyCount > 1 && <span class="muted">{` and ${countOf(keyCount - 1)} more`}</span>}
-                        </>
-                      ),
-                  },
-                ]}
-              />
-            )}
-            {(next !== undefined || query.has("from")) && (
-              <nav class="list-foot" aria-label="Pages of this list">
-                {query.has("from") && (
-                  <LinkButton href="/ui/leases" kind="quiet">
-                    First page
-                  </LinkButton>
-                )}
-                {next !== undefined && (
-                  <LinkButton href={`/ui/leases?from=${next}`} icon="arrow-right">
-                    Next page
-                  </LinkButton>
-                )}
-              </nav>
-            )}
-          </Live>
-          <div class="section">
-            <Commands of={commands(curl(origin, "/leases"), etcdctl(origin, "lease list"))} />
-          </div>
-        </>
-      ),
-    };
-  },
-};
+                },
+              ]}
+            />
+          )}
+          {(next !== undefined || query.has("from")) && (
+            <nav class="list-foot" aria-label="Pages of this list">
+              {query.has("from") && (
+                <LinkButton href="/ui/leases" kind="quiet">
+                  First page
+                </LinkButton>
+              )}
+              {next !== undefined && (
+                <LinkButton href={`/ui/leases?from=${next}`} icon="arrow-right">
+                  Next page
+                </LinkButton>
+              )}
+            </nav>
+          )}
+        </Live>
+        <div class="section">
+          <Commands of={commands(curl(origin, "/leases"), etcdctl(origin, "lease list"))} />
+        </div>
+      </>
+    ),
+  };
+});
 
 function idOf({ path: { id = "" } }: PageRequest): bigint {
   if (!/^[\da-f]{1,16}$/i.test(id))
@@ -178,70 +167,59 @@ const ended = (
   </Empty>
 );
 
-const one: Page = {
-  path: "/leases/:id",
-  section: "leases",
-  permission: "user",
-  live: true,
-  async render(request): Promise<PageContent> {
-    const {
-      services: { browser },
-      call,
-      origin,
-    } = request;
-    const id = idOf(request);
-    const fresh = await browser.confirm(call);
-    const times = await browser.leases.remainingMs(fresh ? [id] : [], call);
-    const lease = browser.leases.get(id, rowsMax, call);
-    return {
-      title: `Lease ${hex16(id)}`,
-      trail,
-      status: lease === undefined ? 404 : 200,
-      actions: (
-        <Live id="revoke" still>
-          {browser.leases.may(id, "write", call) && (
-            <LinkButton href={`${leaseHref(id)}/revoke`} icon="trash-2">
-              Revoke lease
-            </LinkButton>
+const one = leasePage("/leases/:id", "leases", async (request, { leases, staleNotice, timesOf }) => {
+  const { call, origin } = request;
+  const id = idOf(request);
+  const times = await timesOf([id]);
+  const lease = leases.get(id, rowsMax, call);
+  return {
+    title: `Lease ${hex16(id)}`,
+    trail,
+    status: lease === undefined ? 404 : 200,
+    actions: (
+      <Live id="revoke" still>
+        {leases.may(id, "write", call) && (
+          <LinkButton href={`${leaseHref(id)}/revoke`} icon="trash-2">
+            Revoke lease
+          </LinkButton>
+        )}
+      </Live>
+    ),
+    body: (
+      <>
+        <Live id="lease" as="div" still>
+          {staleNotice}
+          {lease === undefined ? (
+            ended
+          ) : (
+            <>
+              <Facts class="key-facts">
+                <Fact label="Ends in" help="unless it is kept alive">
+                  <Countdown remainingMs={times.get(id)} ttlSeconds={lease.grantedTtlSeconds} />
+                </Fact>
+                <Fact label="Granted TTL">{secondsText(lease.grantedTtlSeconds)}</Fact>
+                <Fact label="Holder" help="who wrote its first key">
+                  <Holder request={request} lease={lease} />
+                </Fact>
+              </Facts>
+              <Section title={plural(lease.keyCount, "key")}>
+                <Keys lease={lease} />
+              </Section>
+            </>
           )}
         </Live>
-      ),
-      body: (
-        <>
-          <Live id="lease" as="div" still>
-            {!fresh && <StaleNotice request={request} />}
-            {lease === undefined ? (
-              ended
-            ) : (
-              <>
-                <Facts class="key-facts">
-                  <Fact label="Ends in" help="unless it is kept alive">
-                    <Countdown remainingMs={times.get(id)} ttlSeconds={lease.grantedTtlSeconds} />
-                  </Fact>
-                  <Fact label="Granted TTL">{secondsText(lease.grantedTtlSeconds)}</Fact>
-                  <Fact label="Holder" help="who wrote its first key">
-                    <Holder request={request} lease={lease} />
-                  </Fact>
-                </Facts>
-                <Section title={plural(lease.keyCount, "key")}>
-                  <Keys lease={lease} />
-                </Section>
-              </>
+        <div class="section">
+          <Commands
+            of={commands(
+              curl(origin, `/leases/${hex16(id)}`),
+              etcdctl(origin, `lease timetolive --keys ${hex16(id)}`),
             )}
-          </Live>
-          <div class="section">
-            <Commands
-              of={commands(
-                curl(origin, `/leases/${hex16(id)}`),
-                etcdctl(origin, `lease timetolive --keys ${hex16(id)}`),
-              )}
-            />
-          </div>
-        </>
-      ),
-    };
-  },
-};
+          />
+        </div>
+      </>
+    ),
+  };
+});
 
 const revokeCommand = ({ origin }: PageRequest, id: bigint) => etcdctl(origin, `lease revoke ${hex16(id)}`)!;
 

@@ -12,12 +12,12 @@ import { Bytes, Commands, ExactTime } from "../../components/values";
 import { WriterName } from "../../components/writer";
 import type { Html } from "../../html";
 import { pacer } from "../../pacer";
-import type { Page, PageContent, PageRequest } from "../../page";
+import type { PageRequest } from "../../page";
 import { address } from "../../query";
 import { countOf } from "../../text";
 import { plainLine } from "../../values/visible";
-import { StaleNotice } from "./banners";
 import { commands, etcdctl } from "./commands";
+import { leasePage } from "./lease-page";
 import { Countdown } from "./leases";
 import { leaseHref, LeaseLink } from "./links";
 import { parameter, prefixHref, queryBytes } from "./place";
@@ -61,63 +61,48 @@ async function queuesOf(request: PageRequest, names: readonly string[]): Promise
   return queues;
 }
 
-export const locksPage: Page = {
-  path: "/locks",
-  section: "locks",
-  permission: "user",
-  live: true,
-  async render(request): Promise<PageContent> {
-    const {
-      services: { browser },
-      call,
-      query,
-      origin,
-    } = request;
-    const fresh = await browser.confirm(call);
-    const from = toBinaryString(queryBytes(query, "from") ?? emptyBytes);
-    const names = (await browser.leases.queueNames(call)).filter((name) => name >= from);
-    const queues = await queuesOf(request, names.slice(0, queuesMax));
-    const times = await browser.leases.remainingMs(
-      fresh ? queues.flatMap(({ places }) => places.map(({ lease }) => lease)) : [],
-      call,
-    );
-    const next = names[queuesMax];
-    return {
-      title: "Locks and elections",
-      body: (
-        <>
-          <p class="lead muted">
-            Each later holder has a higher fencing revision. A system that remembers the highest one can
-            refuse a holder who has lost the lock.
-          </p>
-          <Live id="locks" as="div" still>
-            {!fresh && <StaleNotice request={request} />}
-            {queues.length === 0 && <Empty title="No locks or elections to show" />}
-            {queues.map((queue) => (
-              <QueueTable request={request} queue={queue} times={times} />
-            ))}
-            {next !== undefined && (
-              <div class="list-foot">
-                <LinkButton
-                  href={address("/ui/locks", parameter("from", fromBinaryString(next)))}
-                  icon="arrow-right"
-                >
-                  Next page
-                </LinkButton>
-              </div>
-            )}
-          </Live>
-          <div class="section">
-            <Commands
-              title="Take a lock, or run for leader"
-              of={commands(etcdctl(origin, "lock deploy"), etcdctl(origin, "elect scheduler node-1"))}
-            />
-          </div>
-        </>
-      ),
-    };
-  },
-};
+export const locksPage = leasePage("/locks", "locks", async (request, { leases, staleNotice, timesOf }) => {
+  const { call, query, origin } = request;
+  const from = toBinaryString(queryBytes(query, "from") ?? emptyBytes);
+  const names = (await leases.queueNames(call)).filter((name) => name >= from);
+  const queues = await queuesOf(request, names.slice(0, queuesMax));
+  const times = await timesOf(queues.flatMap(({ places }) => places.map(({ lease }) => lease)));
+  const next = names[queuesMax];
+  return {
+    title: "Locks and elections",
+    body: (
+      <>
+        <p class="lead muted">
+          Each later holder has a higher fencing revision. A system that remembers the highest one can refuse
+          a holder who has lost the lock.
+        </p>
+        <Live id="locks" as="div" still>
+          {staleNotice}
+          {queues.length === 0 && <Empty title="No locks or elections to show" />}
+          {queues.map((queue) => (
+            <QueueTable request={request} queue={queue} times={times} />
+          ))}
+          {next !== undefined && (
+            <div class="list-foot">
+              <LinkButton
+                href={address("/ui/locks", parameter("from", fromBinaryString(next)))}
+                icon="arrow-right"
+              >
+                Next page
+              </LinkButton>
+            </div>
+          )}
+        </Live>
+        <div class="section">
+          <Commands
+            title="Take a lock, or run for leader"
+            of={commands(etcdctl(origin, "lock deploy"), etcdctl(origin, "elect scheduler node-1"))}
+          />
+        </div>
+      </>
+    ),
+  };
+});
 
 function QueueTable({
   request,
