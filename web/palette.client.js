@@ -59,19 +59,21 @@ function drawPalette() {
   const { input, list } = palette;
   const items = places(input.value);
   palette.at = Math.max(0, Math.min(palette.at, items.length - 1));
-  list.replaceChildren(
-    ...items.map(({ text, note, href }, at) => {
-      const item = document.createElement("li");
-      item.id = `place-${at}`;
-      item.setAttribute("role", "option");
-      item.setAttribute("aria-selected", String(at === palette.at));
-      item.dataset.href = href;
-      const small = document.createElement("small");
-      small.textContent = note;
-      item.append(text, small);
-      return item;
-    }),
-  );
+  for (const [at, { text, note, href }] of items.entries()) {
+    const item = document.createElement("li");
+    item.id = `place-${at}`;
+    item.setAttribute("role", "option");
+    item.setAttribute("aria-selected", String(at === palette.at));
+    item.dataset.href = href;
+    const small = document.createElement("small");
+    small.textContent = note;
+    item.append(text, small);
+    // An option that is the same stays: replacing it between press and release would swallow the click.
+    const old = list.children[at];
+    if (!old) list.append(item);
+    else if (!old.isEqualNode(item)) old.replaceWith(item);
+  }
+  while (list.children.length > items.length) list.lastElementChild.remove();
   input.setAttribute("aria-activedescendant", `place-${palette.at}`);
   find("[aria-selected=true]", list)?.scrollIntoView({ block: "nearest" });
 }
