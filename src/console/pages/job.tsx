@@ -95,7 +95,13 @@ export const jobPage: Page = {
             </div>
           )}
           <div class="section">
-            <Commands title="How it goes, by command" of={[curl(request.origin, `/jobs/${job.id}`)]} />
+            <Commands
+              title="By command: its state, and canceling it while it runs"
+              of={[
+                curl(request.origin, `/jobs/${job.id}`),
+                curl(request.origin, `/jobs/${job.id}`, "-X DELETE"),
+              ]}
+            />
           </div>
         </>
       ),

@@ -107,7 +107,12 @@ function content(request: PageRequest, typed: string, problem?: string): PageCon
           </Form>
         </Section>
         <div class="section">
-          <Commands of={[command(origin, "PUT", Buffer.from(typed || "/registry/"))]} />
+          <Commands
+            title="By command: protect a prefix, and end that"
+            of={(["PUT", "DELETE"] as const).map((method) =>
+              command(origin, method, Buffer.from(typed || "/registry/")),
+            )}
+          />
         </div>
       </>
     ),

@@ -122,6 +122,10 @@ export const rollbacksPage: Page = {
             )}
           </Live>
           <Commands of={[curl(origin, "/rollbacks")]} />
+          <Commands
+            title="Keep a value, or roll it back, by the revision in that list"
+            of={["keep", "roll-back"].map((how) => curl(origin, `/rollbacks/REVISION/${how}`, "-X POST"))}
+          />
         </div>
       ),
     };

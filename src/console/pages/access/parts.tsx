@@ -1,10 +1,11 @@
 /** @jsxImportSource #console */
 /** What the pages of users and roles share. */
 import { passwordBytesMax } from "../../../service/passwords";
+import { Disclosure } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
 import { Form, QueryForm } from "../../components/form";
 import { TextField } from "../../components/text-field";
-import { Commands, shellQuoted } from "../../components/values";
+import { type Command, Commands, shellQuoted } from "../../components/values";
 import type { Form as PostedForm } from "../../form";
 import type { Child, Html } from "../../html";
 import type { Outcome, PageContent, PageRequest } from "../../page";
@@ -17,7 +18,7 @@ const rowsMax = 200;
 
 /** A rejected form, with its error messages by field name. */
 export interface Slips {
-  readonly form?: PostedForm;
+  readonly form?: PostedForm | undefined;
   readonly problems: Readonly<Record<string, string | undefined>>;
 }
 
@@ -44,7 +45,7 @@ export function done(
     kind: "done",
     to,
     command,
-    notice: { ...notice, body: <Commands of={[{ tool: "etcdctl", text: command }]} /> },
+    notice: { ...notice, body: <Commands of={asEtcdctl(command)} /> },
   };
 }
 
@@ -54,10 +55,31 @@ export function ctl({ origin }: PageRequest, command: string, ...names: readonly
   return [`etcdctl --endpoints=${shellQuoted(origin)}`, command, ...end, ...names.map(shellQuoted)].join(" ");
 }
 
+/** Labels the texts for `Commands`. Undefined stands for a change that etcdctl cannot make. */
+export function asEtcdctl(...texts: readonly (string | undefined)[]): Command[] {
+  return texts.filter((text) => text !== undefined).map((text) => ({ tool: "etcdctl", text }));
+}
+
+/** The commands for the Revoke buttons of a table. */
+export function RevokeCommands({ of }: { readonly of: readonly (string | undefined)[] }): Html {
+  const commands = asEtcdctl(...of);
+  if (commands.length === 0) return <></>;
+  return (
+    <Disclosure summary="Revoke by command">
+      <Commands title="" of={commands} />
+    </Disclosure>
+  );
+}
+
 /** Commands take a password from this variable, so that they contain none. */
 export function passwordVariable(user: string): string {
   return `"\${PASSWORD_${user.replace(/\W/g, "_")}:?}"`;
 }
+
+export const trails = {
+  user: [{ text: "Users", href: "/ui/users" }],
+  role: [{ text: "Roles", href: "/ui/roles" }],
+};
 
 export const userHref = (name: string): string => address("/ui/user", { name });
 export const roleHref = (name: string): string => address("/ui/role", { name });
@@ -79,6 +101,28 @@ export function Names({
       {of.length > shownMax && <span class="muted">{`and ${of.length - shownMax} more`}</span>}
     </span>
   );
+}
+
+/** The field for the name of a new user or role. */
+export function NewName({
+  form,
+  problems,
+  autofocus = false,
+}: Slips & { readonly autofocus?: boolean }): Html {
+  return (
+    <TextField
+      label="Name"
+      name="name"
+      required
+      autofocus={autofocus}
+      value={form?.text("name")}
+      problem={problems["name"]}
+    />
+  );
+}
+
+export function typedName(form: PostedForm | undefined): string {
+  return form?.text("name")?.trim() ?? "";
 }
 
 export function nameProblem(name: string, taken: readonly { readonly name: string }[]): string | undefined {
@@ -137,9 +181,35 @@ export function Confirmation(properties: {
           </LinkButton>
         </div>
       </Form>
-      <Commands of={[{ tool: "etcdctl", text: command }]} />
+      <Commands of={asEtcdctl(command)} />
     </div>
   );
+}
+
+/** The page that asks before a user or a role is deleted. */
+export function deletionContent(
+  request: PageRequest,
+  kind: "user" | "role",
+  name: string,
+  effect: Html,
+): PageContent {
+  const verb = `Delete ${plainText(name)}`;
+  return {
+    title: verb,
+    trail: trails[kind],
+    body: (
+      <Confirmation
+        request={request}
+        action={`/${kind}/delete`}
+        verb={verb}
+        back={address(`/ui/${kind}`, { name })}
+        command={ctl(request, `${kind} delete`, name)}
+      >
+        <Hidden fields={{ name }} />
+        {effect}
+      </Confirmation>
+    ),
+  };
 }
 
 /** The rows of a list that fit the URL's filter, and the form of that filter if the list is long. */

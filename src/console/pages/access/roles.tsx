@@ -13,8 +13,8 @@ import { Problem } from "../../../transport/http/problem";
 import { Section } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
 import { Field, Form, Select } from "../../components/form";
+import { commandAction, FormCommand } from "../../components/form-command";
 import { Table } from "../../components/table";
-import { TextField } from "../../components/text-field";
 import type { Html } from "../../html";
 import type { Action, Page, PageContent, PageRequest } from "../../page";
 import { address } from "../../query";
@@ -23,21 +23,27 @@ import { etcdctl } from "../keys/commands";
 import { base64Url } from "../keys/place";
 import {
   again,
-  Confirmation,
+  asEtcdctl,
   ctl,
+  deletionContent,
   done,
   filtered,
   Hidden,
   nameProblem,
   Names,
+  NewName,
   noSlips,
+  RevokeCommands,
   roleHref,
+  type Slips,
+  trails,
+  typedName,
   userHref,
 } from "./parts";
 import { accesses, accessWords, KeysFields, keysOf, keysText, KeysWords, scopeOf } from "./permissions";
 
 const place = { section: "roles", permission: "root" } as const;
-const trail = [{ text: "Roles", href: "/ui/roles" }];
+const trail = trails.role;
 const listedPermissionsMax = 5;
 
 /** The role root can be granted without having been added, so it is always listed. */
@@ -105,18 +111,17 @@ function listContent(request: PageRequest, { form, problems } = noSlips): PageCo
           title="New role"
           lead="A role permits to read or write keys. Users may do what one of their roles permits."
         >
-          <Form request={request} action="/roles" class="inline fields">
-            <TextField
-              label="Name"
-              name="name"
-              required
-              value={form?.text("name")}
-              problem={problems["name"]}
-            />
+          <Form request={request} action="/roles" id="new-role" class="inline fields">
+            <NewName form={form} problems={problems} />
             <Button kind="primary" icon="plus">
               Add role
             </Button>
           </Form>
+          <FormCommand
+            form="new-role"
+            action="/roles"
+            of={asEtcdctl(ctl(request, "role add", typedName(form) || "NAME"))}
+          />
         </Section>
       </>
     ),
@@ -153,19 +158,24 @@ function roleContent(
     ),
     body: (
       <>
-        <Table
-          caption="Permissions"
-          class="access-table"
-          rows={permissions}
-          empty="It permits nothing yet."
-          columns={[
-            { head: "Keys", names: true, cell: (permission) => <KeysWords of={permission} /> },
-            { head: "May", cell: ({ permType }) => accessWords(permType) },
-            { head: "Actions", bare: true, headContent: <span class="unseen">Actions</span>, cell: revoke },
-          ]}
-        />
+        <div class="stack">
+          <Table
+            caption="Permissions"
+            class="access-table"
+            rows={permissions}
+            empty="It permits nothing yet."
+            columns={[
+              { head: "Keys", names: true, cell: (permission) => <KeysWords of={permission} /> },
+              { head: "May", cell: ({ permType }) => accessWords(permType) },
+              { head: "Actions", bare: true, headContent: <span class="unseen">Actions</span>, cell: revoke },
+            ]}
+          />
+          <RevokeCommands
+            of={permissions.map((keys) => permissionCommand(request, "revoke", [name], keys))}
+          />
+        </div>
         <Section title="New permission" lead="It counts at once, and replaces one for exactly the same keys.">
-          <Form request={request} action="/role/grant" class="inline fields">
+          <Form request={request} action="/role/grant" id="grant" class="inline fields">
             <Hidden fields={{ name }} />
             <Field label="Access" for="access">
               <Select id="access" name="access" value={form?.text("access")} options={accesses} />
@@ -173,6 +183,7 @@ function roleContent(
             <KeysFields given={form} problems={problems} scope="prefix" />
             <Button kind="primary">Grant permission</Button>
           </Form>
+          <FormCommand form="grant" action="/role/grant" of={asEtcdctl(grantCommand(request, name, form))} />
         </Section>
         {holders}
       </>
@@ -197,6 +208,16 @@ function permissionCommand(
   )?.text;
 }
 
+/** The command for the form of a new permission. It has placeholders until the form names valid keys. */
+function grantCommand(request: PageRequest, role: string, form: Slips["form"]): string | undefined {
+  const words = [role, form?.text("access") ?? "read"];
+  const keys = form && keysOf(form).keys;
+  if (keys !== undefined) return permissionCommand(request, "grant", words, keys);
+  const scope = form?.text("scope") ?? "prefix";
+  const command = `role grant-permission${scope === "prefix" ? " --prefix" : ""}`;
+  return ctl(request, command, ...words, "KEY", ...(scope === "range" ? ["END"] : []));
+}
+
 export const rolePages: readonly Page[] = [
   { ...place, path: "/roles", render: (request) => listContent(request) },
   {
@@ -209,39 +230,36 @@ export const rolePages: readonly Page[] = [
     path: "/role/delete",
     render(request) {
       const { name } = roleOf(request, request.query.text("name"));
-      const verb = `Delete ${plainText(name)}`;
-      return {
-        title: verb,
-        trail,
-        body: (
-          <Confirmation
-            request={request}
-            action="/role/delete"
-            verb={verb}
-            back={roleHref(name)}
-            command={ctl(request, "role delete", name)}
-          >
-            <Hidden fields={{ name }} />
-            <p>
-              Its users lose its permissions at once, and their watches that need them end. No key is deleted.
-            </p>
-            <p>
-              Users: <Holders role={name} users={request.services.rights.users(request.call)} />
-            </p>
-          </Confirmation>
-        ),
-      };
+      return deletionContent(
+        request,
+        "role",
+        name,
+        <>
+          <p>
+            Its users lose its permissions at once, and their watches that need them end. No key is deleted.
+          </p>
+          <p>
+            Users: <Holders role={name} users={request.services.rights.users(request.call)} />
+          </p>
+        </>,
+      );
     },
   },
 ];
 
 export const roleActions: readonly Action[] = [
+  commandAction({ ...place, path: "/roles" }, (request) =>
+    listContent(request, { ...noSlips, form: request.form }),
+  ),
+  commandAction({ ...place, path: "/role/grant" }, (request) =>
+    roleContent(request, roleOf(request, request.form.text("name")), { ...noSlips, form: request.form }),
+  ),
   {
     ...place,
     path: "/roles",
     async run(request) {
       const { form, services, call } = request;
-      const name = form.text("name")?.trim() ?? "";
+      const name = typedName(form);
       const problem = nameProblem(name, rolesOf(request));
       if (problem !== undefined) return again(listContent(request, { form, problems: { name: problem } }));
       await services.auth.roleAdd(create(AuthRoleAddRequestSchema, { name }), call);
@@ -265,7 +283,7 @@ export const roleActions: readonly Action[] = [
         create(AuthRoleGrantPermissionRequestSchema, { name, perm }),
         call,
       );
-      const command = permissionCommand(request, "grant", [name, access.value], keys);
+      const command = grantCommand(request, name, form);
       return done(roleHref(name), `Role ${name} may ${access.text} ${keysText(keys)}`, command);
     },
   },

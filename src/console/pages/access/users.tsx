@@ -13,35 +13,41 @@ import { Problem } from "../../../transport/http/problem";
 import { Panel, Section } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
 import { Checkbox, Field, Form, Select } from "../../components/form";
+import { commandAction, FormCommand } from "../../components/form-command";
 import { State } from "../../components/state";
 import { Table } from "../../components/table";
-import { TextField } from "../../components/text-field";
+import { Commands } from "../../components/values";
 import type { Html } from "../../html";
 import type { Action, Page, PageContent, PageRequest } from "../../page";
 import { address } from "../../query";
 import { plainText } from "../../words";
 import {
   again,
-  Confirmation,
+  asEtcdctl,
   ctl,
+  deletionContent,
   done,
   filtered,
   hasProblems,
   Hidden,
   nameProblem,
   Names,
+  NewName,
   NewPassword,
   noSlips,
   passwordProblems,
   passwordVariable,
+  RevokeCommands,
   roleHref,
+  trails,
+  typedName,
   userHref,
 } from "./parts";
 import { GrantsTable } from "./permissions";
 import { rolesOf } from "./roles";
 
 const place = { section: "users", permission: "root" } as const;
-export const trail = [{ text: "Users", href: "/ui/users" }];
+export const trail = trails.user;
 
 function userOf({ services, call }: PageRequest, name = ""): UserView {
   const user = services.rights.user(name, call);
@@ -128,21 +134,24 @@ function addContent(request: PageRequest, { form, problems } = noSlips): PageCon
     title: "Add user",
     trail,
     body: (
-      <Form request={request} action="/users/add" class="narrow">
-        <TextField
-          label="Name"
-          name="name"
-          required
-          autofocus
-          value={form?.text("name")}
-          problem={problems["name"]}
+      <>
+        <Form request={request} action="/users/add" id="new-user" class="narrow">
+          <NewName form={form} problems={problems} autofocus />
+          <NewPassword problems={problems} />
+          <Checkbox name="certificate" checked={form?.text("certificate") !== undefined}>
+            Certificate only{" "}
+            <span class="muted">– its common name is the user; needs --client-cert-auth</span>
+          </Checkbox>
+          <Button kind="primary">Add user</Button>
+        </Form>
+        <FormCommand
+          form="new-user"
+          action="/users/add"
+          of={asEtcdctl(
+            addCommand(request, typedName(form) || "NAME", form?.text("certificate") !== undefined),
+          )}
         />
-        <NewPassword problems={problems} />
-        <Checkbox name="certificate" checked={form?.text("certificate") !== undefined}>
-          Certificate only <span class="muted">– its common name is the user; needs --client-cert-auth</span>
-        </Checkbox>
-        <Button kind="primary">Add user</Button>
-      </Form>
+      </>
     ),
   };
 }
@@ -152,7 +161,7 @@ function MayDo({ request, user }: { readonly request: PageRequest; readonly user
   return <GrantsTable grants={request.services.rights.grants(user.name, request.call)} />;
 }
 
-function userContent(request: PageRequest, user: UserView, { problems } = noSlips): PageContent {
+function userContent(request: PageRequest, user: UserView, { form, problems } = noSlips): PageContent {
   const { name, roles } = user;
   const fixed = name === "root" && request.needsUser ? "Not while authentication is on" : undefined;
   const options = rolesOf(request)
@@ -198,14 +207,31 @@ function userContent(request: PageRequest, user: UserView, { problems } = noSlip
                   },
                 ]}
               />
+              <RevokeCommands
+                of={roles
+                  .filter((role) => role !== "root" || fixed === undefined)
+                  .map((role) => ctl(request, "user revoke-role", name, role))}
+              />
               {options.length > 0 && (
-                <Form request={request} action="/user/grant" class="inline fields">
-                  <Hidden fields={{ name }} />
-                  <Field label="Another role" for="role" problem={problems["role"]}>
-                    <Select id="role" name="role" options={[{ value: "", text: "Choose…" }, ...options]} />
-                  </Field>
-                  <Button kind="primary">Grant role</Button>
-                </Form>
+                <div>
+                  <Form request={request} action="/user/grant" id="grant" class="inline fields">
+                    <Hidden fields={{ name }} />
+                    <Field label="Another role" for="role" problem={problems["role"]}>
+                      <Select
+                        id="role"
+                        name="role"
+                        value={form?.text("role")}
+                        options={[{ value: "", text: "Choose…" }, ...options]}
+                      />
+                    </Field>
+                    <Button kind="primary">Grant role</Button>
+                  </Form>
+                  <FormCommand
+                    form="grant"
+                    action="/user/grant"
+                    of={asEtcdctl(ctl(request, "user grant-role", name, form?.text("role") || "ROLE"))}
+                  />
+                </div>
               )}
             </div>
           </Section>
@@ -218,11 +244,16 @@ function userContent(request: PageRequest, user: UserView, { problems } = noSlip
             }
           >
             {user.hasPassword && (
-              <Form request={request} action="/user/password">
-                <Hidden fields={{ name }} />
-                <NewPassword label="New password" problems={problems} />
-                <Button>Change password</Button>
-              </Form>
+              <>
+                <Form request={request} action="/user/password">
+                  <Hidden fields={{ name }} />
+                  <NewPassword label="New password" problems={problems} />
+                  <Button>Change password</Button>
+                </Form>
+                <div class="decide">
+                  <Commands of={asEtcdctl(ctl(request, "user passwd", name))} />
+                </div>
+              </>
             )}
           </Section>
         </div>
@@ -263,6 +294,10 @@ export async function addUser(
   const noPassword = password === undefined;
   const user = create(AuthUserAddRequestSchema, { name, password: password ?? "", options: { noPassword } });
   await request.services.auth.userAdd(user, request.call);
+  return addCommand(request, name, noPassword);
+}
+
+export function addCommand(request: PageRequest, name: string, noPassword = false): string {
   return ctl(
     request,
     `user add ${noPassword ? "--no-password" : `--new-user-password ${passwordVariable(name)}`}`,
@@ -293,37 +328,34 @@ export const userPages: readonly Page[] = [
     path: "/user/delete",
     render(request) {
       const { name } = userOf(request, request.query.text("name"));
-      const verb = `Delete ${plainText(name)}`;
-      return {
-        title: verb,
-        trail,
-        body: (
-          <Confirmation
-            request={request}
-            action="/user/delete"
-            verb={verb}
-            back={userHref(name)}
-            command={ctl(request, "user delete", name)}
-          >
-            <Hidden fields={{ name }} />
-            <p>All sessions, tokens and watches of this user end at once. No key is deleted.</p>
-            {name === request.call.caller.user && (
-              <State tone="warn">This is you: you will be signed out.</State>
-            )}
-          </Confirmation>
-        ),
-      };
+      return deletionContent(
+        request,
+        "user",
+        name,
+        <>
+          <p>All sessions, tokens and watches of this user end at once. No key is deleted.</p>
+          {name === request.call.caller.user && (
+            <State tone="warn">This is you: you will be signed out.</State>
+          )}
+        </>,
+      );
     },
   },
 ];
 
 export const userActions: readonly Action[] = [
+  commandAction({ ...place, path: "/users/add" }, (request) =>
+    addContent(request, { ...noSlips, form: request.form }),
+  ),
+  commandAction({ ...place, path: "/user/grant" }, (request) =>
+    userContent(request, userOf(request, request.form.text("name")), { ...noSlips, form: request.form }),
+  ),
   {
     ...place,
     path: "/users/add",
     async run(request) {
       const { form, services, call } = request;
-      const name = form.text("name")?.trim() ?? "";
+      const name = typedName(form);
       const hasPassword = form.text("certificate") === undefined;
       const colon =
         hasPassword && name.includes(":")

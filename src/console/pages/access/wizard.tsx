@@ -13,6 +13,7 @@ import type { Html } from "../../html";
 import type { Action, Outcome, Page, PageContent, PageRequest, PostRequest } from "../../page";
 import {
   again,
+  asEtcdctl,
   Confirmation,
   ctl,
   done,
@@ -24,7 +25,7 @@ import {
   type Slips,
   userHref,
 } from "./parts";
-import { addUser, grantRole, trail, UsersTable } from "./users";
+import { addCommand, addUser, grantRole, trail, UsersTable } from "./users";
 
 const place = { section: "users", permission: "root" } as const;
 
@@ -33,7 +34,13 @@ function enableContent(request: PageRequest, { form, problems } = noSlips): Page
   const title = "Turn on authentication";
   if (request.needsUser) return { title, trail, body: <Empty title="Authentication is on already." /> };
   const users = services.rights.users(call).filter(({ name }) => name !== "root");
-  const isUnproven = services.rights.user("root", call)?.hasPassword === false;
+  const root = services.rights.user("root", call);
+  const isUnproven = root?.hasPassword === false;
+  const commands = [
+    ...(root === undefined ? [addCommand(request, "root")] : []),
+    ...(root?.roles.includes("root") === true ? [] : [ctl(request, "user grant-role", "root", "root")]),
+    ctl(request, "auth enable"),
+  ];
   return {
     title,
     trail,
@@ -78,6 +85,7 @@ function enableContent(request: PageRequest, { form, problems } = noSlips): Page
               {title}
             </Button>
           </div>
+          {!isUnproven && <Commands of={asEtcdctl(commands.join("\n"))} />}
         </Step>
       </Form>
     ),
@@ -106,7 +114,7 @@ function RootFields({ request, problems }: Slips & { readonly request: PageReque
         <a href={userHref("root")}>Delete root</a> and come back to give it one. Or, if you have a certificate
         of root and the members run with --client-cert-auth:
       </p>
-      <Commands title="" of={[{ tool: "etcdctl", text: ctl(request, "auth enable") }]} />
+      <Commands title="" of={asEtcdctl(ctl(request, "auth enable"))} />
     </NoticeBox>
   );
 }

@@ -1,8 +1,14 @@
 /** The pages and actions of scheduled backups. */
 import type { Action, Page } from "../../page";
 import { listPage, openPoint } from "./list";
-import { saveSchedule, schedulePage, stopPage, stopSchedule } from "./schedule";
+import { saveSchedule, schedulePage, showScheduleCommand, stopPage, stopSchedule } from "./schedule";
 import { backUpNow, statusPage } from "./status";
 
 export const backupPages: readonly Page[] = [statusPage, schedulePage, stopPage, listPage];
-export const backupActions: readonly Action[] = [backUpNow, saveSchedule, stopSchedule, openPoint];
+export const backupActions: readonly Action[] = [
+  backUpNow,
+  saveSchedule,
+  showScheduleCommand,
+  stopSchedule,
+  openPoint,
+];

@@ -6,8 +6,10 @@ import type { BackupSchedule } from "../../../server-options";
 import { Problem } from "../../../transport/http/problem";
 import { Button, LinkButton } from "../../components/button";
 import { Field, Form, TextArea, TextInput } from "../../components/form";
-import { Commands, shellQuoted } from "../../components/values";
-import type { Action, Page, PageContent, PageRequest } from "../../page";
+import { commandAction, FormCommand } from "../../components/form-command";
+import { Commands } from "../../components/values";
+import type { Action, Page, PageContent, PageRequest, PostRequest } from "../../page";
+import { curlJson } from "../curl-json";
 import { curl } from "../keys/commands";
 import { backupsArea, trail } from "./status";
 
@@ -54,64 +56,74 @@ function formOf(
     trail,
     status: bad === undefined ? 200 : 422,
     body: (
-      <Form request={request} action="/backups/schedule">
-        <input type="hidden" name="version" value={version} />
-        {field("when", "When", "Cron in UTC, such as 30 2 * * *, or a duration such as 6h.")}
-        {field(
-          "to",
-          "Destinations",
-          "One on each line: a folder that all members reach, or s3://bucket/prefix. Each member has the endpoint and credentials of S3 from its own flags.",
-        )}
-        {field(
-          "keep",
-          "Keep",
-          "The last few, and one of each recent hour, day, week or month (monthly). The next backup deletes all others.",
-        )}
-        {field(
-          "logInterval",
-          "Archive the log every",
-          "With a duration such as 1m, any revision or moment can be restored. Otherwise off.",
-        )}
-        {field(
-          "maxAge",
-          "Alarm after",
-          "The age at which the newest good backup is too old, or auto for two runs.",
-        )}
-        <div class="actions">
-          <Button kind="primary">Test and save</Button>
-          <LinkButton kind="quiet" href="/ui/backups">
-            Leave it as it is
-          </LinkButton>
-        </div>
-      </Form>
+      <>
+        <Form request={request} action="/backups/schedule" id="schedule">
+          <input type="hidden" name="version" value={version} />
+          {field("when", "When", "Cron in UTC, such as 30 2 * * *, or a duration such as 6h.")}
+          {field(
+            "to",
+            "Destinations",
+            "One on each line: a folder that all members reach, or s3://bucket/prefix. Each member has the endpoint and credentials of S3 from its own flags.",
+          )}
+          {field(
+            "keep",
+            "Keep",
+            "The last few, and one of each recent hour, day, week or month (monthly). The next backup deletes all others.",
+          )}
+          {field(
+            "logInterval",
+            "Archive the log every",
+            "With a duration such as 1m, any revision or moment can be restored. Otherwise off.",
+          )}
+          {field(
+            "maxAge",
+            "Alarm after",
+            "The age at which the newest good backup is too old, or auto for two runs.",
+          )}
+          <div class="actions">
+            <Button kind="primary">Test and save</Button>
+            <LinkButton kind="quiet" href="/ui/backups">
+              Leave it as it is
+            </LinkButton>
+          </div>
+        </Form>
+        <FormCommand form="schedule" action="/backups/schedule" of={[saveCommand(request.origin, values)]} />
+      </>
     ),
   };
 }
+
+function posted({ form }: PostRequest): { values: BackupSchedule; version: number } {
+  const text = (name: string) => form.text(name) ?? "";
+  const values = {
+    when: text("when"),
+    to: text("to")
+      .split(/[\r\n]+/)
+      .filter((line) => line.trim() !== ""),
+    keep: text("keep"),
+    logInterval: text("logInterval"),
+    maxAge: text("maxAge"),
+  };
+  const version = Number(/^\d{1,15}$/.exec(text("version"))?.[0] ?? 0);
+  return { values, version };
+}
+
+const saveCommand = (origin: string, schedule: BackupSchedule) =>
+  curlJson(origin, "PUT", "/backups/schedule", schedule);
 
 export const saveSchedule: Action = {
   ...backupsArea,
   path: "/backups/schedule",
   async run(request) {
-    const { form, services, call, origin } = request;
-    const text = (name: string) => form.text(name) ?? "";
-    const values = {
-      when: text("when"),
-      to: text("to")
-        .split(/[\r\n]+/)
-        .filter((line) => line.trim() !== ""),
-      keep: text("keep"),
-      logInterval: text("logInterval"),
-      maxAge: text("maxAge"),
-    };
-    const version = Number(/^\d{1,15}$/.exec(text("version"))?.[0] ?? 0);
+    const { services, call, origin } = request;
+    const { values, version } = posted(request);
     try {
       const schedule = await services.backups.setSchedule(values, version, call);
       return {
         kind: "done",
         to: "/ui/backups",
         notice: { tone: "ok", text: `Backups scheduled: ${schedule.when}, to ${schedule.to.join(", ")}.` },
-        command: curl(origin, "/backups/schedule", `-X PUT --json ${shellQuoted(JSON.stringify(schedule))}`)
-          .text,
+        command: saveCommand(origin, schedule).text,
       };
     } catch (error) {
       if (error instanceof BadSchedule)
@@ -123,6 +135,11 @@ export const saveSchedule: Action = {
     }
   },
 };
+
+export const showScheduleCommand = commandAction(saveSchedule, (request) => {
+  const { values, version } = posted(request);
+  return formOf(request, values, version);
+});
 
 const stopCommand = (origin: string) => curl(origin, "/backups/schedule", "-X DELETE");
 

@@ -67,7 +67,10 @@ export const statusPage: Page = {
             </Section>
           ))}
           <div class="section">
-            <Commands of={[curl(origin, "/backups/status")]} />
+            <Commands
+              title="By command: this status, and a backup now"
+              of={[curl(origin, "/backups/status"), curl(origin, "/backups", "-X POST")]}
+            />
           </div>
         </>
       ),

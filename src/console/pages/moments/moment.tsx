@@ -95,6 +95,12 @@ async function content(request: PageRequest, moment: MomentInfo, badUntil?: stri
                     </div>
                   </Field>
                 </Form>
+                <div class="decide">
+                  <Commands
+                    title="By command, with the date that it has now"
+                    of={[untilCommand(request.origin, moment.name, moment.untilMs)]}
+                  />
+                </div>
               </Disclosure>
             )
           )}
@@ -316,9 +322,7 @@ const keepUntil: Action = {
       kind: "done",
       to: momentHref(moment),
       notice: { tone: "ok", text: `“${moment.name}” is kept until ${dateText(untilMs)} UTC` },
-      command: curlJson(origin, "PUT", `${momentPath(moment.name)}/until`, {
-        until: new Date(untilMs).toISOString(),
-      }).text,
+      command: untilCommand(origin, moment.name, untilMs).text,
     };
   },
 };
@@ -336,3 +340,7 @@ export const momentPages: readonly Page[] = [
   deletePreview,
 ];
 export const momentActions: readonly Action[] = [nameMoment, deleteMoment, keepUntil];
+
+function untilCommand(origin: string, name: string, untilMs: number) {
+  return curlJson(origin, "PUT", `${momentPath(name)}/until`, { until: new Date(untilMs).toISOString() });
+}

@@ -14,7 +14,7 @@ import { Checkbox, Form } from "../../components/form";
 import { Amount, Commands, Fact, Facts } from "../../components/values";
 import { pageHeaders } from "../../headers";
 import type { Html } from "../../html";
-import type { Action, Outcome, Page, PageContent } from "../../page";
+import type { Action, Outcome, Page, PageContent, PageRequest } from "../../page";
 import { bytesOf, plural } from "../../text";
 import { diffOf } from "../../values/line-diff";
 import { plainLine } from "../../values/visible";
@@ -25,6 +25,9 @@ import { LevelTable } from "./browse";
 import { CountFacts, curlJson, forRoot, parentOf, prefixOf, previewHref, previewOf, trailOf } from "./common";
 
 const shownKeysMax = 20;
+
+const copyCommand = (request: PageRequest, body: object) =>
+  curlJson(request, `/previews/${request.path["id"]}/copy`, body);
 
 export const snapshotKeyPage: Page = {
   ...forRoot,
@@ -78,6 +81,13 @@ export const snapshotKeyPage: Page = {
                 Copy this key back
               </Button>
             </Form>
+          )}
+          {!isSame && (
+            <div class="section">
+              <Commands
+                of={[copyCommand(request, { ...byteField("key", key), revision: String(revision) })]}
+              />
+            </div>
           )}
         </>
       ),
@@ -134,6 +144,7 @@ export const copyPage: Page = {
       query,
       request.call,
     );
+    const chosen = { ...byteField("prefix", prefix), revision: String(revision) };
     return {
       title: `Copy ${prefix.length === 0 ? "all keys" : plainLine(prefix, 80)} back?`,
       trail: trailOf(preview, prefix),
@@ -165,15 +176,14 @@ export const copyPage: Page = {
               </LinkButton>
             </div>
           </Form>
-          <div class="section">
-            <Commands
-              of={[
-                curlJson(request, `/previews/${preview.id}/copy`, {
-                  ...byteField("prefix", prefix),
-                  revision: String(revision),
-                }),
-              ]}
-            />
+          <div class="section stack">
+            <Commands of={[copyCommand(request, chosen)]} />
+            {counts.added > 0 && (
+              <Commands
+                title="The same, and delete what was added since"
+                of={[copyCommand(request, { ...chosen, deleteAdded: true })]}
+              />
+            )}
           </div>
         </>
       ),
@@ -210,8 +220,7 @@ export const copyKeys: Action = {
         tone: "ok",
         text: `Began to copy ${name.length === 0 ? "all keys" : plainLine(name, 80)} back from ${preview.source}`,
       },
-      command: curlJson(request, `/previews/${preview.id}/copy`, { ...byteField(kind, name), deleteAdded })
-        .text,
+      command: copyCommand(request, { ...byteField(kind, name), deleteAdded }).text,
     };
   },
 };
