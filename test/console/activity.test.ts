@@ -6,6 +6,7 @@ import { hottestKey, listInALoop, workSteadily } from "../tools/busy-registry";
 import { type Cluster, startCluster } from "../tools/cluster";
 import { GrpcClient } from "../tools/grpc-client";
 import { accessFindings, TestBrowser } from "./browser";
+import { clickThrough, visit } from "./navigation";
 import { fillRegistry } from "./registry";
 
 const hostileKey = "<img src=x onerror=alert(1)>\u{202e}/";
@@ -26,7 +27,6 @@ beforeAll(async () => {
   stopWork = workSteadily(cluster.members[2]!.clientUrl);
   browser = await TestBrowser.launch();
   page = await browser.page([origin]);
-  page.setDefaultTimeout(60_000);
 }, 240_000);
 
 afterAll(async () => {
@@ -38,11 +38,11 @@ afterAll(async () => {
 test("why is it slow: Overview names the client on another member, and one click shows its requests", async () => {
   const stopListing = listInALoop(cluster.members[1]!.clientUrl);
   try {
-    await page.goto(`${origin}/ui/`);
+    await visit(page, `${origin}/ui/`);
     const hasText =
       /^Slow\s*One client \(127\.0\.0\.1\) lists 30,000 keys of \/registry\/pods\/ .* of m2's time/;
     await page.locator(".hero-verdict", { hasText }).waitFor();
-    await page.getByRole("link", { name: "Show its requests" }).click();
+    await clickThrough(page.getByRole("link", { name: "Show its requests" }));
   } finally {
     await stopListing();
   }
@@ -50,7 +50,7 @@ test("why is it slow: Overview names the client on another member, and one click
     page.locator(`#${list} tbody tr`, { hasText: "pod-reporter/0.3" }).first().textContent();
   expect(await rowOf("load")).toMatch(/Range\/registry\/pods\/.*30\s?000/);
   expect(await accessFindings(page)).toEqual([]);
-  await page.getByRole("navigation", { name: "Member" }).getByText("m2").click();
+  await clickThrough(page.getByRole("navigation", { name: "Member" }).getByText("m2"));
   expect(await rowOf("slow")).toMatch(
     /\/registry\/pods\/.* on m2\s*127\.0\.0\.1:\d+.*30\s?000[\d.]+ MiB.*execute [\d.]+ m?s/,
   );
@@ -58,30 +58,29 @@ test("why is it slow: Overview names the client on another member, and one click
 
 test("hottest keys: one click, without scripts too", async () => {
   const plain = await browser.page([origin], { scripts: false });
-  await plain.goto(`${origin}/ui/`);
-  await plain.locator("#rail").getByRole("link", { name: "Activity" }).click();
+  await visit(plain, `${origin}/ui/`);
+  await clickThrough(plain.locator("#rail").getByRole("link", { name: "Activity" }));
   const first = plain.locator("#keys tbody a").first();
   expect([await first.textContent(), await first.getAttribute("href")]).toEqual([
     hottestKey,
     `/ui/key?k=${hottestKey}`,
   ]);
 
-  await plain.getByRole("link", { name: "Show all: By prefix" }).click();
-  for (let clicks = 0; clicks < 2; clicks++) await plain.getByRole("link", { name: "Total" }).click();
+  await clickThrough(plain.getByRole("link", { name: "Show all: By prefix" }));
+  for (let clicks = 0; clicks < 2; clicks++) await clickThrough(plain.getByRole("link", { name: "Total" }));
   expect(await plain.locator("main tbody th").first().textContent()).toBe(
     "<img src=x onerror=alert(1)>U+202E/…",
   );
-  await plain.goto(`${origin}/ui/activity?range=week`);
+  await visit(plain, `${origin}/ui/activity?range=week`);
   await plain.getByText("The range must be one of").waitFor();
   await plain.context().close();
 }, 120_000);
 
 test("plots have ranges, marks and a readout, and zoom by dragging", async () => {
-  await page.goto(`${origin}/ui/metrics?range=24h`);
-  await page.getByRole("link", { name: "5 min", exact: true }).click();
+  await visit(page, `${origin}/ui/metrics?range=24h`);
+  await clickThrough(page.getByRole("link", { name: "5 min", exact: true }));
   const plot = page.locator("[data-plot=requestsPerSecond]");
   await plot.locator("[data-mark=snapshot]").first().waitFor({ state: "attached" });
-  await page.waitForLoadState();
   const { x, y, width } = (await plot.locator(".canvas").boundingBox())!;
   await page.mouse.move(x + 0.8 * width, y + 40);
   await page.mouse.down();
@@ -93,7 +92,7 @@ test("plots have ranges, marks and a readout, and zoom by dragging", async () =>
   await page.waitForURL(/from=\d+&to=\d+/);
   expect(Number(await plot.getAttribute("data-last"))).toBeWithin(10, 18);
   expect(await accessFindings(page)).toEqual([]);
-  await page.getByRole("link", { name: "Zoom out" }).click();
+  await clickThrough(page.getByRole("link", { name: "Zoom out" }));
   await page.waitForURL(/range=5m/);
   expect(browser.incidents.found).toEqual([]);
 }, 120_000);

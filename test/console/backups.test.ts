@@ -5,6 +5,7 @@ import { backupStatus, momentBetween, put, untilArchived } from "../tools/backup
 import { type Cluster, startCluster } from "../tools/cluster";
 import { type S3Server, startS3 } from "../tools/s3";
 import { accessFindings, TestBrowser } from "./browser";
+import { clickThrough, visit } from "./navigation";
 
 let s3: S3Server;
 let cluster: Cluster;
@@ -28,8 +29,8 @@ test("a wiped cluster comes back from its bucket at a chosen moment", async () =
   const base = cluster.members.find((member) => member !== leader)!.clientUrl;
   const bucket = "s3://backups/console";
   const page = await browser.page([base]);
-  const press = (name: string) => page.getByRole("button", { name, exact: true }).click();
-  const follow = (name: string) => page.locator("main").getByRole("link", { name }).click();
+  const press = (name: string) => clickThrough(page.getByRole("button", { name, exact: true }));
+  const follow = (name: string) => clickThrough(page.locator("main").getByRole("link", { name }));
   const schedule = async (destination: string) => {
     await page.getByLabel("When").fill("@yearly");
     await page.getByLabel("Destinations").fill(destination);
@@ -54,7 +55,7 @@ test("a wiped cluster comes back from its bucket at a chosen moment", async () =
   };
 
   await put(base, "a", "backed-up");
-  await page.goto(`${base}/ui/backups`);
+  await visit(page, `${base}/ui/backups`);
   await follow("Schedule backups");
   await schedule("s3://missing");
   expect(await page.locator("#to-problem").innerText()).toContain("has no such bucket");
@@ -74,7 +75,7 @@ test("a wiped cluster comes back from its bucket at a chosen moment", async () =
   for (const { dataDir } of cluster.members) rmSync(dataDir, { recursive: true });
   await Promise.all(cluster.members.map((member) => member.start()));
   // The empty cluster has the id of the lost one, and backs up to the same place.
-  await page.goto(`${base}/ui/backups/schedule`);
+  await visit(page, `${base}/ui/backups/schedule`);
   await schedule(bucket);
   await page.getByText("Up to date").waitFor();
   await follow("List and restore");
@@ -88,11 +89,11 @@ test("a wiped cluster comes back from its bucket at a chosen moment", async () =
   // The archive goes on behind the replacement.
   await untilArchived(base);
   await put(base, "c", "afterwards");
-  await page.goto(`${base}/ui/backups/list`);
+  await visit(page, `${base}/ui/backups/list`);
   await preview(await momentBetween());
   await page.locator("main table").getByText("c", { exact: true }).waitFor();
 
-  await page.goto(`${base}/ui/backups/stop`);
+  await visit(page, `${base}/ui/backups/stop`);
   await press("Stop backups");
   await page.getByText("No backups are scheduled").waitFor();
   expect((await backupStatus(base)).destinations).toEqual([]);

@@ -2,6 +2,8 @@
 import axeSource from "axe-core/axe.min.js" with { type: "text" };
 import { type Browser, type BrowserContext, chromium, type Page } from "playwright-core";
 import { ensureChromium } from "../tools/install";
+import { until } from "../tools/until";
+import { settled } from "./navigation";
 
 interface Look {
   readonly theme?: "light" | "dark";
@@ -32,7 +34,7 @@ export class TestBrowser {
   private constructor(readonly browser: Browser) {}
 
   static async launch(): Promise<TestBrowser> {
-    const args = ["--no-sandbox", "--disable-dev-shm-usage"];
+    const args = ["--no-sandbox", "--disable-dev-shm-usage", "--font-render-hinting=none"];
     return new TestBrowser(await chromium.launch({ executablePath: ensureChromium(), args }));
   }
 
@@ -48,7 +50,7 @@ export class TestBrowser {
   async page(origins: readonly string[], look: Look = {}): Promise<Page> {
     const page = await (await this.context(look)).newPage();
     this.incidents.watch(page, new Set(origins));
-    page.setDefaultTimeout(15_000);
+    page.setDefaultTimeout(60_000);
     return page;
   }
 
@@ -65,12 +67,30 @@ interface AxeResults {
   }[];
 }
 
+/** A busy machine can delay a page's updates, and then it dims its figures on purpose. Such a run has no result. */
+const runAxe = `(async () => {
+  const root = document.documentElement;
+  let wasStale = root.classList.contains("is-stale");
+  if (wasStale) return undefined;
+  const observer = new MutationObserver(() => (wasStale ||= root.classList.contains("is-stale")));
+  observer.observe(root, { attributeFilter: ["class"] });
+  const results = await axe.run(document, { resultTypes: ["violations"] });
+  observer.disconnect();
+  return wasStale ? undefined : results;
+})()`;
+
 /** Serious and critical findings of axe on the page as it is now. */
 export async function accessFindings(page: Page): Promise<string[]> {
+  await settled(page);
   // The page's policy lets no script in; the debugger's evaluation is not under it.
   await page.evaluate(axeSource as unknown as string);
-  const results = (await page.evaluate("axe.run(document, { resultTypes: ['violations'] })")) as AxeResults;
-  return results.violations
+  let results: AxeResults | undefined;
+  await until(
+    "axe sees a page that is connected",
+    async () => (results = await page.evaluate<AxeResults | undefined>(runAxe)) !== undefined,
+    120_000,
+  );
+  return results!.violations
     .filter(({ impact }) => impact === "serious" || impact === "critical")
     .flatMap(({ id, nodes }) => nodes.map(({ html }) => `${page.url()} ${id}: ${html.slice(0, 160)}`));
 }

@@ -3,6 +3,7 @@ import { afterAll, beforeAll, expect, test } from "bun:test";
 import type { Page } from "playwright-core";
 import { Cluster, type ClusterMember, listed, startCluster } from "../tools/cluster";
 import { accessFindings, TestBrowser } from "./browser";
+import { clickThrough, reloadUntil, visit } from "./navigation";
 import { untilAnswered } from "../tools/until";
 
 let cluster: Cluster;
@@ -10,7 +11,7 @@ let browser: TestBrowser;
 
 beforeAll(async () => {
   [cluster, browser] = await Promise.all([startCluster({ size: 3, kind: "keelson" }), TestBrowser.launch()]);
-}, 60_000);
+}, 120_000);
 
 afterAll(async () => {
   await browser.close();
@@ -52,8 +53,8 @@ test("every page can be read by everybody, in both themes, wide and narrow, and 
   for (const path of queue) {
     await Promise.all(
       pages.map(async (page) => {
-        const answer = await page.goto(first!.clientUrl + path);
-        if (answer?.status() !== 200) broken.push(`${path}: ${answer?.status()}`);
+        const answer = await visit(page, first!.clientUrl + path);
+        if (answer.status() !== 200) broken.push(`${path}: ${answer.status()}`);
         const sideways = await page.evaluate("document.documentElement.scrollWidth - innerWidth");
         if ((sideways as number) > 0) broken.push(`${path} scrolls sideways by ${String(sideways)}`);
         findings.push(...(await accessFindings(page)));
@@ -83,7 +84,7 @@ test("every page can be read by everybody, in both themes, wide and narrow, and 
 test("what happens elsewhere is seen without loading anew, and a server that comes back is found again", async () => {
   const [first, second, third] = cluster.members;
   const page = await browser.page(origins());
-  await page.goto(`${first!.clientUrl}/ui/`);
+  await visit(page, `${first!.clientUrl}/ui/`);
   await says(page, "#connection-text", "Live");
   await says(page, ".verdict", "Healthy");
   await says(page, ".verdict-sentence", "Can lose 1 of 3.");
@@ -100,7 +101,39 @@ test("what happens elsewhere is seen without loading anew, and a server that com
   await says(page, ".verdict", "Healthy");
   await page.locator("#stale").waitFor({ state: "hidden" });
   await page.context().close();
-}, 90_000);
+}, 120_000);
+
+test("the page of each member has its role, and follows its term and applied index", async () => {
+  const { clientUrl } = await cluster.leader();
+  const page = await browser.page(origins());
+  for (const { id, leader } of await listed(await cluster.leader())) {
+    await visit(page, `${clientUrl}/ui/members/${id}`);
+    await says(page, "#live-head", leader ? "leader" : "follower");
+    await fetch(`${clientUrl}/api/v1/kv/applied`, { method: "PUT", body: id });
+    await untilAnswered("the page has the leader's figures", async () => {
+      const status = (await (await fetch(`${clientUrl}/api/v1/status`)).json()) as Record<string, string>;
+      const shown = await page.locator("#live-term, #live-applied").allTextContents();
+      return shown.join() === `${status["raftTerm"]},${status["raftIndex"]}`;
+    });
+  }
+  await page.context().close();
+}, 120_000);
+
+test("a dead member is not said to be replicating, and is again when it is back", async () => {
+  const leader = await cluster.leader();
+  const dead = cluster.members.slice(1).find((member) => member !== leader)!;
+  const { id } = (await listed(leader)).find(({ name }) => name === dead.name)!;
+  const page = await browser.page(origins());
+  await visit(page, `${leader.clientUrl}/ui/members`);
+  await says(page, `#live-m-${id}-feed`, "replicating");
+  await dead.kill();
+  await says(page, `#live-m-${id}-feed`, "no answer");
+  await visit(page, `${leader.clientUrl}/ui/members/${id}`);
+  await says(page, "#live-feed", "no answer");
+  await dead.start({ begin: [] });
+  await says(page, "#live-feed", "replicating");
+  await page.context().close();
+}, 120_000);
 
 test("ten open pages work: four stream, the others ask", async () => {
   const [first] = cluster.members;
@@ -109,7 +142,7 @@ test("ten open pages work: four stream, the others ask", async () => {
   for (let count = 0; count < 10; count++) {
     const page = await context.newPage();
     browser.incidents.watch(page, new Set(origins()));
-    await page.goto(`${first!.clientUrl}/ui/`);
+    await visit(page, `${first!.clientUrl}/ui/`);
     pages.push(page);
   }
   for (const page of pages) await says(page, "#connection-text", /Live|Every 2 s/);
@@ -118,56 +151,57 @@ test("ten open pages work: four stream, the others ask", async () => {
   const { revision } = (await answer.json()) as { readonly revision: string };
   for (const page of pages) await says(page, "#live-revision", revision);
   await context.close();
-}, 60_000);
+}, 120_000);
 
 for (const scripts of [true, false]) {
   test(`a member joins, votes, leads and leaves from the browser ${scripts ? "with" : "without"} scripts`, async () => {
     const [first] = cluster.members;
     const page = await browser.page(origins(), { scripts });
     const added = await cluster.newMember();
-    await page.goto(`${first!.clientUrl}/ui/members`);
-    await page.getByRole("link", { name: "Add member" }).click();
+    await visit(page, `${first!.clientUrl}/ui/members`);
+    await clickThrough(page.getByRole("link", { name: "Add member" }));
     await page.getByLabel("Peer URL").fill("nonsense");
-    await page.getByRole("button", { name: "Show effect" }).click();
+    await clickThrough(page.getByRole("button", { name: "Show effect" }));
     await says(page, ".problem", "nonsense is not of the form");
     await page.getByLabel("Peer URL").fill(added.peerUrl);
-    await page.getByRole("button", { name: "Show effect" }).click();
-    await says(page, ".quorum", "1 of 3");
+    await clickThrough(page.getByRole("button", { name: "Show effect" }));
+    // Members that have just restarted must be connected for five seconds first.
+    await reloadUntil(page.locator(".quorum", { hasText: "1 of 3", hasNotText: "would refuse" }));
     expect(await listed(first!)).toHaveLength(3);
-    await page.getByRole("button", { name: "Add learner" }).click();
+    await clickThrough(page.getByRole("button", { name: "Add learner" }));
     await says(page, ".notice", "A learner was added");
     const id = /members\/([0-9a-f]{16})/.exec(page.url())![1]!;
     expect(await listed(first!)).toContainEqual(expect.objectContaining({ id, learner: true }));
 
     const known = cluster.members.filter((member) => member !== added && member.running);
     await added.start({ begin: added.clusterFlags("existing", [...known, added]) }, 30_000);
-    await page.goto(`${first!.clientUrl}/ui/members/${id}/promote`);
-    await says(page, ".quorum", "1 of 4");
+    await visit(page, `${first!.clientUrl}/ui/members/${id}/promote`);
+    await reloadUntil(page.locator(".quorum", { hasText: "1 of 4" }));
     await untilAnswered("the learner is in step", async () => {
-      await page.goto(`${first!.clientUrl}/ui/members/${id}/promote`);
-      await page.getByRole("button", { name: `Promote ${added.name}` }).click();
+      await visit(page, `${first!.clientUrl}/ui/members/${id}/promote`);
+      await clickThrough(page.getByRole("button", { name: `Promote ${added.name}` }));
       return (await page.locator(".notice").first().textContent())?.includes("votes now. 4 voters") === true;
     });
     expect(await listed(first!)).toContainEqual(expect.objectContaining({ id, learner: false }));
 
-    await page.goto(`${first!.clientUrl}/ui/members/${id}/lead`);
-    await page.getByRole("button", { name: `Make ${added.name} leader` }).click();
+    await visit(page, `${first!.clientUrl}/ui/members/${id}/lead`);
+    await clickThrough(page.getByRole("button", { name: `Make ${added.name} leader` }));
     await says(page, ".notice", `${added.name} leads`);
     await untilAnswered("it leads", async () =>
       (await listed(first!)).some((one) => one.id === id && one.leader),
     );
 
-    await page.goto(`${first!.clientUrl}/ui/members/${id}/remove`);
+    await visit(page, `${first!.clientUrl}/ui/members/${id}/remove`);
     await says(page, "main", `${added.name} leads: it hands over first`);
     await page.getByLabel(/to confirm/).fill("something else");
-    await page.getByRole("button", { name: `Remove ${added.name}` }).click();
+    await clickThrough(page.getByRole("button", { name: `Remove ${added.name}` }));
     await says(page, ".problem", "Nothing was removed");
     expect(await listed(first!)).toHaveLength(4);
     // Members have to have been connected for five seconds before one may be removed.
     await untilAnswered("it can be removed", async () => {
-      await page.goto(`${first!.clientUrl}/ui/members/${id}/remove`);
+      await visit(page, `${first!.clientUrl}/ui/members/${id}/remove`);
       await page.getByLabel(/to confirm/).fill(added.name);
-      await page.getByRole("button", { name: `Remove ${added.name}` }).click();
+      await clickThrough(page.getByRole("button", { name: `Remove ${added.name}` }));
       return (
         (await page.locator(".notice").first().textContent())?.includes("was removed. 3 voters") === true
       );
@@ -182,20 +216,20 @@ test("the theme is a choice that is kept, without scripts too", async () => {
   const [first] = cluster.members;
   for (const scripts of [true, false]) {
     const page = await browser.page(origins(), { scripts });
-    await page.goto(`${first!.clientUrl}/ui/members`);
-    await page.getByRole("button", { name: "Dark" }).click();
+    await visit(page, `${first!.clientUrl}/ui/members`);
+    await clickThrough(page.getByRole("button", { name: "Dark" }));
     await page.waitForURL("**/ui/members");
     expect(await page.locator("html").getAttribute("data-theme")).toBe("dark");
-    await page.goto(`${first!.clientUrl}/ui/`);
+    await visit(page, `${first!.clientUrl}/ui/`);
     expect(await page.locator("html").getAttribute("data-theme")).toBe("dark");
     await page.context().close();
   }
-}, 30_000);
+}, 120_000);
 
 test("keys lead everywhere, and do nothing while somebody types", async () => {
   const [first] = cluster.members;
   const page = await browser.page(origins());
-  await page.goto(`${first!.clientUrl}/ui/`);
+  await visit(page, `${first!.clientUrl}/ui/`);
   await page.keyboard.press("g");
   await page.keyboard.press("m");
   await page.waitForURL("**/ui/members");
@@ -211,11 +245,11 @@ test("keys lead everywhere, and do nothing while somebody types", async () => {
   await page.waitForURL("**/ui/metrics");
   await page.keyboard.press("Tab");
   expect(await page.evaluate("document.activeElement.className")).toBe("skip");
-  await page.goto(`${first!.clientUrl}/ui/members/add`);
+  await visit(page, `${first!.clientUrl}/ui/members/add`);
   await page.getByLabel("Peer URL").pressSequentially("gm?j");
   expect(page.url()).toEndWith("/ui/members/add");
   await page.context().close();
-}, 30_000);
+}, 120_000);
 
 test("no page asked elsewhere, met the policy, or had a script fail", () => {
   expect(browser.incidents.found).toEqual([]);

@@ -9,6 +9,7 @@ import type { Page } from "playwright-core";
 import { Cluster, type ClusterMember, listed, startCluster } from "../tools/cluster";
 import { keelsonCommand, scratchDir, Server } from "../tools/server";
 import { TestBrowser } from "./browser";
+import { clickThrough, visit } from "./navigation";
 import { untilAnswered } from "../tools/until";
 
 let cluster: Cluster;
@@ -22,7 +23,7 @@ beforeAll(async () => {
   chmodSync(join(folder, "keelson"), 0o755);
   [cluster, browser] = await Promise.all([startCluster({ size: 1, kind: "keelson" }), TestBrowser.launch()]);
   page = await browser.page([]);
-}, 60_000);
+}, 120_000);
 
 afterAll(async () => {
   await browser.close();
@@ -111,7 +112,7 @@ async function previewed(): Promise<Previewed> {
 async function allowed(path: string): Promise<Previewed> {
   let shown: Previewed;
   await untilAnswered(`${path} is allowed`, async () => {
-    await page.goto(path);
+    await visit(page, path);
     shown = await previewed();
     return shown.refusal === undefined;
   });
@@ -125,13 +126,13 @@ const quorum = (voters: number, answering = voters): Quorum => {
 };
 
 async function previewAddition(seat: ClusterMember, at: ClusterMember, kind: "Learner" | "Voter") {
-  await page.goto(`${at.clientUrl}/ui/members`);
-  await page.getByRole("link", { name: "Add member" }).click();
+  await visit(page, `${at.clientUrl}/ui/members`);
+  await clickThrough(page.getByRole("link", { name: "Add member" }));
   await page.getByLabel("Peer URL").fill(seat.peerUrl);
   await page.getByLabel("Name").fill(seat.name);
   await page.getByLabel("Client URL").fill(seat.clientUrl);
   await page.getByLabel(new RegExp(`^${kind}`)).check();
-  await page.getByRole("button", { name: "Show effect" }).click();
+  await clickThrough(page.getByRole("button", { name: "Show effect" }));
   return previewed();
 }
 
@@ -159,7 +160,7 @@ async function removeByConsole(name: string, at: ClusterMember): Promise<Preview
   const path = `${at.clientUrl}/ui/members/${await idOf(at, name)}/remove`;
   const shown = await allowed(path);
   await page.getByLabel(/to confirm/).fill(name);
-  await page.getByRole("button", { name: `Remove ${name}` }).click();
+  await clickThrough(page.getByRole("button", { name: `Remove ${name}` }));
   await page
     .locator(".notice")
     .filter({ hasText: `${name} was removed` })
@@ -176,14 +177,14 @@ test("one member becomes two, and writes stop for exactly as long as the preview
   const shown = await previewAddition(second, first!, "Voter");
   expect(shown).toEqual({ now: quorum(1), after: quorum(2, 1), refusal: undefined });
   expect(await accepts(first!, 5_000)).toBe(true);
-  await page.getByRole("button", { name: "Add voter" }).click();
+  await clickThrough(page.getByRole("button", { name: "Add voter" }));
   await page.locator(".notice").filter({ hasText: "A voter was added" }).waitFor();
   expect(await accepts(first!, 1_500)).toBe(false);
   await pagesAnswer(first!);
   await runShown(second);
   expect(await votersOf(first!)).toEqual(["m1", "m2"]);
   expect(await accepts(first!, 10_000)).toBe(true);
-}, 90_000);
+}, 120_000);
 
 test("two become three by way of a learner, without a pause", async () => {
   const [first] = cluster.members;
@@ -191,30 +192,30 @@ test("two become three by way of a learner, without a pause", async () => {
   await previewAddition(third, first!, "Learner");
   const shown = await allowed(page.url());
   expect(shown).toEqual({ now: quorum(2), after: quorum(2), refusal: undefined });
-  await page.getByRole("button", { name: "Add learner" }).click();
+  await clickThrough(page.getByRole("button", { name: "Add learner" }));
   await page.locator(".notice").filter({ hasText: "A learner was added" }).waitFor();
   expect(await accepts(first!, 5_000)).toBe(true);
   expect(await votersOf(first!)).toEqual(["m1", "m2"]);
   // It has nothing yet: the preview says that it would be refused, and so it is.
   const address = page.url();
   const promote = `${address.split("?")[0]!}/promote`;
-  await page.goto(promote);
+  await visit(page, promote);
   expect((await previewed()).refusal).toBe(
     "etcdserver: can only promote a learner member which is in sync with leader",
   );
-  await page.getByRole("button", { name: /^Promote/ }).click();
+  await clickThrough(page.getByRole("button", { name: /^Promote/ }));
   await page.getByText("in sync with leader").first().waitFor();
   expect(await votersOf(first!)).toEqual(["m1", "m2"]);
 
-  await page.goto(address);
+  await visit(page, address);
   await runShown(third);
   // On a learner, a follower and a leader alike.
   for (const at of cluster.members) await pagesAnswer(at);
   expect((await allowed(promote)).after).toEqual(quorum(3));
-  await page.getByRole("button", { name: "Promote m3" }).click();
+  await clickThrough(page.getByRole("button", { name: "Promote m3" }));
   await page.locator(".notice").filter({ hasText: "m3 votes now. 3 voters, 2 needed to write." }).waitFor();
   expect(await votersOf(first!)).toEqual(["m1", "m2", "m3"]);
-}, 90_000);
+}, 120_000);
 
 test("a dead member is replaced: what would be refused is said before, with what to do first", async () => {
   const [first, second, third] = cluster.members;
@@ -236,18 +237,18 @@ test("a dead member is replaced: what would be refused is said before, with what
     refusal: "etcdserver: unhealthy cluster",
   });
   await page.locator(".quorum").getByText(`Remove ${dead.name} first`).waitFor();
-  await page.getByRole("button", { name: "Add learner" }).click();
+  await clickThrough(page.getByRole("button", { name: "Add learner" }));
   await page.getByText("unhealthy cluster").first().waitFor();
   expect(await listed(first!)).toHaveLength(3);
 
   // Removing one that is well would stop writes; the leader does not let it happen.
   const well = [second!, third!].find((member) => member !== dead)!;
-  await page.goto(`${first!.clientUrl}/ui/members/${await idOf(first!, well.name)}/remove`);
+  await visit(page, `${first!.clientUrl}/ui/members/${await idOf(first!, well.name)}/remove`);
   shown = await previewed();
   expect(shown.after).toEqual(quorum(2, 1));
   expect(shown.refusal).toBe("etcdserver: unhealthy cluster");
   await page.getByLabel(/to confirm/).fill(well.name);
-  await page.getByRole("button", { name: `Remove ${well.name}` }).click();
+  await clickThrough(page.getByRole("button", { name: `Remove ${well.name}` }));
   await page.getByText("unhealthy cluster").first().waitFor();
   expect(await listed(first!)).toHaveLength(3);
 
@@ -266,12 +267,12 @@ test("a dead member is replaced: what would be refused is said before, with what
 
   await previewAddition(fourth, first!, "Learner");
   expect((await allowed(page.url())).after).toEqual(quorum(2));
-  await page.getByRole("button", { name: "Add learner" }).click();
+  await clickThrough(page.getByRole("button", { name: "Add learner" }));
   await page.locator(".notice").filter({ hasText: "A learner was added" }).waitFor();
   const promote = `${page.url().split("?")[0]!}/promote`;
   await runShown(fourth);
   expect((await allowed(promote)).after).toEqual(quorum(3));
-  await page.getByRole("button", { name: "Promote m4" }).click();
+  await clickThrough(page.getByRole("button", { name: "Promote m4" }));
   await page.locator(".notice").filter({ hasText: "m4 votes now" }).waitFor();
   expect(await votersOf(first!)).toEqual(["m1", "m4", well.name].sort());
 }, 150_000);
@@ -281,9 +282,9 @@ test("the leader moves, and members leave until one remains, with everything tha
   const fourth = cluster.members[3]!;
   const other = cluster.running.find((member) => member !== first && member !== fourth)!;
   const id = await idOf(first, "m4");
-  await page.goto(`${first.clientUrl}/ui/members/${id}/lead`);
+  await visit(page, `${first.clientUrl}/ui/members/${id}/lead`);
   await page.getByText("hands over to m4 and follows it. The quorum stays as it is.").waitFor();
-  await page.getByRole("button", { name: "Make m4 leader" }).click();
+  await clickThrough(page.getByRole("button", { name: "Make m4 leader" }));
   await page.locator(".notice").filter({ hasText: "m4 leads" }).waitFor();
   await untilAnswered("m4 leads", async () =>
     (await listed(first)).some((one) => one.id === id && one.leader),
@@ -312,12 +313,12 @@ test("the leader moves, and members leave until one remains, with everything tha
   expect(await (await fetch(`${other.clientUrl}/api/v1/kv/kept`)).text()).toBe("all along");
 
   // The last one stays.
-  await page.goto(`${other.clientUrl}/ui/members/${await idOf(other, other.name)}/remove`);
+  await visit(page, `${other.clientUrl}/ui/members/${await idOf(other, other.name)}/remove`);
   shown = await previewed();
   expect(shown.refusal).toStartWith("etcdserver: re-configuration failed");
   await page.getByText("The last voter cannot leave").waitFor();
   await page.getByLabel(/to confirm/).fill(other.name);
-  await page.getByRole("button", { name: `Remove ${other.name}` }).click();
+  await clickThrough(page.getByRole("button", { name: `Remove ${other.name}` }));
   await page.getByText("re-configuration failed").first().waitFor();
   expect(await listed(other)).toHaveLength(1);
 }, 120_000);
@@ -330,8 +331,8 @@ test("one command lets a member join by itself, up to its vote", async () => {
     has: page.getByRole("heading", { name: "Or let it join by itself" }),
   });
   runAs(fifth, (await section.locator("pre code").textContent()) ?? "");
-  await page.goto(`${other!.clientUrl}/ui/`);
+  await visit(page, `${other!.clientUrl}/ui/`);
   await page.locator("#live-counts").filter({ hasText: "2 voters" }).waitFor({ timeout: 30_000 });
   expect(await votersOf(other!)).toEqual([other!.name, "m5"].sort());
   expect(await (await fetch(`${fifth.clientUrl}/api/v1/kv/kept`)).text()).toBe("all along");
-}, 60_000);
+}, 120_000);

@@ -1,18 +1,21 @@
 /**
- * An operator's jobs in Chromium, on three members with 100,000 keys. Each begins at the Overview, and its clicks
- * are counted; typing into a field is none. "Why is it slow?" needs a load, and is with the tests of Activity.
+ * An operator's jobs in Chromium, on three members of the compiled executable with 100,000 keys.
+ * Each begins at the Overview, and its clicks are counted; typing into a field is none.
+ * "Why is it slow?" needs a load, and is with the tests of Activity.
  */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from "bun:test";
 import { join } from "node:path";
 import type { Locator, Page } from "playwright-core";
 import { Permission_Type as Permission } from "../../src/proto/gen/etcd/auth_pb";
 import { KV } from "../../src/proto/gen/etcd/rpc_pb";
+import { programFolder } from "../terminal/programs";
 import { type Cluster, type ClusterMember, listed, startCluster } from "../tools/cluster";
 import { GrpcClient } from "../tools/grpc-client";
 import { keelsonCommand, scratchDir, Server } from "../tools/server";
 import { untilAnswered } from "../tools/until";
 import { enableUsers, passwordOf } from "../tools/users";
 import { TestBrowser } from "./browser";
+import { clickThrough, pressThrough, settled, visit } from "./navigation";
 import { fillRegistry, pod } from "./registry";
 
 const patienceMs = 120_000;
@@ -42,24 +45,25 @@ async function put(key: string, value: string | Uint8Array): Promise<bigint> {
 const get = async (key: string): Promise<string> =>
   (await fetch(`${here.clientUrl}/api/v1/kv/${key}`)).text();
 
-/** Clicks the link or button with this name. */
-async function click(what: string | Locator): Promise<void> {
+/** Finds the link or button with this name, and counts a click on it. */
+function counted(what: string | Locator): Locator {
   const named = (role: "link" | "button") => page.getByRole(role, { name: String(what), exact: true });
   clicks++;
-  await (typeof what === "string" ? named("link").or(named("button")) : what).first().click();
-  await page.waitForLoadState();
+  return (typeof what === "string" ? named("link").or(named("button")) : what).first();
 }
+
+const click = (what: string | Locator): Promise<void> => clickThrough(counted(what));
 
 const sees = (text: string | RegExp): Promise<void> => page.locator("main").getByText(text).first().waitFor();
 
 async function openByPalette(text: string, option: string): Promise<void> {
-  await click(page.locator("#open-palette"));
+  await counted(page.locator("#open-palette")).click();
   await page.keyboard.type(text);
   await click(page.getByRole("option", { name: option }));
 }
 
 async function downloaded(button: string): Promise<Bun.BunFile> {
-  const [download] = await Promise.all([page.waitForEvent("download"), click(button)]);
+  const [download] = await Promise.all([page.waitForEvent("download"), counted(button).click()]);
   return Bun.file(await download.path());
 }
 
@@ -91,6 +95,7 @@ beforeAll(async () => {
   cluster = await startCluster({
     size: 3,
     kind: "keelson",
+    executable: join(programFolder(), "keelson"),
     flags: ["--bcrypt-cost=4", "--election-timeout=3000"],
   });
   const leader = await cluster.leader();
@@ -106,7 +111,7 @@ beforeAll(async () => {
 beforeEach(async () => {
   clicks = 0;
   await page.setViewportSize({ width: 1_440, height: 900 });
-  await page.goto(`${here.clientUrl}/ui/`);
+  await visit(page, `${here.clientUrl}/ui/`);
 }, patienceMs);
 afterEach(() => expect(browser.incidents.found).toEqual([]));
 afterAll(async () => {
@@ -128,6 +133,7 @@ test.each([true, false])(
       waitUntil: "commit",
     });
     await other.getByText("1 hit", { exact: true }).waitFor({ timeout: patienceMs });
+    await settled(other);
     expect(await other.textContent("tbody th a")).toBe(ledger);
     await other.context().close();
   },
@@ -173,7 +179,7 @@ job("the most written keys", 2, async () => {
 });
 
 job("edit with the keyboard only", 0, async () => {
-  const press = (key: string) => Promise.all([page.waitForEvent("load"), page.keyboard.press(key)]);
+  const press = (key: string) => pressThrough(page, key);
   await page.keyboard.press("Control+k");
   await page.keyboard.type("ledger");
   await page.getByRole("option", { name: ledger }).waitFor();
@@ -229,11 +235,12 @@ job("take, verify, download and restore a snapshot", 8, async () => {
   expect(await page.content()).toContain(digest);
   await put(ledger, "later");
   const open = await browser.page([here.clientUrl]);
-  await open.goto(`${here.clientUrl}/ui/key?k=${ledger}`);
+  await visit(open, `${here.clientUrl}/ui/key?k=${ledger}`);
   await click("Open and compare");
   await click("Replace the whole store");
   await page.fill("#confirmation", /"(.*)"/.exec((await page.textContent("[for=confirmation]"))!)![1]!);
   await click("Replace the store");
+  await sees("The store was replaced");
   await untilAnswered(
     "the old value is back",
     async () => (await get(ledger)) === "in the snapshot",
@@ -258,7 +265,7 @@ job("replace a dead member", 2, async () => {
 
 job("share what I see with a colleague who may only read", 1, async () => {
   await enableUsers(client, { colleague: [Permission.READ, "/registry/services/"] });
-  await page.goto(`${here.clientUrl}/ui/keys?prefix=/registry/services/&find=ledger`);
+  await visit(page, `${here.clientUrl}/ui/keys?prefix=/registry/services/&find=ledger`);
   await page.fill("[name=user]", "colleague");
   await page.fill("[name=token]", passwordOf("colleague"));
   await click("Sign in");

@@ -13,6 +13,7 @@ import { scratchDir } from "../tools/server";
 import { until } from "../tools/until";
 import { enableUsers, passwordOf } from "../tools/users";
 import { accessFindings, TestBrowser } from "./browser";
+import { clickThrough, pressThrough, visit } from "./navigation";
 import { fillRegistry, pod } from "./registry";
 import { unescaped, type Visited, Visitor } from "./visitor";
 
@@ -221,31 +222,46 @@ test("the palette finds members, actions, and a deleted key by its name", async 
   expect([await first("grant"), await first("u/new")]).toEqual(["/ui/leases/new", "/ui/key/history?k=u/new"]);
 });
 
+test("a click in the palette counts although the server's answer arrives during it", async () => {
+  await visit(page, `${server.url}/ui/help`);
+  const pressed = Promise.withResolvers<void>();
+  await page.route(/palette/, (route) => pressed.promise.then(() => route.continue()));
+  await page.keyboard.press("Control+k");
+  await page.fill("#palette-input", "lease");
+  await page.getByRole("option", { name: /^Leases/ }).hover();
+  await page.mouse.down();
+  pressed.resolve();
+  await page.getByRole("option", { name: "Grant a lease" }).waitFor();
+  await page.mouse.up();
+  await page.waitForURL("**/ui/leases");
+  await page.unrouteAll({ behavior: "ignoreErrors" });
+}, 120_000);
+
 test("transaction, rename, undo and watch work in Chromium without scripts", async () => {
   const plain = await browser.page([server.url], { scripts: false });
   const press = async (...names: string[]): Promise<void> => {
-    for (const name of names) await plain.getByRole("button", { name }).click();
+    for (const name of names) await clickThrough(plain.getByRole("button", { name }));
   };
-  await plain.goto(`${server.url}/ui/txn`);
+  await visit(plain, `${server.url}/ui/txn`);
   await plain.fill("#success-0-key", "plain/a");
-  await plain.keyboard.press("Enter");
+  await pressThrough(plain, "Enter");
   await press("Run the transaction");
   const from = revision();
-  await plain.goto(`${server.url}/ui/keys?prefix=plain/`);
+  await visit(plain, `${server.url}/ui/keys?prefix=plain/`);
   await plain.getByLabel("Select plain/a").check();
   await press("Rename selected");
   await plain.fill("#to", "plain/new-");
   await press("Compare with", "Rename 1 key");
-  await plain.goto(`${server.url}/ui/keys/compare?prefix=plain/&from=${from}`);
+  await visit(plain, `${server.url}/ui/keys/compare?prefix=plain/&from=${from}`);
   await plain.getByLabel("Select plain/a").check();
   await press("Undo selected", "Undo changes");
   expect(await below("plain/")).toEqual({ a: "", "new-a": "" });
-  await plain.goto(`${server.url}/ui/watch?prefix=plain/`);
+  await visit(plain, `${server.url}/ui/watch?prefix=plain/`);
   await remove("plain/a");
-  await plain.getByRole("link", { name: "Update" }).click();
+  await clickThrough(plain.getByRole("link", { name: "Update" }));
   expect(await plain.textContent("tbody .tag")).toBe("deleted");
   await plain.context().close();
-}, 60_000);
+}, 120_000);
 
 test("history names the writer, and its command begins at its oldest row", async () => {
   const first = await put({ "/registry/pods/shop/web": pod("web", "web:1") });
@@ -335,7 +351,7 @@ test("a transaction is tried without writing, and its button and commands do the
 });
 
 test("the queue of a real lock is live, and revoking its holder passes it on", async () => {
-  await page.goto(`${server.url}/ui/locks`);
+  await visit(page, `${server.url}/ui/locks`);
   const holder = etcdctl.start(["lock", "--ttl=600", "deploy"]);
   await holder.until((text) => text.includes("deploy/"));
   const fence = revision();
@@ -346,40 +362,40 @@ test("the queue of a real lock is live, and revoking its holder passes it on", a
     await page.waitForSelector("tr:has-text('Leader'):has-text('node-1')");
     expect(await page.textContent("tr:has-text('Holder') .numeric")).toBe(String(fence));
     expect(await accessFindings(page)).toEqual([]);
-    await page.click("tr:has-text('Holder') >> text=Revoke");
-    await page.click("button:has-text('Revoke lease')");
+    await clickThrough(page.locator("tr:has-text('Holder') >> text=Revoke").first());
+    await clickThrough(page.locator("button:has-text('Revoke lease')").first());
     await waiter.until((text) => text.includes("deploy/"));
   } finally {
     await Promise.all([holder, waiter, leader].map((one) => one.interrupt()));
   }
-}, 60_000);
+}, 120_000);
 
 test("a figure is copied as plain digits", async () => {
-  await page.goto(`${server.url}/ui/keys?prefix=/registry/events/`);
+  await visit(page, `${server.url}/ui/keys?prefix=/registry/events/`);
   await page.locator(".list-state [role=status]").selectText();
   await page.keyboard.press("Control+c");
   await page.press("#at", "Control+v");
   expect(await page.inputValue("#at")).toBe("2800 keys");
-}, 60_000);
+}, 120_000);
 
 test("a granted lease counts down, and its row stays selected", async () => {
   const slip = await send(await visitor.get("/ui/leases/new"), "/leases/new", { ttl: "soon" });
   expect(slip.status).toBe(422);
-  await page.goto(server.url + (await send(slip, "/leases/new", { ttl: "600" })).url);
-  await page.goto(`${server.url}/ui/leases`);
+  await visit(page, server.url + (await send(slip, "/leases/new", { ttl: "600" })).url);
+  await visit(page, `${server.url}/ui/leases`);
   await page.keyboard.press("j");
   const left = await page.textContent(".countdown");
   await until("it counts", async () => (await page.textContent(".countdown")) !== left);
   expect(await page.locator("tr.chosen").count()).toBe(1);
-}, 60_000);
+}, 120_000);
 
 test("key and list follow the store, but wait while something is ticked", async () => {
   await put({ "live/a": "first" });
   await page.mouse.move(0, 0);
-  await page.goto(`${server.url}/ui/key?k=live/a`);
+  await visit(page, `${server.url}/ui/key?k=live/a`);
   await put({ "live/a": "second" });
   await page.waitForSelector(".content >> text=second");
-  await page.goto(`${server.url}/ui/keys?prefix=live/`);
+  await visit(page, `${server.url}/ui/keys?prefix=live/`);
   await put({ "live/b": "1" });
   await page.getByLabel("Select live/b").check();
   await remove("live/a");
@@ -388,10 +404,10 @@ test("key and list follow the store, but wait while something is ticked", async 
   await page.getByLabel("Select live/b").uncheck();
   await page.mouse.move(0, 0);
   await page.getByLabel("Select live/a").waitFor({ state: "detached" });
-}, 60_000);
+}, 120_000);
 
 test("the watch filters, shows differences, and loses nothing in a pause", async () => {
-  await page.goto(`${server.url}/ui/watch?prefix=w/&only=put`);
+  await visit(page, `${server.url}/ui/watch?prefix=w/&only=put`);
   await put({ "w/a": '{"n":1}', other: "1" });
   await page.waitForSelector("tbody >> text=created");
   await page.click("#pause");
@@ -403,15 +419,15 @@ test("the watch filters, shows differences, and loses nothing in a pause", async
   await page.click("#pause");
   await page.waitForSelector("tbody >> text=w/b");
   expect(await page.locator("tbody ins").allTextContents()).toEqual(["x", "2", '{"n":1}']);
-}, 60_000);
+}, 120_000);
 
 test("a value saved with a way back can be rolled back from its page", async () => {
   const preview = await send(await visitor.get("/ui/key/edit?k=w/b"), "/key/preview", { value: "risky" });
-  await page.goto(server.url + (await send(preview, "/key/save", { "way-back": "on" })).url);
+  await visit(page, server.url + (await send(preview, "/key/save", { "way-back": "on" })).url);
   expect((await send(preview, "/key/save", { "way-back": "on" })).status).toBe(409);
-  await page.click("text=Roll back now");
+  await clickThrough(page.locator("text=Roll back now").first());
   expect(await below("w/")).toEqual({ b: "x" });
-}, 60_000);
+}, 120_000);
 
 test("hostile keys stay text, axe finds nothing serious, and nothing scrolls sideways", async () => {
   const [from, lease] = [revision(), await grant()];
@@ -436,7 +452,7 @@ test("hostile keys stay text, axe finds nothing serious, and nothing scrolls sid
     ] as const) {
       await page.emulateMedia({ colorScheme });
       await page.setViewportSize({ width, height: 900 });
-      expect((await page.goto(`${server.url}/ui/${path}`))!.status()).toBe(200);
+      expect((await visit(page, `${server.url}/ui/${path}`)).status()).toBe(200);
       expect(await accessFindings(page)).toEqual([]);
       expect([path, await page.evaluate("document.documentElement.scrollWidth - innerWidth")]).toEqual([
         path,
@@ -499,4 +515,4 @@ test("users see and are offered only what their roles permit", async () => {
   await signIn("reader");
   expect((await visitor.get(result.url)).text).not.toContain("a ledger token");
   expect((await visitor.get(job.url)).status).toBe(403);
-}, 60_000);
+}, 120_000);

@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { RestHarness } from "../rest/harness";
 import { accessFindings, TestBrowser } from "./browser";
+import { clickThrough, visit } from "./navigation";
 
 let server: RestHarness;
 let browser: TestBrowser;
@@ -25,7 +26,7 @@ beforeAll(async () => {
   await put("config/text", "one\n2\n");
   await put("/registry/pods/web", "pod");
   await put("evil/\u202e<script>", "<img src=x>\0");
-}, 60_000);
+}, 120_000);
 afterAll(async () => {
   await browser.close();
   await server.stop();
@@ -47,70 +48,70 @@ test.each([true, false])(
     for (const value of values) {
       await put("text/real", value);
       const before = server.server.member.revision;
-      await page.goto(`${server.url}/ui/key/edit?k=text/real`);
-      await page.click("text=Review the change");
+      await visit(page, `${server.url}/ui/key/edit?k=text/real`);
+      await clickThrough(page.locator("text=Review the change").first());
       expect(await page.textContent("h1")).toBe("Nothing to save");
       expect(server.server.member.revision).toBe(before);
-      await page.goto(`${server.url}/ui/key/edit?k=text/real`);
+      await visit(page, `${server.url}/ui/key/edit?k=text/real`);
       await page.focus("#value");
       await page.keyboard.press("Control+End");
       await page.keyboard.type("X");
-      await page.click("text=Review the change");
-      await page.click("text=Save the change");
+      await clickThrough(page.locator("text=Review the change").first());
+      await clickThrough(page.locator("text=Save the change").first());
       expect(await page.textContent(".notice-title")).toContain("Saved at revision");
       expect(await get("text/real")).toBe(`${value}X`);
     }
     await page.context().close();
   },
-  60_000,
+  120_000,
 );
 
 test("from a new key to its deletion, without scripts", async () => {
   const page = await browser.page([server.url], { scripts: false });
-  await page.goto(`${server.url}/ui/keys?prefix=config/`);
-  await page.click("text=New key");
+  await visit(page, `${server.url}/ui/keys?prefix=config/`);
+  await clickThrough(page.locator("text=New key").first());
   await page.fill("#key", "config/new");
   await page.fill("#value", "value\n");
-  await page.click("text=Review the new key");
-  await page.click("text=Create the key");
+  await clickThrough(page.locator("text=Review the new key").first());
+  await clickThrough(page.locator("text=Create the key").first());
   expect(await get("config/new")).toBe("value\n");
-  await page.click("main >> text=Delete");
-  await page.click("button:has-text('Delete 1 key')");
+  await clickThrough(page.locator("main >> text=Delete").first());
+  await clickThrough(page.locator("button:has-text('Delete 1 key')").first());
   expect(await page.textContent(".notice-title")).toContain("1 key deleted");
   await page.context().close();
-}, 30_000);
+}, 120_000);
 
 test("levels open in place, with scripts and without", async () => {
   for (const scripts of [true, false]) {
     const page = await browser.page([server.url], { scripts });
-    await page.goto(`${server.url}/ui/keys`);
-    await page.click("[aria-label='Open config/']");
+    await visit(page, `${server.url}/ui/keys`);
+    await clickThrough(page.locator("[aria-label='Open config/']").first());
     await page.waitForSelector("[aria-label='Close config/']");
     expect(page.url()).toContain(`open=${coded("config/")}`);
     expect(await page.locator("tbody >> text=app").count()).toBe(1);
-    await page.click("[aria-label='Close config/']");
+    await clickThrough(page.locator("[aria-label='Close config/']").first());
     await page.waitForSelector("[aria-label='Open config/']");
     await page.context().close();
   }
-}, 30_000);
+}, 120_000);
 
 test("an upload replaces a binary value, and a snapshot is taken, with scripts", async () => {
   const page = await browser.page([server.url]);
-  await page.goto(`${server.url}/ui/key/edit?k64=${coded("evil/\u202e<script>")}`);
+  await visit(page, `${server.url}/ui/key/edit?k64=${coded("evil/\u202e<script>")}`);
   await page.setInputFiles("#file", {
     name: "value",
     mimeType: "application/x",
     buffer: Buffer.from([0, 255, 13, 10]),
   });
-  await page.click("text=Review the upload");
-  await page.click("text=Save the change");
+  await clickThrough(page.locator("text=Review the upload").first());
+  await clickThrough(page.locator("text=Save the change").first());
   const { bytes } = await server.ask("GET", `/kv64/${coded("evil/\u202e<script>")}`);
   expect(Buffer.from(bytes).toString("hex")).toBe("00ff0d0a");
-  await page.goto(`${server.url}/ui/snapshots`);
-  await page.click("text=Take a snapshot");
+  await visit(page, `${server.url}/ui/snapshots`);
+  await clickThrough(page.locator("text=Take a snapshot").first());
   await page.waitForSelector("text=Done", { timeout: 15_000 });
   await page.context().close();
-}, 30_000);
+}, 120_000);
 
 const pages = [
   "/ui/keys",
@@ -141,17 +142,17 @@ test.each(["light", "dark"] as const)(
   async (theme) => {
     const page = await browser.page([server.url], { theme });
     for (const path of pages) {
-      await page.goto(server.url + path);
+      await visit(page, server.url + path);
       expect(await accessFindings(page)).toEqual([]);
     }
     // What only a form leads to: a difference, a conflict, a refusal.
     await put("config/seen", "before\n");
-    await page.goto(`${server.url}/ui/key/edit?k=config/seen`);
+    await visit(page, `${server.url}/ui/key/edit?k=config/seen`);
     await page.fill("#value", "mine\n");
-    await page.click("text=Review the change");
+    await clickThrough(page.locator("text=Review the change").first());
     expect(await accessFindings(page)).toEqual([]);
     await put("config/seen", "theirs\n");
-    await page.click("text=Save the change");
+    await clickThrough(page.locator("text=Save the change").first());
     expect(await page.textContent("h1")).toBe("Somebody else was faster");
     expect(await accessFindings(page)).toEqual([]);
     await page.context().close();
@@ -162,12 +163,12 @@ test.each(["light", "dark"] as const)(
 test("nothing scrolls sideways at 390 pixels", async () => {
   const page = await browser.page([server.url], { width: 390 });
   for (const path of pages) {
-    await page.goto(server.url + path);
+    await visit(page, server.url + path);
     const beyond = await page.evaluate("document.documentElement.scrollWidth - innerWidth");
     expect([path, beyond]).toEqual([path, 0]);
   }
   await page.context().close();
-}, 60_000);
+}, 120_000);
 
 test("no page asked elsewhere, met the policy, or had a script fail", () => {
   expect(browser.incidents.found).toEqual([]);

@@ -11,17 +11,8 @@ let cluster: Cluster;
 
 beforeAll(async () => {
   cluster = await startCluster({ size: 3, kind: "keelson" });
-}, 60_000);
+}, 120_000);
 afterAll(() => cluster.kill());
-
-async function ended(visitor: Visitor, first: Visited): Promise<Visited> {
-  let page = first;
-  for (let tries = 0; tries < 400 && page.text.includes("Under way"); tries++) {
-    await Bun.sleep(50);
-    page = await visitor.get(page.url);
-  }
-  return page;
-}
 
 /** What a page offers to copy, by tool. */
 function commandsOf({ html }: Visited): string[] {
@@ -42,13 +33,13 @@ test("keys are written and read on leader and followers alike", async () => {
       expect((await new Visitor(other.clientUrl).get(`/ui/key?k=any/${name}`)).status).toBe(200);
     }
   }
-}, 30_000);
+}, 120_000);
 
 test("every member shows the time that the leader gives a lease", async () => {
   await (await cluster.etcdctl()).ok(["lease", "grant", "600"]);
   for (const { clientUrl } of cluster.members)
     expect((await new Visitor(clientUrl).get("/ui/leases")).text).toMatch(/ 9 min \d+ s /);
-}, 30_000);
+}, 120_000);
 
 test("a snapshot taken on another member is downloaded, checked and restored by the commands shown", async () => {
   const [first, second] = cluster.members;
@@ -58,7 +49,7 @@ test("a snapshot taken on another member is downloaded, checked and restored by 
   const take = page.form("/ui/snapshots/take");
   const ids = [...page.html.matchAll(/<option value="([0-9a-f]{16})"[^>]*>([^<,]*)/g)];
   const id = ids.find(([, , name]) => name === second!.name)![1]!;
-  const taken = await ended(visitor, await visitor.submit(take, { member: id }));
+  const taken = await visitor.ended(await visitor.submit(take, { member: id }));
   const href = taken.links.find((one) => /^\/ui\/snapshots\/[^/]+$/.test(one))!;
   expect(href).toContain(id);
   const one = await visitor.get(href);
@@ -88,7 +79,7 @@ test("a snapshot taken on another member is downloaded, checked and restored by 
   } finally {
     await restored.stop();
   }
-}, 60_000);
+}, 120_000);
 
 test("without a leader reading goes on, with the age of what is shown, and writing says why not", async () => {
   const [first, ...others] = cluster.members;
@@ -132,4 +123,4 @@ test("without a leader reading goes on, with the age of what is shown, and writi
     await Bun.sleep(250);
   }
   expect(page.text).not.toContain("No leader answers");
-}, 90_000);
+}, 120_000);

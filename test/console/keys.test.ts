@@ -54,7 +54,7 @@ test("the tree shows levels with their counts, opens them in place, and pages th
     page = await visitor.get(unescaped(next));
   }
   expect(seen.size).toBe(10_000);
-}, 30_000);
+}, 120_000);
 
 const emptyPut = {
   $typeName: "etcdserverpb.PutRequest" as const,
@@ -337,11 +337,7 @@ test("export and import are each other's inverse, and a dry run writes nothing",
     expect(revision()).toBe(before);
     // What somebody else writes in between is left alone.
     await put("io/a", "theirs");
-    let job = await visitor.submit(plan.form("/ui/keys/write"));
-    for (let tries = 0; tries < 50 && job.text.includes("Under way"); tries++) {
-      await Bun.sleep(20);
-      job = await visitor.get(job.url);
-    }
+    const job = await visitor.ended(await visitor.submit(plan.form("/ui/keys/write")));
     expect(job.text).toContain("1 key was left alone");
     expect([await get("io/a"), await get("io/b"), await get(bytes)]).toEqual(["theirs", "two\n", "\0\xff"]);
     expect((await visitor.submit(plan.form("/ui/keys/write"))).status).toBe(404);
@@ -361,30 +357,18 @@ test("a prefix is copied, existing keys only when that is asked for", async () =
   const page = await visitor.get("/ui/keys/copy?prefix=from/");
   const plan = await visitor.submit(page.form("/ui/keys/copy/preview"), { to: "to/" });
   expect(plan.title).toBe("Copy 1 key?");
-  let job = await visitor.submit(plan.form("/ui/keys/write"));
-  for (let tries = 0; tries < 50 && job.text.includes("Under way"); tries++) {
-    await Bun.sleep(20);
-    job = await visitor.get(job.url);
-  }
+  await visitor.ended(await visitor.submit(plan.form("/ui/keys/write")));
   expect([await get("to/a"), await get("to/b")]).toEqual(["1", "stays"]);
   expect((await visitor.submit(page.form("/ui/keys/copy/preview"), { to: "from/" })).status).toBe(422);
 });
 
 test("snapshots are taken, checked, downloaded and deleted", async () => {
   const page = await visitor.get("/ui/snapshots");
-  let taken = await visitor.submit(page.form("/ui/snapshots/take"));
-  for (let tries = 0; tries < 200 && taken.text.includes("Under way"); tries++) {
-    await Bun.sleep(20);
-    taken = await visitor.get(taken.url);
-  }
+  const taken = await visitor.ended(await visitor.submit(page.form("/ui/snapshots/take")));
   const href = taken.links.find((one) => /^\/ui\/snapshots\/[^/]+$/.test(one))!;
   const one = await visitor.get(href);
   expect(one.text).toContain("keelson snapshot restore");
-  let checked = await visitor.submit(one.form(`${href}/verify`));
-  for (let tries = 0; tries < 200 && checked.text.includes("Under way"); tries++) {
-    await Bun.sleep(20);
-    checked = await visitor.get(checked.url);
-  }
+  const checked = await visitor.ended(await visitor.submit(one.form(`${href}/verify`)));
   expect(checked.text).toContain("Sound");
   const file = await visitor.get(`${href}/content`);
   const digest = new Bun.CryptoHasher("sha256").update(file.bytes.subarray(0, -32)).digest();

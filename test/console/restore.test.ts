@@ -2,11 +2,13 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { join } from "node:path";
 import type { Page } from "playwright-core";
+import { shell } from "../terminal/programs";
 import { type Cluster, startCluster } from "../tools/cluster";
 import { RestoreClient } from "../tools/restores";
 import { scratchDir } from "../tools/server";
 import { until } from "../tools/until";
 import { accessFindings, TestBrowser } from "./browser";
+import { clickThrough, reloadUntil, visit } from "./navigation";
 
 const old = { "app/<b>a": "old", "app/b": "old", "app/db/url": "old" };
 const [small, large] = ["small.db", "large.db"].map((name) => join(scratchDir("upload"), name)) as [
@@ -34,10 +36,9 @@ afterAll(async () => {
 
 async function newPage(scripts: boolean) {
   const page = await browser.page([api.url], { scripts });
-  page.setDefaultTimeout(60_000);
-  await page.goto(`${api.url}/ui/restore`);
+  await visit(page, `${api.url}/ui/restore`);
   const click = (role: "link" | "button") => (name: string) =>
-    page.locator("main").getByRole(role, { name, exact: true }).first().click();
+    clickThrough(page.locator("main").getByRole(role, { name, exact: true }).first());
   return { page, follow: click("link"), press: click("button") };
 }
 
@@ -90,15 +91,8 @@ test.each(["kept", "uploaded"])(
     await api.put({ "app/<b>a": "new", "app/added": "new", other: "new" });
     await api.ok("DELETE", "/kv/app/db/url");
     const { page, follow, press } = await newPage(false);
-    const jobEnds = async (): Promise<void> => {
-      await page.waitForURL(/progress/);
-      await until(
-        "the job ends",
-        () => page.reload().then(() => page.locator('.job:not([data-state="running"])').isVisible()),
-        60_000,
-      );
-    };
-    await page.goto(`${api.url}/ui/restore?prefix=app/`);
+    const jobEnds = () => reloadUntil(page.locator('.job:not([data-state="running"])'));
+    await visit(page, `${api.url}/ui/restore?prefix=app/`);
     if (source === "uploaded") await page.getByLabel("Snapshot file").setInputFiles(small);
     await press(source === "kept" ? "Open the snapshot" : "Upload and open");
     await jobEnds();
@@ -114,6 +108,27 @@ test.each(["kept", "uploaded"])(
   },
   120_000,
 );
+
+test("the commands shown before a key or a prefix is copied back do that", async () => {
+  await api.put({ "app/<b>a": "new", "app/b": "new", "app/added": "new", other: "new" });
+  const { page, follow, press } = await newPage(true);
+  await press("Open the snapshot");
+  await follow("app/");
+  const level = page.url();
+  for (const [link, left] of [
+    ["app/<b>a", { "app/b": "new", "app/added": "new" }],
+    ["Copy this prefix back", {}],
+  ] as const) {
+    await visit(page, level);
+    await follow(link);
+    const command = await page.locator(".command code").last().innerText();
+    expect((await shell(command)).code).toBe(0);
+    await until(`${link} is done`, async () =>
+      Bun.deepEquals(await api.values(""), { ...old, other: "new", ...left }),
+    );
+  }
+  await page.context().close();
+}, 120_000);
 
 test("a streamed upload needs the form token of its session", async () => {
   const headers = { "keelson-form": "form-token=guess", origin: api.url };

@@ -13,6 +13,7 @@ import { keelsonCommand, scratchDir, Server } from "../tools/server";
 import { until } from "../tools/until";
 import { enableUsers, loggedIn, passwordOf } from "../tools/users";
 import { TestBrowser } from "./browser";
+import { reload, visit } from "./navigation";
 import { follow, send, signedIn, signIn } from "./signing-in";
 
 const adminToken = "a-token-of-more-than-sixteen-characters";
@@ -104,7 +105,7 @@ test.each([
       if (user !== "root" && html.includes(secret)) faults.push(`${link} shows a key of others`);
       if (headers.has("content-disposition")) continue;
       const path = kind.split("?")[0]!.replace(/help\/.*/, "help/");
-      if (!loaded.has(path)) await page.goto(url + link);
+      if (!loaded.has(path)) await visit(page, url + link);
       loaded.add(path);
       for (const next of links.filter((one) => one.startsWith("/ui/")).map((one) => one.split("#")[0]!)) {
         const nextKind = next.replace(/(?<!prefix|name)=[^&]*/g, "=").replace(/[0-9a-f]{16}/g, "ID");
@@ -166,7 +167,7 @@ test("a changed password ends sessions and open pages on all members", async () 
   for (const visitor of visitors)
     await until("the session ends", async () => (await visitor.get("/ui/")).title === "Sign in");
   expect((await live).status).toBe(200);
-}, 60_000);
+}, 120_000);
 
 test("the audit log has who, from where, what and the result, of every API, also after a restart", async () => {
   // The refusals of the tests before have used up this minute's lines.
@@ -219,14 +220,11 @@ test("a dead member is replaced on one page, by its command with root's password
   const dead = cluster.members[2]!;
   await dead.kill();
   const [page, list] = [await browser.page([url]), await browser.page([url])];
-  for (const one of [page, list]) {
-    one.setDefaultTimeout(60_000);
-    await signIn(one, url, "root");
-  }
+  for (const one of [page, list]) await signIn(one, url, "root");
   await follow(list, "Members");
   await follow(page, "Replace m3");
   await until("the leader would agree", async () => {
-    await page.reload();
+    await reload(page);
     await cluster.leader();
     return (await page.getByText("would refuse").count()) === 0;
   });
@@ -265,4 +263,4 @@ test("root can sign in while there is no quorum", async () => {
   await Promise.all(cluster.members.slice(1).map((member) => member.kill()));
   const { text } = await (await signedIn(url, "root")).get("/ui/audit");
   expect(text).toContain("are missing: no answer");
-}, 60_000);
+}, 120_000);

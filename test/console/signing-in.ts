@@ -1,6 +1,7 @@
 /** Signs in to the console, and uses its forms as a person does. */
 import type { Page } from "playwright-core";
 import { passwordOf } from "../tools/users";
+import { clickThrough } from "./navigation";
 import { Visitor } from "./visitor";
 
 /** Fills in fields by their labels, presses the button, and returns the text of the page that follows. */
@@ -14,18 +15,12 @@ export async function send(
     if ((await field.getAttribute("type")) === null) await field.selectOption({ label: value });
     else await field.fill(value);
   }
-  await Promise.all([
-    page.waitForEvent("load"),
-    page.getByRole("button", { name: button, exact: true }).last().click(),
-  ]);
+  await clickThrough(page.getByRole("button", { name: button, exact: true }).last());
   return page.locator("main").innerText();
 }
 
 export async function follow(page: Page, link: string): Promise<void> {
-  await Promise.all([
-    page.waitForEvent("load"),
-    page.getByRole("link", { name: link, exact: true }).first().click(),
-  ]);
+  await clickThrough(page.getByRole("link", { name: link, exact: true }).first());
 }
 
 export async function signIn(

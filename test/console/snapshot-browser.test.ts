@@ -5,14 +5,16 @@ import { chmodSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Cluster, startCluster } from "../tools/cluster";
 import { freePorts, keelsonCommand, scratchDir, startKeelson } from "../tools/server";
+import { until } from "../tools/until";
 import { TestBrowser } from "./browser";
+import { clickThrough, reloadUntil, visit } from "./navigation";
 
 let cluster: Cluster;
 let browser: TestBrowser;
 
 beforeAll(async () => {
   [cluster, browser] = await Promise.all([startCluster({ size: 3, kind: "keelson" }), TestBrowser.launch()]);
-}, 60_000);
+}, 120_000);
 afterAll(async () => {
   await browser.close();
   await cluster.kill();
@@ -32,6 +34,16 @@ async function put(base: string, key: string, value: string | Uint8Array<ArrayBu
   expect(answer.ok).toBe(true);
 }
 
+interface Job {
+  readonly id: string;
+  readonly state: string;
+  readonly progress: { readonly done: number; readonly total: number };
+}
+
+async function jobsOf(base: string): Promise<Job[]> {
+  return ((await (await fetch(`${base}/api/v1/jobs`)).json()) as { jobs: Job[] }).jobs;
+}
+
 test.each([true, false])(
   "a snapshot comes back with the same data (scripts %p)",
   async (scripts) => {
@@ -45,31 +57,32 @@ test.each([true, false])(
     expect(before.split("\n").length).toBeGreaterThan(80);
 
     const page = await browser.page([base], { scripts });
-    await page.goto(`${base}/ui/snapshots`);
+    await visit(page, `${base}/ui/snapshots`);
     const on = page.getByLabel("Take one on");
     // The leader's entry says more than its name.
     await on.selectOption(await on.locator("option", { hasText: second!.name }).getAttribute("value"));
-    await page.getByRole("button", { name: "Take a snapshot" }).click();
-    const id = new URL(page.url()).searchParams.get("job")!;
     // It tells how far it is, although another member does the work, and goes on until it is done.
+    const earlier = new Set((await jobsOf(base)).map(({ id }) => id));
     const shares = new Set<number>();
-    for (let tries = 0; tries < 600; tries++) {
-      const job = (await (await fetch(`${base}/api/v1/jobs/${id}`)).json()) as Readonly<
-        Record<string, unknown>
-      >;
-      const { done, total } = job["progress"] as { readonly done: number; readonly total: number };
-      if (total > 0) shares.add(done / total);
-      if (job["state"] !== "running") break;
-      await Bun.sleep(50);
-    }
+    const hasEnded = async (): Promise<boolean> => {
+      const job = (await jobsOf(base)).find(({ id }) => !earlier.has(id));
+      if (job === undefined) return false;
+      shares.add(job.progress.done / job.progress.total);
+      return job.state !== "running";
+    };
+    // The job may end before the browser has its page.
+    await Promise.all([
+      until("the snapshot is taken", hasEnded, 90_000),
+      clickThrough(page.getByRole("button", { name: "Take a snapshot" })),
+    ]);
     expect([...shares].some((share) => share > 0 && share < 1)).toBe(true);
-    if (!scripts) await page.getByRole("link", { name: "refresh" }).click();
+    if (!scripts) await clickThrough(page.getByRole("link", { name: "refresh" }));
     await page.locator("#live-job").filter({ hasText: "Done" }).waitFor();
     // What is written afterwards is not in it.
     await put(base, "later", "1");
 
-    if (!scripts) await page.getByRole("link", { name: "refresh" }).click();
-    await page.locator("#live-snapshots tbody th a").first().click();
+    if (!scripts) await clickThrough(page.getByRole("link", { name: "refresh" }));
+    await clickThrough(page.locator("#live-snapshots tbody th a").first());
     await page.waitForURL(/\/ui\/snapshots\/[^?]+$/);
     const [download] = await Promise.all([
       page.waitForEvent("download"),
@@ -79,14 +92,10 @@ test.each([true, false])(
     const downloaded = join(folder, "downloaded.db");
     await download.saveAs(downloaded);
 
-    await page.getByRole("button", { name: "Verify" }).click();
+    await clickThrough(page.getByRole("button", { name: "Verify" }));
     await page.waitForURL(/job=/);
-    const refreshesMax = scripts ? 0 : 100;
-    for (let tries = 0; tries < refreshesMax; tries++) {
-      if ((await page.locator("#live-job").textContent())?.includes("Under way") !== true) break;
-      await page.getByRole("link", { name: "refresh" }).click();
-    }
-    await page.locator("#live-job").filter({ hasText: "Sound" }).waitFor();
+    const sound = page.locator("#live-job", { hasText: "Sound" });
+    await (scripts ? sound.waitFor() : reloadUntil(sound));
 
     writeFileSync(join(folder, "keelson"), `#!/bin/sh\nexec ${keelsonCommand().join(" ")} "$@"\n`);
     chmodSync(join(folder, "keelson"), 0o755);

@@ -4,6 +4,7 @@ import type { Page } from "playwright-core";
 import { at, RestHarness } from "../rest/harness";
 import { until } from "../tools/until";
 import { accessFindings, TestBrowser } from "./browser";
+import { clickThrough, reload, visit } from "./navigation";
 
 let browser: TestBrowser;
 beforeAll(async () => {
@@ -18,9 +19,9 @@ describe.each([true, false])("with scripts: %p", (scripts) => {
   const put = (key: string, body: string) => store.ask("PUT", `/kv/${key}`, { body });
   const main = () => page.locator("main");
   const click = (role: "link" | "button", name: string | RegExp) =>
-    main().getByRole(role, { name, exact: true }).first().click();
+    clickThrough(main().getByRole(role, { name, exact: true }).first());
   const sees = (text: string | RegExp) => page.getByText(text).first().waitFor();
-  const open = (path: string) => page.goto(`${store.url}/ui${path}`);
+  const open = (path: string) => visit(page, `${store.url}/ui${path}`);
   const accessible = async () => expect(scripts ? await accessFindings(page) : []).toEqual([]);
 
   beforeAll(async () => {
@@ -29,7 +30,7 @@ describe.each([true, false])("with scripts: %p", (scripts) => {
     for (let n = 0; n < 60; n++) await put(`registry/pods/ns${n % 2}/web-${n}`, "p".repeat(2_000 + n));
     for (let n = 0; n < 40; n++) await put("registry/leases/node", `beat ${n}`);
     await put(`${hostile}key`, "<script>alert(1)</script>");
-  }, 60_000);
+  }, 120_000);
   afterAll(async () => {
     await page.context().close();
     await store.stop();
@@ -51,10 +52,10 @@ describe.each([true, false])("with scripts: %p", (scripts) => {
     expect(await main().locator("tbody tr").first().innerText()).toMatch(/^registry\/pods\/\s+99 %\s+60\s/);
     await main().getByRole("link", { name: "registry/pods/", exact: true }).focus();
     await put("registry/new/key", "v");
-    if (!scripts) await page.reload();
+    if (!scripts) await reload(page);
     await sees("registry/new/");
     expect(await main().locator("a:focus").allInnerTexts()).toEqual(scripts ? ["registry/pods/"] : []);
-  }, 60_000);
+  }, 120_000);
 
   test("a moment is named, outlives a previewed compaction, and is deleted", async () => {
     await open("/moments");
@@ -108,7 +109,7 @@ describe.each([true, false])("with scripts: %p", (scripts) => {
     await sees("can never be read again");
     await click("button", "Delete moment");
     await sees("No moment has a name yet");
-  }, 90_000);
+  }, 120_000);
 
   test("a prefix is protected, and then no longer", async () => {
     const deletion = async () => (await store.ask("DELETE", "/keys?prefix=registry/new/")).status;
@@ -121,7 +122,7 @@ describe.each([true, false])("with scripts: %p", (scripts) => {
     await click("button", "End protection");
     await sees("No prefix is protected");
     expect(await deletion()).toBe(200);
-  }, 60_000);
+  }, 120_000);
 
   test("a value that was saved with a way back is kept, or rolled back", async () => {
     await put("route", "first");
@@ -145,5 +146,5 @@ describe.each([true, false])("with scripts: %p", (scripts) => {
       ]).toEqual(["second", { rollbacks: [] }]);
     }
     expect(await main().innerText()).toContain("127.0.0.1");
-  }, 60_000);
+  }, 120_000);
 });

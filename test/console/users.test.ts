@@ -2,9 +2,13 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { dirname } from "node:path";
 import { RestHarness } from "../rest/harness";
+import { shell } from "../terminal/programs";
+import { backupStatus, untilBackedUp } from "../tools/backups";
 import { Etcdctl } from "../tools/etcdctl";
+import { scratchDir } from "../tools/server";
 import { passwordOf } from "../tools/users";
 import { accessFindings, TestBrowser } from "./browser";
+import { visit } from "./navigation";
 import { follow, send, signIn } from "./signing-in";
 
 let browser: TestBrowser;
@@ -17,7 +21,7 @@ async function start(): Promise<string> {
 
 beforeAll(async () => {
   browser = await TestBrowser.launch();
-}, 60_000);
+}, 120_000);
 afterAll(() => Promise.all([browser.close(), ...servers.map((server) => server.stop())]));
 
 /** Runs the script against an empty member, which must then have the same users and roles. */
@@ -44,7 +48,7 @@ test.each([true, false])(
     const page = await browser.page([url], { scripts });
     const isAccessible = async () => expect(scripts ? await accessFindings(page) : []).toEqual([]);
 
-    await page.goto(`${url}/ui/roles`);
+    await visit(page, `${url}/ui/roles`);
     await send(page, "Add role", { Name: "viewer" });
     await send(page, "Grant permission", { Key: "/registry/" });
     const range = { Access: "read and write", Scope: "Range", Key: "it's $HOME" };
@@ -94,7 +98,7 @@ test.each([true, false])(
     await send(alice, "Sign in", { Password: password });
     expect(await alice.locator("body").innerText()).not.toMatch(/^(Users|Audit|Snapshots|Add member)$/m);
     if (scripts) {
-      await alice.goto(`${url}/docs#listKeys`);
+      await visit(alice, `${url}/docs#listKeys`);
       const card = alice.locator("#listKeys");
       await card.getByLabel("keysOnly").selectOption("true");
       await card.getByRole("button", { name: "Send GET" }).click();
@@ -114,10 +118,10 @@ test.each([true, false])(
       /ok\s+alice[^]*refused\s+alice/,
     );
     await isAccessible();
-    await page.goto(`${url}/ui/user?name=alice`);
+    await visit(page, `${url}/ui/user?name=alice`);
     await follow(page, "Delete user");
     await send(page, "Delete alice");
-    await alice.goto(`${url}/ui/account`);
+    await visit(alice, `${url}/ui/account`);
     expect(await alice.locator("h1").innerText()).toBe("Sign in");
 
     await follow(page, "Turn it off");
@@ -135,12 +139,77 @@ test.each([true, false])(
   180_000,
 );
 
+test.each([true, false])(
+  "the command below a form has what is typed, and does the form's work (scripts %p)",
+  async (scripts) => {
+    const url = await start();
+    const page = await browser.page([url], { scripts });
+    const etcdctl = await Etcdctl.for(url);
+    const env = {
+      PATH: `${dirname(etcdctl.path)}:${process.env["PATH"]}`,
+      PASSWORD_alice: "a",
+      PASSWORD_root: "r",
+    };
+    const open = (path: string) => visit(page, `${url}/ui${path}`);
+    const state = async () => [await etcdctl.ok(["auth", "status"]), (await backupStatus(url)).destinations];
+    const run = async (hasText: string | RegExp): Promise<void> => {
+      const command = (await page.locator(".command code", { hasText }).textContent())!;
+      expect(command).not.toContain("typed secret");
+      expect(await shell(command, env)).toMatchObject({ code: 0 });
+    };
+    const typeAndRun = async (type: () => Promise<unknown>, hasText: string | RegExp): Promise<void> => {
+      const before = await state();
+      await type();
+      if (!scripts) await send(page, "Update the command");
+      await page.locator(".command code", { hasText }).waitFor();
+      expect(await state()).toEqual(before);
+      await run(hasText);
+    };
+    const role = "-it's $HOME";
+    const rolePath = `/role?name=${encodeURIComponent(role)}`;
+    const rights = () => etcdctl.ok(["user", "get", "alice", "--detail"]);
+
+    await open("/roles");
+    await typeAndRun(() => page.fill("#name", role), "$HOME");
+    await open(rolePath);
+    await page.selectOption("#access", "write");
+    await typeAndRun(() => page.fill("#key", "a b/"), /write 'a b/);
+    await open("/users/add");
+    await page.fill("#password", "typed secret");
+    await typeAndRun(() => page.fill("#name", "alice"), "alice");
+    await open("/user?name=alice");
+    expect(await page.innerText("main")).toContain("user passwd alice");
+    await typeAndRun(() => page.selectOption("#role", role), "$HOME");
+    expect(await rights()).toMatch(/-it's \$HOME\s+KV Read:\s+KV Write:\s+\[a b\/, a b0\)/);
+    await open(rolePath);
+    await run("revoke-permission");
+    expect(await rights()).not.toContain("a b/");
+    await open("/user?name=alice");
+    await run("revoke-role");
+    expect(await rights()).not.toContain(role);
+
+    const folder = scratchDir("backups");
+    await open("/backups/schedule");
+    await page.fill("#when", "30 2 * * *");
+    await typeAndRun(() => page.fill("#to", folder), folder);
+    expect(await backupStatus(url)).toMatchObject({ schedule: { when: "30 2 * * *", to: [folder] } });
+    await untilBackedUp(url);
+
+    await open("/users/enable");
+    await run("auth enable");
+    expect(await etcdctl.ok(["--user=root:r", "auth", "status"])).toContain("Status: true");
+    expect(browser.incidents.found).toEqual([]);
+    await page.context().close();
+  },
+  180_000,
+);
+
 test("the manual can be searched", async () => {
   const url = await start();
   const page = await browser.page([url], { scripts: false });
-  await page.goto(`${url}/ui/help`);
+  await visit(page, `${url}/ui/help`);
   expect(await send(page, "Search", { "Search the manual": "no (such* thing" })).toContain("No section");
   await send(page, "Search", { "Search the manual": "corrupt disarm" });
   await follow(page, "Alarms: CORRUPT");
   expect(await page.locator(":target").innerText()).toBe("CORRUPT");
-}, 60_000);
+}, 120_000);

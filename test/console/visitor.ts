@@ -1,4 +1,5 @@
 /** A browser without scripts: keeps cookies, follows redirects, and sends forms as HTML says, line ends included. */
+import { until } from "../tools/until";
 
 interface SentFile {
   readonly name: string;
@@ -106,6 +107,14 @@ export class Visitor {
     const page = await this.get(path);
     const next = /<meta http-equiv="refresh" content="0; url=([^"]*)"/.exec(page.html)?.[1];
     return next === undefined ? page : this.finished(unescaped(next));
+  }
+
+  /** Loads the page of a job again until the job has ended. */
+  async ended(first: Visited): Promise<Visited> {
+    let page = first;
+    const hasEnded = async () => !(page = await this.get(page.url)).text.includes("Under way");
+    await until("the job ends", hasEnded, 120_000);
+    return page;
   }
 
   /** Sends a form as it is, with some fields changed, removed (undefined) or added. */

@@ -16,6 +16,7 @@ import { GrpcClient } from "../tools/grpc-client";
 import { scratchDir } from "../tools/server";
 import { until } from "../tools/until";
 import { TestBrowser } from "./browser";
+import { clickThrough, reloadUntil, visit } from "./navigation";
 import { pod } from "./registry";
 import { follow, send } from "./signing-in";
 
@@ -50,7 +51,6 @@ beforeAll(async () => {
     cluster.members.map(({ clientUrl }) => clientUrl),
     { scripts: false },
   );
-  page.setDefaultTimeout(60_000);
 }, patienceMs);
 afterEach(() => expect(browser.incidents.found).toEqual([]));
 afterAll(async () => {
@@ -60,18 +60,14 @@ afterAll(async () => {
   await browser.close();
 }, patienceMs);
 
-const open = (path: string) => page.goto(`${origin}/ui${path}`);
+const open = (path: string) => visit(page, `${origin}/ui${path}`);
 const get = async (key: string): Promise<string> => (await fetch(`${origin}/api/v1/kv/${key}`)).text();
 const put = async (key: string, value: string | Uint8Array): Promise<bigint> =>
   (await client.call(KV.method.put, { key: Buffer.from(key), value: Buffer.from(value) })).header!.revision;
 
 /** Reloads the page until a part of it has this text. */
 const comesToSay = (selector: string, hasText: string | RegExp): Promise<void> =>
-  until(
-    `${selector} says ${String(hasText)}`,
-    () => page.reload().then(() => page.locator(selector, { hasText }).first().isVisible()),
-    30_000,
-  );
+  reloadUntil(page.locator(selector, { hasText }));
 
 test(
   "a prefix is exported, imported over a change, and copied",
@@ -150,7 +146,7 @@ test(
     expect(await page.getByLabel("The value as").textContent()).toContain("sunday");
 
     await open("/key/history?k=past/motd");
-    await page.locator(".history").getByRole("link", { name: "Restore" }).click();
+    await clickThrough(page.locator(".history").getByRole("link", { name: "Restore" }));
     expect(await page.innerText("main")).toMatch(/monday[^]*sunday/);
     await put("past/motd", "tuesday");
     expect(await send(page, "Restore this value")).toContain("Somebody else was faster");
@@ -186,7 +182,7 @@ test(
     const key = Buffer.from(`deploy/${lease.toString(16)}`);
     await client.call(KV.method.put, { key, lease });
     await open("/locks");
-    await page.click("tr:has-text('Holder') >> text=Revoke");
+    await clickThrough(page.locator("tr:has-text('Holder') >> text=Revoke").first());
     await send(page, "Revoke lease");
     expect((await client.call(KV.method.range, { key })).count).toBe(0n);
   },
@@ -203,7 +199,7 @@ test(
     await untilBackedUp(origin);
     await put("saved", "mistake");
     await open("/backups/list");
-    await page.locator("tbody button").click();
+    await clickThrough(page.locator("tbody button"));
     await comesToSay("main a", "Show what it holds");
     await follow(page, "Show what it holds");
     await follow(page, "Replace the whole store");
@@ -261,11 +257,12 @@ test(
     const leader = await cluster.leader();
     const [witness, cutOff] = cluster.members.filter((member) => member !== leader);
     const { id } = (await listed(leader)).find(({ name }) => name === cutOff!.name)!;
-    await page.goto(`${witness!.clientUrl}/ui/members`);
+    await visit(page, `${witness!.clientUrl}/ui/members`);
     await comesToSay(".trips tbody", /(\d\s*[mµ]?s.*?){6}/);
     network.part([leader.name], [cutOff!.name]);
     await fetch(`${leader.clientUrl}/api/v1/kv/missed`, { method: "PUT", body: "1" });
     await comesToSay(`[id*=lag][id*="${id}"]`, /^[1-9]\d*, [\d.]+\ss$/);
+    await comesToSay(`#live-m-${id}-feed`, "no answer");
   },
   patienceMs,
 );
