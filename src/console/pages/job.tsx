@@ -109,7 +109,7 @@ export const jobPage: Page = {
   },
 };
 
-/** The progress of a job. It looks the same to every reader. */
+/** The progress of a job. It is used inside `<Live>`, so it must not contain anything specific to a session. */
 export function JobFacts({ job }: { readonly job: JobView }): Html {
   const { kind, state, done, total, error } = job;
   // The progress in bytes is shown in percent. The number of bytes would confuse, because a snapshot's bytes

@@ -41,7 +41,7 @@ export const member: Page = {
     const follower = followerOf(view, shown.id);
     const isAskable = request.may.root && isFresh(shown);
     const lines = isAskable ? await services.logs.of(BigInt(`0x${shown.id}`), request.call) : undefined;
-    // Skip the settings in live updates (no form token), which would query all members every second.
+    // Live updates, which have no form token, skip the settings: reading them would query all members every second.
     const showsSettings = request.may.root && shown.name !== "" && request.formToken !== "";
     return {
       title: nameOf(shown),
@@ -404,7 +404,7 @@ function Addresses({ member: { id, peerUrls, clientUrls } }: { readonly member: 
 }
 
 interface SettingRow extends Setting {
-  /** The names and values of members that have another value. */
+  /** The other members whose value of this setting differs, such as "m2: 500, m3: 500". */
   readonly differs: string | undefined;
 }
 

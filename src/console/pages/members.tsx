@@ -28,7 +28,7 @@ export function followerOf(view: ClusterView, id: string): FollowerStatus | unde
     : undefined;
 }
 
-/** Whether a member ran once, and does not answer now. */
+/** Whether a member has been started at some time (so it has a name) but does not answer now. */
 export function isSilent(member: MemberView): boolean {
   return member.name !== "" && !isFresh(member) && member.silentMs !== undefined;
 }
@@ -217,7 +217,7 @@ function RoundTrips({ view }: { readonly view: ClusterView }): Html {
   );
 }
 
-/** A live cell with a figure of a member. Figures that are not recent are dimmed. */
+/** A self-updating table cell with one metric of a member. It is dimmed if the member has not reported recently. */
 export function memberCell(member: MemberView, name: string, content: Child, still = false): Html {
   return (
     <Live id={`m-${member.id}-${name}`} still={still}>
@@ -260,7 +260,7 @@ export function MembersTable({
     },
   ];
   return (
-    // The whole table is updated as one, because rows come and go. The nested cells only highlight changes.
+    // The whole table is one <Live> element, because rows come and go. Those nested in it only highlight changes.
     <Live id="members" as="div" still>
       <Table
         caption="Members"

@@ -16,7 +16,7 @@ import { curl } from "./keys/commands";
 import { base64Url, formBytes, parameter } from "./keys/place";
 
 function command(origin: string, method: "PUT" | "DELETE", prefix: Uint8Array) {
-  // curl would resolve dot segments.
+  // A prefix with a dot is sent in base64, because curl would normalise "." and ".." in the path.
   const path = prefix.includes(0x2e)
     ? `/protected64/${base64Url(prefix)}`
     : `/protected/${escapeBytes(prefix)}`;

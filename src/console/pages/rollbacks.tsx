@@ -30,7 +30,10 @@ function outcome({ previousRevision }: Rollback): string {
     : `The value of revision ${previousRevision} returns`;
 }
 
-/** Live cells may not contain forms, so the buttons belong to a form outside of the cell. */
+/**
+ * The banner for a put that is rolled back unless confirmed. A `<Live>` element may not contain a form, so the buttons
+ * refer by id to a form outside it.
+ */
 export function RollbackBanner({
   request,
   keyBytes,
@@ -71,7 +74,7 @@ export function RollbackBanner({
           </NoticeBox>
         )}
       </Live>
-      {/* A cell of its own, so that the buttons are not replaced each second. */}
+      {/* The countdown is updated separately, so that the buttons are not replaced each second. */}
       <Live id="rollback-left" as="p" class="rollback-left" still>
         {rollback !== undefined && `Rollback ${timeLeft(rollback, request.nowMs)}`}
       </Live>

@@ -71,7 +71,7 @@ export function RevokeCommands({ of }: { readonly of: readonly (string | undefin
   );
 }
 
-/** Commands take a password from this variable, so that they contain none. */
+/** The shell variable that stands for a user's password in generated commands, so that they contain no secret. */
 export function passwordVariable(user: string): string {
   return `"\${PASSWORD_${user.replace(/\W/g, "_")}:?}"`;
 }

@@ -285,7 +285,7 @@ function accountContent(request: PageRequest): PageContent {
   };
 }
 
-/** Without a password, the user logs in by certificate. Returns the command that does the same. */
+/** Adds a user, who logs in by certificate if there is no password. Returns the equivalent etcdctl command. */
 export async function addUser(
   request: PageRequest,
   name: string,
@@ -305,7 +305,7 @@ export function addCommand(request: PageRequest, name: string, noPassword = fals
   );
 }
 
-/** Returns the command that does the same. */
+/** Grants a role to a user. Returns the equivalent etcdctl command. */
 export async function grantRole(request: PageRequest, user: string, role: string): Promise<string> {
   await request.services.auth.userGrantRole(
     create(AuthUserGrantRoleRequestSchema, { user, role }),

@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** The status of scheduled backups. The page refreshes itself, so it never contacts a backup destination. */
+/** The status page of scheduled backups. It is rendered every second, so it must not contact a backup destination. */
 import { parseDurationMs } from "../../../duration";
 import type { BackupSchedule } from "../../../server-options";
 import type { DestinationStatus } from "../../../service/backups/backups";

@@ -52,7 +52,7 @@ export function Countdown({
   );
 }
 
-/** A lease has no owner. The client that has attached a key to it is taken as its holder. */
+/** Shows who last wrote a lease's first key. That client counts as the holder, because leases record no owner. */
 function Holder({
   request: { services, call },
   lease: {

@@ -119,7 +119,7 @@ function QueueTable({
     nowMs,
   } = request;
   const title = plainLine(fromBinaryString(name), 80) || "Without a name";
-  // Candidates proclaim a value; the keys of a lock have none.
+  // Locks and elections use the same key layout. Only the keys of an election have values.
   const isElection = places.some(({ value }) => value.length > 0);
   return (
     <Section

@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** One named moment: its keys and their values, when it ends, and its deletion. */
+/** The pages of one moment (a named revision that survives compaction): its keys, its expiry and its deletion. */
 import { compareBytes, emptyBytes, fromBinaryString, prefixRangeEnd, toBinaryString } from "../../../bytes";
 import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
 import type { MomentInfo } from "../../../service/moments";

@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** One key of an opened snapshot, and copying a key or a prefix back. */
+/** Pages that show one key of a snapshot, and that copy a key or prefix from the snapshot into the live store. */
 import { toBinaryString } from "../../../bytes";
 import { hex16 } from "../../../ids";
 import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
