@@ -5,6 +5,7 @@
 import { expect, test } from "bun:test";
 import { availableParallelism } from "node:os";
 import { plantedBugs } from "./planted-bugs";
+import { seedsFor } from "./planted-seeds";
 import { runPool, type SeedResult } from "./pool";
 import { regressions } from "./regressions";
 import type { SeedRequest } from "./worker";
@@ -58,6 +59,7 @@ test("100 seeds of a virtual minute keep every promise, and what they should mee
     "fault: upgrade",
     "fault: upgrade: back",
     "fault: transfer",
+    "fault: staleLeader",
     "fault: add",
     "fault: promote",
     "fault: remove",
@@ -81,8 +83,8 @@ test("the same seeds have the same traces in another process", async () => {
 
 test.each(regressions())(
   "seed $seed: $name",
-  async ({ seed, seconds }) => {
-    expect(failures(await run([{ seed, seconds }]))).toEqual([]);
+  async ({ seed, seconds, without }) => {
+    expect(failures(await run([{ seed, seconds, without }]))).toEqual([]);
   },
   120_000,
 );
@@ -92,6 +94,7 @@ const quick = [
   "answer-before-sync",
   "leader-counts-itself-before-sync",
   "read-index-without-quorum",
+  "follower-read-without-quorum",
   "applied-index-apart-from-rows",
   "watch-resumes-late",
   "progress-before-queued-events",
@@ -100,8 +103,8 @@ const quick = [
 test.each(quick)(
   "the planted bug %s is caught",
   async (name) => {
-    expect(plantedBugs.some((bug) => bug.name === name)).toBe(true);
-    const results = await run(numbered(60, { seconds: 30 }), name);
+    const bug = plantedBugs.find((one) => one.name === name)!;
+    const results = await run(seedsFor(bug, 60, { seconds: 30 }), name);
     expect(failures(results)).not.toEqual([]);
   },
   300_000,

@@ -9,7 +9,7 @@ import {
   MemberRemoveRequestSchema,
   MoveLeaderRequestSchema,
 } from "../../src/proto/gen/etcd/rpc_pb";
-import type { SeededRng } from "../../src/rng";
+import { SeededRng } from "../../src/rng";
 import type { VirtualClock } from "./clock";
 import type { SimulatedHost } from "./host";
 import type { Links } from "./links";
@@ -38,6 +38,8 @@ interface FaultContext {
 /** The most members at the same time, and in the whole run. */
 const membersMax = 7;
 const hostsMax = 14;
+/** No link delivers a message in less time. */
+const shortestDelayMs = 0.1;
 
 export class Faults {
   /** How often each kind of fault has occurred, and each form of a partition. */
@@ -46,11 +48,14 @@ export class Faults {
   /** The extra milliseconds that each sync takes on hosts with a slow disk. */
   readonly #slow = new Map<SimulatedHost, number>();
   readonly #stopping = new WeakSet<object>();
+  /** Separate random numbers, so that a run in which this fault never applies is the same as one without it. */
+  readonly #staleLeaderRng: SeededRng;
   #stopped = false;
   #partitioned = false;
 
   constructor(context: FaultContext) {
     this.#context = context;
+    this.#staleLeaderRng = new SeededRng(context.options.seed).fork(83);
   }
 
   /** Returns the extra milliseconds that a sync takes on this host. */
@@ -79,7 +84,8 @@ export class Faults {
   }
 
   #plan(family: FaultFamily, meanMs: number): void {
-    const { clock, rng } = this.#context;
+    const { clock } = this.#context;
+    const rng = family === "staleLeader" ? this.#staleLeaderRng : this.#context.rng;
     const delayMs = -Math.log(1 - rng.below(1_000_000) / 1_000_000) * meanMs;
     clock.after(delayMs, () => {
       if (this.#stopped) return;
@@ -114,6 +120,7 @@ export class Faults {
   }
 
   #strike(family: FaultFamily): void {
+    if (family === "staleLeader") return this.#leaveLeaderBehind();
     const { rng, trace } = this.#context;
     const victim = this.#victim();
     if (victim === undefined) return;
@@ -214,10 +221,7 @@ export class Faults {
         const to = this.#pick(this.#context.voters());
         if (leader === undefined || to === undefined) return;
         this.#count(family);
-        this.#ask(leader, (host) =>
-          host.services!.maintenance.moveLeader(create(MoveLeaderRequestSchema, { targetID: to }), ownCall),
-        );
-        return;
+        return this.#transfer(leader, to);
       }
       case "wallClock":
         this.#count(family);
@@ -372,12 +376,56 @@ export class Faults {
     });
   }
 
-  #cutOff(id: MemberId): void {
+  #transfer(leader: SimulatedHost, to: MemberId): void {
+    this.#ask(leader, (host) =>
+      host.services!.maintenance.moveLeader(create(MoveLeaderRequestSchema, { targetID: to }), ownCall),
+    );
+  }
+
+  /**
+   * Makes two leaders at once, each with followers. A partition alone rarely does, because the old leader
+   * steps down at about the time when the others elect. A transfer needs no election timeout, so the network
+   * splits just when the successor begins its campaign.
+   */
+  #leaveLeaderBehind(): void {
+    const { clock, links, trace } = this.#context;
+    const rng = this.#staleLeaderRng;
+    const leader = this.#context.leader();
+    if (leader?.member === undefined || this.#partitioned) return;
+    const { id, term } = leader.member;
+    const followers = shuffled(this.#context.voters(), rng).filter((voter) => voter !== id);
+    if (followers.length < 2) return;
+    const quorum = ((followers.length + 1) >> 1) + 1;
+    const behind = [...followers.slice(quorum), ...this.#context.learners()];
+    const successor = this.#running().find((host) => host.id === followers[0]);
+    if (successor === undefined || behind.length === 0) return;
+    this.#transfer(leader, successor.id!);
+    const untilMs = clock.monotonicMs() + this.#context.options.electionTimeoutMs;
+    const split = (): void => {
+      if (this.#stopped || this.#partitioned || clock.monotonicMs() > untilMs) return;
+      if ((successor.member?.term ?? term) <= term) return void clock.after(shortestDelayMs, split);
+      this.#count("staleLeader");
+      trace(leader, `is cut off with ${behind.length} more, while ${successor.name} campaigns`);
+      this.#partitioned = true;
+      this.#cutOff(id, ...behind);
+      this.#after(200, 4_000, () => {
+        trace(undefined, "the partition ends");
+        this.#partitioned = false;
+        links.heal();
+      });
+    };
+    split();
+  }
+
+  /** Disconnects a group from all other members. */
+  #cutOff(...group: MemberId[]): void {
     const { links } = this.#context;
     for (const host of this.#context.hosts()) {
-      if (host.id === undefined || host.id === id) continue;
-      links.cut(id, host.id);
-      links.cut(host.id, id);
+      if (host.id === undefined || group.includes(host.id)) continue;
+      for (const id of group) {
+        links.cut(id, host.id);
+        links.cut(host.id, id);
+      }
     }
   }
 

@@ -37,8 +37,21 @@ export const faultFamilies = [
   "stop",
   /** Members begin with the first release. They are upgraded to this one, and sometimes go back. */
   "upgrade",
+  /** A leader is replaced, and it is cut off with some followers or learners before they hear of that. */
+  "staleLeader",
 ] as const;
 export type FaultFamily = (typeof faultFamilies)[number];
+
+/** Parses a list with commas. */
+export function parseFamilies(text: string | undefined): FaultFamily[] | undefined {
+  if (text === undefined) return undefined;
+  const names = text.split(",").filter((name) => name !== "");
+  for (const name of names) {
+    if (!faultFamilies.some((family) => family === name))
+      throw new Error(`there are no faults called ${name}; there are ${faultFamilies.join(", ")}`);
+  }
+  return names as FaultFamily[];
+}
 
 export interface WorkloadOptions {
   /** The number of requests per virtual second. */
@@ -137,6 +150,7 @@ export function drawOptions(seed: number, seconds: number, overrides: Overrides 
   const added: Partial<Record<FaultFamily, SeededRng>> = {
     fullData: new SeededRng(seed).fork(79),
     upgrade: new SeededRng(seed).fork(80),
+    staleLeader: new SeededRng(seed).fork(82),
   };
   for (const family of faultFamilies) {
     // The numbers are drawn even if the kind is excluded, so that excluding it changes nothing else.

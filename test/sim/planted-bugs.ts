@@ -2,12 +2,18 @@
  * The bugs that are planted to check that the simulator finds them. Most are typical bugs of Raft
  * implementations. The last ones are mistakes that Keelson's own design makes easy.
  */
+import type { SimulationOptions } from "./options";
 import type { PlantedBug } from "./planted";
+
+function grantsLeases({ workload }: SimulationOptions): boolean {
+  return workload.weights.leaseGrant > 0;
+}
 
 export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "answer-before-sync",
     what: "votes and acknowledgements leave before the batch that they speak of is on disk",
+    seed: 1,
     patches: [
       {
         file: "src/member/loop.ts",
@@ -19,6 +25,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "log-resolves-before-sync",
     what: "the log calls a batch durable while its sync is under way",
+    seed: 1,
     patches: [
       {
         file: "src/storage/wal/segmented-log.ts",
@@ -30,6 +37,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "vote-not-persisted",
     what: "the term is written down, the vote is not",
+    seed: 1,
     patches: [
       {
         file: "src/storage/wal/segmented-log.ts",
@@ -42,6 +50,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "leader-counts-itself-before-sync",
     what: "a leader takes its own entries for durable at once",
+    seed: 2,
     patches: [
       {
         file: "src/consensus/leader.ts",
@@ -53,6 +62,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "old-term-committed-by-counting",
     what: "a leader commits entries of earlier terms because a majority has them (Figure 8)",
+    seed: 5,
     patches: [
       {
         file: "src/consensus/leader.ts",
@@ -64,6 +74,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "no-log-match-check",
     what: "a follower appends behind whatever it has at the place before",
+    seed: 16,
     patches: [
       {
         file: "src/consensus/follower.ts",
@@ -75,6 +86,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "campaign-with-unapplied-change",
     what: "a member campaigns by a configuration that a committed change has replaced",
+    seed: 2,
     patches: [
       {
         file: "src/consensus/core.ts",
@@ -91,6 +103,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "torn-tail-taken-for-good",
     what: "a restart believes the last frames of the log without looking at their checksums",
+    seed: 56,
     patches: [
       {
         file: "src/storage/wal/format.ts",
@@ -107,6 +120,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "pre-vote-raises-term",
     what: "a voter enters the term that a pre-vote only asks about",
+    seed: 3,
     patches: [
       {
         file: "src/consensus/raft.ts",
@@ -119,6 +133,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "vote-while-leader-is-heard",
     what: "a voter takes part in an election although its leader is fine",
+    seed: 1,
     patches: [
       {
         file: "src/consensus/raft.ts",
@@ -130,6 +145,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "read-index-without-quorum",
     what: "a leader confirms reads without asking anybody whether it still leads",
+    seed: 5,
     patches: [
       {
         file: "src/consensus/leader.ts",
@@ -141,6 +157,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "read-index-before-first-commit",
     what: "a new leader answers reads before it knows what is committed",
+    seed: 1,
     patches: [
       {
         file: "src/consensus/leader.ts",
@@ -152,6 +169,8 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "follower-read-without-quorum",
     what: "a leader takes any follower's question for proof that it still leads",
+    seed: 11,
+    needs: ({ faults, voters }) => "staleLeader" in faults && (voters >= 5 || "membership" in faults),
     patches: [
       {
         file: "src/consensus/leader.ts",
@@ -193,6 +212,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "snapshot-without-configuration",
     what: "a snapshot replaces state and log, the members stay those of before",
+    needs: ({ faults }) => "membership" in faults,
     patches: [
       {
         file: "src/consensus/follower.ts",
@@ -226,6 +246,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "compaction-drops-tombstone",
     what: "a compaction at the revision of a delete takes the tombstone away (etcd #18089, #19179)",
+    needs: ({ workload }) => workload.weights.compact > 0,
     patches: [
       {
         file: "src/state/mvcc/sweep.ts",
@@ -237,6 +258,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "lease-revoked-by-deposed-leader",
     what: "a revoke counts although the leader that decided it had lost its term (etcd #15247)",
+    needs: grantsLeases,
     patches: [
       {
         file: "src/state/apply.ts",
@@ -248,6 +270,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "lease-shortened-by-new-leader",
     what: "a new leader gives leases half of their time",
+    needs: grantsLeases,
     patches: [
       {
         file: "src/member/leases/lessor.ts",
@@ -280,6 +303,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "renewal-without-proof",
     what: "a deposed leader renews leases (etcd #12528)",
+    needs: grantsLeases,
     patches: [
       {
         file: "src/member/leases/lease-renewals.ts",
@@ -291,6 +315,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "renewal-after-revoke",
     what: "a leader whose own disk is behind renews a lease that the others have revoked; found by this simulator",
+    needs: grantsLeases,
     patches: [
       {
         file: "src/member/leases/lease-renewals.ts",
@@ -302,6 +327,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "rollback-over-later-write",
     what: "a rollback replaces what somebody else has written since",
+    needs: ({ safeguards, users }) => safeguards && !users,
     patches: [
       {
         file: "src/state/rollbacks.ts",
@@ -313,6 +339,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "moment-misses-own-revision",
     what: "the version that was written at the revision of a moment is not kept for it",
+    needs: ({ safeguards, users }) => safeguards && !users,
     patches: [
       {
         file: "src/state/moments.ts",
@@ -324,6 +351,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "writers-apart-from-rows",
     what: "writers are not committed together with their revisions",
+    needs: ({ safeguards, users }) => safeguards && !users,
     patches: [
       {
         file: "src/state/state-machine.ts",
@@ -335,6 +363,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "level-raised-for-who-is-away",
     what: "the feature level rises although a member of the first release is there, or away",
+    needs: ({ faults }) => "upgrade" in faults,
     patches: [
       {
         file: "src/member/membership/feature-level.ts",
@@ -346,6 +375,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "permission-judged-before-the-log-alone",
     what: "a write is judged by the member that gets it, and no more when it is applied",
+    needs: ({ users }) => users,
     patches: [
       {
         file: "src/state/apply.ts",
@@ -357,6 +387,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "watch-outlives-its-permission",
     what: "a watch is judged when it begins, and no more when roles change",
+    needs: ({ users }) => users,
     patches: [
       {
         file: "src/service/watch.ts",
@@ -368,6 +399,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "stale-auth-revision",
     what: "a write of a login from before the latest change of users is taken",
+    needs: ({ users }) => users,
     patches: [
       {
         file: "src/state/auth/auth-table.ts",
@@ -379,6 +411,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "refused-by-old-permissions",
     what: "a member that is behind refuses what was permitted a while ago",
+    needs: ({ users }) => users,
     patches: [
       {
         file: "src/member/member.ts",

@@ -5,8 +5,9 @@
 import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
 import { SingleBar } from "cli-progress";
-import { type FaultFamily, faultFamilies } from "./options";
+import { faultFamilies, parseFamilies } from "./options";
 import { plantedBugs } from "./planted-bugs";
+import { seedsFor } from "./planted-seeds";
 import { runPool, type SeedResult } from "./pool";
 import { regressions } from "./regressions";
 import { runSeed } from "./simulation";
@@ -46,18 +47,8 @@ const { values } = parseArgs({
   },
 });
 
-function families(text: string | undefined): FaultFamily[] | undefined {
-  if (text === undefined) return undefined;
-  const names = text.split(",").filter((name) => name !== "");
-  for (const name of names) {
-    if (!faultFamilies.some((family) => family === name))
-      throw new Error(`there are no faults called ${name}; there are ${faultFamilies.join(", ")}`);
-  }
-  return names as FaultFamily[];
-}
-
-const without = families(values.without);
-const only = families(values.only);
+const without = parseFamilies(values.without);
+const only = parseFamilies(values.only);
 const overrides = {
   ...(without === undefined ? {} : { without }),
   ...(only === undefined ? {} : { only }),
@@ -89,7 +80,7 @@ function replay(seed: number): never {
 function* requests(): Generator<SeedRequest> {
   const every = Number(values.twice);
   if (values.regressions) {
-    for (const { seed, seconds: of } of regressions()) yield { seed, seconds: of };
+    yield* regressions();
     return;
   }
   const match = /^(\d+)\.\.(\d+)$/.exec(values.seeds);
@@ -176,7 +167,7 @@ async function findPlanted(): Promise<number> {
     await runPool({
       workers,
       planted: bug.name,
-      seeds: Array.from({ length: seedsMax }, (_, i) => ({ seed: i + 1, seconds, ...overrides })),
+      seeds: seedsFor(bug, seedsMax, { seconds, ...overrides }),
       done: (result) => {
         tried++;
         if (!result.ok) found ??= result;
