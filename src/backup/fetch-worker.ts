@@ -13,12 +13,14 @@ export interface FetchJob {
   readonly s3: S3Settings;
   readonly plan: RestorePlan;
   readonly path: string;
+  /** The disk space to leave free for the member's next checkpoint. */
+  readonly checkpointBytes: number;
 }
 
-answerJobs<FetchJob>(({ destination, s3, plan, path }, tell, unwanted) =>
+answerJobs<FetchJob>(({ destination, s3, plan, path, checkpointBytes }, tell, unwanted) =>
   fetchSnapshot(openStore(destination, s3), plan, path, (done, total) => {
     if (Atomics.load(unwanted, 0) === 1) throw new Error("given up");
-    requireRoom(dirname(path), statfsSync(dirname(path)));
+    requireRoom(dirname(path), statfsSync(dirname(path)), checkpointBytes);
     tell(done, total);
   }),
 );

@@ -104,16 +104,23 @@ export function planRestore(destination: string, contents: Contents, point: Rest
   );
 }
 
+/** How far the files of a plan reach. */
+export function endOf({ backup, segments }: RestorePlan): { revision: Revision; time: string } {
+  return {
+    revision: segments.reduce((newest, { revision }) => Math.max(newest, revision), backup.revision),
+    time: new Date(Math.max(segments.at(-1)?.untilMs ?? 0, backup.takenAtMs)).toISOString(),
+  };
+}
+
 /** Throws if there are segments after a gap in the archive: the plan would not restore the newest state. */
 function requireNewest(destination: string, plan: RestorePlan, contents: Contents): RestorePlan {
   const { backup, segments } = plan;
-  const { lastIndex = backup.appliedIndex, untilMs = 0 } = segments.at(-1) ?? {};
+  const { lastIndex = backup.appliedIndex } = segments.at(-1) ?? {};
   if (!contents.segments.some((one) => one.series === backup.series && one.lastIndex > lastIndex))
     return plan;
-  const until = new Date(Math.max(untilMs, backup.takenAtMs)).toISOString();
   throw new BackupError(
     "damaged",
-    `${destination}: a file of its archived log is missing; --to-time ${until} restores what comes before`,
+    `${destination}: a file of its archived log is missing; --to-time ${endOf(plan).time} restores what comes before`,
   );
 }
 

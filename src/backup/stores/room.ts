@@ -3,10 +3,11 @@
  */
 import type { StatsFs } from "node:fs";
 import { diskReserveBytes } from "../../limits";
+import { freeBytesOf, sizeBytesOf } from "../../storage/disk";
 import { BackupError } from "../backup-error";
 
-/** Leaves twice the member's reserve free. Mounts that do not know their size report 0, and pass. */
-export function requireRoom(folder: string, { bavail, blocks, bsize }: StatsFs): void {
-  if (bavail * bsize < Math.min(2 * diskReserveBytes, (blocks * bsize) / 4))
+/** Leaves `extraBytes` and twice the member's reserve free. Mounts of unknown size report 0, and pass. */
+export function requireRoom(folder: string, system: StatsFs, extraBytes = 0): void {
+  if (freeBytesOf(system) < extraBytes + Math.min(2 * diskReserveBytes, sizeBytesOf(system) / 4))
     throw new BackupError("unavailable", `${folder}: the disk has no room; free some space`);
 }

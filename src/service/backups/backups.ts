@@ -4,8 +4,8 @@ import { thisMember } from "../../api/caller";
 import { BackupError } from "../../backup/backup-error";
 import type { Destinations, Listing } from "../../backup/destinations";
 import { type DestinationHealth, healthByDestination } from "../../backup/health";
-import { scheduleRecord, type StoredSchedule, storedSchedule } from "../../backup/records";
-import { pointText, type RestorePoint } from "../../backup/restore-plan";
+import { scheduleRecord, storedProgress, type StoredSchedule, storedSchedule } from "../../backup/records";
+import { endOf, pointText, type RestorePlan, type RestorePoint } from "../../backup/restore-plan";
 import { BadSchedule, checkSchedule, type ScheduleInput } from "../../backup/schedule";
 import { GrpcCode, isRefusal, messageOf, refuse, StoreError } from "../../errors";
 import type { Revision } from "../../ids";
@@ -182,20 +182,52 @@ export class Backups {
    * writes it as a snapshot file. Throws if it cannot be restored.
    */
   async find(destination: string, point: RestorePoint, _call: Call): Promise<FoundPoint> {
-    // A restore must work without a leader too. It then reaches only as far as what is archived already.
-    if (point.name === undefined && this.#stored?.schedule?.to.includes(destination) === true)
-      await askLeader(this.parts.member, "archive").catch(() => {});
-    const plan = await this.#using((destinations) => destinations.plan(destination, point));
+    const plan = await this.#using((destinations) => this.#plan(destinations, destination, point));
     const destinations = await this.#loadDestinations();
     return {
       label: `${destination}, ${pointText(point)}`,
       fetch: (path, job) =>
         destinations.fetch(
-          { destination, plan, path },
+          { destination, plan, path, checkpointBytes: this.parts.member.housekeeping.checkpointBytes },
           (done, total) => job.progress(done, total),
           (listener) => job.onCancel(listener),
         ),
     };
+  }
+
+  /**
+   * What is archived can be restored even if archiving fails, for instance without a leader. But it must not
+   * pass for the newest state then, so the user has to name the point.
+   */
+  async #plan(destinations: Destinations, destination: string, point: RestorePoint): Promise<RestorePlan> {
+    const { member } = this.parts;
+    const schedule = this.#stored?.schedule;
+    if (point.name !== undefined || !schedule?.to.includes(destination) || schedule.logInterval === "off")
+      return destinations.plan(destination, point);
+    const { revision } = member;
+    const failure = await askLeader(member, "archive").then(
+      (all) => all.find((one) => one.destination === destination)?.error,
+      messageOf,
+    );
+    const problem =
+      failure === undefined
+        ? "the newest writes are not archived yet"
+        : `the newest writes could not be archived (${failure})`;
+    const plan = await destinations.plan(destination, point).catch((error: unknown) => {
+      if (failure === undefined || !(error instanceof BackupError) || error.kind !== "missing") throw error;
+      throw new BackupError("missing", `${problem}; ${error.message}`);
+    });
+    const wantsNewest = point.revision === undefined && point.timeMs === undefined;
+    const isOwn = plan.backup.series === storedProgress(member.state.records, destination)?.series;
+    const end = endOf(plan);
+    // After a gap in the archive the leader reports no failure, although the backup that closes it still runs.
+    if (wantsNewest && isOwn && (failure !== undefined || end.revision < revision)) {
+      throw new StoreError(
+        GrpcCode.failedPrecondition,
+        `${problem}; try again, or name the moment ${end.time} to restore what ${destination} has`,
+      );
+    }
+    return plan;
   }
 
   /** Archives the rest of the log before the member stops. */

@@ -118,7 +118,7 @@ export class Previews {
 
   /** Opens a snapshot that any member keeps. */
   openKept(info: SnapshotInfo, call: Call): Preview {
-    return this.open(info.name, (path, job) => receive(this.#piecesOf(info, job), path), call);
+    return this.open(info.name, (path, job) => this.#receive(this.#piecesOf(info, job), path), call);
   }
 
   /** Opens the state that a restore has replaced. */
@@ -128,7 +128,7 @@ export class Previews {
     const fetch: Fetch = async (path, job) => {
       const info = await snapshots.take(holder, partOf(job, 0, 2), false, id);
       try {
-        await receive(this.#piecesOf(info, partOf(job, 1, 2)), path);
+        await this.#receive(this.#piecesOf(info, partOf(job, 1, 2)), path);
       } finally {
         await snapshots.remove(info.name, job).catch(() => {});
       }
@@ -145,13 +145,28 @@ export class Previews {
     const received = `${hex16(this.#parts.member.randomId())}.upload`;
     try {
       await mkdir(this.#folder, { recursive: true, mode: 0o700 });
-      await receive(pieces, join(this.#folder, received));
+      await this.#receive(pieces, join(this.#folder, received));
       return this.open(name, (path) => rename(join(this.#folder, received), path), call);
     } catch (error) {
       await this.#removeFiles(received);
       if (!(error instanceof DatabaseFullError) && (error as { code?: unknown }).code !== "ENOSPC")
         throw error;
       throw new StoreError(GrpcCode.failedPrecondition, `no room for the snapshot: ${messageOf(error)}`);
+    }
+  }
+
+  /** Writes a new file, and leaves room for the next checkpoint, without which writes are refused. */
+  async #receive(pieces: AsyncIterable<Uint8Array> | Iterable<Uint8Array>, path: string): Promise<void> {
+    await using file = await open(path, "wx", 0o600);
+    let roomBytes = 0;
+    for await (const piece of pieces) {
+      if (roomBytes < piece.length) {
+        await file.datasync();
+        roomBytes = Math.max(receivedStepBytes, piece.length);
+        refuseWithoutRoom(dirname(path), roomBytes + this.#parts.member.housekeeping.checkpointBytes);
+      }
+      roomBytes -= piece.length;
+      await file.appendFile(piece);
     }
   }
 
@@ -173,7 +188,8 @@ export class Previews {
     try {
       await mkdir(dirname(file), { recursive: true, mode: 0o700 });
       await obtain(file, partOf(job, 0, 3));
-      const facts = await snapshot.open(file, partOf(job, 1, 3).progress);
+      const { checkpointBytes } = this.#parts.member.housekeeping;
+      const facts = await snapshot.open(file, checkpointBytes, partOf(job, 1, 3).progress);
       await this.#follow(snapshot, partOf(job, 2, 3).progress);
       const { same, changed, deleted } = (await snapshot.level(countsQuery(""))).counts;
       held.preview = { ...preview, facts: { ...facts, keys: same + changed + deleted } };
@@ -360,22 +376,4 @@ function partOf(job: JobContext, part: number, parts: number): JobContext {
     progress: (done, total) =>
       job.progress(Math.round(scale * (part + Math.min(1, done / Math.max(1, total)))), scale * parts),
   };
-}
-
-/** Writes a new file, and leaves the disk's reserve free. */
-async function receive(
-  pieces: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
-  path: string,
-): Promise<void> {
-  await using file = await open(path, "wx", 0o600);
-  let roomBytes = 0;
-  for await (const piece of pieces) {
-    if (roomBytes < piece.length) {
-      await file.datasync();
-      roomBytes = Math.max(receivedStepBytes, piece.length);
-      refuseWithoutRoom(dirname(path), roomBytes);
-    }
-    roomBytes -= piece.length;
-    await file.appendFile(piece);
-  }
 }

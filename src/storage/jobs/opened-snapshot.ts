@@ -10,8 +10,8 @@ export class OpenedSnapshot {
 
   constructor(readonly databasePath: string) {}
 
-  open(file: string, progress: ReportProgress): Promise<SnapshotFacts> {
-    return this.#worker.run({ kind: "open", file, to: this.databasePath }, progress);
+  open(file: string, checkpointBytes: number, progress: ReportProgress): Promise<SnapshotFacts> {
+    return this.#worker.run({ kind: "open", file, to: this.databasePath, checkpointBytes }, progress);
   }
 
   follow(path: string, progress?: ReportProgress): Promise<void> {

@@ -15,7 +15,7 @@ import { refuseWithoutRoom } from "./room";
 /** The jobs of this Worker. The first is "open", the last "close". */
 export type PreviewJob =
   /** Turns the snapshot `file` into a state database at `to`, and removes it. */
-  | { readonly kind: "open"; readonly file: string; readonly to: string }
+  | { readonly kind: "open"; readonly file: string; readonly to: string; readonly checkpointBytes: number }
   | { readonly kind: "follow"; readonly path: string }
   | { readonly kind: "level"; readonly query: LevelQuery }
   | { readonly kind: "record"; readonly key: string }
@@ -40,8 +40,8 @@ let snapshot: Database | undefined;
 let comparison: Comparison | undefined;
 const step = () => endIfUnwanted(unwanted);
 
-function open(file: string, to: string, tell: ReportProgress): SnapshotFacts {
-  refuseWithoutRoom(dirname(to), statSync(file).size);
+function open(file: string, to: string, checkpointBytes: number, tell: ReportProgress): SnapshotFacts {
+  refuseWithoutRoom(dirname(to), statSync(file).size + checkpointBytes);
   const facts = snapshotToDatabase(file, to, (done, total) => {
     step();
     half(tell, 0)(done, total);
@@ -78,7 +78,7 @@ function prove(path: string): ReturnType<typeof hashFile> {
 function perform(job: PreviewJob, tell: ReportProgress): unknown {
   switch (job.kind) {
     case "open":
-      return open(job.file, job.to, tell);
+      return open(job.file, job.to, job.checkpointBytes, tell);
     case "follow":
       return comparison!.follow(job.path, tell);
     case "level":

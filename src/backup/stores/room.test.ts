@@ -1,0 +1,16 @@
+import { expect, test } from "bun:test";
+import type { StatsFs } from "node:fs";
+import { requireRoom } from "./room";
+
+function check(blocks: number, bavail: number): () => void {
+  return () => requireRoom("/backups", { blocks, bavail, frsize: 4_096, bsize: 1024 ** 2 } as StatsFs);
+}
+
+test("free blocks are counted in their own size, not in the best size for reads", () => {
+  expect(check(1_000_000, 1_000)).toThrow("no room");
+  expect(check(1_000_000, 100_000)).not.toThrow();
+});
+
+test("a mount of unknown size has room", () => {
+  expect(check(0, 0)).not.toThrow();
+});

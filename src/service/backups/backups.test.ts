@@ -1,0 +1,88 @@
+import { afterAll, expect, test } from "bun:test";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { ownCall } from "../../api/plain-call";
+import type { RestorePoint } from "../../backup/restore-plan";
+import { TestCluster } from "../../backup/test-support";
+import { noMember } from "../../ids";
+import { encodeJson } from "../../member/requests/peer-json";
+import { backupProgressKind } from "../../state/record-table";
+import { Backups } from "./backups";
+import type { SchedulerParts } from "./scheduler";
+
+const root = mkdtempSync(join(tmpdir(), "keelson-backups-"));
+afterAll(() => rmSync(root, { recursive: true }));
+
+// The destination has a backup of revision 1, and the log up to revision 2.
+const destination = join(root, "backups");
+const cluster = new TestCluster();
+const runner = cluster.elect({ logInterval: "1s" });
+await runner.tick();
+cluster.put("archived");
+await runner.archive(true);
+for (const [path, bytes] of cluster.files) await Bun.write(join(destination, path), bytes);
+
+const healthy = {
+  leader: 1n,
+  revision: 2,
+  archiveError: undefined as string | undefined,
+  logInterval: "1s",
+  series: cluster.progress!.series,
+  checkpointBytes: 0,
+};
+
+/** Finds and fetches a point on a member in the given situation. Returns the revision of the snapshot. */
+async function restore(point: RestorePoint, situation: Partial<typeof healthy>): Promise<number> {
+  const { leader, revision, archiveError, logInterval, series, checkpointBytes } = {
+    ...healthy,
+    ...situation,
+  };
+  const schedule = { to: [destination], logInterval };
+  const get = (kind: string) => ({
+    value: JSON.stringify(kind === backupProgressKind ? { series } : { schedule }),
+  });
+  const member = {
+    leader,
+    revision,
+    state: { records: { get }, onRecordChange() {} },
+    housekeeping: { checkpointBytes },
+    calls: { answer() {} },
+    call: async () => encodeJson([{ destination, error: archiveError }]),
+  };
+  const backups = new Backups({ member } as unknown as SchedulerParts, {
+    backupSchedule: undefined,
+    s3: { endpoint: undefined, region: undefined, credentialsFile: undefined },
+  });
+  const { fetch } = await backups.find(destination, point, ownCall);
+  return fetch(join(root, "fetched"), { ...ownCall, progress() {} });
+}
+
+test.each([
+  ["the bucket is full", { archiveError: "the bucket is full" }],
+  ["no leader", { leader: noMember }],
+  ["not archived yet", { revision: 3 }],
+])("the newest state is refused with a moment that can be restored: %s", async (reason, situation) => {
+  const refusal = await restore({}, situation).then(String, String);
+  expect(refusal).toContain(reason);
+  const timeMs = Date.parse(/name the moment (\S+)/.exec(refusal)![1]!);
+  expect(await restore({ timeMs }, situation)).toBe(2);
+});
+
+test("a point beyond the archive is refused with the reason why archiving failed", async () => {
+  await expect(restore({ revision: 3 }, { leader: noMember })).rejects.toThrow(
+    /no leader.*cannot restore revision 3/,
+  );
+});
+
+test.each([
+  ["all is archived", {}],
+  ["archiving is off", { leader: noMember, revision: 3, logInterval: "off" }],
+  ["the backups are another cluster's", { leader: noMember, revision: 3, series: "00000000" }],
+])("the newest state is restored when %s", async (_when, situation) => {
+  expect(await restore({}, situation)).toBe(2);
+});
+
+test("fetching a backup leaves room for the next checkpoint", async () => {
+  expect(await restore({}, { checkpointBytes: 2 ** 52 }).catch(String)).toContain("the disk has no room");
+});
