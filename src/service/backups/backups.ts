@@ -17,7 +17,7 @@ import type { Scheduler, SchedulerParts } from "./scheduler";
 
 const flagsRetryMs = 2_000;
 const progressIntervalMs = 250;
-/** How long a stop waits for the rest of the log to be archived. */
+/** How long a stopping server waits for the remaining Raft log to be archived. */
 const stopPatienceMs = 1_500;
 
 const codes: Readonly<Record<BackupError["kind"], GrpcCode>> = {
@@ -83,7 +83,10 @@ export class Backups {
     };
   }
 
-  /** Works without a leader too, which is when backups matter most. */
+  /**
+   * The backup status, with the leader's running backups. Falls back to local state if the leader does not
+   * answer.
+   */
   async status(_call: Call): Promise<BackupStatus> {
     if (this.#stored?.schedule === undefined) return this.local();
     return this.local(await askLeader(this.parts.member, "activity").catch(() => []));
@@ -96,7 +99,8 @@ export class Backups {
   }
 
   /**
-   * Tries each new destination first. With `ifVersion`, refuses if the schedule has changed since.
+   * Stores the schedule after testing that each new destination is usable. With `ifVersion`, the stored
+   * schedule must still have that version.
    * @throws {BadSchedule}
    */
   async setSchedule(
@@ -122,8 +126,9 @@ export class Backups {
   }
 
   /**
-   * Sets the schedule unless the same flags have set it before, so that a restart does not undo a change
-   * through REST or console. Tries until the cluster accepts it. Never rejects.
+   * Stores the schedule given by the command-line flags, unless these flag values were applied before. So a
+   * restart does not undo a later edit through REST or the console. Retries until it succeeds, and never
+   * rejects.
    */
   async #applyFlags(): Promise<void> {
     const wanted = this.options.backupSchedule;
@@ -151,7 +156,7 @@ export class Backups {
     }
   }
 
-  /** Has the leader take a backup at each destination now. Canceling the job ends only the waiting. */
+  /** Asks the leader to back up to each destination now. Canceling the job does not stop the backups. */
   async backUp(job: JobContext): Promise<{ backups: Activity[] }> {
     const { member } = this.parts;
     const { term } = member;
@@ -172,7 +177,10 @@ export class Backups {
     }
   }
 
-  /** Any destination can be listed, because a new cluster has no schedule that names the old one's. */
+  /**
+   * Lists the backups at any destination, scheduled or not, so that a new cluster can find those of an old
+   * one.
+   */
   list(destination: string, _call: Call): Promise<Listing> {
     return this.#using((destinations) => destinations.list(destination));
   }

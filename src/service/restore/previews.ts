@@ -1,6 +1,6 @@
 /**
- * Previews: snapshots that this member has opened, to look into them and to restore from them. Like jobs, they
- * are known to one member and end with its process.
+ * Previews: snapshots that this member has opened for browsing and restoring. They are not replicated, and do
+ * not survive a restart.
  */
 import { readdirSync } from "node:fs";
 import { mkdir, open, rename, rm } from "node:fs/promises";
@@ -30,11 +30,11 @@ export interface Preview {
   readonly id: string;
   /** A human-readable description of where the snapshot came from. */
   readonly source: string;
-  /** The job that opens it. */
+  /** The id of the job that opens the snapshot. */
   readonly job: string;
-  /** Set when it is open. */
+  /** A summary of the snapshot's contents. Set once the snapshot is open. */
   readonly facts?: SnapshotFacts;
-  /** Set when it could not be opened. */
+  /** Why the snapshot could not be opened. */
   readonly error?: string;
 }
 
@@ -53,7 +53,7 @@ interface Held {
   preview: Preview;
   readonly snapshot: OpenedSnapshot;
   usedAtMs: number;
-  /** The number of jobs and requests that use it now. */
+  /** The number of jobs and requests that are using the preview. */
   users: number;
 }
 
@@ -89,7 +89,7 @@ export class Previews {
     parts.member.onStop(() => this.#held.forEach((held) => this.#close(held)));
   }
 
-  /** Newest first. */
+  /** Lists this member's previews, newest first. */
   list(_call: Call): Preview[] {
     return Array.from(this.#held.values(), ({ preview }) => preview).toReversed();
   }
@@ -116,12 +116,14 @@ export class Previews {
     return held.preview;
   }
 
-  /** Opens a snapshot that any member keeps. */
+  /** Opens a snapshot that is stored on this or another member. */
   openKept(info: SnapshotInfo, call: Call): Preview {
     return this.open(info.name, (path, job) => this.#receive(this.#piecesOf(info, job), path), call);
   }
 
-  /** Opens the state that a restore has replaced. */
+  /**
+   * Opens the store as it was before the restore `id`, which members keep until that restore is confirmed.
+   */
   async openBefore(id: string, call: Call): Promise<Preview> {
     const { restores, snapshots } = this.#parts;
     const { holder, revision } = await restores.keptAside(id, call);
@@ -136,7 +138,7 @@ export class Previews {
     return this.open(`the store at revision ${revision}, before a restore`, fetch, call);
   }
 
-  /** Resolves when the whole file is here, and has begun to be opened. */
+  /** Saves an uploaded snapshot file and starts the job that opens it. Does not wait for that job. */
   async upload(
     name: string,
     pieces: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
@@ -223,7 +225,10 @@ export class Previews {
     return record && fromBinary(KeyValueSchema, record);
   }
 
-  /** Starts a job that copies a key or a prefix back. Without `seenRevision` it compares with the newest. */
+  /**
+   * Starts a job that copies a key or prefix from the snapshot into the store. Keys written after
+   * `seenRevision`, which defaults to the current revision, are not overwritten.
+   */
   async copy(
     id: string,
     wish: Omit<CopyOrder, "seenRevision">,
@@ -246,7 +251,8 @@ export class Previews {
         "this would delete in a protected prefix: copy without deleting, or lift the protection",
       );
     }
-    // A restore since the comparison brings back old mod revisions, which would defeat the conflict check.
+    // Conflicts are detected by mod revisions above `seenRevision`. A full restore since then has brought
+    // back old mod revisions, so its changes would go unnoticed.
     if (restores.list(call).some(({ done }) => done.revision > order.seenRevision)) {
       throw new StoreError(
         GrpcCode.failedPrecondition,
@@ -358,7 +364,7 @@ export class Previews {
     void this.#removeFiles(preview.id);
   }
 
-  /** What cannot be removed now is removed at the next start. */
+  /** Errors are ignored, because the constructor removes leftover files at the next start. */
   #removeFiles(name: string): Promise<void> {
     return rm(join(this.#folder, name), { recursive: true, force: true }).catch(() => {});
   }
