@@ -28,7 +28,7 @@ export interface Span {
   untilMs: number;
 }
 
-/** The segments that continue a backup without a gap. Those of two leaders may overlap. */
+/** The log segments that follow a backup without a gap. Segments written by different leaders may overlap. */
 function segmentsAfter(backup: Backup, all: readonly Segment[]): Segment[] {
   const chain: Segment[] = [];
   let index = backup.appliedIndex;
@@ -81,7 +81,7 @@ export function planRestore(destination: string, contents: Contents, point: Rest
   const { name, revision, timeMs, series } = point;
   const given = [name, revision, timeMs].filter((one) => one !== undefined).length;
   if (given > 1) throw new BackupError("invalid", "choose only one of a backup, a revision and a moment");
-  // The backup that cannot be read may be the one that is meant.
+  // An unreadable manifest may be that of the requested or newest backup, so fail rather than pick another.
   const problem = contents.problems.find((line) => line.includes(name ?? series ?? ""));
   if (problem !== undefined && (given === 0 || name !== undefined))
     throw new BackupError("damaged", `${destination}: ${problem}`);
@@ -140,7 +140,7 @@ function planIn(
   if (revision === Infinity && timeMs === Infinity) return { backup, segments, point };
   const last = segments.findIndex((one) => one.revision >= revision || one.untilMs >= timeMs);
   if (last >= 0) return { backup, segments: segments.slice(0, last + 1), point };
-  // Only the replay can tell how far segments without a revision reach.
+  // The last segment's revision is unknown (0), so only replaying it shows whether it reaches the target.
   return timeMs === Infinity && segments.at(-1)?.revision === 0 ? { backup, segments, point } : undefined;
 }
 

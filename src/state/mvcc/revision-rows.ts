@@ -20,10 +20,7 @@ export interface RevisionRow {
 const columns = "sequence, main, sub, checksum, record";
 /** Number of rows that one statement looks up together, which is cheaper than one statement for each. */
 const batchRows = 32;
-/**
- * Bytes of rows that are read together at most. Their number says little, because rows have between a hundred
- * bytes and a megabyte.
- */
+/** Byte limit for one page of rows. A row count alone is not enough, because a row can have a megabyte. */
 const pageBytesMax = 1024 ** 2;
 
 export class RevisionRows {
@@ -63,8 +60,8 @@ export class RevisionRows {
   }
 
   /**
-   * Stores a record and returns its sequence number. New records are not cached: few of them are read soon,
-   * and the garbage collector frees objects late that have lived for a while.
+   * Stores a record and returns its sequence number. New records are not cached: few are read soon, and once evicted
+   * they would stay in memory until a full garbage collection.
    */
   append(main: Revision, sub: number, record: Uint8Array): number {
     const sealed = seal(record);
@@ -76,14 +73,12 @@ export class RevisionRows {
     return sequence;
   }
 
-  /** No record has more bytes than this. The longest one may have been removed. */
+  /** An upper bound for the size of any stored record. It does not shrink when records are removed. */
   get longestBytes(): number {
     return this.#longestBytes;
   }
 
-  /**
-   * The record of a row that the index knows. The bytes are shared with the cache and must not be changed.
-   */
+  /** Reads the record of an existing row. The bytes are shared with the cache and must not be changed. */
   read(sequence: number): Uint8Array {
     const cached = this.#cache.get(sequence);
     if (cached !== undefined) return cached;
@@ -109,9 +104,8 @@ export class RevisionRows {
   }
 
   /**
-   * The records of rows that the index knows, in the order given: as many as fit into `bytesMax`, but at
-   * least one. They must not be changed. Rows are read together only when all of them fit, even if each were
-   * as long as the longest.
+   * Reads the records of existing rows in the given order, until `bytesMax` is reached, but at least one. Uses batch
+   * reads only if all rows are sure to fit. The returned bytes must not be changed.
    */
   readSome(sequences: readonly number[], bytesMax: number): Uint8Array[] {
     const fitting = this.#longestBytes === 0 ? sequences.length : Math.floor(bytesMax / this.#longestBytes);
@@ -128,9 +122,8 @@ export class RevisionRows {
   }
 
   /**
-   * The records of rows that the index knows, in the order given. They must not be changed. `keep` adds them
-   * to the cache. Large ranges leave it off, because records that are read only once would replace those that
-   * are read often.
+   * Reads the records of existing rows in the given order. The returned bytes must not be changed. `keep` caches the
+   * rows read in batches. Large ranges pass false, so that they do not evict frequently read records.
    */
   readMany(sequences: readonly number[], keep: boolean): Uint8Array[] {
     const records: Uint8Array[] = [];
@@ -159,10 +152,7 @@ export class RevisionRows {
     return records;
   }
 
-  /**
-   * Up to `rowsMax` rows after `sequence`, in order. There are fewer when they are large, and none only at
-   * the end.
-   */
+  /** Up to `rowsMax` rows after `sequence`, in order. Large rows shorten the page; only an empty page means the end. */
   page(sequence: number, rowsMax: number): RevisionRow[] {
     this.#journal.read();
     const found = this.#pageValues(sequence, rowsMax);
@@ -178,8 +168,8 @@ export class RevisionRows {
   }
 
   /**
-   * Reads and checks all rows in order, to rebuild the index. The record begins at `start` within the given
-   * bytes: a separate view for each row would take a fifth of the whole start.
+   * Reads and verifies all rows in order, to rebuild the index. Each record begins at offset `start` of `record`,
+   * because creating a subarray per row would cost a fifth of the startup time.
    */
   *all(): Generator<RevisionRow & { readonly start: number; readonly checksum: number }> {
     for (let last = 0; ;) {
@@ -258,9 +248,9 @@ function checked(row: RowValues | undefined, expected: number): Uint8Array {
 const heapBytesMax = 1_000;
 
 /**
- * Like {@link open}, but copies small records. A view would make the runtime move the original bytes out of
- * the garbage-collected heap. For a range of 100 MB that takes a fifth more CPU time, and the collector
- * pauses for 14 to 18 ms instead of 5 to 9 ms.
+ * Strips the storage header like {@link open}, but copies small records instead of taking a subarray. A subarray makes
+ * the runtime move the bytes off the GC heap. For a range of 100 MB that costs a fifth more CPU time, and GC pauses
+ * last 14 to 18 ms instead of 5 to 9 ms.
  */
 function openOwn(sealed: Uint8Array): Uint8Array {
   return sealed.length <= heapBytesMax && sealed[0] === plainKeyId

@@ -19,13 +19,10 @@ import { RevisionRows } from "./revision-rows";
 
 /** When the index is rebuilt, a slice ends after this many rows. */
 const loadSliceRows = 500;
-/**
- * When the index is rebuilt, a slice ends after this many bytes of records. That takes about two
- * milliseconds, like the limit of rows.
- */
+/** Rebuilding the index also yields after this many bytes of records, which take about two milliseconds. */
 const loadSliceBytes = 1024 ** 2;
 
-/** The numbers of one version of a key, for comparisons and filters. */
+/** The metadata of one version of a key, for comparisons and filters. */
 export interface VersionView {
   readonly sequence: number;
   readonly create: Revision;
@@ -67,7 +64,7 @@ export class MvccStore {
     this.journal.position.compactedRevision = revision;
   }
 
-  /** The newest revision as the write under way sees it: its own once it has changed something (E7). */
+  /** The revision that the write in progress sees: `revision + 1` once it has changed a key, else `revision` (E7). */
   get writingRevision(): Revision {
     return this.#changes.length > 0 ? this.revision + 1 : this.revision;
   }
@@ -207,7 +204,7 @@ export class MvccStore {
     this.#changes.push({ type: "delete", key, revision: main, sub, created: false, record });
   }
 
-  /** Adds a version from another store to the write under way. It keeps its revision, which must be a later one. */
+  /** Adds a version imported from another store. It keeps its original revision, which must be above this store's. */
   adopt(
     record: Uint8Array,
     { keyStart, keyEnd, create, mod, version, lease }: RecordFields,
@@ -236,7 +233,7 @@ export class MvccStore {
     });
   }
 
-  /** Ends a write of adopted versions. Readers see them from now on; watchers must read them from the history. */
+  /** Makes the versions added by {@link adopt} visible. No events are returned: watchers read them from the history. */
   publishAdopted(revision: Revision): void {
     this.#changes = [];
     this.journal.position.revision = revision;

@@ -14,7 +14,7 @@ import { refuseWithoutRoom } from "./room";
 
 /** The jobs of this Worker. The first is "open", the last "close". */
 export type PreviewJob =
-  /** Turns the snapshot `file` into a state database at `to`, and removes it. */
+  /** Converts the snapshot `file` to a state database at `to`, and deletes `file`. */
   | { readonly kind: "open"; readonly file: string; readonly to: string; readonly checkpointBytes: number }
   | { readonly kind: "follow"; readonly path: string }
   | { readonly kind: "level"; readonly query: LevelQuery }
@@ -25,7 +25,7 @@ export type PreviewJob =
       readonly keysMax: number;
       readonly bytesMax: number;
     }
-  /** Makes sure that members can run on the database. Returns its size and SHA-256. */
+  /** Verifies that the converted database is intact and can be loaded. Returns its size and SHA-256. */
   | { readonly kind: "prove" }
   | { readonly kind: "close" };
 
@@ -48,7 +48,7 @@ function open(file: string, to: string, checkpointBytes: number, tell: ReportPro
   });
   rmSync(file);
   snapshot = new Database(to, { create: false, readwrite: true });
-  // Members copy the file alone, so nothing may be in a WAL.
+  // Turns WAL mode off, because the other members download only the database file.
   snapshot.run("PRAGMA trusted_schema = OFF; PRAGMA journal_mode = DELETE; PRAGMA query_only = ON");
   using expected = openStateDatabase(":memory:");
   if (schemaOf(snapshot) !== schemaOf(expected))
@@ -89,7 +89,7 @@ function perform(job: PreviewJob, tell: ReportProgress): unknown {
       return comparison!.differences(job.bounds, job.keysMax, job.bytesMax);
     case "prove": {
       const file = prove(snapshot!.filename);
-      // Frees this Worker's key index before the member builds its own.
+      // `prove` has built a whole key index. Frees it now, before the restore builds another in the main thread.
       Bun.gc(true);
       return file;
     }
