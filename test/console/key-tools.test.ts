@@ -304,6 +304,18 @@ test("a version from before the compaction is still compared and restored", asyn
   expect(await below("s/b")).toEqual({ "": "a ledger token" });
 });
 
+test("the command that restores a version keeps the lease, and overwrites no later write", async () => {
+  const [lease, old] = [await grant(), await put({ "back/a": "old\n" })];
+  await put({ "back/a": "new" }, lease);
+  const preview = await visitor.get(`/ui/key/restore?k=back/a&rev=${old}`);
+  await runShown(preview, 0);
+  expect(await below("back/")).toEqual({ a: "old\n" });
+  expect((await visitor.get("/ui/key?k=back/a")).text).toContain(hex16(lease));
+  await put({ "back/a": "later" });
+  await runShown(preview, 0);
+  expect(await below("back/")).toEqual({ a: "later" });
+});
+
 test("the command of the import page imports an export", async () => {
   ensureDebianProgram("jq", "jq");
   await put({ "i/a": 'a "b"\\\n', "i/b": Uint8Array.of(0, 255) });

@@ -12,13 +12,13 @@ import { Button, LinkButton } from "../../components/button";
 import { Form, QueryForm } from "../../components/form";
 import { type Column, Table } from "../../components/table";
 import { Tag } from "../../components/state";
-import { Amount, Bytes, Commands, ExactTime } from "../../components/values";
+import { Amount, Bytes, type Command, Commands, ExactTime } from "../../components/values";
 import type { Html } from "../../html";
 import type { Page, PageContent, PageRequest } from "../../page";
 import { bytesOf, countOf } from "../../text";
 
 import { StaleNotice } from "./banners";
-import { commands, curl, etcdctl } from "./commands";
+import { commands, curl, curlKey, etcdctl } from "./commands";
 import { titleOf, trailOf } from "./key";
 import { base64Url, keyHref, keyOf } from "./place";
 import { getKey, kubernetesPart } from "./store";
@@ -329,8 +329,31 @@ export const restoreKey: Page = {
               </div>
             </Form>
           )}
+          {!same && (
+            <div class="section">
+              <Commands of={[restoreCommand(request.origin, key, rev, now.kv)]} />
+            </div>
+          )}
         </>
       ),
     };
   },
 };
+
+/** Passes the old value through a file, so the command holds no secret, and a failed read writes nothing. */
+function restoreCommand(
+  origin: string,
+  key: Uint8Array,
+  revision: number,
+  now: KeyValue | undefined,
+): Command {
+  const condition = now === undefined ? "If-None-Match: *" : `If-Match: "${now.modRevision}"`;
+  const read = curlKey(origin, key, '-f -o "$old"', `?revision=${revision}`);
+  const write = curlKey(
+    origin,
+    key,
+    `-X PUT -H '${condition}' --data-binary "@$old"`,
+    now?.lease ? "?ignoreLease=true" : "",
+  );
+  return { tool: "curl", text: `old=$(mktemp)\n${read.text} &&\n${write.text}\nrm "$old"` };
+}
