@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { ClusterView } from "../service/status/cluster-status";
-import { joinCommand, localPeerUrl } from "./words";
+import { joinCommand, localPeerUrl, shortName } from "./words";
 
 test("a member with loopback peer URLs alone is out of other machines' reach", () => {
   for (const url of ["http://localhost:2380", "http://127.0.0.1:2380", "http://[::1]:2380"]) {
@@ -47,4 +47,9 @@ test("the command works where it is run: no loopback of another machine, no list
   expect(on("n2.example")).toContain(
     "--listen-peer-urls http://0.0.0.0:2 --initial-advertise-peer-urls http://n2.example:2",
   );
+});
+
+test("short names keep what tells members apart", () => {
+  const names = ["default", "etcd-1.example.com", "ip-10-0-1-23.ec2.internal", "10.0.1.23"];
+  expect(names.map((name) => shortName(name, 7))).toEqual(["default", "etcd-1", "ip-…-23", "10.….23"]);
 });

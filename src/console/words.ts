@@ -3,7 +3,7 @@ import type { ClusterView, MemberView } from "../service/status/cluster-status";
 import { freshMs } from "../service/status/verdict";
 import type { Tone } from "./components/state";
 import { shellQuoted } from "./components/values";
-import { countOf, spanOf, written } from "./text";
+import { countOf, shortened, spanOf, written } from "./text";
 import { plainLine } from "./values/visible";
 
 /** Makes untrusted text, such as a member's name, safe to show: invisible characters become codes like ⟨U+202E⟩. */
@@ -143,4 +143,10 @@ export function certificateFlags(name: string, clientUrl: string, peerUrl: strin
     ...(isSecure(clientUrl) ? [flags("", "server")] : []),
     ...(isSecure(peerUrl) ? [flags("peer-", "peer")] : []),
   ];
+}
+
+/** A long host name loses its domain first, because members usually share that. */
+export function shortName(name: string, charactersMax: number): string {
+  const host = name.length > charactersMax ? /^([^.]+)\..+\.[a-z]+$/.exec(name)?.[1] : undefined;
+  return shortened(host ?? name, charactersMax);
 }

@@ -384,8 +384,9 @@ async function hostile(camera: Camera): Promise<void> {
       await camera.visit(page, origin, {
         "hostile-overview": "/ui/",
         "hostile-members": "/ui/members",
-        "hostile-member": `/ui/members/${ids[1]}`,
-        "hostile-member-remove": `/ui/members/${ids[1]}/remove`,
+        "hostile-activity": "/ui/activity",
+        "hostile-member": `/ui/members/${ids[2]}`,
+        "hostile-member-remove": `/ui/members/${ids[2]}/remove`,
         "hostile-keys": "/ui/keys",
         "hostile-keys-many": "/ui/keys?prefix=many/",
         "hostile-keys-flat": "/ui/keys?delimiter=",

@@ -6,8 +6,8 @@
 import type { ClusterView, MemberView } from "../../service/status/cluster-status";
 import { lagWarningMs } from "../../service/status/verdict";
 import type { Html } from "../html";
-import { countOf, millisecondsOf, plural, shortened, spanOf, written } from "../text";
-import { isFresh, nameOf } from "../words";
+import { countOf, millisecondsOf, plural, spanOf, written } from "../text";
+import { isFresh, nameOf, shortName } from "../words";
 
 const laneHeight = 52;
 const top = 40;
@@ -118,7 +118,7 @@ function Hub({
       <circle cx={x} cy={y} r="11" />
       {led && <path class="crown" d={`M${x - 5} ${y + 3.5}v-6l2.6 2.4 2.4-4 2.4 4 2.6-2.4v6z`} />}
       <text class="name" x={x - 12} y={y + 30}>
-        {shortened(nameOf(hub), frame.hubNameMax)}
+        {shortName(nameOf(hub), frame.hubNameMax)}
       </text>
       <text class="label" x={x - 12} y={y + 46}>
         {led ? "leads" : "no leader"}
@@ -159,7 +159,7 @@ function Lane({
   ]
     .filter((one) => one !== "")
     .join(" ");
-  const name = shortened(nameOf(member), frame.nameMax);
+  const name = shortName(nameOf(member), frame.nameMax);
   const trip = tripOf(hub, member);
   const more = [
     member.learner ? "learner" : undefined,

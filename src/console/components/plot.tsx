@@ -6,7 +6,8 @@
 import { marks as markBits } from "../../service/status/series";
 import type { Child, Html } from "../html";
 import { clockOf, type PlotSpan } from "../plot-span";
-import { bytesOf, type Measured, millisecondsOf, shortened, written } from "../text";
+import { bytesOf, type Measured, millisecondsOf, written } from "../text";
+import { shortName } from "../words";
 import { Disclosure } from "./boxes";
 import { type Column, Table } from "./table";
 
@@ -181,7 +182,7 @@ export function Plot(input: PlotInput): Html {
             <svg y={percent(at / height)}>
               <path class={`swatch member-${line.colour}`} d="M9 0h4" />
               <text x="20" y="4">
-                {shortened(line.name, 6)}
+                {shortName(line.name, 7)}
                 <tspan class="value" dx="5">
                   {line.values.at(-1) === null ? "–" : written(rounded(format(line.values.at(-1)!)))}
                 </tspan>

@@ -7,10 +7,10 @@ import { Button, LinkButton } from "../components/button";
 import { Form } from "../components/form";
 import { Live } from "../components/live";
 import { State, type Tone } from "../components/state";
-import { Commands, Fact, Facts, Meter } from "../components/values";
+import { Amount, Commands, Fact, Facts, Meter } from "../components/values";
 import type { Html } from "../html";
 import type { Action, Outcome, Page, PageContent, PageRequest } from "../page";
-import { countOf } from "../text";
+import { countOf, millisecondsOf } from "../text";
 import { curl } from "./keys/commands";
 import { plansOf } from "./keys/plan";
 import { refuse } from "../../errors";
@@ -138,7 +138,9 @@ export function JobFacts({ job }: { readonly job: JobView }): Html {
           <Clock atMs={job.startedAtMs} />
         </Fact>
         {job.endedAtMs !== undefined && (
-          <Fact label="Took">{`${((job.endedAtMs - job.startedAtMs) / 1_000).toFixed(1)} s`}</Fact>
+          <Fact label="Took">
+            <Amount of={millisecondsOf(job.endedAtMs - job.startedAtMs)} />
+          </Fact>
         )}
         {resultFacts(job.result)}
       </Facts>

@@ -57,7 +57,7 @@ export const member: Page = {
             <p class="row">
               <MemberStateWords member={shown} view={view} />
               <Tag>{roleOf(shown, view)}</Tag>
-              {shown.id === view.self && <span class="muted">this page comes from it</span>}
+              {shown.id === view.self && <span class="muted">serves this page</span>}
             </p>
             {isSilent(shown) && <Silence member={shown} nowMs={nowMs} />}
             {shown.name === "" && (
@@ -177,7 +177,7 @@ function StartIt({
   return (
     <Section
       title="Start it now"
-      lead="On the machine of its peer URL, in a folder where its data may lie. Until then it cannot catch up."
+      lead="On the machine of its peer URL, in the folder for its data. Until then it cannot catch up."
     >
       <Commands title="" of={[{ tool: "shell", text: startCommand(view, added, name, clientUrl) }]} />
     </Section>
@@ -246,11 +246,7 @@ function Replication({
         {figure(
           "feed",
           "Replication",
-          shown.id === view.leader ? (
-            <span class="muted">leads itself</span>
-          ) : (
-            <Feed member={shown} view={view} />
-          ),
+          shown.id === view.leader ? <span class="muted">leads</span> : <Feed member={shown} view={view} />,
         )}
         {receiving !== undefined &&
           figure(
@@ -291,7 +287,7 @@ function Replication({
         )}
         {figure(
           "leader-since",
-          "Follows this leader",
+          "Same leader for",
           status?.leaderSinceMs === undefined ? (
             unknown
           ) : (
@@ -352,7 +348,7 @@ function Machine({ member: shown }: { readonly member: MemberView }): Html {
           "clock",
           "Clock",
           skewMs === undefined || Math.abs(skewMs) < 10
-            ? "in step with this member's"
+            ? "in step"
             : `${written(millisecondsOf(Math.abs(skewMs)))} ${skewMs > 0 ? "ahead" : "behind"}`,
         )}
       </Facts>

@@ -44,7 +44,8 @@ export function GrowButton({
   readonly view: ClusterView;
   readonly isMain?: boolean;
 }): Html {
-  const silent = view.members.find(isSilent);
+  // Without a leader nobody can be replaced, and this member may be the one that is cut off.
+  const silent = view.leader === undefined ? undefined : view.members.find(isSilent);
   return (
     <Live id="grow" class="actions" still>
       {silent !== undefined && (

@@ -109,7 +109,7 @@ function listContent(request: PageRequest, { form, problems } = noSlips): PageCo
         </div>
         <Section
           title="New role"
-          lead="A role permits to read or write keys. Users may do what one of their roles permits."
+          lead="A role permits reading or writing keys. Users may do what one of their roles permits."
         >
           <Form request={request} action="/roles" id="new-role" class="inline fields">
             <NewName form={form} problems={problems} />
@@ -174,7 +174,10 @@ function roleContent(
             of={permissions.map((keys) => permissionCommand(request, "revoke", [name], keys))}
           />
         </div>
-        <Section title="New permission" lead="It counts at once, and replaces one for exactly the same keys.">
+        <Section
+          title="New permission"
+          lead="It applies at once, and replaces one for exactly the same keys."
+        >
           <Form request={request} action="/role/grant" id="grant" class="inline fields">
             <Hidden fields={{ name }} />
             <Field label="Access" for="access">

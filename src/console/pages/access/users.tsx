@@ -113,9 +113,7 @@ function listContent(request: PageRequest): PageContent {
             </p>
           </div>
           {needsUser ? (
-            <LinkButton href="/ui/users/disable" kind="quiet">
-              Turn it off
-            </LinkButton>
+            <LinkButton href="/ui/users/disable">Turn it off</LinkButton>
           ) : (
             <LinkButton href="/ui/users/enable" kind="primary">
               Turn on authentication
@@ -140,7 +138,9 @@ function addContent(request: PageRequest, { form, problems } = noSlips): PageCon
           <NewPassword problems={problems} />
           <Checkbox name="certificate" checked={form?.text("certificate") !== undefined}>
             Certificate only{" "}
-            <span class="muted">– its common name is the user; needs --client-cert-auth</span>
+            <span class="muted">
+              – its common name is the user; needs <code class="nowrap">--client-cert-auth</code>
+            </span>
           </Checkbox>
           <Button kind="primary">Add user</Button>
         </Form>

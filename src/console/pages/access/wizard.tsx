@@ -64,15 +64,20 @@ function enableContent(request: PageRequest, { form, problems } = noSlips): Page
         <Step number={2} title="Make sure that you get in">
           <RootFields request={request} problems={problems} />
           <p class="muted">
-            {request.hasAdminToken
-              ? "If the password gets lost, the admin token of this member still acts as root."
-              : "If the password gets lost, restart a member with --admin-token-file: that token acts as root."}
+            {request.hasAdminToken ? (
+              "If the password gets lost, the admin token of this member still acts as root."
+            ) : (
+              <>
+                If the password gets lost, restart a member with{" "}
+                <code class="nowrap">--admin-token-file</code>: that token acts as root.
+              </>
+            )}
           </p>
         </Step>
         <Step number={3} title="Turn it on">
           <p class="muted">
-            It counts on all members at once. Open watches end, and their clients have to open them again. You
-            stay signed in as root, and can turn it off again.
+            It applies to all members at once. Open watches end, and their clients have to open them again.
+            You stay signed in as root, and can turn it off again.
           </p>
           <div class="field">
             <Checkbox name="ready" required checked={form?.text("ready") !== undefined}>
@@ -112,7 +117,7 @@ function RootFields({ request, problems }: Slips & { readonly request: PageReque
     <NoticeBox tone="warn" title="root has no password, so this page cannot check that you get in">
       <p>
         <a href={userHref("root")}>Delete root</a> and come back to give it one. Or, if you have a certificate
-        of root and the members run with --client-cert-auth:
+        of root and the members run with <code class="nowrap">--client-cert-auth</code>:
       </p>
       <Commands title="" of={asEtcdctl(ctl(request, "auth enable"))} />
     </NoticeBox>

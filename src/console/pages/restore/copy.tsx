@@ -151,7 +151,7 @@ export const copyPage: Page = {
       body: (
         <>
           <p class="lead">
-            {`This writes the snapshot's value to ${plural(counts.changed + counts.deleted, "key")}, a few at a time. `}
+            {`This writes the snapshot's value to ${plural(counts.changed + counts.deleted, "key")}${counts.changed + counts.deleted > 1 ? ", a few at a time" : ""}. `}
             Watchers see each write. A key is left alone if somebody writes it from now on, or if its lease
             has ended.
           </p>

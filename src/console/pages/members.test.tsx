@@ -1,0 +1,12 @@
+/** @jsxImportSource #console */
+import { expect, test } from "bun:test";
+import type { ClusterView } from "../../service/status/cluster-status";
+import { GrowButton } from "./members";
+
+test("replacing a silent member is only recommended while there is a leader", () => {
+  const members = [{ id: "2", name: "n2", silentMs: 60_000 }];
+  const shown = (leader?: string): string =>
+    (<GrowButton view={{ members, leader } as unknown as ClusterView} />).text;
+  expect(shown("1")).toContain("Replace n2");
+  expect(shown()).not.toContain("Replace");
+});
