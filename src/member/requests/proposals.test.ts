@@ -44,7 +44,7 @@ class Stage {
   readonly outcomes: string[] = [];
   outcome: ProposalResult = { ok: false, reason: "no-leader", leader: 0n };
   term = 1;
-  #lastIndex = 0;
+  lastIndex = 0;
   /** Whether there is a connection to the leader. */
   connected = true;
   readonly #send: SendBatch = (_leader, term, batch, payloads) => {
@@ -83,8 +83,8 @@ class Stage {
     const raft = {
       propose: (payloads: readonly Uint8Array[]): ProposalResult => {
         if (!this.outcome.ok) return this.outcome;
-        const firstIndex = this.#lastIndex + 1;
-        this.#lastIndex += payloads.length;
+        const firstIndex = this.lastIndex + 1;
+        this.lastIndex += payloads.length;
         return { ...this.outcome, firstIndex };
       },
       briefStatus: () => ({ term: this.term, role: this.outcome.ok ? "leader" : "follower" }),
@@ -357,4 +357,15 @@ test("the client's address does not count for the size of a request", () => {
   void proposals.submit({ ...command(1, 50), clientAddress: "2001:db8::1", byAdminToken: true }, 0);
   expect(proposals.pending).toBe(1);
   expect(() => proposals.submit(command(2, 51), 0)).toThrow("request is too large");
+});
+
+test("a proposal whose index a re-elected leader uses again is answered, with an unknown outcome", async () => {
+  const stage = new Stage().lead(2);
+  stage.submit(1);
+  stage.propose();
+  stage.lastIndex = 0;
+  stage.lead(4).submit(2);
+  stage.propose();
+  expect(await stage.seen()).toEqual([`1 unknown: ${text("timeoutDueToLeaderFail")}`]);
+  expect(stage.proposals.take(1, 4)?.command).toEqual(command(2));
 });

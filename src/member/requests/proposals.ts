@@ -129,8 +129,18 @@ export class Proposals {
   /** Tracks a membership change that is in the log of this member already. */
   follow(index: LogIndex, term: Term, nowMs: number): Promise<ApplyResult> {
     return new Promise((resolve, reject) => {
-      this.#appended.set(index, { command: undefined, submittedAtMs: nowMs, term, resolve, reject });
+      this.#track(index, { command: undefined, submittedAtMs: nowMs, term, resolve, reject });
     });
+  }
+
+  /**
+   * A proposal of an earlier term may still wait at this index, if another leader truncated its entry. Its outcome
+   * is unknown: a member that still has the entry could be elected and commit it.
+   */
+  #track(index: LogIndex, proposal: Proposal): void {
+    const displaced = proposal.term > this.#appliedTerm ? this.#appended.get(index) : undefined;
+    if (displaced !== undefined) this.#refuseAll([displaced], "timeoutDueToLeaderFail");
+    this.#appended.set(index, proposal);
   }
 
   /** True if there are queued proposals and they may be forwarded now. */
@@ -150,7 +160,7 @@ export class Proposals {
       let index = outcome.firstIndex;
       for (const proposal of this.#queued) {
         proposal.term = outcome.term;
-        this.#appended.set(index++, proposal);
+        this.#track(index++, proposal);
       }
       this.#clearQueue();
       return;
