@@ -129,7 +129,12 @@ class ServerList {
 }
 
 function changeTime(): number | undefined {
-  return statSync(resolverFile, { throwIfNoEntry: false })?.mtimeMs;
+  try {
+    return statSync(resolverFile).mtimeMs;
+  } catch {
+    // Host names can be resolved without this file.
+    return undefined;
+  }
 }
 
 function systemSources(): NameSources {

@@ -65,8 +65,13 @@ export class TlsFiles {
   #look(): string {
     return this.#paths
       .map((path) => {
-        const found = statSync(path, { bigint: true, throwIfNoEntry: false });
-        return found === undefined ? "" : `${found.ino} ${found.size} ${found.mtimeNs} ${found.ctimeNs}`;
+        try {
+          const { ino, size, mtimeNs, ctimeNs } = statSync(path, { bigint: true });
+          return `${ino} ${size} ${mtimeNs} ${ctimeNs}`;
+        } catch {
+          // Reading the file fails too, and reports the cause.
+          return "";
+        }
       })
       .join();
   }

@@ -275,6 +275,15 @@ describe("changed files", () => {
     expect(port.log.lines.at(-1)?.message).toBe("took up changed TLS files");
   });
 
+  test("that cannot be examined leave the earlier ones in force", async () => {
+    const { certFile, keyFile } = authority.issue("looped");
+    const port = await open({ certFile, keyFile });
+    rmSync(certFile);
+    symlinkSync(certFile, certFile);
+    expect(await ask(port.port, {})).toContain("/x true");
+    expect(port.log.lines.at(-1)?.fields["error"]).toContain(certFile);
+  });
+
   test("that are no certificates are refused at the start, by name", () => {
     const pair = authority.issue("fine");
     const empty = join(directory, "empty.crt");
