@@ -99,3 +99,11 @@ test("backups are compressed", async () => {
   expect(readdirSync(folder)).toEqual(["etcd-2026-01-02T03-04-05.678.log.gz"]);
   expect(gunzipSync(readFileSync(`${backup}.gz`)).toString()).toBe(line.repeat(1000));
 });
+
+test("a file that was removed is begun again at the next rotation", () => {
+  const file = new LogFile(path, plain);
+  file.write(line.repeat(2));
+  rmSync(path);
+  file.write(line);
+  expect(readFileSync(path, "utf8")).toBe(line);
+});

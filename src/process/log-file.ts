@@ -80,8 +80,9 @@ export class LogFile implements LogOutput {
     try {
       this.#renamed = statSync(this.path);
       renameSync(this.path, backupName(this.path, nowMs, rotation.localTime));
-    } catch {
-      return;
+    } catch (error) {
+      // If another program has removed or renamed the file, a new one is begun all the same.
+      if ((error as NodeJS.ErrnoException).code !== "ENOENT") return;
     }
     if (this.#writer !== undefined) closeSync(this.#writer.descriptor);
     this.#writer = undefined;
