@@ -188,7 +188,7 @@ const typedAheadMs = 300;
 function onEnter(listener: () => void): () => void {
   const { stdin } = process;
   const fromMs = stdin.isTTY ? performance.now() + typedAheadMs : 0;
-  if (stdin.isTTY && !isInForeground()) return () => {};
+  if (stdin.isTTY && process.platform === "linux" && !isInForeground()) return () => {};
   stdin
     .on("error", () => {})
     .on("data", (data: Buffer) => data.includes("\n") && performance.now() >= fromMs && listener());

@@ -24,15 +24,17 @@ export type LeaseTtls = ReadonlyMap<LeaseId, bigint>;
 const endedTtlSeconds = 60n;
 const downloadsMax = 3;
 
-/** Downloads and verifies a snapshot. The file is unlinked once open, so a crash does not leave it behind. */
+/** Downloads and verifies a snapshot. On Linux the file is unlinked once open, so a crash does not leave it behind. */
 export async function takeSnapshot(
   source: Store,
   workDirectory: string,
   progress: Progress,
 ): Promise<EtcdDatabase> {
   using opened = new DisposableStack();
-  const file = opened.adopt(openNameless(workDirectory), closeSync);
-  const path = `/proc/self/fd/${file}`;
+  const path =
+    process.platform === "linux"
+      ? `/proc/self/fd/${opened.adopt(openNameless(workDirectory), closeSync)}`
+      : join(opened.use(workFolderIn(workDirectory)).path, "snapshot");
   for (let attempt = 1; ; attempt++) {
     try {
       // A snapshot contains only applied entries, so make the member catch up first.
