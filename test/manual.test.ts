@@ -5,7 +5,7 @@ import { dirname, join } from "node:path";
 import { Glob } from "bun";
 import { parseCommandLine } from "../src/command/parse";
 import { readImport } from "../src/console/values/import-file";
-import { scenarios } from "./bench/scenarios";
+import { basicScenarios } from "./bench/scenarios";
 import { repositoryDir } from "./tools/install";
 import { manualBlock, manualPages, markedBlocks, pageText } from "./tools/manual";
 import { scratchDir } from "./tools/server";
@@ -93,7 +93,7 @@ test("every command of the manual is understood", () => {
 });
 
 test("rows of the benchmark that a page names exist", () => {
-  const names = new Set(scenarios.map(({ name }) => name));
+  const names = new Set(basicScenarios.map(({ name }) => name));
   const named = ["web/docs/performance.md", "test/bench/README.md"]
     .flatMap((page) => [...pageText(page).matchAll(/--rows ([\w,-]+)/g)])
     .flatMap(([, rows]) => rows!.split(","));

@@ -118,7 +118,12 @@ async function largeCluster(bench: Bench): Promise<Outcome> {
     const threads = meterThreads([(await cluster.leader()).server!.pid]);
     const time = bench.quick ? "--duration 1s" : "--warm-up 3s --duration 10s";
     const result = await offer(servers, "large-cluster", `--rate ${rate} --clients 2000 ${time}`);
-    if (result.failures.length > 0 || result.latencyMs!.p99 > heldP99Ms) break;
+    if (result.failures.length > 0 || result.latencyMs!.p99 > heldP99Ms) {
+      process.stderr.write(
+        ` (${rate}/s not held: ${result.failures[0] ?? `p99 ${result.latencyMs!.p99} ms`})`,
+      );
+      break;
+    }
     const costs = threads();
     const writes = result.operations + (result.warmUpOperations ?? 0);
     const perWrite = (names: RegExp): Measure => ({

@@ -22,4 +22,5 @@ test("a row has the medians of both sides", () => {
     }));
   const result = rowResult(puts, { ours: outcomes(10, 500, 30), theirs: outcomes(20, 10) });
   expect(result).toMatchObject({ ours: 30, theirs: 15, ratio: 2, met: true, oursCpuMicroseconds: 3 });
+  expect(result.pairRatios).toEqual([0.5, 50]);
 });

@@ -10,6 +10,8 @@ export interface RowResult {
   readonly ours: number | undefined;
   readonly theirs: number | undefined;
   readonly ratio: number | undefined;
+  /** The ratio of each pair. Their spread shows how noisy the machine was. */
+  readonly pairRatios: readonly number[];
   readonly met: boolean | undefined;
   readonly oursCpuMicroseconds: number | undefined;
   readonly theirsCpuMicroseconds: number | undefined;
@@ -41,6 +43,9 @@ export function rowResult(row: Row, outcomes: Readonly<Record<Side, readonly Out
   const theirs = middle("theirs", ({ value }) => value);
   return {
     ...compared(row, ours, theirs),
+    pairRatios: measures("ours").flatMap(
+      ({ value }, pair) => compared(row, value, measures("theirs")[pair]?.value).ratio ?? [],
+    ),
     oursCpuMicroseconds: middle("ours", ({ serverCpuMicroseconds }) => serverCpuMicroseconds),
     theirsCpuMicroseconds: middle("theirs", ({ serverCpuMicroseconds }) => serverCpuMicroseconds),
     saturated: [...measures("ours"), ...measures("theirs")].some(({ saturated }) => saturated === true),
@@ -55,6 +60,7 @@ export function compared(row: Row, ours: number | undefined, theirs: number | un
     ours,
     theirs,
     ratio,
+    pairRatios: [],
     met: goalMet(row, ours, ratio),
     oursCpuMicroseconds: undefined,
     theirsCpuMicroseconds: undefined,
@@ -79,6 +85,10 @@ function goalText(row: Row): string {
   return `${row.better === "higher" ? ">=" : "<="} ${row.ratioGoal}`;
 }
 
+function spread(ratios: readonly number[]): string {
+  return ratios.length < 2 ? "" : `${Math.min(...ratios).toFixed(2)}-${Math.max(...ratios).toFixed(2)}`;
+}
+
 function verdict({ met, saturated }: RowResult): string {
   const goal = met === undefined ? "" : met ? "met" : "missed";
   return [goal, saturated ? "generator saturated" : ""].filter(Boolean).join(", ");
@@ -86,9 +96,9 @@ function verdict({ met, saturated }: RowResult): string {
 
 export function tableOf(results: readonly RowResult[], names: Readonly<Record<Side, string>>): string {
   const table = new Table({
-    head: ["work", names.ours, names.theirs, "ratio", "goal", "", "CPU/op us", "their CPU/op us"],
+    head: ["work", names.ours, names.theirs, "ratio", "of pairs", "goal", "", "CPU/op us", "their CPU/op us"],
     style: { head: [], border: [] },
-    colAligns: ["left", "right", "right", "right", "left", "left", "right", "right"],
+    colAligns: ["left", "right", "right", "right", "right", "left", "left", "right", "right"],
   });
   for (const result of results) {
     table.push([
@@ -96,6 +106,7 @@ export function tableOf(results: readonly RowResult[], names: Readonly<Record<Si
       shown(result.ours),
       shown(result.theirs),
       result.ratio === undefined ? "-" : result.ratio.toFixed(2),
+      spread(result.pairRatios),
       goalText(result.row),
       verdict(result),
       shown(result.oursCpuMicroseconds),

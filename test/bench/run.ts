@@ -12,13 +12,23 @@ import { ensureEtcd } from "../tools/etcd";
 import { type Cluster, startCluster } from "../tools/cluster";
 import { repositoryDir, runToEnd } from "../tools/install";
 import { type Server, startEtcd, startKeelson } from "../tools/server";
+import { accessScenarios } from "./access-scenarios";
 import { controlPlaneScenarios } from "./control-plane";
+import { ctlScenarios } from "./ctl-scenarios";
+import { migrationScenario } from "./migration-scenario";
 import { againstBuild, compared, rowResult, type RowResult, shown, type Side, tableOf } from "./results";
-import { type Bench, type Outcome, type Row, type Scenario, scenarios as usualScenarios } from "./scenarios";
+import { basicScenarios, type Bench, type Outcome, type Row, type Scenario } from "./scenarios";
 import { snapshotScenarios } from "./snapshot-scenarios";
 import { messageOf } from "../../src/errors";
 
-const scenarios = [...usualScenarios, ...snapshotScenarios, ...controlPlaneScenarios];
+const usualScenarios = [
+  ...basicScenarios,
+  ...accessScenarios,
+  ...ctlScenarios,
+  ...snapshotScenarios,
+  migrationScenario,
+];
+const scenarios = [...usualScenarios, ...controlPlaneScenarios];
 /** The rows of --profile control-plane. */
 const controlPlaneRows = [...controlPlaneScenarios.map(({ name }) => name), "lone3", "failover"].join(",");
 
@@ -57,7 +67,7 @@ function readArguments() {
 }
 
 function chosenScenarios(rows: string | undefined): readonly Scenario[] {
-  if (rows === undefined) return [...usualScenarios, ...snapshotScenarios];
+  if (rows === undefined) return values.against === undefined ? usualScenarios : basicScenarios;
   return rows.split(",").map((name) => {
     const found = scenarios.find((scenario) => scenario.name === name);
     if (found !== undefined) return found;

@@ -14,10 +14,7 @@ import {
 } from "../../src/proto/gen/etcd/rpc_pb";
 import type { Cluster } from "../tools/cluster";
 import type { Server } from "../tools/server";
-import { accessScenarios } from "./access-scenarios";
 import { clusterScenarios } from "./cluster-scenarios";
-import { migrationScenario } from "./migration-scenario";
-import { ctlScenarios } from "./ctl-scenarios";
 import { restScenarios } from "./rest-scenarios";
 import { type LoadResult, runBench, runH2load, targetOf } from "./load";
 
@@ -125,7 +122,8 @@ async function compactAll(server: Server): Promise<number> {
   return performance.now() - beginMs;
 }
 
-export const scenarios: readonly Scenario[] = [
+/** The rows that every release can run. */
+export const basicScenarios: readonly Scenario[] = [
   {
     name: "put",
     rows: [
@@ -332,10 +330,7 @@ export const scenarios: readonly Scenario[] = [
     ],
     run: compactionCycles,
   },
-  migrationScenario,
   ...restScenarios,
-  ...ctlScenarios,
-  ...accessScenarios,
   ...clusterScenarios,
 ];
 
