@@ -18,6 +18,8 @@ export { confirmationOf };
 export function confirming(call: Call, prefixes: readonly string[]): Call {
   const confirmed = new PlainCall(call.caller, call.idempotency, {
     remote: call.remote,
+    userAgent: call.userAgent,
+    trace: call.trace,
     confirm: confirmationOf(prefixes),
   });
   call.onCancel(() => confirmed.cancel());
