@@ -74,6 +74,17 @@ describe("lists", () => {
     await store.ask("DELETE", "/keys?prefix=long/");
   });
 
+  test("a sorted list reaches its 10,000 keys with any page size", async () => {
+    for (let batch = 0; batch < 100; batch++) {
+      const puts = Array.from({ length: 100 }, (_, i) => ({
+        put: { key: `sorted/${batch}-${i}`, value: "v" },
+      }));
+      await store.ask("POST", "/txn", { body: { then: puts } });
+    }
+    expect((await pages("/keys?prefix=sorted/&limit=900&order=desc&keysOnly")).flat()).toHaveLength(10_000);
+    await store.ask("DELETE", "/keys?prefix=sorted/");
+  });
+
   test("sorted lists and searches page too", async () => {
     expect((await pages("/keys?prefix=list/&limit=7&order=desc&keysOnly")).flat()).toEqual(
       Array.from({ length: 25 }, (_, i) => `list/${String(24 - i).padStart(2, "0")}`),

@@ -288,9 +288,9 @@ async function listSorted(
   if (plan.contains !== undefined) {
     throw new Problem("bad-parameter", "A search answers in the order of keys: leave sort and order out.");
   }
-  const limit = Math.min(plan.limit, pageKeysDefault);
   const skipped = plan.cursor?.skipped ?? 0;
-  if (skipped + limit > sortedKeysMax) {
+  const limit = Math.min(plan.limit, pageKeysDefault, sortedKeysMax - skipped);
+  if (skipped >= sortedKeysMax) {
     throw new Problem("unprocessable", `A sorted list reaches ${sortedKeysMax} keys.`, {
       fix: "Narrow the range, or list in the order of keys.",
     });
