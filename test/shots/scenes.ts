@@ -170,10 +170,12 @@ async function three(camera: Camera): Promise<void> {
       await page.keyboard.press("Control+K");
       await page.keyboard.type("me");
       await camera.take("three-palette", page, { whole: false });
-      await page.goto(`${origin}/ui/`);
-      await page.setViewportSize({ width: 390, height: 900 });
-      await page.click(".menu-button");
-      await camera.take("three-menu", page);
+      if (camera.wants("three-menu")) {
+        await page.goto(`${origin}/ui/`);
+        await page.setViewportSize({ width: 390, height: 900 });
+        await page.click(".menu-button");
+        await camera.take("three-menu", page);
+      }
       if (camera.wants("three-metrics")) {
         await Bun.sleep(Math.max(0, plottedAtMs - Date.now()));
         await page.goto(`${origin}/ui/metrics`);

@@ -12,8 +12,8 @@ import type { Html } from "../html";
 import type { Page, PageRequest } from "../page";
 import { rangeNames, ranges } from "../plot-span";
 import { address, type Query } from "../query";
-import { bytesOf, countOf, plural, shortened, spanOf, written } from "../text";
-import { nameOf, plainText } from "../words";
+import { bytesOf, countOf, plural, spanOf, written } from "../text";
+import { nameOf, plainText, shortName } from "../words";
 
 const windows = ["1m", ...rangeNames] as const;
 const windowTexts = { "1m": "1 min", ...ranges };
@@ -153,7 +153,7 @@ export const activity: Page = {
     );
     const choices = [
       { id: undefined, text: "All members" },
-      ...members.map((one) => ({ id: one.id, text: shortened(nameOf(one), 16) })),
+      ...members.map((one) => ({ id: one.id, text: shortName(nameOf(one), 16) })),
     ];
     return {
       title: list === undefined ? "Activity" : activityLists[list].title,

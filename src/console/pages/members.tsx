@@ -12,7 +12,7 @@ import { Amount, Meter } from "../components/values";
 import type { Child, Html } from "../html";
 import type { Page } from "../page";
 import { bytesOf, countOf, millisecondsOf, plural } from "../text";
-import { isFresh, freeName, lagOf, memberState, nameOf, roleOf, silence } from "../words";
+import { isFresh, freeName, lagOf, memberState, nameOf, roleOf, shortName, silence } from "../words";
 import { JoinCommands } from "../components/join";
 
 export const unknown = <span class="unknown">–</span>;
@@ -185,9 +185,9 @@ function QuorumWords({ view }: { readonly view: ClusterView }): Html {
 /** The round-trip times from each member to each other. They may differ by direction. */
 function RoundTrips({ view }: { readonly view: ClusterView }): Html {
   const columns: readonly Column<MemberView>[] = [
-    { head: "From", names: true, cell: nameOf },
+    { head: "From", names: true, cell: (from) => shortName(nameOf(from), 22) },
     ...view.members.map((to): Column<MemberView> => ({
-      head: `to ${nameOf(to)}`,
+      head: `to ${shortName(nameOf(to), 22)}`,
       numeric: true,
       priority: 1,
       cell: (from) => {
