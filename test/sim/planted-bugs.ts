@@ -182,6 +182,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "reused-read-context",
     what: "a late answer to an earlier round of reads confirms a later one (etcd #20418)",
+    seed: 11,
     patches: [
       { file: "src/consensus/read-index.ts", find: "    this.#round++;", replace: "    this.#round = 1;" },
     ],
@@ -189,6 +190,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "applied-index-apart-from-rows",
     what: "rows are committed without the applied index that belongs to them (etcd #13766)",
+    seed: 1,
     patches: [
       {
         file: "src/state/position.ts",
@@ -200,6 +202,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "revision-reused-after-restart",
     what: "a restart forgets the newest revision, which is given out once more (etcd #17780)",
+    seed: 1,
     patches: [
       {
         file: "src/state/position.ts",
@@ -212,6 +215,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "snapshot-without-configuration",
     what: "a snapshot replaces state and log, the members stay those of before",
+    seed: 3,
     needs: ({ faults }) => "membership" in faults,
     patches: [
       {
@@ -224,6 +228,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "watch-resumes-late",
     what: "a watch from a revision begins one later",
+    seed: 1,
     patches: [
       {
         file: "src/watch/hub.ts",
@@ -235,6 +240,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "progress-before-queued-events",
     what: "progress is told to watchers that have not seen everything (etcd #15220)",
+    seed: 4,
     patches: [
       {
         file: "src/watch/hub.ts",
@@ -246,6 +252,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "compaction-drops-tombstone",
     what: "a compaction at the revision of a delete takes the tombstone away (etcd #18089, #19179)",
+    seed: 5,
     needs: ({ workload }) => workload.weights.compact > 0,
     patches: [
       {
@@ -258,6 +265,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "lease-revoked-by-deposed-leader",
     what: "a revoke counts although the leader that decided it had lost its term (etcd #15247)",
+    seed: 6,
     needs: grantsLeases,
     patches: [
       {
@@ -270,6 +278,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "lease-shortened-by-new-leader",
     what: "a new leader gives leases half of their time",
+    seed: 1,
     needs: grantsLeases,
     patches: [
       {
@@ -283,6 +292,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "forwarded-batch-taken-twice",
     what: "a leader appends a forwarded batch each time it comes",
+    seed: 6,
     patches: [
       {
         file: "src/member/requests/received-proposals.ts",
@@ -294,6 +304,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "timeout-called-definite",
     what: "a request whose time ran out is said to have had no effect",
+    seed: 1,
     patches: [
       { file: "src/errors.ts", find: '  "timeout",\n', replace: "" },
       { file: "src/errors.ts", find: '  "timeoutDueToLeaderFail",\n', replace: "" },
@@ -303,6 +314,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "renewal-without-proof",
     what: "a deposed leader renews leases (etcd #12528)",
+    seed: 7,
     needs: grantsLeases,
     patches: [
       {
@@ -315,6 +327,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "renewal-after-revoke",
     what: "a leader whose own disk is behind renews a lease that the others have revoked; found by this simulator",
+    seed: 7,
     needs: grantsLeases,
     patches: [
       {
@@ -327,6 +340,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "rollback-over-later-write",
     what: "a rollback replaces what somebody else has written since",
+    seed: 3,
     needs: ({ safeguards, users }) => safeguards && !users,
     patches: [
       {
@@ -339,6 +353,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "moment-misses-own-revision",
     what: "the version that was written at the revision of a moment is not kept for it",
+    seed: 3,
     needs: ({ safeguards, users }) => safeguards && !users,
     patches: [
       {
@@ -351,6 +366,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "writers-apart-from-rows",
     what: "writers are not committed together with their revisions",
+    seed: 3,
     needs: ({ safeguards, users }) => safeguards && !users,
     patches: [
       {
@@ -363,6 +379,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "level-raised-for-who-is-away",
     what: "the feature level rises although a member of the first release is there, or away",
+    seed: 1,
     needs: ({ faults }) => "upgrade" in faults,
     patches: [
       {
@@ -375,6 +392,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "permission-judged-before-the-log-alone",
     what: "a write is judged by the member that gets it, and no more when it is applied",
+    seed: 4,
     needs: ({ users }) => users,
     patches: [
       {
@@ -387,6 +405,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "watch-outlives-its-permission",
     what: "a watch is judged when it begins, and no more when roles change",
+    seed: 4,
     needs: ({ users }) => users,
     patches: [
       {
@@ -399,6 +418,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "stale-auth-revision",
     what: "a write of a login from before the latest change of users is taken",
+    seed: 4,
     needs: ({ users }) => users,
     patches: [
       {
@@ -411,6 +431,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "refused-by-old-permissions",
     what: "a member that is behind refuses what was permitted a while ago",
+    seed: 27,
     needs: ({ users }) => users,
     patches: [
       {
@@ -423,6 +444,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "snapshot-offered-without-end",
     what: "a leader offers what its consensus has cut behind, over and over; found by this simulator",
+    seed: 5,
     patches: [
       {
         file: "src/member/snapshots/snapshots.ts",

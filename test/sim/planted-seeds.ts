@@ -5,7 +5,7 @@ import type { SeedRequest } from "./worker";
 
 /** The seed that has found the bug before, then those up to `lastSeed` that have what the bug needs. */
 export function seedsFor(bug: PlantedBug, lastSeed: number, run: Omit<SeedRequest, "seed">): SeedRequest[] {
-  return [...new Set([bug.seed ?? 1, ...Array.from({ length: lastSeed }, (_, i) => i + 1)])]
+  return [...new Set([bug.seed, ...Array.from({ length: lastSeed }, (_, i) => i + 1)])]
     .filter((seed) => bug.needs?.(drawOptions(seed, run.seconds, run)) ?? true)
     .map((seed) => ({ seed, ...run }));
 }

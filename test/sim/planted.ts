@@ -14,7 +14,7 @@ export interface PlantedBug {
   /** A short description of the bug. */
   readonly what: string;
   /** A seed that has found the bug. It is tried first. */
-  readonly seed?: number;
+  readonly seed: number;
   /** Seeds whose options do not pass this are left out of the search. */
   readonly needs?: (options: SimulationOptions) => boolean;
   readonly patches: readonly { readonly file: string; readonly find: string; readonly replace: string }[];
