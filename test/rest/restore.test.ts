@@ -96,6 +96,20 @@ test("a wrong, cut, altered or interrupted upload says so and leaves nothing", a
   await until("it is removed", () => files() === before);
 });
 
+test("the counts of a large prefix follow the store from one comparison to the next", async () => {
+  await api.put(Object.fromEntries(Array.from({ length: 120 }, (_, at) => [`large/${at}`, "1"])));
+  await api.run("/snapshots");
+  const preview = await api.open();
+  const compared = async () => (await api.ok("GET", `${preview}/keys?prefix=large/`))["counts"];
+  expect(await compared()).toEqual(counts(120, 0, 0, 0));
+  await api.put({ "large/0": "2", "large/new": "2" });
+  await api.ok("DELETE", "/kv/large/1");
+  expect(await compared()).toEqual(counts(118, 1, 1, 1));
+  await api.ok("DELETE", "/keys?prefix=large/");
+  await api.put({ "large/0": "1" });
+  expect(await compared()).toEqual(counts(1, 0, 119, 0));
+});
+
 test("a snapshot of an earlier release replaces the store; a repeated write is still applied once", async () => {
   const once = new RestoreClient(server.url, { "idempotency-key": "once" });
   await once.put({ paid: "1" });

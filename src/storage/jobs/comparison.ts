@@ -60,12 +60,18 @@ export type Bounds = Pick<KeyRange, "low" | "high">;
 
 const pageRows = 512;
 const differs = "old_hash IS NOT new_hash";
+const differingKeys = "keys INDEXED BY differing";
+/** Fewer keys than this are counted again each time. */
+const rememberedCountMin = 100;
+const rememberedCountsMax = 2_000;
 
 export class Comparison {
   readonly #keys: Database;
   readonly #snapshot: Journal;
   readonly #rows: RevisionRows;
   readonly #step: () => void;
+  /** The number of the snapshot's keys by bounds, which never changes. */
+  readonly #snapshotCounts = new Map<string, number>();
   /** How far the running store has been read. */
   #seen = { path: "", revision: 0, sequence: 0 };
 
@@ -93,7 +99,10 @@ export class Comparison {
     const { revision, compactedRevision, nextSequence } = journal.position;
     // Starts over if the database was replaced, or if compaction may have removed tombstones that were not read yet.
     const goesOn = path === this.#seen.path && compactedRevision <= this.#seen.revision;
-    if (!goesOn) this.#keys.run("UPDATE keys SET new_hash = NULL, new_at = NULL WHERE new_at IS NOT NULL");
+    if (!goesOn)
+      this.#keys.run(
+        "DROP INDEX IF EXISTS differing; UPDATE keys SET new_hash = NULL, new_at = NULL WHERE new_at IS NOT NULL",
+      );
     this.#read("new", journal, goesOn ? this.#seen.sequence : 0, progress);
     this.#seen = { path, revision, sequence: nextSequence - 1 };
   }
@@ -126,27 +135,43 @@ export class Comparison {
     }
   }
 
-  #select<Row>(columns: string, { low, high }: Bounds, rest = ""): Row[] {
+  #select<Row>(columns: string, { low, high }: Bounds, rest = "", table = "keys"): Row[] {
     const bounds = (high === undefined ? [low] : [low, high]).map(fromBinaryString);
-    const sql = `SELECT ${columns} FROM keys WHERE key >= ? ${high === undefined ? "" : "AND key < ?"} ${rest}`;
+    const sql = `SELECT ${columns} FROM ${table} WHERE key >= ? ${high === undefined ? "" : "AND key < ?"} ${rest}`;
     return this.#keys.query(sql).values(...bounds) as Row[];
   }
 
+  /** Reads only the keys that differ, once the snapshot's keys within these bounds have been counted. */
   #count(bounds: Bounds): Counts {
-    const columns =
-      "count(old_hash), count(new_hash), total(old_hash = new_hash), total(old_hash <> new_hash)";
-    const [then, now, same, changed] = this.#select<[number, number, number, number]>(columns, bounds)[0]!;
-    return { same, changed, deleted: then - same - changed, added: now - same - changed };
+    const id = JSON.stringify([bounds.low, bounds.high]);
+    const then = this.#snapshotCounts.get(id) ?? this.#select<[number]>("count(old_hash)", bounds)[0]![0];
+    if (then >= rememberedCountMin) this.#snapshotCounts.set(id, then);
+    if (this.#snapshotCounts.size > rememberedCountsMax) this.#snapshotCounts.clear();
+    const columns = "total(old_hash <> new_hash), total(new_hash IS NULL), total(old_hash IS NULL)";
+    const [changed, deleted, added] = this.#select<[number, number, number]>(
+      columns,
+      bounds,
+      `AND ${differs}`,
+      differingKeys,
+    )[0]!;
+    return { same: then - changed - deleted, changed, deleted, added };
   }
 
   level({ prefix, delimiter, from, onlyDiffering, rowsMax }: LevelQuery): Level {
+    // Not earlier, because all keys differ until the running store has been read.
+    this.#keys.run(`CREATE INDEX IF NOT EXISTS differing ON keys (key, old_hash, new_hash) WHERE ${differs}`);
     const high = prefixEndOf(prefix);
     const wanted = onlyDiffering ? differs : "coalesce(old_hash, new_hash) IS NOT NULL";
     const firstFrom = (low: string | undefined): string | undefined => {
       const [row] =
         low === undefined
           ? []
-          : this.#select<[Uint8Array]>("key", { low, high }, `AND ${wanted} ORDER BY key LIMIT 1`);
+          : this.#select<[Uint8Array]>(
+              "key",
+              { low, high },
+              `AND ${wanted} ORDER BY key LIMIT 1`,
+              onlyDiffering ? differingKeys : "keys",
+            );
       return row && toBinaryString(row[0]);
     };
     const rows: LevelRow[] = [];
