@@ -108,12 +108,12 @@ test("the page of each member has its role, and follows its term and applied ind
   const page = await browser.page(origins());
   for (const { id, leader } of await listed(await cluster.leader())) {
     await visit(page, `${clientUrl}/ui/members/${id}`);
-    await says(page, "#live-head", leader ? "leader" : "follower");
+    await says(page, "#live-head", leader ? "leader" : "voter");
     await fetch(`${clientUrl}/api/v1/kv/applied`, { method: "PUT", body: id });
     await untilAnswered("the page has the leader's figures", async () => {
       const status = (await (await fetch(`${clientUrl}/api/v1/status`)).json()) as Record<string, string>;
       const shown = await page.locator("#live-term, #live-applied").allTextContents();
-      return shown.join() === `${status["raftTerm"]},${status["raftIndex"]}`;
+      return shown.join() === `${status["term"]},${status["raftIndex"]}`;
     });
   }
   await page.context().close();

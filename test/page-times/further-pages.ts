@@ -42,6 +42,8 @@ async function openSnapshot(base: string, snapshot: string): Promise<string> {
     },
     600_000,
   );
+  const { html, text } = await visitor.get(url);
+  if (!html.includes('data-state="done"')) throw new Error(`the snapshot was not opened: ${text}`);
   return /\/restore\/[^/?]+/.exec(url)![0];
 }
 
