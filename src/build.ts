@@ -21,8 +21,8 @@ import { messageOf } from "./errors";
 
 const root = dirname(import.meta.dir);
 /**
- * Our target names and Bun's. Bun's build for x64 runs on x86-64-v2, so its separate
- * "baseline" build is the same file.
+ * Maps our target names to Bun's. Both Linux x64 targets use the same Bun build, because it already runs on baseline
+ * (x86-64-v2) processors.
  */
 const targets = {
   "linux-x64": "bun-linux-x64",
@@ -99,8 +99,8 @@ try {
       autoloadDotenv: false,
       autoloadPackageJson: false,
       autoloadTsconfig: false,
-      // The flag only repeats `autoloadDotenv`. But with an empty `execArgv`, Bun fails to start when its working
-      // directory has been deleted.
+      // `--no-env-file` is redundant with `autoloadDotenv`, but keeps `execArgv` non-empty. With an empty `execArgv`,
+      // Bun fails to start if its working directory has been deleted.
       execArgv: ["--no-env-file"],
     },
     throw: false,

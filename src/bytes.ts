@@ -1,7 +1,4 @@
-/**
- * Byte strings. Keys are compared byte by byte. Where a map or tree is indexed by
- * keys, they are latin1 strings.
- */
+/** Helpers for byte strings. Keys are compared byte by byte. Maps and trees store keys as latin1 strings. */
 import { isUtf8 } from "node:buffer";
 
 export const emptyBytes: Uint8Array<ArrayBuffer> = new Uint8Array(0);

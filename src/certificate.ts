@@ -46,8 +46,8 @@ const sequence = (...parts: readonly Uint8Array[]): Buffer => der(derTag.sequenc
 const critical = der(derTag.boolean, Buffer.of(0xff));
 
 /**
- * Makes a certificate with its key. Without an issuer, it is self-signed. Without a key (PEM), it gets a new one on the
- * curve P-256.
+ * Makes a certificate and returns it with its private key. Without `issuer`, the certificate is self-signed. Without
+ * `givenKey` (PEM), a new P-256 key is generated.
  */
 export function makeCertificate(
   request: CertificateRequest,

@@ -1,11 +1,9 @@
 /**
- * CRC-32C (Castagnoli), the checksum in etcd's HashKV. Checksums that only Keelson compares use the runtime's
- * built-in CRC-32, which is five times faster; see `state/mvcc/revision-rows.ts`.
+ * CRC-32C (Castagnoli), the checksum in etcd's HashKV. Where a checksum need not match etcd's, Keelson uses the
+ * runtime's built-in CRC-32, which is five times faster; see `state/mvcc/revision-rows.ts`.
  */
 
-/**
- * Eight tables of 256 entries in one array. Table k gives the checksum of a byte that k zero bytes follow.
- */
+/** Eight tables of 256 entries in one array. Table k gives the checksum of a byte followed by k zero bytes. */
 const tables = buildTables();
 
 function buildTables(): Int32Array {
@@ -67,8 +65,7 @@ function multiply(a: number, b: number): number {
  * The CRC-32C of two concatenated pieces, computed from their checksums and the length of the second piece.
  */
 export function joinCrc32c(first: number, second: number, secondBytes: number): number {
-  // Computes x to the power of the second piece's length in bits, by repeated
-  // squaring. It starts with x^8, one byte.
+  // Computes the polynomial x^(8 * secondBytes) by repeated squaring. `power` starts as x^0 and `square` as x^8.
   let power = 1 << 31;
   let square = 1 << 23;
   for (let bytes = secondBytes; bytes > 0; bytes = Math.floor(bytes / 2)) {

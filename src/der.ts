@@ -1,9 +1,9 @@
 /** Reads and writes DER, the encoding of certificates, keys and revocation lists (X.690). */
 
-/** One element: its tag, and where its content lies in the bytes that were read. */
+/** One DER element. Its content is at the byte offsets [start, end) of the input. */
 export interface DerElement {
   readonly tag: number;
-  /** The position of the tag. */
+  /** The byte offset of the tag. */
   readonly at: number;
   readonly start: number;
   readonly end: number;
@@ -22,7 +22,7 @@ export const derTag = {
   set: 0x31,
 } as const;
 
-/** Reads the element at a position. Throws when it does not fit into the bytes. */
+/** Reads the element at byte offset `at`. Throws if the element extends past the end of `bytes`. */
 export function readDer(bytes: Uint8Array, at: number): DerElement {
   const first = bytes[at + 1] ?? 0;
   let start = at + 2;

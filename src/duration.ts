@@ -15,8 +15,8 @@ const nanosecondsPerUnit: ReadonlyMap<string, number> = new Map([
 const nanosecondsMax = 2 ** 63;
 
 /**
- * Parses a Go duration into milliseconds, which may be fractional or negative.
- * Undefined when `text` is not one.
+ * Parses a Go duration into milliseconds, which may be fractional or negative. Returns undefined if `text` is
+ * invalid.
  */
 export function parseDurationMs(text: string): number | undefined {
   const negative = text.startsWith("-");

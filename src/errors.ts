@@ -148,7 +148,10 @@ export const refusals = {
     text: "etcdserver: invalid downgrade target version",
   },
   canceled: { code: GrpcCode.canceled, text: "etcdserver: request canceled" },
-  /** For limits that etcd does not have. Clients know this text, and the code tells them to retry later. */
+  /**
+   * Used for limits that only Keelson has. It reuses an etcd text that clients know. Its gRPC code means "retry
+   * later".
+   */
   overloaded: { code: GrpcCode.resourceExhausted, text: "etcdserver: too many requests" },
   /** Not an error of etcd: the login was throttled before its password was checked. */
   tooManyLogins: {
@@ -213,9 +216,9 @@ export const refusals = {
 export type RefusalName = keyof typeof refusals;
 
 /**
- * A refusal that is sent to a client. `definite` is true when the request certainly had no effect. After a
- * timeout or the loss of the leader that is unknown, and the client must be told so. Use {@link isRefusal} to
- * test for a refusal of this process.
+ * A refusal that is sent to a client. `definite` is true if the request certainly had no effect. It is false if the
+ * outcome is unknown, as after a timeout or the loss of the leader. Use {@link isRefusal} to test for a specific
+ * refusal.
  */
 export class StoreError extends Error {
   override readonly name = "StoreError";
@@ -247,7 +250,7 @@ export function afterEffect(error: unknown): unknown {
     : error;
 }
 
-/** Creates the error for a refusal. `definite` (the request certainly had no effect) has a default for each name. */
+/** Creates the error for a refusal. `definite` means that the request certainly had no effect. */
 export function refuse(name: RefusalName, definite = !indefinite.has(name)): StoreError {
   const { code, text } = refusals[name];
   return new StoreError(code, text, definite, name);
@@ -259,7 +262,7 @@ export function refuseApplied({ name, detail }: { name: RefusalName; detail?: st
   return detail === undefined ? refuse(name) : new StoreError(code, `${text}: ${detail}`, true, name);
 }
 
-/** Whether an error is one of the named refusals, made by this process. */
+/** Whether `error` is a refusal that this process created, and its name is in `names`. */
 export function isRefusal(error: unknown, ...names: readonly RefusalName[]): error is StoreError {
   return error instanceof StoreError && error.refusal !== undefined && names.includes(error.refusal);
 }

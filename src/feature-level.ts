@@ -1,17 +1,20 @@
 /**
- * The feature level of a cluster: one number for the commands and formats that every member must know. Each
- * member tells in its handshakes the newest level that it knows. When all members know a newer level, the
- * leader raises the cluster's (`member/membership/feature-level.ts`). A command has the level at which it was
- * written as its version. That decides how every member applies it, whatever newer levels the member knows.
+ * A cluster's feature level is a number that says which commands and formats all its members understand. In peer
+ * handshakes, each member announces the newest level that it knows. When all members know a newer level, the leader
+ * raises the cluster's level (`member/membership/feature-level.ts`).
+ *
+ * `Command.version` is the level at which a command was written. Every member applies the command by the rules of that
+ * level, even if the member knows newer levels.
  */
 
 /** The first release (0.1.0). */
 export const firstLevel = 1;
 /**
- * From this level, log time (the leader's clock in log entries) is set back if it was ahead (`state/generation.ts`).
+ * From this level, the state's log time (the leader's clock as recorded in log entries) can go backwards. This corrects
+ * times that came from a clock that was ahead (`state/generation.ts`).
  */
 export const timeGoesBackLevel = 2;
-/** From this level, a member with a full disk has the leader execute its writes (`member/requests/writes.ts`). */
+/** From this level, a follower with a full disk asks the leader to execute writes (`member/requests/writes.ts`). */
 export const writesForOthersLevel = 2;
 /** From this level, users, roles and permissions exist, and every member checks them (`state/auth/judge.ts`). */
 export const usersLevel = 3;
@@ -31,15 +34,15 @@ export interface FeatureLevels {
   readonly newest: number;
 }
 
-/** The newest level that both members know. Undefined when neither could understand what the other writes. */
+/** The newest level that both members can use. Undefined if their ranges of levels do not overlap. */
 export function commonLevel(a: FeatureLevels, b: FeatureLevels): number | undefined {
   const newest = Math.min(a.newest, b.newest);
   return newest >= Math.max(a.oldest, b.oldest) ? newest : undefined;
 }
 
 /**
- * Thrown for data of a newer release that this build does not understand. Skipping
- * it would make members differ.
+ * Thrown when this build meets data of a newer feature level. It cannot skip the data, because its state would then
+ * diverge from the other members.
  */
 export class UnknownLevelError extends Error {
   override readonly name = "UnknownLevelError";

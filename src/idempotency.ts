@@ -1,6 +1,5 @@
 /**
- * Sent with a write, so that a repeated request is carried out only once. All requests
- * with the same key must be equal.
+ * Sent with a write so that retries take effect only once. Requests with the same idempotency key must be identical.
  */
 export interface Idempotency {
   readonly key: Uint8Array;

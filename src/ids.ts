@@ -1,6 +1,6 @@
 /**
- * Types of ids and positions. Ids use all 64 bits and are `bigint`. Positions and counters stay below 2^53
- * and are `number`; this is checked when they are received.
+ * Types of ids and counters. Ids need 64 bits and are `bigint`. Counters (terms, log indexes, revisions) are `number`.
+ * `toCounter` checks that a received counter is below 2^53.
  */
 import { assert } from "./assert";
 

@@ -7,35 +7,35 @@ export const grpcOverheadBytes = 524_288;
 /** The longest time that work may block the event loop before it yields. */
 export const sliceBudgetMs = 10;
 /**
- * Proposals are refused when more committed entries than this wait to be applied. etcd's limit is 5,000. Here
- * a whole group commit is committed at once, so the same load gives a larger number.
+ * Proposals are refused when more than this many committed entries wait to be applied. etcd's limit is 5,000. Keelson
+ * needs a higher limit for the same load, because all entries of a group commit become committed together.
  */
 export const committedUnappliedMax = 20_000;
 /** The largest lease TTL in seconds. */
 export const leaseTtlSecondsMax = 9_000_000_000;
 /** The quota when --quota-backend-bytes is 0. */
 export const quotaBytesDefault = 2 * 1024 ** 3;
-/** An open SQLite transaction with this many bytes of rows is committed before its interval has passed. */
+/** The open SQLite transaction is committed early, ahead of the periodic commit, once it holds this many bytes. */
 export const applyCommitBytes = 1024 ** 2;
 /** Space reserved on the data disk and on the log disk, so that a member can still restart when they are full. */
 export const startReserveBytes = 4 * 1024 ** 2;
 /**
- * While the disk has no space for a commit, applied rows wait in memory. Above this many bytes no more
- * entries are applied.
+ * While the disk is too full for a SQLite commit, the uncommitted rows wait in memory. Once they exceed this size, the
+ * member stops applying entries.
  */
 export const waitingCommitBytesMax = 16 * 1024 ** 2;
-/** Proposals stop when less than this is free on the disk. Deletes and compactions are still accepted. */
+/** With less free disk space than this, proposals are refused. Deletes and compactions are still accepted. */
 export const diskReserveBytes = 64 * 1024 ** 2;
 /**
- * Bytes of the newest log entries that recovery loads and consensus keeps in memory. Kept small: entries held
- * for 0.1 s survive the garbage collector's quick passes and then take memory until its next full one.
+ * How many bytes of the newest log entries are loaded at startup and kept in memory by consensus. The limit is small on
+ * purpose: an entry that lives for 0.1 s survives minor garbage collections, and is freed only by a full one.
  */
 export const logTailBytesMax = 4 * 1024 ** 2;
-/** Proposals are refused while entries of more than this many bytes wait to be committed. */
+/** Proposals are refused while the total size of the uncommitted entries exceeds this. */
 export const uncommittedBytesMax = 256 * 1024 ** 2;
 /**
- * Bytes of one append message to a follower. The next two limit all append messages
- * sent to it and not answered yet.
+ * Limits for replication to one follower. `appendBytesMax` applies to a single append message. The `inflight` limits
+ * apply to all unacknowledged append messages together.
  */
 export const appendBytesMax = 1024 ** 2;
 export const inflightBytesMax = 32 * 1024 ** 2;
@@ -43,16 +43,15 @@ export const inflightMessagesMax = 256;
 /** Rate limit for sending a snapshot to one follower, in bytes per second: 1 GB takes a minute. */
 export const snapshotBytesPerSecond = 16 * 1024 ** 2;
 /**
- * Rate limit for older log entries that the leader reads from disk for followers that are behind, in bytes
- * per second. They are read in pieces of `catchUpPieceBytes`.
+ * How fast the leader may read old log entries from disk for lagging followers. It reads `catchUpPieceBytes` at a time.
  */
 export const catchUpBytesPerSecond = 16 * 1024 ** 2;
 export const catchUpPieceBytes = 256 * 1024;
 /** A snapshot is read, sent and written in pieces of at most this size, so that no piece delays a put for long. */
 export const snapshotPieceBytes = 128 * 1024;
 /**
- * Limits for proposals that a follower has sent to the leader and that are not answered yet. Further ones
- * wait on the follower, because a full connection drops messages.
+ * Limits for the unanswered proposals that a follower has forwarded to the leader. Above the limits, new proposals wait
+ * on the follower. Otherwise the connection's send queue could overflow and drop them.
  */
 export const forwardedBytesMax = 32 * 1024 ** 2;
 export const forwardedBatchesMax = 4_096;
@@ -61,10 +60,7 @@ export const forwardedBatchesMax = 4_096;
  * assumed to have stopped the transfer.
  */
 export const snapshotSilenceMs = 5_000;
-/**
- * Failed copies and installations of snapshots are retried after one second, then after
- * growing delays up to this one.
- */
+/** The longest delay before retrying a failed snapshot copy or installation. The delay starts at 1 s and doubles. */
 export const snapshotRetryMsMax = 60_000;
 /**
  * When a snapshot replaces the state, reads that have already begun may continue
@@ -75,13 +71,12 @@ export const retiredStateMs = 60_000;
 /** How long the result of an idempotent write is kept, by the leader's clock as recorded in log entries. */
 export const idempotencyKeptMs = 15 * 60_000;
 /**
- * Limit for each of two totals over all clients: bytes of ranges that are being put together, and bytes of
- * range answers that clients have not read yet. Above it, further large ranges are refused. At most a quarter
- * of the memory that this process may use.
+ * A memory limit for range responses, summed over all clients. It applies separately to responses that are being built
+ * and to responses that clients have not read yet. Above the limit, further large ranges are refused.
  */
 export const unreadRangeBytesMax = Math.min(2 * 1024 ** 3, Math.floor(process.constrainedMemory() / 4));
 /**
- * How many large ranges, and parts of streamed ranges, may wait for their turn. Further ones are refused.
- * Five Kubernetes API servers that start at the same time send some hundreds.
+ * How many large range reads may be queued before further ones are refused. The limit also applies to the chunks of
+ * streamed ranges. Five Kubernetes API servers that start together send several hundred such reads.
  */
 export const waitingRangesMax = 2_000;

@@ -1,7 +1,7 @@
 /**
- * Structured logs: JSON lines, or readable text on a terminal. pino makes the lines. Its transports run in
- * worker threads, which an executable in a single file cannot load, so the outputs (`process/log-outputs.ts`)
- * and the text format are our own.
+ * Structured logs: JSON lines, or readable text on a terminal. pino makes the JSON lines. A single-file executable
+ * cannot load pino's transports, which run in worker threads. So we implement the outputs (`process/log-outputs.ts`)
+ * and the text format ourselves.
  */
 import pino from "pino";
 import { messageOf } from "./errors";
@@ -9,8 +9,8 @@ import { messageOf } from "./errors";
 type LogLevel = "debug" | "info" | "warn" | "error" | "panic" | "fatal";
 
 /**
- * Structured fields of a log line. They never hold values, passwords or tokens; keys only appear in lines
- * about slow requests.
+ * Structured fields of a log line. They never contain passwords, tokens or values from the store. Keys from the store
+ * appear only in lines about slow requests.
  */
 export type LogFields = Readonly<Record<string, unknown>>;
 
@@ -21,10 +21,7 @@ export interface Logger {
   error(message: string, fields?: LogFields): void;
 }
 
-/**
- * The logger of the whole process: it also writes fatal errors and texts for the terminal, and is finished
- * before the process ends.
- */
+/** The logger of the whole process. Unlike a plain `Logger`, it can log fatal errors and print to the terminal. */
 export interface ProcessLogger extends Logger {
   fatal(message: string, fields?: LogFields): void;
   /**
@@ -73,7 +70,7 @@ const secretNames: ReadonlySet<string> = new Set([
 /** A destination of log lines, such as a file or a terminal. */
 export interface LogOutput {
   readonly isTerminal: boolean;
-  /** Counts the lines that could not be written. Absent when that cannot happen. */
+  /** Counts the lines that could not be written. Absent if this output never loses lines. */
   readonly losses?: Losses;
   /** Never throws. A line that cannot be written is lost. */
   write(text: string): void;
@@ -83,7 +80,7 @@ export interface LogOutput {
 
 interface LostLines {
   readonly lines: number;
-  /** The error that lost the most recent of these lines. */
+  /** The error message of the most recent failed write. */
   readonly error: string;
 }
 
@@ -111,7 +108,7 @@ export class Losses {
     this.#failing = false;
   }
 
-  /** The lost lines that no log line has reported yet. Undefined while writing still fails. */
+  /** Returns the losses since the last report, and resets them. Undefined if there are none, or writing still fails. */
   take(): LostLines | undefined {
     if (this.#failing) return undefined;
     const lost = this.#lost;
@@ -121,8 +118,8 @@ export class Losses {
 }
 
 /**
- * Converts values that JSON cannot hold. Ids become decimal numbers; where etcd's tools show hexadecimal ones,
- * callers convert them with `hexId` first.
+ * Converts values that JSON cannot hold. A bigint, such as an id, becomes a decimal string. To log an id in
+ * hexadecimal, as etcd's tools show it, convert it with `hexId` first.
  */
 function presentable(value: unknown): unknown {
   if (typeof value === "bigint") return value.toString();
@@ -151,7 +148,7 @@ export function formatForTerminal(line: string, coloured: boolean): string {
   let text = `${paint(grey, String(ts))} ${paint(levelColours[levelText] ?? "", levelText.padEnd(5))} ${String(msg)}`;
   let stacks = "";
   for (const [name, value] of Object.entries(fields)) {
-    // Left out, because all settings together would fill the screen. `--check` shows them as a table.
+    // Skip the `flags` field, which lists all settings and would fill the screen. `--check` shows them as a table.
     if (coloured && name === "flags") continue;
     if (name.endsWith("_stack")) {
       stacks += `\n${String(value).replace(/^/gm, "    ")}`;
@@ -252,7 +249,7 @@ export class CapturingLogger implements Logger {
   }
 }
 
-/** Limit on remembered causes, so that many different ones do not fill the memory. */
+/** The most causes that `OncePerMinute` remembers. This bounds its memory use. */
 const causesMax = 1024;
 
 /** Logs a message at most once per minute for each cause, and reports how many were suppressed in between. */
@@ -264,10 +261,7 @@ export class OncePerMinute {
     private readonly intervalMs = 60_000,
   ) {}
 
-  /**
-   * Calls `log` with the number of suppressed messages, unless one with the same cause
-   * was logged in the last minute.
-   */
+  /** Calls `log` at most once per minute for each `cause`. Passes it the number of calls suppressed in between. */
   run(cause: string, log: (suppressed: number) => void): void {
     const nowMs = this.monotonicMs();
     const known = this.#causes.get(cause);

@@ -53,13 +53,13 @@ export interface DiskFile {
 }
 
 export interface Disk {
-  /** Opens a file. "create" fails when the file exists, the other modes when it does not. */
+  /** Opens a file. Mode "create" fails if the file exists. The other modes fail if it is missing. */
   open(path: string, mode: "create" | "open" | "read"): DiskFile;
   /**
    * The sorted names of the files and directories in a directory. Empty when the directory does not exist.
    */
   list(directory: string): string[];
-  /** Creates a directory and its missing parents, and makes their names durable. */
+  /** Creates a directory and its missing parents. They are durable when this returns. */
   makeDirectory(path: string): void;
   /** Removes an empty directory. */
   removeDirectory(path: string): void;
@@ -93,25 +93,23 @@ export interface PeerHandler {
    */
   receive(message: PeerMessage): void;
   /**
-   * Reads up to `bytesMax` from `offset` of a file that this member offers. Empty at the end of the file, and
-   * when the file does not exist (any more). May wait, because of a rate limit.
+   * Serves a peer's {@link Peers.fetchPiece}: reads up to `bytesMax` bytes of the file `name`, starting at `offset`.
+   * The result is empty at the end of the file, or if the file does not exist. A rate limit may delay the read.
    */
   readPiece(from: MemberId, name: string, offset: number, bytesMax: number): Promise<Uint8Array>;
   /**
-   * Whether the member was removed from the cluster. Then its connections are refused
-   * for good, and it is told why.
+   * Whether the member `id` was removed from the cluster. The transport refuses all connections from a removed member
+   * and tells it why.
    */
   isRemoved(id: MemberId): boolean;
   /** Called when a peer says that this member was removed from the cluster. */
   removed(by: MemberId): void;
   /**
-   * Whether the cluster knows that this member had data before. If it now connects without data, it is
-   * refused and told why.
+   * Whether the member `id` is known to have had data before. If such a member connects without data, the transport
+   * refuses it and tells it why.
    */
   hasLived?(id: MemberId): boolean;
-  /**
-   * Called when a peer refuses this member, because it connected without data although it had some before.
-   */
+  /** Called when the peer `by` refuses this member because this member has lost its data. See `hasLived`. */
   lostData?(by: MemberId): void;
   /**
    * Called when a peer with the right cluster id was refused because it is not in the local member list. The entry that
@@ -129,7 +127,7 @@ export interface PeerIdentity {
   readonly incarnation: bigint;
   /** The peer URLs of this member, for peers that do not know it yet. */
   readonly peerUrls?: () => readonly string[];
-  /** Whether this member has no data yet except the initial entries. */
+  /** Whether this member has no data yet, apart from the log entries that bootstrap the cluster. */
   readonly isFresh?: () => boolean;
   readonly levels: () => FeatureLevels;
 }
@@ -139,7 +137,7 @@ export interface PeerIdentity {
  * queue is full, new ones are dropped.
  */
 export interface Peers {
-  /** Starts to accept connections and to connect. Called once, before anything is sent. */
+  /** Starts to accept connections from peers and to dial them. Called once, before anything is sent. */
   start(identity: PeerIdentity, handler: PeerHandler): void;
   /**
    * Sets the list of all other members. Members that are not in it are disconnected.
@@ -147,17 +145,16 @@ export interface Peers {
    */
   setMembers(members: readonly PeerAddress[]): void;
   /**
-   * Sends messages. Those to one member stay in order while its connection lasts. False means
-   * that at least one is certainly not sent, because there is no connection or the queue is full.
-   * True does not guarantee delivery.
+   * Sends messages. Messages to the same member stay in order as long as the connection lasts. Returns false if a
+   * message was dropped because there is no connection or the queue is full. True does not guarantee delivery.
    */
   send(messages: readonly PeerMessage[]): boolean;
   /** Sends the buffered messages now. Called before work that would delay them. */
   flush?(): void;
   /**
-   * Requests up to `bytesMax` from `offset` of a file that `from` offers. Empty at the end of the file.
-   * Pieces have a connection of their own, so messages never wait behind them. Rejects when `from` cannot be
-   * reached or refuses.
+   * Downloads up to `bytesMax` bytes of the file `name` from the peer `from`, starting at `offset`. The result is empty
+   * at the end of the file. Downloads use a separate connection, so messages never queue behind them. Rejects if the
+   * peer is unreachable or refuses.
    */
   fetchPiece(from: MemberId, name: string, offset: number, bytesMax: number): Promise<Uint8Array>;
   /** Monotonic time since which messages from the peer `id` have been arriving. Undefined while none arrive. */
@@ -166,7 +163,7 @@ export interface Peers {
    * The newest feature level that the peer `id` announced in its handshake. Undefined while no messages come from it.
    */
   newestLevel(id: MemberId): number | undefined;
-  /** Whether each address of a member refuses connections, which means that no process listens there. */
+  /** Whether all addresses of the peer `id` refuse connections, which means that no process listens there. */
   isAbsent?(id: MemberId): boolean;
   close(): Promise<void>;
 }
@@ -196,9 +193,9 @@ export interface SnapshotFile extends DatabaseFacts {
 }
 
 /**
- * A snapshot of the database at one moment. It can be read without a copy while the database changes. Reads
- * reject with a DatabaseFullError when the disk had no space to keep the old pages, and with a
- * DatabaseJobError when the member stops or installs a received snapshot.
+ * A copy-on-write view of the database file. Its content stays fixed while the database changes. Reads reject with a
+ * DatabaseFullError if the disk had no space to keep the old pages. They reject with a DatabaseJobError when the member
+ * stops or installs a received snapshot.
  */
 export interface DatabaseImage extends DatabaseFacts {
   /** Reads up to `length` bytes from `offset`, fewer only at the end. */
@@ -227,9 +224,9 @@ export interface DatabaseJobs {
   /** Makes a checkpoint and resolves with the new covered index. */
   checkpoint(): Promise<LogIndex>;
   /**
-   * Opens an image of the current database, which exists until it is closed. Rejects with a DatabaseFullError
-   * when the disk has no space to commit the rows applied so far. With `behindAllowed` the image then ends at
-   * the last commit.
+   * Opens an image of the current database. The caller must close the image. If the disk is too full to commit all
+   * applied entries to SQLite, this rejects with a DatabaseFullError. With `behindAllowed`, it instead returns an image
+   * of the last successful commit.
    */
   holdImage(behindAllowed?: boolean): Promise<DatabaseImage>;
   /**
@@ -237,8 +234,8 @@ export interface DatabaseJobs {
    */
   examineSnapshotFile(path: string): Promise<SnapshotFile>;
   /**
-   * Waits for a running checkpoint. Images, copies and checks reject with `reason`; the
-   * default says that the member stops.
+   * Waits for a running checkpoint to finish, and aborts all other work: images, copies and checks. Aborted calls
+   * reject with the message `reason`, by default "the member stops".
    */
   close(reason?: string): Promise<void>;
 }

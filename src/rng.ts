@@ -38,8 +38,8 @@ export class SeededRng implements Rng {
   }
 
   /**
-   * Creates an independent generator. Its numbers do not change those of this one, so that recorded seeds
-   * stay valid when new code needs random numbers.
+   * Creates an independent generator. Using the fork does not advance this generator. So new code can take random
+   * numbers from a fork, and recorded seeds still reproduce the same runs.
    */
   fork(stream: number): SeededRng {
     return new SeededRng(Math.imul(this.#a ^ 0x85ebca6b, stream * 2 + 1) >>> 0);

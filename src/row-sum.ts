@@ -1,7 +1,7 @@
 /**
- * Checksums of single rows, and of all rows together. The checksum of a row detects changed bytes. The number
- * of rows and the sum of their checksums detect rows that are missing or were restored by mistake. They are
- * stored in the same transaction as the applied index.
+ * Checksums for the rows of the state database. A row's own checksum detects changed bytes. The row count and the sum
+ * of all checksums detect rows that are lost or have reappeared. Both totals are stored in the same transaction as the
+ * applied index.
  */
 
 const scratch = new Float64Array(4);

@@ -1,9 +1,9 @@
 /**
- * Reads text files that people have saved with any editor. Byte-order marks, UTF-16 and all kinds of line
- * ends are accepted. A file that cannot be decoded for certain is refused, with the line and the cause.
+ * Reads text files that people have saved with any editor. Accepts byte-order marks, UTF-16 and all kinds of line
+ * ends. Refuses a file if its encoding would have to be guessed. The error names the line and the cause.
  */
 
-/** An unreadable text file. The message completes the sentence "FILE: ...". */
+/** An unreadable text file. The message is meant to be printed after the file name: "FILE: message". */
 export class BadText extends Error {
   override readonly name = "BadText";
 }
@@ -32,8 +32,8 @@ function decode(bytes: Uint8Array): string {
   try {
     return new TextDecoder(encoding, { fatal: true }).decode(bytes);
   } catch (error) {
-    // The replacement character marks the first invalid byte, unless the text itself
-    // contains that character before.
+    // To find the bad line, decode again leniently, which turns invalid bytes into U+FFFD. The line number can be too
+    // low if the text also contains a real U+FFFD.
     const loose = new TextDecoder(encoding).decode(bytes);
     const line = lineAt(loose, loose.indexOf("\ufffd"));
     const cause =

@@ -1,21 +1,20 @@
 /**
- * Encodes payloads for storage in the database and the log. The first byte names the key with which the rest
- * is encrypted, so that encryption can be added later without a new format. Today only key 0 exists: the
- * payload is stored as it is.
+ * Encodes ("seals") payloads for storage in the database and the log. The first byte is the id of an encryption key, so
+ * that encryption can be added later without a new format. Today only id 0 exists, which means no encryption.
  */
 import { assert } from "./assert";
 
 /** The key id of payloads that are not encrypted. */
 export const plainKeyId = 0;
 /**
- * The lowest id of an encryption key. Stored protobuf messages begin with a lower byte, so the first byte tells an
- * encrypted payload from a plain message.
+ * The lowest id of an encryption key. The first byte of a stored protobuf message is always lower, so an encrypted
+ * payload cannot be mistaken for a plain message.
  */
 export const firstKeyId = 128;
 /** Bytes that sealing adds to a payload. */
 export const sealOverheadBytes = 1;
 
-/** Thrown for a stored payload whose key this build does not have, or that is not a sealed payload. */
+/** Thrown if a stored payload is not sealed, or needs an encryption key that this build does not have. */
 export class SealError extends Error {
   override readonly name = "SealError";
 }
@@ -27,7 +26,7 @@ export function seal(payload: Uint8Array): Uint8Array<ArrayBuffer> {
   return sealed;
 }
 
-/** Encodes a payload into `target` at `offset`, without an allocation. Returns the offset behind it. */
+/** Encodes a payload into `target` at `offset`, without an allocation. Returns the offset after the last byte. */
 export function sealInto(target: Uint8Array, offset: number, payload: Uint8Array): number {
   target[offset] = plainKeyId;
   target.set(payload, offset + sealOverheadBytes);
@@ -35,8 +34,8 @@ export function sealInto(target: Uint8Array, offset: number, payload: Uint8Array
 }
 
 /**
- * The content of a sealed payload, as a view of the same memory.
- * @throws {SealError} when this build does not have its key.
+ * Returns the content of a sealed payload, without copying it.
+ * @throws {SealError} if this build does not have the payload's encryption key.
  */
 export function open(sealed: Uint8Array): Uint8Array {
   const keyId = sealed[0];
@@ -45,9 +44,9 @@ export function open(sealed: Uint8Array): Uint8Array {
 }
 
 /**
- * Encodes a protobuf message for fields where the first release stored the message without a key id. An
- * unencrypted message stays as it is. It begins with the tag of a field, which is below {@link firstKeyId}
- * for fields 1 to 15.
+ * Encodes a protobuf message for storage. Unlike {@link seal}, adds no key id to unencrypted data, to stay compatible
+ * with the first release. This is unambiguous: a message begins with a field tag, and the tags of fields 1 to 15 are
+ * below {@link firstKeyId}.
  */
 export function sealMessage(message: Uint8Array): Uint8Array {
   assert((message[0] ?? 0) < firstKeyId, "a stored message begins like one that is sealed with a key");
@@ -56,7 +55,7 @@ export function sealMessage(message: Uint8Array): Uint8Array {
 
 /**
  * Decodes what {@link sealMessage} encoded.
- * @throws {SealError} when this build does not have its key.
+ * @throws {SealError} if this build does not have the message's encryption key.
  */
 export function openMessage(sealed: Uint8Array): Uint8Array {
   const keyId = sealed[0];

@@ -1,6 +1,6 @@
 /**
- * The settings of a member, after flags, variables and the configuration file were read and checked. The
- * names are those of etcd's flags in full words, with the unit last.
+ * The validated settings of a member, from flags, environment variables and the configuration file. Properties are
+ * named after etcd's flags, without abbreviations and with the unit last, as in `heartbeatIntervalMs`.
  */
 import { join } from "node:path";
 
@@ -13,10 +13,7 @@ export interface Endpoint {
    * `socketPathOf`.
    */
   readonly scheme: "http" | "https" | "unix" | "unixs";
-  /**
-   * Host name or IP address, without brackets. "localhost" for a unix socket, because
-   * other machines cannot reach it.
-   */
+  /** Host name or IP address, without brackets. A unix socket gets "localhost", so that it counts as loopback. */
   readonly host: string;
   /** 0 means any free port. Undefined for a unix socket. */
   readonly port: number | undefined;
@@ -43,14 +40,14 @@ export function isLoopback({ host }: Endpoint): boolean {
 export type TlsVersion = "TLSv1.2" | "TLSv1.3";
 
 /**
- * TLS between this server and its clients, or between it and the other members: for its listeners, and for the
- * connections that it opens itself. All files are in PEM form and may change while the server runs.
+ * TLS settings for either client traffic or peer traffic. They apply to listeners and to outgoing connections. The
+ * files are in PEM format and may change while the server runs.
  */
 export interface TlsSettings {
   /** The server's certificate with its chain, and its key. */
   readonly certFile: string;
   readonly keyFile: string;
-  /** Set when the server generates a self-signed certificate and key: how long they are valid, and for which hosts. */
+  /** The validity period and hosts of a self-signed certificate. Undefined unless the server generates one. */
   readonly selfSigned: { readonly years: number; readonly hosts: readonly string[] } | undefined;
   /** The client certificate for connections that this server opens. Undefined: `certFile` and `keyFile` are used. */
   readonly outgoing: { readonly certFile: string; readonly keyFile: string } | undefined;
@@ -78,7 +75,7 @@ export interface JoinLogin {
   readonly passwordFile: string | undefined;
 }
 
-/** How a member that joins connects to the cluster. The files are in PEM form. */
+/** TLS settings that a joining member uses to connect to the cluster. The files are in PEM format. */
 export interface JoinTls {
   readonly caFile?: string | undefined;
   readonly certFile?: string | undefined;
@@ -120,7 +117,7 @@ export type AutoCompaction =
 
 /** How tokens are signed (`--auth-token jwt,...`). */
 export interface JwtFiles {
-  /** Such as RS256. */
+  /** The signing algorithm, such as RS256. */
   readonly method: string;
   readonly publicKeyFile: string | undefined;
   readonly privateKeyFile: string | undefined;
@@ -129,17 +126,17 @@ export interface JwtFiles {
 
 /** All settings of `keelson server`, with defaults filled in. */
 export interface ServerOptions {
-  /** Undefined if the flags leave the cluster's schedule as it is. */
+  /** Undefined if no flag sets a backup schedule. The cluster then keeps its stored schedule. */
   readonly backupSchedule: BackupSchedule | "off" | undefined;
   readonly s3: S3Settings;
-  /** Near the quota, history older than this is compacted. Undefined for never. */
+  /** When the database nears its quota, history older than this is compacted. Undefined turns that off. */
   readonly quotaCompactionKeepMs: number | undefined;
   readonly name: string;
   /** False when the name is only the default. A member with data then keeps its stored name. */
   readonly nameGiven: boolean;
   /** The default is `<name>.keelson` in the working directory. */
   readonly dataDirectory: string;
-  /** The directory of the log. Undefined when the log is inside the data directory. */
+  /** The directory of the Raft log. Undefined when the log is inside the data directory. */
   readonly walDirectory: string | undefined;
 
   readonly listenClientEndpoints: readonly Endpoint[];
@@ -152,7 +149,7 @@ export interface ServerOptions {
 
   /** TLS settings of the client listeners. Undefined when they have no TLS. */
   readonly clientTls: TlsSettings | undefined;
-  /** Whether the common name in a client's certificate stands for the user of this name (etcd's --client-cert-auth). */
+  /** Whether the common name of a client certificate is used as the user name (etcd's --client-cert-auth). */
   readonly namesUsers: boolean;
   readonly peerTls: TlsSettings | undefined;
 
@@ -163,24 +160,24 @@ export interface ServerOptions {
   /** When set, {@link initialCluster} holds only this member, and the others are found through DNS. */
   readonly discoverySrv: DiscoverySrv | undefined;
   /**
-   * The first error in the bootstrap flags, such as --initial-cluster. It only stops a member without data. After an
-   * error, {@link initialCluster} holds what could be parsed, at least this member.
+   * The first error in the bootstrap flags, such as --initial-cluster. The error is fatal only if the member has no
+   * data yet. {@link initialCluster} still lists the members that could be parsed, and always includes this member.
    */
   readonly beginningProblem: string | undefined;
   readonly initialClusterToken: string;
   readonly initialClusterState: "new" | "existing";
   /**
-   * Client URLs of the cluster that a member without data should join by itself (--join). Empty when it
+   * Client URLs of the cluster to join (--join). A member without data adds itself to that cluster. Empty if the member
    * founds a cluster or was added by an operator.
    */
   readonly joinEndpoints: readonly Endpoint[];
-  /** How to connect to {@link joinEndpoints}. What is absent is taken from {@link clientTls}. */
+  /** TLS settings for connecting to {@link joinEndpoints}. Unset fields are taken from {@link clientTls}. */
   readonly joinTls: JoinTls;
   readonly joinLogin: JoinLogin | undefined;
   /** Only with {@link joinEndpoints}: the member stays a learner instead of becoming a voter. */
   readonly joinAsLearner: boolean;
   readonly forceNewCluster: boolean;
-  /** How long a start waits for the cluster to have a leader before it serves clients anyway. */
+  /** How long a starting member waits for a leader. After this time it serves clients anyway. */
   readonly clusterReadyTimeoutMs: number;
   readonly strictReconfigurationCheck: boolean;
   readonly preVote: boolean;
@@ -200,7 +197,7 @@ export interface ServerOptions {
   readonly quotaBytes: number | undefined;
   readonly txnOpsMax: number;
   readonly requestBytesMax: number;
-  /** The longest time until applied rows are committed to the database. */
+  /** The longest time between applying an entry and committing its changes to SQLite. */
   readonly backendBatchIntervalMs: number;
   /** Never syncs the log. For tests only, because acknowledged writes may be lost. */
   readonly unsafeNoFsync: boolean;
@@ -222,13 +219,12 @@ export interface ServerOptions {
   readonly keepaliveTimeoutMs: number;
   readonly gatewayEnabled: boolean;
   /**
-   * Origins from which web pages may call the HTTP API. "*" means any. Undefined when the flag is not set:
-   * only the server's own pages.
+   * Origins from which web pages may call the HTTP API. "*" means any. If undefined, only the server's own pages may.
    */
   readonly corsOrigins: readonly string[] | undefined;
   /**
-   * Host headers that are accepted on plain HTTP. "*" means any. Undefined when the flag is not set: IP
-   * addresses and private names.
+   * Host headers that are accepted on plain HTTP. "*" means any. If undefined, IP addresses and private host names are
+   * accepted.
    */
   readonly hostWhitelist: readonly string[] | undefined;
   /**
@@ -239,22 +235,19 @@ export interface ServerOptions {
   /** A file, or "default", "stdout", "stderr" or "off". */
   readonly auditLog: string;
   readonly auditLogRotation: LogRotation;
-  /** Set if users get signed tokens when they log in, and not simple ones. */
+  /** The JWT settings. Undefined if logins use etcd's "simple" tokens. */
   readonly jwt: JwtFiles | undefined;
   /** How long a simple token lives after its last use. */
   readonly tokenTtlMs: number;
   readonly bcryptCost: number;
   /**
-   * REST requests per second that one client address may make. 0 means any number. Undefined when the flag is
-   * not set: a default that does not apply to callers on this machine.
+   * REST requests per second that one client address may make. 0 means no limit. If undefined, a default limit applies,
+   * but only to clients on other machines.
    */
   readonly restRequestsPerSecond: number | undefined;
 
   readonly watchProgressNotifyIntervalMs: number;
-  /**
-   * Whether the remaining time of long leases is replicated, so that they do not start
-   * over after a change of leader.
-   */
+  /** Whether the remaining TTL of long leases is replicated, so that a leader change does not reset it. */
   readonly leaseCheckpoint: boolean;
 
   /** Whether this member compares its data with the other members' before it serves clients. */
@@ -278,12 +271,9 @@ export interface ServerOptions {
   readonly logRotation: LogRotation | undefined;
   readonly metrics: "basic" | "extensive";
 
-  /** The effective value of each flag, under etcd's name. Logged at the start. */
+  /** Maps each flag name to its effective value. The server logs these at startup. */
   readonly effectiveFlags: Readonly<Record<string, string>>;
-  /**
-   * Where each setting was made: the flag, variable or line of the configuration
-   * file, under etcd's flag name.
-   */
+  /** Maps each flag name to the source of its value: a flag, an environment variable or a configuration file line. */
   readonly settingOrigins: Readonly<Record<string, string>>;
 }
 
@@ -298,9 +288,9 @@ export interface BackupSchedule {
   readonly when: string;
   readonly to: readonly string[];
   readonly keep: string;
-  /** A duration, or "off". */
+  /** How often the Raft log is archived: a duration, or "off". */
   readonly logInterval: string;
-  /** A duration, or "auto". */
+  /** An alarm is raised when the newest good backup is older than this: a duration, or "auto". */
   readonly maxAge: string;
 }
 

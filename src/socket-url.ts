@@ -1,4 +1,4 @@
-/** Finds the socket file that a URL such as unix:///run/keelson.sock means. */
+/** Converts a URL such as unix:///run/keelson.sock to the path of its socket file. */
 
 /**
  * The path of the socket, or undefined for URLs with another scheme. As in etcd, the host is part of the

@@ -15,7 +15,7 @@ export class Trace {
   writes = false;
   /** When the request began to wait for consensus. */
   askedAtMs = 0;
-  /** When the entry of a write was committed and next to be applied, or when a read's read index was applied. */
+  /** For a write: when applying its committed entry began. For a read: when the state reached the read index. */
   agreedAtMs = 0;
   /** When reading or applying began and ended. */
   beganAtMs = 0;
@@ -24,7 +24,7 @@ export class Trace {
   busyMs = 0;
   /** The number of keys that the request has read. */
   found = 0;
-  /** Bytes of a response that was sent in parts. */
+  /** The size of the response, if it was streamed in chunks. */
   streamedBytes = 0;
 
   constructor(readonly startedAtMs: number) {}
@@ -56,7 +56,7 @@ export class Trace {
 export const stageNames = ["receive", "consensus", "queue", "execute", "respond"] as const;
 export type Stage = (typeof stageNames)[number];
 
-/** Divides a request's duration into stages. If the request failed, the remaining time counts for its last stage. */
+/** Splits a request's duration into stages. If it failed midway, the stage it was in gets the remaining time. */
 export function stagesOf(trace: Trace, durationMs: number): Record<Stage, number> {
   const { startedAtMs, askedAtMs, agreedAtMs, beganAtMs, endedAtMs } = trace;
   const endMs = startedAtMs + durationMs;

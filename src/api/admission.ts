@@ -17,7 +17,7 @@ export interface ClientMetadata {
   readonly hasLeader: boolean;
 }
 
-/** The most distinct client versions that get their own metric label. Further ones count as "unknown". */
+/** At most this many client versions get their own metric label. Further versions are counted as "unknown". */
 const versionLabelsMax = 64;
 
 /** The default when the member has no authentication: every caller is anonymous. */
@@ -37,8 +37,8 @@ export class Admission {
   }
 
   /**
-   * Returns a promise to await before {@link callerOf} if this member may not have applied the token's login
-   * yet. Otherwise returns undefined.
+   * A token may have been issued by a log entry that this member has not applied yet. In that case, returns a promise
+   * that resolves when the member has caught up. Await it before calling {@link callerOf}.
    */
   settle(credentials: Credentials): Promise<void> | undefined {
     return this.callers.enabled ? this.callers.settle(credentials) : undefined;
@@ -49,7 +49,7 @@ export class Admission {
     return this.callers.enabled ? this.callers.identify(credentials) : nobody;
   }
 
-  /** Checks an RPC, and throws if it is refused. `serializable` is the field of a range request. */
+  /** Throws if the RPC must be refused. `serializable` is true for a RangeRequest that has this flag set. */
   admitRpc(
     { method, kind }: BoundMethod,
     caller: Caller,

@@ -1,5 +1,6 @@
 /**
- * A cancellation flag with listeners. Every gRPC call has one, so the listener array is allocated on demand.
+ * A cancellation flag with listeners. Every gRPC call has one, so it must be cheap to create: the array is only
+ * allocated for the first listener.
  */
 export class Cancelable {
   canceled = false;

@@ -1,7 +1,7 @@
 import { refuse } from "../errors";
 import type { Call } from "./call";
 
-/** The part of a call that the gate needs, to notice that a waiting caller canceled. */
+/** The fields of `Call` that tell the gate when a waiting caller cancels. */
 type Waiting = Pick<Call, "canceled" | "onCancel">;
 
 /** Limits how many tasks run at the same time, and how many may wait for their turn. */

@@ -8,7 +8,7 @@ interface Stream {
 /** A stream ends after this many checks in a row without a leader. */
 const leaderlessChecksMax = 3;
 
-/** Ends streams with the metadata `hasleader` when the member has no leader for some time, as etcd does (E4). */
+/** Cancels streams that require a leader (`hasleader` metadata) after some time without one, as etcd does (E4). */
 export class LeaderWatch {
   /** The number of checks in a row without a leader, by stream. */
   readonly #streams = new Map<Stream, number>();

@@ -10,22 +10,25 @@ export interface Identification {
   readonly enabled: boolean;
   identify(credentials: Credentials): Caller;
   /**
-   * Returns a promise to await before {@link identify} if this member may not have applied the token's login
-   * yet. Otherwise returns undefined.
+   * A token may come from a login entry that this member has not applied yet. In that case, returns a promise that must
+   * be awaited before calling {@link identify}. Otherwise returns undefined.
    */
   settle(credentials: Credentials): Promise<void> | undefined;
 }
 
-/** What admission needs to know about the member. */
+/** What the APIs need to know about the member to decide whether to admit a call. */
 export interface MemberView {
-  /** False without a leader, or while a full disk blocks this follower. Calls with `hasleader` then fail. */
+  /**
+   * False if there is no leader, or if this member is a follower blocked by a full disk. Calls that require a leader
+   * (`hasleader` metadata) then fail.
+   */
   leaderKnown(): boolean;
   /** True while this member is a learner. Learners serve only a few methods. */
   isLearner(): boolean;
-  /** Identifies callers by their credentials. If absent, every caller is anonymous. */
+  /** Identifies callers by their credentials. Without this field, every caller is anonymous. */
   readonly callers?: Identification;
   /** Reports an RPC that failed authentication or a permission check. */
   denied?(method: Method, call: Call, error: StoreError, request: Message | undefined): void;
-  /** Returns an error if the caller lacks the permission. If absent, everything is allowed. */
+  /** Returns an error if the caller lacks the permission. Without this method, everything is allowed. */
   refusal?(caller: Caller, permission: Permission): StoreError | undefined;
 }

@@ -46,9 +46,7 @@ export type Permission =
   | "root"
   | "auth";
 
-/**
- * How a learner treats a call: it serves it, serves it only if the request has `serializable`, or refuses it.
- */
+/** Whether a learner serves a call. "serializable" means only if the request has `serializable` set. */
 type LearnerRule = "serve" | "serializable" | "refuse";
 
 /** The values of the label `grpc_type` in the `grpc_server_*` metrics. */
@@ -236,10 +234,7 @@ type HandlerOf<M extends Shape> = M["methodKind"] extends "unary"
   ? UnaryHandler<M["input"], M["output"]>
   : StreamHandler<M["input"], M["output"]>;
 
-/**
- * The type of a class that handles the RPCs of one service. Its methods have the RPCs'
- * `localName`. Methods may be missing.
- */
+/** The handlers of one service. Each is optional and is named after its RPC's `localName`, such as `deleteRange`. */
 type ServiceHandlers<Key extends ServiceKey> = {
   [
     Name in keyof (typeof serviceDescriptors)[Key]["method"]

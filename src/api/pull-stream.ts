@@ -6,7 +6,7 @@ import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
 import { decodeAnswer } from "./call";
 import type { Answer, ServerStream } from "./call";
 
-/** When this many messages have not been taken yet, the service has to wait. */
+/** When this many responses are unread, the service must wait before it sends more. */
 const waitingMax = 4;
 
 export class PullStream<Input extends DescMessage, Output extends DescMessage> implements ServerStream<
@@ -24,7 +24,8 @@ export class PullStream<Input extends DescMessage, Output extends DescMessage> i
   #wakeRequests: (() => void) | undefined;
 
   /**
-   * `requests` are delivered first. With `keepOpen`, {@link ask} can add more until {@link close} is called.
+   * `requests` are the first requests that the service receives. With `keepOpen`, {@link ask} can send more until
+   * {@link close} is called.
    */
   constructor(
     output: Output,

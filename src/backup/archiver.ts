@@ -24,15 +24,15 @@ const sliceBytes = 64 * 1024;
 const segmentBytes = 4 * 1024 ** 2;
 
 /**
- * `gap`: the next entry to archive is no longer in the Raft log, or is a restore, so a new backup is needed.
- * `forked`: the destination has entries that this cluster does not, as after --force-new-cluster.
+ * `gap`: a new backup is needed, because the next entry to archive is a restore command or has left the Raft log.
+ * `forked`: the archive has entries that this cluster's log lacks, for example after --force-new-cluster.
  */
 type ArchiveOutcome = "archived" | "gap" | "forked";
 
 export class Archiver {
   /** Index of the last entry that is archived or in a backup. Undefined before the first `archive` call. */
   index: LogIndex | undefined;
-  /** Every write that was acknowledged up to this time is at the destination. */
+  /** The backup destination has every write that was acknowledged up to this time. */
   untilMs: number | undefined;
 
   constructor(
@@ -41,7 +41,10 @@ export class Archiver {
     readonly series: string,
   ) {}
 
-  /** Archives all applied entries. With `always`, writes a segment even without entries, to record the time. */
+  /**
+   * Archives all applied entries. If there are no new entries and `always` is true, writes an empty segment, which
+   * records that the archive is complete up to now.
+   */
   async archive(always: boolean): Promise<ArchiveOutcome> {
     const { leader } = this;
     const tail = this.index === undefined ? await this.#tail() : undefined;
@@ -91,8 +94,8 @@ export class Archiver {
   }
 
   /**
-   * Writes one segment with entries from `firstIndex`, at most up to `end`. Returns false on reaching an entry that
-   * cannot be archived: a restore, or one that is no longer in the Raft log.
+   * Archives the entries from `firstIndex` to at most `end.lastIndex` as one segment. Returns false if it stops at an
+   * entry that cannot be archived: a restore command, or an entry that is no longer in the Raft log.
    */
   async #writeSegment(firstIndex: LogIndex, end: Omit<Segment, "series" | "firstIndex">): Promise<boolean> {
     const { log } = this.leader;
@@ -128,14 +131,14 @@ function commandOf({ kind, data }: Entry): Command | undefined {
   return kind === "configuration" || data.length === 0 ? undefined : decodeCommand(data);
 }
 
-/** Whether the command is a restore. It refers to a file on the members' disks, so it cannot be replayed. */
+/** Whether the command is a restore. A restore needs a file on the members' disks, so an archive cannot replay it. */
 function replacesStore(command: Command | undefined): boolean {
   return command?.operation.case === "restore";
 }
 
 /**
- * Archives logins and membership changes as empty entries: a login contains a valid token, and a restored
- * cluster has other members.
+ * Returns the data to archive for an entry. Logins are archived as empty entries, because they contain a valid token.
+ * So are membership changes, because a restored cluster has different members.
  */
 function archivedData({ data }: Entry, command: Command | undefined): Uint8Array {
   if (command === undefined) return emptyBytes;

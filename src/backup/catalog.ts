@@ -1,4 +1,4 @@
-/** Lists what a destination holds, and removes what is no longer kept. It needs no cluster. */
+/** Lists the backups at a destination, and removes those past their retention. Works without a running cluster. */
 import { setImmediate as yieldTurn } from "node:timers/promises";
 import { BackupError } from "./backup-error";
 import { type Backup, decodeManifest, parseFileName } from "./manifest";
@@ -65,9 +65,10 @@ export class Catalog {
   }
 
   /**
-   * Removes the files of incomplete backups of a series, and returns the complete backups.
-   * `confirm` must throw unless this member still leads. Otherwise a newer leader's upload in progress could be
-   * removed. If a former leader still writes a manifest for a removed snapshot, that manifest is ignored.
+   * Removes the files of a series' incomplete backups, and returns its complete backups.
+   *
+   * `confirm` must throw if this member is no longer the leader, because an incomplete backup could then be the new
+   * leader's upload in progress. Removing a former leader's upload is safe: a manifest without a snapshot is ignored.
    */
   async settle(series: string, confirm: () => Promise<void>): Promise<Backup[]> {
     const { backups, halves } = await this.#read(series);

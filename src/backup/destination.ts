@@ -13,7 +13,7 @@ export function isUrl(text: string): boolean {
   return /^[a-z][a-z\d+]*:\/\//i.test(text);
 }
 
-/** Makes a relative path absolute, for command lines. */
+/** Resolves a destination from the command line against the working directory. URLs are returned unchanged. */
 export function fromWorkingDirectory(text: string): string {
   return isUrl(text) ? text : resolve(text);
 }

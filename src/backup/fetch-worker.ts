@@ -1,4 +1,4 @@
-/** Runs `fetchSnapshot` for a server. */
+/** The Worker in which a server runs `fetchSnapshot`, so that its event loop is not blocked. */
 import { statfsSync } from "node:fs";
 import { dirname } from "node:path";
 import type { S3Settings } from "../server-options";

@@ -5,9 +5,9 @@ import type { BackupSchedule } from "../server-options";
 import { type Progress, type Records, storedProgress, storedSchedule } from "./records";
 import { parseTiming } from "./timing";
 
-/** Tolerated clock skew. A backup time further in the future was recorded by a leader with a wrong clock. */
+/** Tolerated clock skew. If a stored backup time is further ahead than this, the leader's clock was wrong. */
 export const clockErrorMs = 10 * 60_000;
-/** By default a backup is never overdue before this age, so that a leader election does not raise the alarm. */
+/** Unless `maxAge` is set, a backup younger than this is never overdue. This allows for delay by a leader election. */
 const maxAgeMsMin = 60_000;
 
 export interface DestinationHealth {
@@ -15,7 +15,7 @@ export interface DestinationHealth {
   readonly series: string | undefined;
   readonly newest: Progress["newest"];
   readonly dueAtMs: number;
-  /** The alarm: the newest good backup is too old. */
+  /** True if the newest good backup is too old. */
   readonly overdue: boolean;
   readonly problem: string | undefined;
 }
@@ -28,7 +28,7 @@ export interface BackupHealth {
   readonly problem?: string;
 }
 
-/** When the next scheduled backup is due. Every leader computes the same time, so it also identifies the backup. */
+/** When the next scheduled backup is due. Every leader computes the same time, so the time identifies the backup. */
 export function dueAtMs(
   { when }: BackupSchedule,
   { beganAtMs, doneUntilMs }: Progress,
@@ -85,7 +85,9 @@ function readHealth(records: Records, nowMs: number): DestinationHealth[] {
   });
 }
 
-/** A summary of all destinations; undefined without a schedule. It names none of them, because all users see it. */
+/**
+ * Summarizes all destinations without naming them, because every user sees the result. Undefined without a schedule.
+ */
 export function backupHealth(records: Records, nowMs: number): BackupHealth | undefined {
   const all = healthByDestination(records, nowMs);
   if (all.length === 0) return undefined;

@@ -1,4 +1,4 @@
-/** What a destination holds, as REST and `keelson snapshot list` show it. */
+/** Formats the contents of a backup folder or bucket as JSON, for REST and `keelson snapshot list`. */
 import type { Listing } from "./destinations";
 
 export function timeText(atMs: number): string {

@@ -23,7 +23,7 @@ export interface Leader {
   };
   wallMs(): number;
   monotonicMs(): number;
-  /** False once the term is over, or the destination has left the schedule. */
+  /** False once the term is over, or the destination has been removed from the backup schedule. */
   isCurrent(): boolean;
   /** Confirms leadership with a quorum and waits until committed entries are applied. Rejects if not the leader. */
   confirm(): Promise<void>;

@@ -23,8 +23,8 @@ const ManifestShape = Type.Object({
   appliedIndex: Count,
   appliedTerm: Count,
   /**
-   * The alarms active at the backup. The snapshot omits them, but replay needs them to refuse the same
-   * writes.
+   * The alarms that were active when the backup was taken. The snapshot omits them. A replay of the archived log needs
+   * them, so that it refuses the same writes as the cluster did.
    */
   alarms: Type.Array(Type.Object({ member: Type.String({ pattern: "^[0-9a-f]{16}$" }), type: Count })),
   bytes: Count,
@@ -43,7 +43,7 @@ export function newBackupName(takenAtMs: number, series: string): string {
   return `${stamp}-${series}-${randomBytes(3).toString("hex")}`;
 }
 
-/** The backup and series that a file name belongs to. Undefined for any other file. */
+/** Extracts the backup's name and series from a file name. Returns undefined if the file is not part of a backup. */
 export function parseFileName(file: string): { name: string; series: string } | undefined {
   const found = /^(\d{8}T\d{6}Z-([0-9a-f]{8})-[0-9a-f]{6})\.(?:db|json)(?:\.part)?$/.exec(file);
   return found === null ? undefined : { name: found[1]!, series: found[2]! };

@@ -11,17 +11,18 @@ export interface StoredSchedule {
   readonly schedule?: BackupSchedule | undefined;
   readonly setAtMs: number;
   /**
-   * The backup flags that were applied last. A restart with the same flags does not overwrite the schedule.
+   * The command-line backup flags that last set the schedule. A restart with the same flags does not overwrite the
+   * schedule.
    */
   readonly flags?: string | undefined;
 }
 
 /** The status of the backups to one destination. The record's name is the destination. */
 export interface Progress {
-  /** An id in the names of this cluster's backup files. A restored cluster gets a new one. */
+  /** The id of this cluster's backup series, used in the file names. A restored cluster gets a new id. */
   readonly series: string;
   readonly beganAtMs: number;
-  /** Scheduled backups due up to this time need not be taken any more. Absent before the first one. */
+  /** The next scheduled backup is the first one due after this time. Absent until a scheduled backup was taken. */
   readonly doneUntilMs?: number;
   readonly newest?: {
     readonly name: string;

@@ -1,4 +1,4 @@
-/** Makes the state at a restore point: downloads the backup, and applies the archived entries after it. */
+/** Rebuilds the state at a restore point. Downloads a backup, then replays the archived log entries on top of it. */
 import type { Database } from "bun:sqlite";
 import { createWriteStream, rmSync } from "node:fs";
 import { pipeline } from "node:stream/promises";
@@ -19,7 +19,7 @@ import { type ArchivedEntry, decodeSegment, pathOf, segmentBytesMax } from "./se
 import { readChecked, readWhole } from "./stores/checked";
 import type { Store } from "./stores/store";
 
-/** Most segments are small, so their downloads overlap. */
+/** How many log segments are downloaded in parallel. Most segments are small. */
 const parallelSegments = 8;
 const sweepRows = 10_000;
 
@@ -28,7 +28,10 @@ export interface Reached {
   readonly appliedIndex: number;
 }
 
-/** Returns a progress callback for step `step` of `count` equal steps. Overall progress runs from 0 to `bytes`. */
+/**
+ * Returns the progress callback for one step of a job with `count` equal steps. `step` counts from 0. The callback
+ * reports the progress of the whole job, scaled from 0 to `bytes`.
+ */
 export function stepOf(progress: ReportProgress, bytes: number, step: number, count: number): ReportProgress {
   return (done, total) => progress(Math.round((bytes * (step + done / Math.max(1, total))) / count), bytes);
 }
@@ -130,7 +133,7 @@ async function replay(
   }
 }
 
-/** Applies the entries up to the restore point. Returns false if it stopped there, true if it applied them all. */
+/** Applies `entries` in order. Returns false if it had to stop at the restore point, true if it applied them all. */
 function applyUpTo(point: RestorePoint, state: StateMachine, entries: readonly ArchivedEntry[]): boolean {
   const { revision = Infinity, timeMs = Infinity } = point;
   for (const { index, term, data } of entries) {

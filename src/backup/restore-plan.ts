@@ -5,7 +5,7 @@ import type { Contents } from "./catalog";
 import type { Backup } from "./manifest";
 import type { Segment } from "./segment";
 
-/** At most one of `name`, `revision` and `timeMs`. With none, the newest state that can be restored. */
+/** What to restore. Set at most one of `name`, `revision` and `timeMs`. The default is the newest restorable state. */
 export interface RestorePoint {
   readonly name?: string | undefined;
   readonly revision?: Revision | undefined;
@@ -47,7 +47,7 @@ function bySeries(backups: readonly Backup[]): Backup[][] {
   return [...Map.groupBy(ordered, ({ series }) => series).values()];
 }
 
-/** The spans of the log archive, newest first. */
+/** The gap-free spans of history that can be restored from the log archive, newest first. */
 export function spansOf({ backups, segments }: Contents): Span[] {
   const spans: Span[] = [];
   for (const ofSeries of bySeries(backups)) {
@@ -74,14 +74,14 @@ export function spansOf({ backups, segments }: Contents): Span[] {
 }
 
 /**
- * Plans a restore to exactly this point. Throws if it cannot be reached, or if it is unclear which cluster is
- * meant.
+ * Plans a restore to exactly `point`. Throws if the backups do not cover that point, or if they come from several
+ * clusters and it is unclear which one is meant.
  */
 export function planRestore(destination: string, contents: Contents, point: RestorePoint): RestorePlan {
   const { name, revision, timeMs, series } = point;
   const given = [name, revision, timeMs].filter((one) => one !== undefined).length;
   if (given > 1) throw new BackupError("invalid", "choose only one of a backup, a revision and a moment");
-  // An unreadable manifest may be that of the requested or newest backup, so fail rather than pick another.
+  // An unreadable manifest may belong to the backup that is wanted. Fail, rather than restore a different backup.
   const problem = contents.problems.find((line) => line.includes(name ?? series ?? ""));
   if (problem !== undefined && (given === 0 || name !== undefined))
     throw new BackupError("damaged", `${destination}: ${problem}`);
@@ -104,7 +104,7 @@ export function planRestore(destination: string, contents: Contents, point: Rest
   );
 }
 
-/** How far the files of a plan reach. */
+/** The newest revision and time that the plan's backup and log segments cover. */
 export function endOf({ backup, segments }: RestorePlan): { revision: Revision; time: string } {
   return {
     revision: segments.reduce((newest, { revision }) => Math.max(newest, revision), backup.revision),
@@ -140,7 +140,7 @@ function planIn(
   if (revision === Infinity && timeMs === Infinity) return { backup, segments, point };
   const last = segments.findIndex((one) => one.revision >= revision || one.untilMs >= timeMs);
   if (last >= 0) return { backup, segments: segments.slice(0, last + 1), point };
-  // The last segment's revision is unknown (0), so only replaying it shows whether it reaches the target.
+  // A segment's `revision` is 0 if unknown. Such a last segment may still reach the target; only the replay can tell.
   return timeMs === Infinity && segments.at(-1)?.revision === 0 ? { backup, segments, point } : undefined;
 }
 

@@ -41,7 +41,10 @@ function isRule(word: string): word is Rule {
   return Object.hasOwn(periodOf, word);
 }
 
-/** The backups that any rule keeps. Periods without a backup are not counted, so an outage expires no backups. */
+/**
+ * Returns the backups that at least one rule keeps. Only periods with a backup count: daily=7 covers the last seven
+ * days that have one. So backups do not expire during an outage.
+ */
 export function retained<Backup extends { readonly takenAtMs: number }>(
   newestFirst: readonly Backup[],
   retention: Retention,

@@ -60,7 +60,7 @@ export class Runner {
     const started: Promise<unknown>[] = [];
     if (isFree(this.#queues.backup) && (progress === undefined || this.#due(progress) !== undefined))
       started.push(this.#attempt("backup", () => this.#runDue()));
-    // Ticks come about once a second, so half a tick of jitter is allowed.
+    // `tick` runs about once a second. Archive up to 500 ms early, so that jitter does not cost a whole tick.
     const isTime = intervalMs !== undefined && nowMs + 500 >= this.#archivedAtMs + intervalMs;
     if (isTime && isFree(this.#queues.archive)) started.push(this.archive(false));
     await Promise.allSettled(started);
@@ -124,8 +124,8 @@ export class Runner {
   async #take(series: string, dueMs: number | undefined): Promise<Backup> {
     const { leader, catalog } = this;
     const present = await catalog.settle(series, () => leader.confirm());
-    // A backup ahead of the applied index means that the cluster lost entries, as with --force-new-cluster.
-    // Retention orders a series by log index and would delete the new backups first, so they get a new series.
+    // If a backup is ahead of the applied index, the cluster has lost entries, as after --force-new-cluster. New
+    // backups would have lower log indexes, and retention would delete them as the oldest. So begin a new series.
     if (present.some(({ appliedIndex }) => appliedIndex > leader.state.appliedIndex)) {
       await this.#beginSeries();
       return this.#take((await this.#confirmedProgress()).series, dueMs);
@@ -181,7 +181,7 @@ export class Runner {
     });
   }
 
-  /** Queues `work`. After a failure, saves the error in the replicated progress and doubles the backoff. */
+  /** Queues `work`. If it fails, saves the error in the replicated `Progress` record and doubles the backoff. */
   #attempt<Result>(kind: "backup" | "archive", work: () => Promise<Result>): Promise<Result> {
     const { leader } = this;
     const queue = this.#queues[kind];

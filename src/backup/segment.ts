@@ -1,6 +1,7 @@
 /**
- * A file of the log archive: consecutive committed entries, compressed with gzip, whose CRC protects them.
- * Inside are a line with the format and the file's path, then term (8 bytes), length (4) and data of each entry.
+ * A segment is a file of the log archive. It holds consecutive committed entries. The file is gzipped, and gzip's CRC
+ * detects damage. The content begins with the line `keelson-log <format> <path>`. Each entry follows as: term (8
+ * bytes), data length (4 bytes), data.
  */
 import { promisify } from "node:util";
 import { gunzip, gzip } from "node:zlib";
@@ -17,7 +18,7 @@ export interface Segment {
   readonly firstIndex: LogIndex;
   /** Index of the last entry. It is `firstIndex - 1` in an empty segment, which only advances `untilMs`. */
   readonly lastIndex: LogIndex;
-  /** The revision after the last entry. 0 if the leader did not know it. */
+  /** The store's revision once the last entry is applied. 0 if the leader did not know the revision. */
   readonly revision: Revision;
   /** Every write that was acknowledged up to this time is in this segment or an earlier one. */
   readonly untilMs: number;

@@ -8,9 +8,8 @@ type NextDue = (afterMs: number) => number;
 const periodMsMin = 1_000;
 
 /**
- * Parses "6h", "@every 6h", "@daily", "30 2 * * *" or "CRON_TZ=Europe/Paris 30 2 * * *". The times depend on
- * nothing but the text, so all members find the same: periods count from 1970, and cron is in UTC unless it
- * names a zone.
+ * Parses "6h", "@every 6h", "@daily", "30 2 * * *" or "CRON_TZ=Europe/Paris 30 2 * * *". Intervals count from the Unix
+ * epoch, and a cron expression uses UTC unless it names a time zone. So all members compute the same due times.
  */
 export function parseTiming(text: string): NextDue {
   const periodMs = parseDurationMs(text.replace(/^@?every\s+/, ""));

@@ -11,21 +11,21 @@ import type { TlsOptions } from "./tls";
 export { isSecure, type Place, placeOf } from "./place";
 export type { Target } from "./fast-socket";
 
-/** Opens a plain socket. `localAddress` is its source address, unless the server's IP version differs. */
+/** Opens a socket without TLS. The source address `localAddress` is ignored if the server has another IP version. */
 export function openSocket(place: Place, localAddress?: string): Socket {
   return connect(
     "path" in place ? place : { ...place, ...leavingFrom(localAddress, place.host), lookup, noDelay: true },
   );
 }
 
-/** Socket options that set the source address. Empty if it is IPv4 and `host` is IPv6, or the other way round. */
+/** Socket options that set the source address. Empty if `localAddress` and `host` have different IP versions. */
 function leavingFrom(localAddress: string | undefined, host: string) {
   const family = isIP(localAddress ?? "");
   const isOther = isIP(host) !== 0 && isIP(host) !== family;
   return localAddress === undefined || isOther ? {} : { localAddress, family };
 }
 
-/** Opens a socket with TLS for HTTP/2. It can be used from the event "secureConnect" on. */
+/** Opens a TLS socket for HTTP/2. The socket is ready once it emits "secureConnect". */
 export function openSecureSocket(place: Place, tls: TlsOptions, localAddress?: string): TLSSocket {
   const server =
     "path" in place

@@ -9,7 +9,7 @@ const authorityUnknown: ReadonlySet<string> = new Set([
   "UNABLE_TO_GET_ISSUER_CERT_LOCALLY",
 ]);
 
-/** One sentence about an error that a request or socket to this URL ended with. */
+/** Explains in one sentence why a request or connection to `url` failed. */
 export function connectionProblem(error: unknown, url: string): string {
   if (!(error instanceof Error)) return String(error);
   const code = "code" in error ? String(error.code) : "";

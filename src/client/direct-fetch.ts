@@ -32,8 +32,8 @@ function securedBy(endpoint: string, init: RequestInit, tls: ClientTls): Request
 }
 
 /**
- * Sends a request to a server that may be on another machine. Other machines are reached through a proxy if
- * `http_proxy`, `https_proxy` and `no_proxy` say so; this machine is always asked directly.
+ * Sends a request to a local or remote server. Requests to a remote server honour `http_proxy`, `https_proxy` and
+ * `no_proxy`. Requests to this machine never use a proxy.
  */
 export async function fetchServer(
   endpoint: string,

@@ -14,7 +14,7 @@ export interface Target {
 }
 
 /**
- * Opens a native Bun socket for HTTP/2, whose writes are cheaper than those of `node:net`. If the host does
+ * Opens a native Bun socket for HTTP/2. Writing to it is cheaper than writing to a `node:net` socket. If the host does
  * not answer, the promise stays pending for minutes.
  */
 export function openFastSocket({ host, port, path, secure, tls }: Target, socket: SocketHandler<undefined>) {

@@ -1,4 +1,4 @@
-/** Makes one gRPC call to the client port of a member. Used by a process that wants to join its cluster. */
+/** Makes one gRPC call to a member's client port. A new member uses this to join the cluster. */
 import { type ClientHttp2Session, connect, constants } from "node:http2";
 import { fromBinary, toBinary, type DescMethodUnary, type MessageShape } from "@bufbuild/protobuf";
 import { GrpcCode, StoreError } from "../errors";

@@ -1,6 +1,6 @@
 /**
- * A typed client of etcd's gRPC API for our own commands: several endpoints, streams, TLS and login. A request that may
- * have taken effect is never sent again.
+ * A typed client of etcd's gRPC API, used by Keelson's command-line tools. It supports several endpoints, streams, TLS
+ * and login. A request that may have taken effect is sent again only if its method is in `repeatable`.
  */
 import type { MessageInitShape, MessageShape } from "@bufbuild/protobuf";
 import { GrpcCode, type RefusalName, refusals, StoreError } from "../errors";
@@ -47,10 +47,10 @@ export interface CallOptions {
   readonly timeoutMs?: number | undefined;
   /** If set, `timeoutMs` limits only the time to reach a server, not the wait for its response. */
   readonly waitsForAnswer?: boolean;
-  /** Ends the call with the signal's reason. */
+  /** Aborting this signal makes the call fail with `signal.reason`. */
   readonly signal?: AbortSignal | undefined;
   readonly metadata?: Metadata;
-  /** Makes a member without a leader refuse or end the call. */
+  /** If set, the call fails when the member has no leader, or loses its leader during the call. */
   readonly requiresLeader?: boolean;
   /** For {@link GrpcClient.stream}: yields a large response as several partial messages while it arrives. */
   readonly inParts?: boolean;
@@ -110,7 +110,7 @@ export class GrpcClient {
   readonly #singles = new Map<string, GrpcClient>();
   #closed = false;
 
-  /** Connects at the first call. */
+  /** Does not connect yet. The first RPC opens the connection. */
   constructor(readonly options: ClientOptions) {
     this.#order = options.endpoints;
   }
@@ -164,8 +164,8 @@ export class GrpcClient {
   }
 
   /**
-   * Gets a new auth token. Calls renew it automatically, but a watch has to call this, because it learns of
-   * an expired token from a response, not from an error.
+   * Gets a new auth token. This happens automatically when a call fails with an expired token. A watch reports an
+   * expired token in a normal response instead, so code that watches must call `logIn` itself.
    */
   async logIn(options: CallOptions = {}): Promise<void> {
     this.#token = undefined;

@@ -17,8 +17,8 @@ export async function renewLease(
 }
 
 /**
- * Renews a lease every third of its TTL, until the lease is gone. Throws if no renewal succeeds for a whole
- * TTL, because the lease may have expired. `ttlMs` is assumed until a server reports the TTL.
+ * Renews a lease every third of its TTL, until the lease is gone. Throws if no renewal succeeds for a whole TTL,
+ * because the lease may have expired. `ttlMs` is used as the TTL until a server reports the real one.
  */
 export async function* keepLease(
   client: GrpcClient,

@@ -1,7 +1,8 @@
 /**
  * Resolves host names. The system's `getaddrinfo` blocks a thread of the small pool that also fsyncs the Raft log, so
  * two hanging lookups could block every write. Names are therefore looked up in /etc/hosts and DNS with c-ares, which
- * needs no threads. Only if that lookup fails at once is `getaddrinfo` tried, because it may have other sources.
+ * needs no threads. If c-ares fails with one of the `denials`, `getaddrinfo` is tried, because it may know the name
+ * from another source.
  */
 import dns from "node:dns";
 import { statSync } from "node:fs";

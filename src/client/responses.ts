@@ -23,7 +23,7 @@ export class Responses<Response> implements CallHandler {
   readonly #unread: Buffer[] = [];
   #unreadBytes = 0;
   readonly #cutter = new FieldCutter();
-  /** The bytes received so far of the current length prefix or message, and how many are still missing. */
+  /** `#pieces` collects the length prefix or message being received. `#missingBytes` more bytes complete it. */
   #pieces: Buffer[] = [];
   #missingBytes = prefixBytes;
   #inPrefix = true;
@@ -77,7 +77,7 @@ export class Responses<Response> implements CallHandler {
     else this.stop(isWhole ? undefined : this.#options.lost("its answer is cut off"));
   }
 
-  /** Ends the call. The reader gets what has arrived, and then the error, if there is one. */
+  /** Ends the call. `next` still returns the responses already received, and then throws `error` if one is given. */
   stop(error?: unknown): void {
     if (this.#ending !== undefined) return;
     this.#ending = { error };

@@ -6,16 +6,16 @@ import { readFileSync } from "node:fs";
 import { isIP } from "node:net";
 import { readSavedText } from "../saved-text";
 
-/** The TLS settings of a client, named as those of etcdctl. */
+/** The TLS settings of a client. Their names follow etcdctl's. */
 export interface ClientTls {
   /** PEM file with the CA certificates that verify servers. Default: the system's CAs. */
   readonly caFile?: string | undefined;
-  /** PEM files of the client certificate, with its chain, and of its key. Both or none. */
+  /** PEM files with the client's certificate chain and its private key. Set both or neither. */
   readonly certFile?: string | undefined;
   readonly keyFile?: string | undefined;
   /** Accepts every certificate. */
   readonly insecureSkipVerify?: boolean | undefined;
-  /** The name that the server's certificate must have. Absent: the host that is connected to. */
+  /** The name that the server's certificate must have. Default: the host being connected to. */
   readonly serverName?: string | undefined;
 }
 
@@ -28,12 +28,12 @@ export interface TlsOptions {
   readonly ciphers?: string;
   readonly minVersion?: "TLSv1.2" | "TLSv1.3";
   readonly maxVersion?: "TLSv1.2" | "TLSv1.3";
-  /** `node:tls` and Bun spell this name differently. */
+  /** `node:tls` reads `servername`, and Bun reads `serverName`. */
   readonly servername?: string;
   readonly serverName?: string;
 }
 
-/** Reads the files. Throws an error with the name of the file that cannot be read. */
+/** Loads the PEM files that `tls` names. On failure, throws an error that names the file. */
 export function readClientTls(tls: ClientTls): TlsOptions {
   const { caFile, certFile, keyFile, insecureSkipVerify = false, serverName } = tls;
   if ((certFile === undefined) !== (keyFile === undefined)) {
@@ -49,7 +49,7 @@ export function readClientTls(tls: ClientTls): TlsOptions {
   };
 }
 
-/** Reads a file with certificates or a key. Throws an error with its name when it cannot be read. */
+/** Reads a PEM file with certificates or a key. On failure, throws an error that names the file. */
 export function readPem(path: string): string {
   let bytes: Buffer;
   try {

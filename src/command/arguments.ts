@@ -103,7 +103,8 @@ function take(gatherer: Gatherer, name: string, setting: Setting): void {
     gatherer.take(name, { ...setting, text: `${before.text},${setting.text}` });
     return;
   }
-  // No warning for flags that Keelson does not implement: it shows the value, and one such flag is a password.
+  // Warn only about flags that Keelson implements. The warning prints the value, and one of the unimplemented flags
+  // holds a password.
   const matters = flag !== undefined && flagOf(flag).status.kind === "implemented";
   if (matters && before !== undefined && before.text !== setting.text) {
     gatherer.warnings.push(`${setting.shownAs} is given twice; the last one, "${setting.text}", counts`);

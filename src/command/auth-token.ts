@@ -1,4 +1,4 @@
-/** Parses --auth-token by etcd's rules, so that a missing key file is reported at the start. */
+/** Parses --auth-token by etcd's rules. Also checks the key files, so that a missing one is reported at startup. */
 import { accessSync, constants } from "node:fs";
 
 import type { JwtFiles } from "../server-options";

@@ -1,4 +1,4 @@
-/** Errors for wrong input, which name the flag, variable or line of the configuration file that it came from. */
+/** Errors for invalid user input. They name the flag, environment variable or configuration file line at fault. */
 import { BadValue } from "./flag-types";
 import { withoutPasswords } from "./passwords";
 
@@ -18,14 +18,14 @@ export class BadUsage extends Error {
   }
 }
 
-/** The text of one setting, and where it was made. */
+/** The unparsed value of one setting, and where the user set it. */
 export interface Setting {
   readonly text: string;
   /** The place as shown to users: "--name", "ETCD_NAME", or "name in config.yaml:3". */
   readonly shownAs: string;
 }
 
-/** Runs a parse function. If it throws {@link BadValue}, adds the place where the setting was made. */
+/** Calls `read`. If it throws {@link BadValue}, throws {@link BadUsage} with `shownAs` in front of the message. */
 export function inPlace<Value>(shownAs: string, read: () => Value): Value {
   try {
     return read();

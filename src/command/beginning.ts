@@ -1,7 +1,7 @@
 /**
- * Reads the flags for the first start of a member: it founds a cluster or joins one. As in etcd,
- * a member with data ignores them. So errors in them are not thrown but returned, and only
- * reported when the member has no data.
+ * Reads the bootstrap flags, which tell a new member to found a cluster or to join one. As in etcd, a member that
+ * already has data ignores these flags. So errors are collected instead of thrown, and are reported only if the member
+ * has no data.
  */
 import type { Endpoint, InitialMember, ServerOptions } from "../server-options";
 import { withoutRepetition } from "./endpoint";
@@ -34,7 +34,10 @@ type Beginning = Pick<
   "initialAdvertisePeerUrls" | "initialCluster" | "joinEndpoints" | "joinAsLearner" | "discoverySrv"
 >;
 
-/** Reads the bootstrap flags. Errors go to `problems`; the result then has what could be read, at least this member. */
+/**
+ * Reads the bootstrap flags. An invalid flag is recorded in `problems` and replaced by a default. For example, an
+ * invalid --initial-cluster gives a cluster of only this member.
+ */
 export function readBeginning(
   settings: Settings,
   values: FlagValues,
@@ -62,8 +65,8 @@ export function readBeginning(
 const defaultPeerUrl = "http://localhost:2380";
 
 /**
- * The peer URLs that other members use. Without a flag this is etcd's default, so
- * that ids are the same as in etcd.
+ * The peer URLs that this member advertises. The default is the same as in etcd, because member and cluster ids are
+ * derived from these URLs and should match etcd's.
  */
 function advertisedPeerUrls(
   settings: Settings,
@@ -72,7 +75,7 @@ function advertisedPeerUrls(
   refuse: Refuse,
 ): readonly string[] {
   const flag = "initial-advertise-peer-urls";
-  // The value is also missing when the flag was given but could not be read.
+  // `given` is undefined if the flag is absent or its value could not be parsed.
   const given = values[flag] as FlagValues[typeof flag] | undefined;
   if (given !== undefined) return withoutRepetition(given).map(({ url }) => url);
   if (!settings.byFlag.has("listen-peer-urls")) return listenPeer.map(({ url }) => url);
@@ -83,11 +86,11 @@ function advertisedPeerUrls(
   if (several) {
     refuse(flag, `is needed, because members cannot dial ${undialable.url}, on which this member listens`);
   }
-  // The member is alone. Its URL can be changed with MemberUpdate before others join.
+  // This is a single-member cluster, so nobody dials this URL. MemberUpdate can change it before others join.
   return [defaultPeerUrl];
 }
 
-/** The members of a new cluster. This member must be among them, with its own URLs. */
+/** Returns the members of a new cluster. --initial-cluster must list this member with its advertised peer URLs. */
 function ownCluster(
   settings: Settings,
   values: FlagValues,
@@ -96,7 +99,7 @@ function ownCluster(
 ): readonly InitialMember[] {
   const setting = settings.byFlag.get("initial-cluster");
   const members = values["initial-cluster"];
-  // The value is also missing when the flag was given but could not be read.
+  // `members` is undefined if the flag is absent or its value could not be parsed.
   if (setting === undefined || members === undefined) return [{ name: values.name, peerUrls: advertisePeer }];
   const own = members.find(({ name }) => name === values.name);
   if (own === undefined) {
@@ -151,7 +154,7 @@ function refuseJoinOfFounder(settings: Settings, values: FlagValues, refuse: Ref
   if (values["force-new-cluster"]) refuse("join", "contradicts --force-new-cluster");
 }
 
-/** The TLS settings for --join: those of its flags, and otherwise of the variables of etcdctl. */
+/** The TLS settings for --join. They come from flags such as --cacert, or else from etcdctl's environment variables. */
 export function readJoinTls(
   values: FlagValues,
   environment: Readonly<Record<string, string | undefined>>,

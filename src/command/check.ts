@@ -1,7 +1,4 @@
-/**
- * `keelson --check`: shows the effective settings and where each was made. It
- * starts nothing and changes nothing.
- */
+/** `keelson --check`: shows the effective settings and where each comes from. It starts nothing and changes nothing. */
 import { existsSync } from "node:fs";
 import { dirname } from "node:path";
 import { hasMember } from "../member/data-directory";
@@ -55,7 +52,7 @@ export function showSettings(check: Check, output: CheckOutput = processOutput):
   return 2;
 }
 
-/** Looks for errors in the files that the settings name. They would make a start fail. */
+/** Checks the files that the settings refer to. Returns the first problem that would make a start fail. */
 function fileProblem(options: ServerOptions): string | undefined {
   const { adminTokenFile, logOutputs, logRotation, settingOrigins, clientTls, peerTls } = options;
   const shownAs = (name: FlagName): string => settingOrigins[name] ?? `--${name}`;

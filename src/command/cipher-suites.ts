@@ -1,4 +1,4 @@
-/** Parses --cipher-suites. Translates Go's names of suites, which etcd uses, to OpenSSL's, which Bun needs. */
+/** Parses --cipher-suites. The flag takes Go's suite names, as in etcd. Bun needs OpenSSL's names. */
 import { BadValue, custom, list } from "./flag-types";
 
 /** Maps Go's name of each suite, without "TLS_", to OpenSSL's name. */
@@ -42,7 +42,7 @@ const fixedSuites: ReadonlySet<string> = new Set([
   "CHACHA20_POLY1305_SHA256",
 ]);
 
-/** Suites that etcd knows and the runtime does not offer: they are broken or nearly so. */
+/** Suites that etcd accepts but Bun does not offer. They are weak or insecure. */
 const missingSuites: ReadonlySet<string> = new Set([
   "RSA_WITH_RC4_128_SHA",
   "ECDHE_ECDSA_WITH_RC4_128_SHA",
@@ -52,7 +52,7 @@ const missingSuites: ReadonlySet<string> = new Set([
 ]);
 
 interface CipherSuites {
-  /** The suites of TLS 1.2 in OpenSSL's form. Empty when none was named. */
+  /** The TLS 1.2 suites, as an OpenSSL cipher string. Empty if the flag names no TLS 1.2 suite. */
   readonly openssl: string;
   readonly named: number;
   readonly warnings: readonly string[];

@@ -1,4 +1,4 @@
-/** Reads `--endpoints` of our own commands. It takes the same forms as etcdctl, and socket URLs. */
+/** Parses the flag `--endpoints` of `keelson` commands. Accepts the same forms as etcdctl, plus Unix socket URLs. */
 import { socketPathOf } from "../socket-url";
 import { BadValue } from "./flag-types";
 

@@ -1,4 +1,4 @@
-/** Reads how our own commands secure their connections. Flags and variables are those of etcdctl. */
+/** The TLS settings of Keelson's client commands. They use the same flags and environment variables as etcdctl. */
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { statSync } from "node:fs";
 import { isSecure } from "../client/place";
@@ -23,7 +23,7 @@ export class ClientTlsSettings {
   readonly #key: Setting | undefined;
   readonly #insecureSkipVerify: boolean;
 
-  /** Throws {@link BadUsage} for a variable that cannot be read. */
+  /** Throws {@link BadUsage} if an environment variable has an invalid value. */
   constructor(flags: ClientTlsFlags, environment: Readonly<Record<string, string | undefined>>) {
     const setting = (name: "cacert" | "cert" | "key"): Setting | undefined => {
       const variable = `ETCDCTL_${name.toUpperCase()}`;

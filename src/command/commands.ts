@@ -1,10 +1,10 @@
 /**
- * The commands of the program beside the server. Help, "did you mean" and completion follow this table. Each command loads
- * its modules when it runs, and answers `--help` with its flags and examples.
+ * The table of subcommands other than the server. Help, "did you mean" and shell completion are generated from it. Each
+ * command loads its modules when it runs, and answers `--help` with its flags and examples.
  */
 export interface CommandRow {
   readonly name: string;
-  /** What follows the name. */
+  /** The command's arguments as the help shows them, such as "<file>". */
   readonly usage: string;
   readonly summary: string;
   /** Runs the command with the arguments after its name. Returns the exit code. */

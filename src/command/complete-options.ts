@@ -29,14 +29,12 @@ function missingFeature(name: FlagName, setting: Setting): string[] {
   return [];
 }
 
-/**
- * Throws when a flag asks for a missing feature, even if a configuration file makes the flags ineffective.
- */
+/** Throws if a flag asks for an unsupported feature, even if a configuration file overrides all flags. */
 export function refuseMissingFeatures(settings: Settings): void {
   for (const [name, setting] of settings.byFlag) if (!isForBeginning(name)) missingFeature(name, setting);
 }
 
-/** Removes settings with an empty text where that means "not set". */
+/** Removes the empty settings of those flags for which an empty value means "not set". */
 function withoutAbsent({ byFlag, warnings }: Settings): Settings {
   return { byFlag: new Map([...byFlag].filter(([name, setting]) => !isAbsent(name, setting))), warnings };
 }
@@ -57,8 +55,8 @@ function typedValues(settings: Settings, problems: BeginningProblems, warnings: 
 }
 
 /**
- * Builds the options. Adds warnings to `warnings`. Throws {@link BadUsage} for settings that cannot be used. Of the
- * environment, only the variables of etcdctl are read here.
+ * Builds the options. Adds warnings to `warnings`. Throws {@link BadUsage} for settings that cannot be used.
+ * `environment` is used only to look up etcdctl's variables.
  */
 export function buildOptions(
   given: Settings,
@@ -216,7 +214,7 @@ export function buildOptions(
   };
 }
 
-/** Values of flags that are lists, or that can be set in several ways. */
+/** Computed flag values, such as URL lists, that `effectiveFlags` shows instead of the text that the user gave. */
 type Lists = Readonly<Partial<Record<FlagName, readonly string[]>>>;
 
 type Refuse = (name: FlagName, problem: string) => never;
@@ -248,7 +246,7 @@ function memberAddress(peerUrls: readonly string[], warnings: string[]): string 
   return found;
 }
 
-/** The URLs that clients use. By default these are the listen URLs, if clients can connect to them. */
+/** The client URLs to advertise. They default to the listen URLs, unless one has an address such as 0.0.0.0. */
 function advertisedClientUrls(
   settings: Settings,
   values: FlagValues,
@@ -285,7 +283,7 @@ function anyWhenEmpty(words: readonly string[]): readonly string[] {
   return words.length === 0 ? ["*"] : words;
 }
 
-/** The effective value of every flag that has an effect, written as on the command line. */
+/** The effective value of every implemented flag, formatted as on the command line. */
 function effectiveFlags(settings: Settings, values: FlagValues, lists: Lists): Record<string, string> {
   const effective: Record<string, string> = {};
   for (const name of flagNames) {

@@ -27,8 +27,8 @@ import { BadUsage, flagBehind, Gatherer, type Setting, type Settings } from "./s
 const fileBytesMax = 1024 ** 2;
 
 /**
- * The nested blocks in etcd's configuration file, with the keys of each and the flags they set. A block
- * within a block is named with a dot.
+ * Maps each nested block of etcd's configuration file to its keys, and each key to the flag that it sets. A block
+ * inside another block is named "outer.inner".
  */
 const blocks: Readonly<Record<string, Readonly<Record<string, FlagName>>>> = {
   "client-transport-security": {
@@ -151,7 +151,7 @@ class ConfigReader {
     throw new BadUsage(`${this.#path}:${line}: ${problem}`);
   }
 
-  /** Refuses lines that YAML would report with a confusing error, or read as a key. */
+  /** Rejects lines such as Markdown fences and `//` comments. YAML would read them as keys or fail confusingly. */
   #refuseForeignLines(text: string): void {
     const isJson = /^\s*\{/.test(text);
     text.split("\n").forEach((line, at) => {
@@ -241,8 +241,8 @@ class ConfigReader {
 }
 
 /**
- * Removes what editors and web pages leave in a file: invisible characters are deleted, and Unicode line ends
- * become "\n". No-break spaces become plain ones, but only where a value cannot contain them.
+ * Cleans up characters that come from editors and web pages. Invisible characters are deleted, and Unicode line breaks
+ * become "\n". No-break spaces become plain spaces around keys and at the end of a line, but not inside values.
  */
 function withPlainBlanks(text: string): string {
   return text
@@ -287,18 +287,18 @@ function valueText(name: string, value: unknown, document: Document, shownAs: st
     if (goneNames.has(name)) return "";
     throw new BadUsage(`${shownAs}: must be a single value`);
   }
-  // A multi-line text in YAML ends with a line end.
+  // YAML adds a trailing newline to a block scalar.
   const text = String(value.value).replace(/\n+$/, "");
   if (/^[“”„‟«»‘’‚‹›].*[“”„‟«»‘’‚‹›]$/su.test(text)) {
     throw new BadUsage(`${shownAs}: ${text} stands in typographic quotes; write "${text.slice(1, -1)}"`);
   }
   const flag = flagBehind(name);
-  // A deprecated name that maps to no flag has become a feature gate, so its value is a boolean.
+  // A deprecated flag that has no successor flag was replaced by a feature gate, so its value is a boolean.
   const type = flag !== undefined ? flagOf(flag).type : oldNames.has(name) ? boolean : undefined;
   return type?.fromFile?.(text, value.type !== Scalar.PLAIN) ?? text;
 }
 
-/** Replaces error messages of the YAML library that use terms of its grammar by clearer ones. */
+/** Rewords the YAML library's error messages that use parser jargon. */
 function inWords({ code, message }: YAMLError): string {
   switch (code) {
     case "TAB_AS_INDENT":

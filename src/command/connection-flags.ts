@@ -1,4 +1,4 @@
-/** The flags and variables with which our own commands reach a cluster. They are etcdctl's. */
+/** The flags and environment variables that tell `keelson` commands how to connect. They are the same as etcdctl's. */
 import type { ClientOptions, Login } from "../client/grpc-client";
 import { isSecure } from "../client/place";
 import { BadUsage, inPlace, type Setting } from "./bad-usage";
@@ -44,7 +44,7 @@ export interface ConnectionFlags {
   readonly dialTimeout?: string | undefined;
 }
 
-/** The variable that stands for a flag, if it is set and not empty. */
+/** Reads the environment variable for a flag, such as ETCDCTL_USER for --user. Undefined if it is unset or empty. */
 export function variableOf(flag: string, environment: Variables): Setting | undefined {
   const shownAs =
     flag === "endpoints" && environment["KEELSON_ENDPOINTS"]

@@ -16,9 +16,7 @@ export interface FlagType<Value> {
   readonly standsAlone?: boolean;
   /** Whether an empty value means "not set", so that the default is used. */
   readonly emptyIsAbsent?: boolean;
-  /**
-   * Converts a value of the configuration file to the form that the flag takes. By default it stays the same.
-   */
+  /** Converts a value from the configuration file to command-line syntax. If absent, values are used unchanged. */
   fromFile?(text: string, quoted: boolean): string;
   /** Parses a value. Throws {@link BadValue}. */
   parse(text: string, remark?: Remark): Value;
@@ -43,7 +41,7 @@ export const boolean: FlagType<boolean> = {
 
 const goInteger = /^[+-]?(?:0x(?:_?[\da-f])+|0b(?:_?[01])+|0o?(?:_?[0-7])+|[1-9](?:_?\d)*|0)$/i;
 
-/** Parses an integer as Go does: 1_000, 0x10, and 010, which is 8. */
+/** Parses an integer in Go's syntax, such as 1_000, 0x10 or the octal 010. */
 function parseGoInteger(value: string): number | undefined {
   if (!goInteger.test(value)) return undefined;
   const digits = value.replace(/^[+-]/, "").replaceAll("_", "").toLowerCase();
@@ -64,7 +62,7 @@ interface Bounds {
   readonly min: number;
   /** Larger values are refused. */
   readonly max?: number;
-  /** Larger values are reduced to this one, with a note. */
+  /** Larger values are clamped to this one, and the user is told. */
   readonly most?: number;
   /** The value that 0 stands for. */
   readonly nothingIs?: number;
@@ -92,9 +90,10 @@ export function integer(bounds: Bounds): FlagType<number> {
 }
 
 /**
- * A Go duration, parsed into milliseconds. Shorter durations count as `minMs`. Zero and negative ones count as
- * `nothingIsMs`; without it they are refused, unless `minMs` is 0. Plain numbers in the configuration file are
- * nanoseconds, as in etcd.
+ * A Go duration, parsed into milliseconds.
+ * - A positive duration below `minMs` is raised to `minMs`.
+ * - A zero or negative duration becomes `nothingIsMs`, if given. Otherwise it is refused, unless `minMs` is 0.
+ * - A plain number in the configuration file means nanoseconds, as in etcd.
  */
 export function duration(minMs: number, nothingIsMs?: number): FlagType<number> {
   return {

@@ -150,10 +150,7 @@ const hostNames = custom<readonly string[]>("list", (value) =>
   }),
 );
 
-/**
- * Only checks the form of the retention. Its meaning depends on --auto-compaction-mode, see {@link
- * autoCompaction}.
- */
+/** Checks only the syntax of --auto-compaction-retention. {@link autoCompaction} interprets the value. */
 const retention = custom(
   "number|duration",
   (value) => {
@@ -264,7 +261,7 @@ const featureGates = custom<FeatureGates>("Gate=true,...", (value) => {
   };
 });
 
-/** As in etcd, a cost that bcrypt does not know counts as the default. */
+/** As in etcd, a cost outside bcrypt's range is replaced by the default. */
 const bcryptCost = custom<number>("number", (value) => {
   const cost = integer({ min: -Infinity }).parse(value);
   return cost >= 4 && cost <= 31 ? cost : 10;
@@ -696,7 +693,7 @@ export function flagOf(name: FlagName): Flag<unknown> {
 const beginningFlags =
   /^(?:initial-(?:advertise|cluster)|discovery|join|(?:cacert|cert|key|insecure-skip-tls-verify)$)/;
 
-/** Whether only members without data use this flag, see `beginning.ts`. */
+/** Whether this is a bootstrap flag, which only matters to a member that has no data yet. See `beginning.ts`. */
 export function isForBeginning(name: FlagName): boolean {
   return beginningFlags.test(name);
 }

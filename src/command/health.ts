@@ -72,7 +72,7 @@ export async function runHealth(
     }
     json = asked.json;
     const settings = new ClientTlsSettings(asked.tls, environment);
-    // Prefer the local member to the endpoints variable, which in a container may list the whole cluster.
+    // Prefer the local member to the endpoints from the environment. In a container, those may list all members.
     const isOwn = () => asked.serverFlags.length > 0 || io.findRunningServer() !== undefined;
     const variable = variableOf("endpoints", environment);
     const named = asked.endpoints ?? (variable === undefined || isOwn() ? undefined : variable);
@@ -139,8 +139,8 @@ function readHealthArguments(argv: readonly string[]): HealthArguments | "help" 
 }
 
 /**
- * The options of the member described by these flags and variables. Without flags, those of the
- * member running on this machine.
+ * Returns the server options of the member to check. If `flags` is empty and a server runs on this machine, uses that
+ * server's command line. Otherwise parses `flags` and `environment`.
  */
 function ownOptions(flags: readonly string[], environment: Environment, io: HealthIo): ServerOptions {
   const running = flags.length > 0 ? undefined : io.findRunningServer();

@@ -18,7 +18,7 @@ export const logRotation = custom<LogRotation>(
     if (typeof said !== "object" || said === null || Array.isArray(said)) {
       throw new BadValue(`"${value}" must hold names with values, such as {"maxsize": 100, "maxbackups": 5}`);
     }
-    // Go ignores the case of JSON field names.
+    // etcd's JSON parser ignores the case of field names, so do the same.
     const fields = new Map(Object.entries(said).map(([name, one]) => [name.toLowerCase(), one as unknown]));
     const whole = (name: string): number => {
       const number = fields.get(name) ?? 0;

@@ -1,7 +1,7 @@
 /** Former names in etcd's flags, variables and configuration files, and what they mean today. */
 import type { FlagName } from "./flags";
 
-/** The meaning of an old name: a flag of today, or a feature gate whose state is the value. */
+/** What an old name maps to: a current flag, or a feature gate that the old flag turns on or off. */
 type OldName = { readonly flag: FlagName } | { readonly gate: string };
 
 /** Old names of settings that still exist. */
@@ -29,7 +29,7 @@ export const oldNames: ReadonlyMap<string, OldName> = new Map<string, OldName>([
       "watch-progress-notify-interval",
     ] as const
   ).map((flag): [string, OldName] => [`experimental-${flag}`, { flag }]),
-  // In configuration files, etcd writes this name with one hyphen more than the flag.
+  // etcd spells this "catch-up" in configuration files, but "catchup" in the flag.
   ["experimental-snapshot-catch-up-entries", { flag: "snapshot-catchup-entries" }],
   ["ca-file", { flag: "trusted-ca-file" }],
   ["peer-ca-file", { flag: "peer-trusted-ca-file" }],
@@ -47,8 +47,8 @@ interface GoneName {
   /** Whether the flag may be given without a value. */
   readonly standsAlone?: boolean;
   /**
-   * Whether a value asks for the removed feature. Then it is refused, because users might believe that the
-   * feature is active.
+   * Returns true if `value` would turn the removed feature on. Such a value is refused, so that users do not believe
+   * that the feature is active.
    */
   asks?(value: string): boolean;
 }
@@ -70,7 +70,7 @@ export const goneNames: ReadonlyMap<string, GoneName> = new Map<string, GoneName
   ["log-package-levels", { reason: "use log-level" }],
   ["next-cluster-version-compatible", { reason: "it concerns etcd 3.4 beside 3.5", standsAlone: true }],
   ["grpc-additional-server-options", { reason: "it is for programs that hold etcd inside" }],
-  // etcd accepts this key in the client and the peer block, but only checks the addresses of peers.
+  // etcd's configuration file allows this key for clients as well as for peers, but it only takes effect for peers.
   [
     "client-transport-security.skip-client-san-verification",
     { reason: "the addresses of clients are never compared with their certificates" },

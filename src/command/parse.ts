@@ -79,7 +79,7 @@ export function parseCommandLine(
       case "help":
         return parseHelp(rest);
       default:
-        // Skips a repeated program name, as in `docker run IMAGE etcd --name m1`, where the entrypoint adds the first.
+        // Skip an extra program name. For example, `docker run IMAGE etcd --name m1` passes "etcd" as an argument.
         if (/^(?:.*\/)?(?:etcd|keelson)$/s.test(command)) return parseCommandLine(rest, environment, "etcd");
         return unknownCommand(command);
     }
@@ -117,7 +117,7 @@ function parseVersion(rest: readonly string[], programName: string): ParsedComma
   return printVersion(programName, writeOut);
 }
 
-/** Prints the version. The first line is etcd's, because scripts look for it. */
+/** Prints the versions. If the program is run as `etcd`, the "etcd Version" line comes first, as scripts expect. */
 function printVersion(programName: string, writeOut: Setting | undefined): ParsedCommand {
   if (isJson(writeOut)) {
     const versions = { keelson: keelsonVersion, etcd: etcdLevel, bun: Bun.version };
@@ -171,7 +171,7 @@ function parseServer(
   if (wants === "help") return { kind: "print", text: serverNamed ? serverHelp() : fullHelp() };
   if (writeOut !== undefined && wants !== "check")
     return refusal(`${writeOut.shownAs} goes together with --check`);
-  // Flags are checked for missing features even if a configuration file replaces them.
+  // Refuse flags that ask for an unsupported feature, even if a configuration file overrides all flags.
   refuseMissingFeatures(fromFlags);
   const fromVariables = readVariables(environment);
   const configFile = [fromFlags.configFile, fromVariables.configFile].find((one) => one?.text);

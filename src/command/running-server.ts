@@ -12,9 +12,8 @@ export interface RunningServer {
 }
 
 /**
- * Checks process 1, which runs this program in most containers. Otherwise one child of process 1 must run it,
- * for example behind an init process. Undefined when there is none, when there are several, or when /proc
- * cannot be read.
+ * Finds the process that runs this executable. In most containers that is PID 1. Otherwise, as with an init process,
+ * the children of PID 1 are searched. Returns undefined unless exactly one process matches and /proc is readable.
  */
 export function findRunningServer(
   executable = process.execPath,

@@ -1,4 +1,4 @@
-/** Collects settings with the place where each was made, before they are combined. */
+/** Collects the settings of each source (command line, environment, configuration file) before they are merged. */
 import { BadUsage, inPlace, type Setting } from "./bad-usage";
 import { type FlagName, flagOf, isFlagName } from "./flags";
 import { goneNames, oldNames } from "./old-names";
@@ -12,8 +12,8 @@ export interface Settings {
 }
 
 /**
- * The flag that a current or old name sets. Undefined for feature gates and for
- * names without a meaning today.
+ * Resolves a current or old flag name to the current one. Undefined if the name is unknown, was removed, or is now a
+ * feature gate.
  */
 export function flagBehind(name: string): FlagName | undefined {
   if (isFlagName(name)) return name;
@@ -35,7 +35,7 @@ export class Gatherer {
   readonly #gates = new Map<string, Setting>();
   readonly #throughOldName = new Map<FlagName, string>();
 
-  /** Stores a setting under its current or old name. Returns false when there never was such a name. */
+  /** Stores a setting. `name` may be a current flag name or an old one. Returns false if the name is unknown. */
   take(name: string, setting: Setting): boolean {
     if (isFlagName(name)) {
       this.#refuseBoth(name, setting.shownAs, this.#throughOldName.get(name));
@@ -69,8 +69,8 @@ export class Gatherer {
   }
 
   /**
-   * Returns the collected settings. Old names of feature gates are added to the flag feature-gates, whose own
-   * value takes precedence.
+   * Returns the collected settings. Old flags that are now feature gates are merged into --feature-gates. If a gate is
+   * set both ways, --feature-gates wins.
    */
   finish(): Settings {
     if (this.#gates.size > 0) {
@@ -91,7 +91,7 @@ export function isAbsent(name: FlagName, { text }: Setting): boolean {
   return text === "" && flagOf(name).type.emptyIsAbsent === true;
 }
 
-/** Parses a setting. Throws {@link BadUsage} with the place where it was made. */
+/** Parses a setting. If it is invalid, throws a {@link BadUsage} that says where the user set it. */
 export function parseSetting(name: FlagName, setting: Setting, warnings: string[] = []): unknown {
   return inPlace(setting.shownAs, () =>
     flagOf(name).type.parse(setting.text, (remark) => warnings.push(`${setting.shownAs}: ${remark}`)),

@@ -44,8 +44,8 @@ interface TlsInput {
 type Protocol = Pick<TlsSettings, "ciphers" | "minVersion" | "maxVersion">;
 
 /**
- * Reads the client and the peer TLS settings. Each is undefined without a certificate file or auto TLS. The client
- * settings are also undefined when no URL uses TLS, because etcd ignores the files then.
+ * Reads the TLS settings for clients and for peers. Each result is undefined if neither a certificate file nor auto
+ * TLS is set. `clientTls` is also undefined if no URL uses TLS, because etcd then ignores the certificate files.
  */
 export function readTls(
   clientEndpoints: readonly Endpoint[],
@@ -59,7 +59,7 @@ export function readTls(
     const missing = "client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url";
     input.refuse("listen-metrics-urls", missing);
   }
-  // The value is missing when the flag could not be read.
+  // `values.join` is undefined if --join could not be parsed.
   const joined = (input.values.join as readonly Endpoint[] | undefined) ?? [];
   const isNeeded = [...clientEndpoints, ...metricsEndpoints, ...joined].some(hasTls);
   return {

@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { tokenOf } from "../transport/http/admin-access";
 import { messageOf } from "../errors";
 
-/** Reads the token. `shownAs` names the option in error messages. They never contain the file's content. */
+/** Reads the token. Error messages begin with the option name `shownAs`, and never contain the file's content. */
 export function readTokenFile(path: string, shownAs: string): string {
   try {
     return tokenOf(readFileSync(path));

@@ -22,7 +22,7 @@ interface ReadVariables {
   readonly configFile: Setting | undefined;
   /** The variables that name a setting. */
   readonly given: readonly Setting[];
-  /** Parses the variables. Throws for wrong ones. Only called when no configuration file replaces them. */
+  /** Parses the variables, and throws if one is invalid. Not called when a configuration file is used instead. */
   settings(): Settings;
 }
 

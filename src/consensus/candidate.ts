@@ -1,6 +1,6 @@
 /**
- * Elections as the candidate sees them: pre-votes, which change nothing on the voters (thesis §9.6), votes
- * (paper §5.2), and the answers.
+ * The candidate's side of an election. It requests pre-votes (thesis §9.6) and votes (paper §5.2), and counts the
+ * answers. A pre-vote does not change the voter's state.
  */
 import { noMember } from "../ids";
 import type { Core } from "./core";
@@ -77,7 +77,7 @@ export function onVoteAnswer(core: Core, message: MessageOf<"pre-vote-answer" | 
   count(core);
 }
 
-/** Adopts the voter's commit index if this log has an entry of the same term at that index. */
+/** Adopts the voter's commit index, if the candidate's log has the same entry (same term) at that index. */
 function learnCommit(core: Core, message: MessageOf<"pre-vote-answer" | "vote-answer">): void {
   const { log } = core;
   if (message.commit <= log.commit || message.commit > log.lastIndex) return;
@@ -100,8 +100,8 @@ function count(core: Core): void {
 }
 
 /**
- * A membership change was applied during a campaign. The votes are counted again by the new configuration,
- * which may not include this member.
+ * Called when a membership change is applied during a campaign. Recounts the votes under the new configuration. If this
+ * member is no longer a voter, it becomes a follower.
  */
 export function candidateAfterChange(core: Core): void {
   if (isVoter(core.voters, core.id)) count(core);

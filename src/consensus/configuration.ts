@@ -7,8 +7,8 @@ import type { VoterSets } from "./quorum";
 import type { Configuration, ConfigurationChange } from "./types";
 
 /**
- * The configuration after `change`, or undefined when the change is not allowed: adding a member that is
- * already there (except making a learner a voter), removing one that is not, or removing the last voter.
+ * The configuration after `change`. Undefined if the change would add an existing member, remove an unknown member, or
+ * remove the last voter. Promoting a learner to a voter is allowed.
  */
 export function changed(
   configuration: Configuration,

@@ -26,8 +26,8 @@ export class Core {
   /** Present only while this member leads. */
   leadership: Leadership | undefined;
   /**
-   * Votes received in the current campaign. The member's own vote is added once it is on disk, or at once in a
-   * pre-vote.
+   * Votes received in the current campaign. The member's own vote is added only after it is persisted. Its own pre-vote
+   * is added immediately.
    */
   votes = new Map<MemberId, boolean>();
 
@@ -35,8 +35,8 @@ export class Core {
   voters: VoterSets;
 
   /**
-   * Ticks since the last message from the leader, since the campaign began or, on a leader, since the last
-   * check for a quorum.
+   * Ticks since a follower last heard from the leader, since a candidate began its campaign, or since a leader last
+   * checked its quorum.
    */
   electionElapsed = 0;
   electionTimeout = 0;
@@ -57,8 +57,7 @@ export class Core {
   /** The hard state that was last returned in a Ready, to be written to disk. */
   handedHardState: HardState;
   /**
-   * True when the commit index is to be written on its own: it has moved, and no batch was written for a
-   * heartbeat interval.
+   * True if the next Ready must persist the commit index, even if it has no entries to persist. Set by `tickCommit`.
    */
   commitDue = false;
   #commitElapsed = 0;
@@ -74,9 +73,9 @@ export class Core {
     this.options = options;
     this.id = options.id;
     this.log = new Log(initial, options.tailBytesMax);
-    // A crash can leave entries on disk without the hard state of their batch, so that the log has a higher
-    // term than the hard state. Votes are sent only after the hard state is on disk, so this member has not
-    // voted in that term.
+    // After a crash, the entries of a batch may be on disk while its hard state is not. The log's last term can then be
+    // higher than the hard state's term. This member cannot have voted in the higher term, because a vote is sent only
+    // after the hard state is on disk.
     const behind = this.log.lastTerm > hardState.term;
     this.term = behind ? this.log.lastTerm : hardState.term;
     this.vote = behind ? noMember : hardState.vote;

@@ -18,9 +18,7 @@ export function tickWithoutLead(core: Core): void {
   startCampaign(core);
 }
 
-/**
- * Ticks between the campaigns of successive voters after the leader has exited. The delay avoids split votes.
- */
+/** After the leader has exited, the voters campaign one by one, this many ticks apart, to avoid split votes. */
 const successionTicks = 3;
 
 /**
@@ -49,8 +47,8 @@ export function onAppend(core: Core, message: MessageOf<"append">): void {
   const { log } = core;
   const { previousIndex, previousTerm, entries } = message;
   if (previousIndex < log.commit) {
-    // An old or repeated message. Up to the commit index all logs are equal, so the commit index can be
-    // acknowledged.
+    // The message is old or a duplicate. This log matches the leader's up to the commit index, so acknowledge that
+    // index.
     answerAppend(core, message.from, true, log.commit, 0, 0);
     return;
   }
@@ -63,9 +61,8 @@ export function onAppend(core: Core, message: MessageOf<"append">): void {
   const commit = Math.min(message.commit, lastIndex);
   const isCommitNotice = entries.length === 0 && commit > log.commit && lastIndex <= core.acknowledged;
   log.commitTo(commit);
-  // An append that only updates the commit index needs no response, which would repeat the last
-  // acknowledgement. If that acknowledgement was lost, the leader sends another append after the next
-  // heartbeat.
+  // An append that only advances the commit index gets no response, because the response would repeat the last
+  // acknowledgement. If that acknowledgement was lost, the leader sends another append after the next heartbeat.
   if (isCommitNotice) return;
   core.acknowledged = lastIndex;
   answerAppend(core, message.from, true, lastIndex, 0, 0);
@@ -118,8 +115,8 @@ export function onHeartbeat(core: Core, message: MessageOf<"heartbeat">): void {
     );
     core.log.commitTo(message.commit);
   }
-  // The answer carries the term, so the term must be on disk first (R7). The answer acknowledges no entries and
-  // does not wait for their sync, which would delay linearizable reads.
+  // The answer carries the term, so the term must be on disk first (R7). But the answer acknowledges no entries, so
+  // it need not wait until entries are synced. Waiting would delay linearizable reads.
   const { persistedTerm } = core.log.unstable;
   const outbox = persistedTerm === core.term ? core.sendNow : core.sendAfterPersist;
   outbox.push({
@@ -131,7 +128,7 @@ export function onHeartbeat(core: Core, message: MessageOf<"heartbeat">): void {
   });
 }
 
-/** Installs a snapshot only when the log does not already have the entry at its position (R14). */
+/** Installs the leader's snapshot, unless the log already has the last entry that the snapshot includes (R14). */
 export function onSnapshot(core: Core, message: MessageOf<"snapshot">): void {
   core.follow(message.from);
   const { log } = core;
@@ -169,8 +166,8 @@ export function abandonInstall(core: Core): void {
 }
 
 /**
- * The leader hands over to this member, which campaigns at once: without a pre-vote, and voters may grant the
- * vote although they still hear the leader (thesis §3.10).
+ * The leader is transferring leadership to this member, so it campaigns immediately and skips the pre-vote. Voters
+ * may grant this vote even though they still hear from the leader (thesis §3.10).
  */
 export function onTimeoutNow(core: Core): void {
   if (core.mayCampaign) campaign(core, "transfer");

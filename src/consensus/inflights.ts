@@ -5,8 +5,8 @@ export class Inflights {
   readonly #messagesMax: number;
   readonly #bytesMax: number;
   /**
-   * A ring buffer with the last index and the size of each message, the oldest at `#head`. Grows up to the
-   * limit as needed.
+   * `#indexes` and `#sizes` form a ring buffer with each message's last entry index and byte size. The oldest message
+   * is at `#head`. The buffer grows as needed, up to `#messagesMax`.
    */
   #indexes: LogIndex[] = [];
   #sizes: number[] = [];

@@ -1,5 +1,5 @@
 /**
- * The leader: takes proposals, replicates and commits them, confirms reads, and steps down without a quorum.
+ * The leader takes proposals, replicates and commits them, and confirms reads. It steps down if it loses its quorum.
  */
 import { assert } from "../assert";
 import { emptyBytes } from "../bytes";
@@ -21,8 +21,8 @@ function leadershipOf(core: Core): Leadership {
 }
 
 /**
- * The election is won. The leader first appends an empty entry (thesis §6.4), because older entries are
- * committed only together with one of its own term.
+ * Called when the election is won. The leader first appends an empty entry (thesis §6.4), because it can commit older
+ * entries only by committing an entry of its own term.
  */
 export function becomeLeader(core: Core): void {
   assert(core.role === "candidate", `a ${core.role} cannot become leader`);
@@ -75,8 +75,8 @@ function checkQuorum(core: Core, leadership: Leadership): boolean {
 }
 
 /**
- * Sends heartbeats. The commit index in them never exceeds what the follower acknowledged. Learners get none
- * when only reads are to be confirmed, because their answers do not count.
+ * Sends heartbeats. A heartbeat's commit index never exceeds the follower's match index. Heartbeats that only confirm
+ * reads skip the learners, because learners do not count towards a quorum.
  */
 function sendHeartbeats(core: Core, leadership: Leadership, learnersToo: boolean): void {
   const readRound = leadership.reads.round;
@@ -155,9 +155,9 @@ export function requestRead(core: Core, context: number): ReadResult {
 }
 
 /**
- * Returns a read index without a round of heartbeats, if the leader and the asking follower form a quorum
- * (R13). The request proves that the follower was still in `term` after its reads began, as a heartbeat
- * response would. So no newer leader existed when the reads began.
+ * Returns a read index without a round of heartbeats, if the leader and `follower` together form a quorum (R13). The
+ * follower's read index request stands in for a heartbeat response: it proves that the follower was still in `term`
+ * after its reads began. So no newer leader existed when the reads began.
  */
 export function readIndexWith(core: Core, follower: MemberId, term: Term): LogIndex | undefined {
   if (term !== core.term || !committedInTerm(core)) return undefined;
@@ -165,8 +165,8 @@ export function readIndexWith(core: Core, follower: MemberId, term: Term): LogIn
 }
 
 /**
- * Hands leadership to another voter (thesis §3.10). A later request replaces the target. The same target
- * again changes nothing.
+ * Hands leadership to another voter (thesis §3.10). If a transfer is in progress, `to` replaces its target. Repeating a
+ * request with the same target has no effect.
  */
 export function requestTransfer(core: Core, to: MemberId): TransferResult {
   const { leadership } = core;
@@ -197,8 +197,8 @@ export function leaderOnAppendAnswer(core: Core, message: MessageOf<"append-answ
   const { log } = core;
   leadership.flushDue = true;
   if (!message.accepted) {
-    // The hint is the follower's last entry that may match. The leader's entries with a term above `hintTerm`
-    // cannot match at or before it, so they are skipped too.
+    // The follower's log can match at most up to `hintIndex`. Up to that index, its terms are at most `hintTerm`. So
+    // the leader also skips back over its own entries with a higher term.
     const hint =
       message.hintTerm > 0 ? log.lastAtMost(message.hintIndex, message.hintTerm) : message.hintIndex;
     follower.refused(message.index, hint);
@@ -294,7 +294,7 @@ export function offerSnapshot(core: Core, position: SnapshotPosition): void {
   for (const follower of leadership.progress.values()) {
     if (follower.state !== "snapshot" || follower.snapshotIndex !== 0) continue;
     if (position.index < core.log.startIndex || position.index <= follower.match) {
-      // The log was cut beyond the snapshot, or the follower has caught up.
+      // The snapshot is useless: the entries right after it are compacted, or the follower has already reached it.
       follower.becomeProbe(follower.match + 1);
       leadership.flushDue = true;
       continue;

@@ -50,8 +50,7 @@ export class Leadership {
         if (known !== undefined) known.learner = learner;
         else {
           const inflights = new Inflights(options.inflightMessagesMax, options.inflightBytesMax);
-          // A new member counts as active until the next check for a quorum, because it had no time to answer
-          // yet.
+          // A new member has had no time to answer yet, so it counts as active until the next quorum check.
           this.progress.set(id, new Progress(id, learner, lastIndex + 1, true, inflights));
         }
       }

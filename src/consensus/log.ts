@@ -34,7 +34,7 @@ const noEntries: readonly Entry[] = [];
 export class Log {
   readonly unstable: Unstable;
   readonly #terms = new TermRuns();
-  /** The entries in memory begin at `#head`. Slots before it are empty, and are removed many at a time. */
+  /** The entries in memory, starting at `#tail[#head]`. Earlier slots are unused, and are removed in bulk. */
   #tail: Entry[];
   #head = 0;
   #tailFirst: LogIndex;
@@ -54,8 +54,8 @@ export class Log {
    */
   readonly #unseenThrough: LogIndex;
   /**
-   * For committed entries that must be read from storage before they can be applied: the first index asked
-   * for, and the entries received.
+   * These two fields are used when the next entries to apply must be read from storage. `#deliveryAskedFor` is the
+   * first index that was requested. `#supplied` holds the entries that storage returned.
    */
   #deliveryAskedFor: LogIndex = 0;
   #supplied: readonly Entry[] = noEntries;
@@ -130,7 +130,7 @@ export class Log {
     return this.#terms.at(index);
   }
 
-  /** Whether a log that ends with this entry is at least as complete as this one (paper §5.4.1). */
+  /** Whether a candidate's log, given by its last entry, is at least as up to date as our log (paper §5.4.1). */
   isUpToDate(lastIndex: LogIndex, lastTerm: Term): boolean {
     const own = this.lastTerm;
     return lastTerm > own || (lastTerm === own && lastIndex >= this.#last);
@@ -157,9 +157,11 @@ export class Log {
   }
 
   /**
-   * Records a membership change in the log, and commits the previous one: a leader proposes a change only after
-   * it has applied the previous one (R9). Otherwise a member with a stale commit index could campaign with a
-   * configuration that is two changes old, whose majorities need not overlap with the current ones (R10).
+   * Notes that entry `index` is a membership change, and marks the previous change as committed. This is safe,
+   * because a leader proposes a change only after it has applied the previous one (R9).
+   *
+   * Without this, a member with a stale commit index could campaign with a configuration that is two changes old. A
+   * majority of that configuration need not overlap with a majority of the current one (R10).
    */
   #noteConfiguration(index: LogIndex): void {
     const before = this.#configurations[this.#configurations.length - 1];
@@ -168,14 +170,15 @@ export class Log {
   }
 
   /**
-   * Adds a leader's entries after a position where both logs match. Entries that are already there stay. The
-   * first one with another term, and all after it, are replaced (paper §5.3).
+   * Adds entries from the leader. The caller has checked that both logs match up to the preceding entry. Entries
+   * that this log already has are skipped. At the first conflict (same index, different term), the rest of this log
+   * is replaced (paper §5.3).
    */
   merge(entries: readonly Entry[]): void {
     for (const entry of entries) {
       if (entry.index <= this.#last) {
         const own = entry.index <= this.#startIndex ? undefined : this.term(entry.index);
-        // A term is unknown only for committed entries, which are the same in all logs.
+        // If our entry's term is unknown, the entry is committed, so it cannot conflict with the leader's.
         if (own === undefined || own === entry.term) continue;
         this.#truncateFrom(entry.index);
       }
@@ -219,8 +222,8 @@ export class Log {
   }
 
   /**
-   * Entries from `low` on with about `bytesMax` bytes, but at least one. Undefined when `low` is no longer in
-   * memory.
+   * Returns entries starting at `low`, up to about `bytesMax` bytes in total. The first entry is included whatever
+   * its size. Returns undefined if entry `low` is no longer in memory.
    */
   from(low: LogIndex, bytesMax: number): readonly Entry[] | undefined {
     if (low > this.#last) return noEntries;
@@ -242,8 +245,9 @@ export class Log {
   }
 
   /**
-   * The last entry that may be applied: committed, and on this member's own disk. Otherwise a crash could leave
-   * the state ahead of the log, and the next start would report that as corruption.
+   * The last index that may be applied. An entry must be both committed and on this member's own disk. If it were
+   * applied before it is on disk, a crash could leave the state ahead of the log. The next start would report that
+   * as corruption.
    */
   get #deliverable(): LogIndex {
     return Math.min(this.#commit, this.unstable.persisted);
@@ -278,8 +282,8 @@ export class Log {
   }
 
   /**
-   * The range of committed entries to read from storage because they are to be applied next. Each range is
-   * returned once.
+   * If the next entries to apply are not in memory, returns the range to read from storage. Each range is returned
+   * only once.
    */
   wantedForDelivery(): { low: LogIndex; high: LogIndex } | undefined {
     const low = this.#delivered + 1;
@@ -290,8 +294,8 @@ export class Log {
   }
 
   /**
-   * Takes entries that were read from storage. Keeps their terms, and the entries themselves if they are to
-   * be applied next.
+   * Receives entries that were read from storage, and remembers their terms. If they are the next entries to apply,
+   * they are also kept for `deliver`.
    */
   supply(low: LogIndex, entries: readonly Entry[]): void {
     this.#terms.prepend(entries);

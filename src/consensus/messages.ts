@@ -1,4 +1,4 @@
-/** Checks of messages that do not depend on the receiving member. */
+/** Stateless validation of Raft messages. */
 import { noMember, type LogIndex, type Term } from "../ids";
 import type { Message } from "./types";
 

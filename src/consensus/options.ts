@@ -10,14 +10,14 @@ export interface ConsensusOptions {
   readonly heartbeatTicks: number;
   readonly preVote: boolean;
   readonly checkQuorum: boolean;
-  /** The entries of one append message have at most about this many bytes. A larger entry is sent alone. */
+  /** Approximate limit on the entry bytes in one append message. An entry above the limit is sent alone. */
   readonly appendBytesMax: number;
   /** How much may be sent to one follower before it acknowledges: in bytes, and in messages. */
   readonly inflightBytesMax: number;
   readonly inflightMessagesMax: number;
-  /** Bytes of log entries kept in memory. Older entries are asked for through `Ready.wanted`. */
+  /** Limit on the bytes of log entries kept in memory. Raft requests older entries through `Ready.wanted`. */
   readonly tailBytesMax: number;
-  /** Proposals are refused while entries with more bytes than this wait to be committed. */
+  /** Proposals are refused while the uncommitted entries total more than this many bytes. */
   readonly uncommittedBytesMax: number;
   readonly rng: Rng;
 }

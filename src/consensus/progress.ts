@@ -11,13 +11,13 @@ import { Inflights } from "./inflights";
 
 export class Progress {
   state: "probe" | "replicate" | "snapshot" = "probe";
-  /** The highest entry known to be on that member's disk. */
+  /** The highest log index known to be on this follower's disk. */
   match: LogIndex = 0;
   /** The next entry to send. */
   next: LogIndex;
   /**
-   * The highest commit index that this follower can have learned. A sent commit index counts only up to the
-   * last entry that its message covers.
+   * The highest commit index that the follower can know from the messages sent so far. From an append, a follower
+   * learns only min(leader's commit index, last index of the append).
    */
   sentCommit: LogIndex = 0;
   /** In state "probe": an append was sent and is not answered yet. */
@@ -26,15 +26,18 @@ export class Progress {
   appendDue = true;
   /** True when the member sent something since the last check for a quorum. */
   recentlyActive: boolean;
-  /** The newest round of read confirmations (`ReadIndexQueue`) whose heartbeat this follower has answered. */
+  /**
+   * The leader confirms reads with numbered rounds of heartbeats (see `ReadIndexQueue`). This is the newest round that
+   * this follower has answered.
+   */
   readRound = 0;
   /** In state "snapshot": index of the snapshot that is being sent, or 0 while there is none yet. */
   snapshotIndex: LogIndex = 0;
   /** The first index of the entries that are being read from storage for this follower, or 0 if there are none. */
   wantedLow: LogIndex = 0;
   /**
-   * Index and term of the last entry or snapshot sent to this member. The next append must name that term,
-   * and the log may no longer have it in memory.
+   * Index and term of the last entry or snapshot sent to this member. The next append needs this term as its
+   * prevLogTerm. It is cached here because the entry may no longer be in memory by then.
    */
   learned: { readonly index: LogIndex; readonly term: Term } = { index: -1, term: 0 };
   readonly inflights: Inflights;
@@ -70,7 +73,7 @@ export class Progress {
     this.inflights.clear();
   }
 
-  /** Returns to one append at a time, to find the position where the logs match, from `next` backwards. */
+  /** Switches to probing: one append at a time, going backwards from `next`, until the logs match. */
   becomeProbe(next: LogIndex): void {
     this.#become("probe");
     this.next = Math.max(this.match + 1, next);
@@ -88,8 +91,8 @@ export class Progress {
   }
 
   /**
-   * An append was sent to this member, with entries up to `lastIndex`. Without entries `lastIndex` is `next -
-   * 1`.
+   * Records that an append with entries up to `lastIndex` was sent to this member.
+   * For an empty append, `lastIndex` is `next - 1`.
    */
   sent(lastIndex: LogIndex, bytes: number, commit: LogIndex): void {
     this.appendDue = false;
@@ -113,8 +116,9 @@ export class Progress {
   }
 
   /**
-   * The member refused an append after `previous`; the logs may match at `hint`. Returns false when the
-   * refusal is outdated, because that position is known to match or another append has been sent.
+   * Handles a rejected append. `previous` is the append's prevLogIndex, and `hint` is an index at which the logs may
+   * match. Returns false if the rejection is stale: the logs are known to match at `previous`, or the leader has moved
+   * on to another probe or a snapshot.
    */
   refused(previous: LogIndex, hint: LogIndex): boolean {
     switch (this.state) {

@@ -141,16 +141,17 @@ export class Raft {
   }
 
   /**
-   * Requests a read index; only a leader can. `context` is a unique id of the request. It comes back with the
-   * index in `Ready.reads`, or in `Ready.abandonedReads` if leadership is lost.
+   * Requests a read index. Works only on the leader. `context` is a unique id for the request. Raft returns this id in
+   * `Ready.reads` together with the index, or in `Ready.abandonedReads` if leadership is lost.
    */
   readIndex(context: number): ReadResult {
     return requestRead(this.#core, context);
   }
 
   /**
-   * On the leader: the read index for a follower that asked in `term`, without a round of heartbeats.
-   * Undefined if the request alone does not confirm leadership; use {@link readIndex} then.
+   * On the leader: returns a read index for a follower that asked in `term`, without a round of heartbeats. This
+   * requires that the two members form a quorum, and that the leader has committed an entry in `term`. Otherwise it
+   * returns undefined; use {@link readIndex} then.
    */
   readIndexWith(follower: MemberId, term: Term): LogIndex | undefined {
     return readIndexWith(this.#core, follower, term);
@@ -180,10 +181,7 @@ export class Raft {
     return takeReady(this.#core, this.#announced);
   }
 
-  /**
-   * The batch named by `Ready.persist` and all earlier ones are on disk. Completions of unknown batches are
-   * ignored.
-   */
+  /** Call this when the batch from `Ready.persist` and all earlier batches are on disk. An unknown batch is ignored. */
   persisted(completion: Completion): void {
     const core = this.#core;
     const { unstable } = core.log;
@@ -199,9 +197,8 @@ export class Raft {
   }
 
   /**
-   * Call this when the state applies a committed membership change, before `appliedTo` for that entry. A
-   * change that is not allowed has no effect, on every member alike. Returns the configuration that is now
-   * valid.
+   * Call this when the state machine applies a membership change, before `appliedTo` for that entry. Every member
+   * ignores an invalid change. Returns the resulting configuration.
    */
   applyConfiguration(change: ConfigurationChange): Configuration {
     const core = this.#core;
@@ -214,8 +211,8 @@ export class Raft {
   }
 
   /**
-   * Answers one range of `Ready.wanted` with entries from `low` on. An empty list means that they no longer
-   * exist.
+   * Supplies the log entries that Raft asked for in `Ready.wanted`, starting at index `low`. Pass an empty list if the
+   * log no longer has them.
    */
   supplyEntries(low: LogIndex, entries: readonly Entry[]): void {
     const core = this.#core;
@@ -227,14 +224,14 @@ export class Raft {
       if (follower.wantedLow !== low) continue;
       if (trusted) feedFollower(core, leadership, follower, entries);
       else {
-        // The entries were read before the log was overwritten, so they are asked for again.
+        // The log was overwritten after these entries were read. Request the range again.
         follower.wantedLow = 0;
         leadership.flushDue = true;
       }
     }
   }
 
-  /** The snapshot of `Ready.install` is durable and has become the state. */
+  /** Call this when the snapshot from `Ready.install` is durable and has replaced the member's state. */
   snapshotInstalled(position: SnapshotPosition): void {
     const core = this.#core;
     assert(core.installing?.index === position.index, `snapshot ${position.index} was not to be installed`);
@@ -248,21 +245,21 @@ export class Raft {
   }
 
   /**
-   * Leader: offers a snapshot to all followers that wait for one, in answer to `Ready.snapshotWanted`. Each
-   * gets a "snapshot" message. Report for each how the sending ended, with {@link reportSnapshot}.
+   * The leader's answer to `Ready.snapshotWanted`. Sends a "snapshot" message to each follower that needs a snapshot.
+   * Call {@link reportSnapshot} when a follower's transfer ends.
    */
   snapshotAvailable(position: SnapshotPosition): void {
     offerSnapshot(this.#core, position);
   }
 
-  /** Leader: how sending a snapshot to a member ended. */
+  /** Call this on the leader when a snapshot transfer to member `to` has succeeded or failed. */
   reportSnapshot(to: MemberId, ok: boolean): void {
     snapshotSent(this.#core, to, ok);
   }
 
   /**
-   * The log was cut up to and including `index`. `term` is the term of that entry, used if Raft does not have
-   * it in memory.
+   * Call this when the log was compacted up to and including `index`. `term` is the term of that entry. It is used only
+   * if Raft no longer has that term in memory.
    */
   compactTo(index: LogIndex, term?: Term): void {
     this.#core.log.compactTo(index, term);
@@ -322,8 +319,8 @@ function progressStatus(progress: {
 }
 
 /**
- * A message from an earlier term. A request is answered, so that its sender learns the current term (R12).
- * Answers are dropped.
+ * Handles a message from an earlier term. A request gets a response, so that its sender learns the current term (R12).
+ * A stale response is dropped.
  */
 function answerStale(core: Core, message: Message): void {
   switch (message.kind) {
@@ -348,13 +345,12 @@ function enterTerm(core: Core, message: Message): boolean {
     case "pre-vote":
       return !core.hearsLeader;
     case "vote":
-      // R11: while the current leader is heard, vote requests are ignored, except those of a leader transfer.
+      // R11: a member that has recently heard from the leader ignores vote requests, except for a leader transfer.
       if (core.hearsLeader && !message.transfer) return false;
       core.becomeFollower(message.term, noMember);
       return true;
     case "pre-vote-answer":
-      // A granted pre-vote carries the term that the candidate would start, which nobody has entered yet. So
-      // that term is not adopted.
+      // A granted pre-vote carries the term of an election that has not started yet, so do not adopt that term.
       if (message.granted) return true;
       core.becomeFollower(message.term, noMember);
       return true;

@@ -1,10 +1,11 @@
 /**
- * Reads that wait until the leader has proved that it still leads (thesis §6.4).
+ * Queues linearizable reads until the leader has confirmed its leadership (thesis §6.4).
  *
- * Reads wait in a queue. A round takes all that wait and notes the commit index. It is confirmed once a
- * quorum has answered a heartbeat that carries the round's number. Then the next round takes the reads that
- * came meanwhile. A leader never uses a number twice in its term. So a late answer to an earlier round, or to
- * an earlier attempt of the same caller, cannot confirm a later one (etcd #20418).
+ * Reads are confirmed in numbered rounds. A round takes all queued reads and notes the commit index. The round succeeds
+ * once a quorum has answered a heartbeat with its number. Reads that arrive meanwhile wait for the next round.
+ *
+ * A leader never reuses a round number within its term. So a late heartbeat response cannot confirm a later round, even
+ * if that round has a retry of the same read (etcd #20418).
  */
 import type { LogIndex } from "../ids";
 import type { ConfirmedRead } from "./types";

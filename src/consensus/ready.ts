@@ -51,8 +51,7 @@ export function takeReady(core: Core, announced: Announced): Ready {
   if (mustPersist || (sendAfterPersist.length > 0 && log.unstable.anyInFlight)) {
     persist = log.unstable.begin(log.lastIndex, log.lastTerm, core.term, core.vote);
   } else if (sendAfterPersist.length > 0) {
-    // No write is pending, so the term, vote and entries that these messages report are on disk. They can be
-    // sent now.
+    // These messages can be sent now: no write is pending, so the term, vote and entries they report are on disk.
     sendNow = sendNow.length === 0 ? sendAfterPersist : [...sendNow, ...sendAfterPersist];
     sendAfterPersist = noMessages;
   }
@@ -101,8 +100,8 @@ function take(core: Core, outbox: "sendNow" | "sendAfterPersist"): readonly Mess
 }
 
 /**
- * The hard state to write now, if any. The commit index is written with every batch, and on its own when no
- * batch was written for a heartbeat interval (`commitDue`).
+ * Returns the hard state to write now, if any. A new commit index is normally written along with the next batch. If no
+ * batch comes within a heartbeat interval, `commitDue` is set and the commit index is written alone.
  */
 function takeHardState(core: Core, mustPersist: boolean): HardState | undefined {
   const commit = Math.max(core.log.durableCommit, core.handedHardState.commit);

@@ -9,8 +9,8 @@ import type { Entry } from "./types";
 const noEntries: readonly Entry[] = [];
 
 /**
- * Sends appends until the follower has been sent everything, its limits are reached, or entries must first be
- * read from storage.
+ * Sends appends to a follower. Stops when everything is sent, when flow control pauses the follower, or when the next
+ * entries must first be read from storage.
  */
 export function flushAppends(core: Core, leadership: Leadership, follower: Progress): void {
   while (sendNext(core, leadership, follower, noEntries));
@@ -34,7 +34,10 @@ export function feedFollower(
   while (sendNext(core, leadership, follower, block));
 }
 
-/** Sends one append, with entries from memory or `block` (read from storage). True if another may follow at once. */
+/**
+ * Sends at most one append. Its entries come from memory, or from `block`, which was read from storage. Returns true if
+ * the caller should try to send another.
+ */
 function sendNext(core: Core, leadership: Leadership, follower: Progress, block: readonly Entry[]): boolean {
   const { log } = core;
   const { next } = follower;
@@ -48,8 +51,8 @@ function sendNext(core: Core, leadership: Leadership, follower: Progress, block:
     else want(core, leadership, follower, previousIndex);
     return false;
   }
-  // A follower that flow control has paused still gets an empty append. If earlier appends were lost, it
-  // refuses this one, and the leader learns that it must send them again.
+  // If flow control has paused the follower, send an empty append. A follower that missed earlier appends rejects it,
+  // which tells the leader to resend them.
   const entries = follower.paused ? noEntries : entriesFrom(core, next, block);
   if (entries === undefined) {
     want(core, leadership, follower, next);
@@ -87,7 +90,8 @@ function termOf(core: Core, follower: Progress, index: LogIndex, block: readonly
 }
 
 /**
- * The entries from `low` on for one message, from memory or from `block`. Undefined when neither has them.
+ * Returns as many entries as fit in one append, starting at index `low`. They come from memory or from `block`. Returns
+ * undefined if neither has the entry at `low`.
  */
 function entriesFrom(core: Core, low: LogIndex, block: readonly Entry[]): readonly Entry[] | undefined {
   const bytesMax = core.options.appendBytesMax;

@@ -15,7 +15,7 @@ interface Run {
 export class TermRuns {
   #runs: Run[] = [];
 
-  /** Adds the term of the entry after the last known one. */
+  /** Records the term of a new entry at the end of the log. */
   append(index: LogIndex, term: Term): void {
     const last = this.#runs[this.#runs.length - 1];
     if (last !== undefined && last.term === term) return;
@@ -26,10 +26,7 @@ export class TermRuns {
     this.#runs.push({ first: index, term });
   }
 
-  /**
-   * Adds the terms of older entries if `entries` end right before the first known one. Otherwise does
-   * nothing.
-   */
+  /** Adds the terms of older entries. Does nothing unless `entries` end right before the first known index. */
   prepend(entries: readonly Entry[]): void {
     const known = this.#runs[0];
     const newest = entries[entries.length - 1];
@@ -71,8 +68,8 @@ export class TermRuns {
   }
 
   /**
-   * The highest index, not above `index`, whose term is at most `term`. When all known entries have higher
-   * terms, the answer is the index before the first known one, or `index` when that is lower.
+   * Searches backwards from `index` for an entry whose term is at most `term`, and returns that entry's index. If there
+   * is none, returns `min(index, first known index - 1)`.
    */
   lastAtMost(index: LogIndex, term: Term): LogIndex {
     let end = index;

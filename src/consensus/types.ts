@@ -3,7 +3,7 @@ import type { LogIndex, MemberId, Term } from "../ids";
 
 export type EntryKind = "command" | "configuration";
 
-/** One position of the replicated log. An empty command is the entry with which a leader opens its term. */
+/** An entry of the replicated log. A command with empty `data` is the no-op that a new leader appends. */
 export interface Entry {
   readonly term: Term;
   readonly index: LogIndex;
@@ -89,7 +89,7 @@ export type Message = MessageBase &
 
 /** A read that may be served once the state has applied `index`. */
 export interface ConfirmedRead {
-  /** The number that was given to `readIndex`, unique within a process run of this member. */
+  /** The id that was passed to `readIndex` for this read. Ids are unique until the member restarts. */
   readonly context: number;
   readonly index: LogIndex;
 }
@@ -107,10 +107,13 @@ export interface WantedRange {
 }
 
 /**
- * What the caller of Raft must do next. Write `hardState` and `entries` as one batch with one sync. Send
- * `sendNow` at any time, also before the sync. Send `sendAfterPersist` only once the batch is on disk, then
- * call `persisted`. `committed` entries may be applied at once: they are on disk here and on a quorum. A new
- * Ready may be taken while older batches are being written.
+ * What the caller of Raft must do next:
+ * - Write `hardState` and `entries` as one batch with one sync.
+ * - Send `sendNow`. These messages need not wait for the sync.
+ * - Once the batch is on disk, send `sendAfterPersist`, then call `persisted`.
+ * - Apply `committed`. These entries are already on disk, both here and on a quorum.
+ *
+ * The caller may take the next Ready while earlier batches are still being written.
  */
 export interface Ready {
   /**
@@ -132,7 +135,7 @@ export interface Ready {
   readonly sendAfterPersist: readonly Message[];
   readonly committed: readonly Entry[];
   readonly reads: readonly ConfirmedRead[];
-  /** Contexts of reads that can no longer be confirmed, because leadership was lost: ask again. */
+  /** The `context` of each read that cannot be confirmed because leadership was lost. Retry these reads. */
   readonly abandonedReads: readonly number[];
   /** Ranges of entries that left memory and are needed again; answer with `supplyEntries`. */
   readonly wanted: readonly WantedRange[];

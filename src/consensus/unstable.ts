@@ -24,7 +24,7 @@ interface Batch extends Completion {
 }
 
 export class Unstable {
-  /** The index of the last entry that a Ready has returned to be written. */
+  /** The index of the last entry that was handed out for writing in a Ready. */
   handed: LogIndex;
   /** The last entry known to be on disk. */
   persisted: LogIndex;

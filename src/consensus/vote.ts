@@ -34,9 +34,9 @@ export function onVoteRequest(core: Core, message: MessageOf<"pre-vote" | "vote"
 /**
  * Queues the answer until term and vote are on disk (R7).
  *
- * The answer carries the commit index, so that the candidate learns of committed membership changes. Suppose
- * the leader of two members has removed itself, and the other member does not know that this is committed. That
- * member would need the old leader's vote forever, and not get it if its own log is shorter.
+ * The answer carries the commit index, so that the candidate learns of committed membership changes. Example: in a
+ * cluster of A and B, leader A removes itself. Until B learns that the removal is committed, B needs A's vote. If B's
+ * log is shorter, A never grants that vote.
  */
 function answerVote(core: Core, message: MessageOf<"pre-vote" | "vote">, granted: boolean): void {
   core.sendAfterPersist.push({

@@ -22,7 +22,7 @@ import type { LeaseInfo } from "../state/lease/lease-table";
 interface ApplierHost {
   /** True while no entry may be applied, because the database must not be written. */
   holding(): boolean;
-  /** A compaction was applied, so the rows that it made superfluous can be removed. */
+  /** A compaction was applied, so the database rows of the compacted revisions can be removed. */
   compacted(): void;
   /** A membership change was applied, or the name or the URLs of a member changed. */
   configurationChanged(): void;
@@ -39,7 +39,7 @@ interface ApplierHost {
  * every write, so they must be fast.
  */
 export interface ApplyObserver {
-  /** The rows of applied commands were committed to the database. */
+  /** A SQLite transaction with applied commands was committed. */
   committed?(tookMs: number): void;
   applied(command: Command, result: ApplyResult, tookMs: number, proposedHere: boolean): void;
   /** A membership change was applied. */
@@ -115,8 +115,8 @@ export class Applier {
   }
 
   /**
-   * Applies an entry that restores a snapshot into the running cluster. Returns "hold" until the host has
-   * swapped in the restored database, whose applied index is this entry's index.
+   * Applies an entry that restores a snapshot into the running cluster. Returns "hold" until `host` has switched to the
+   * restored database. That switch sets the applied index to this entry's index.
    */
   #restore(work: ApplyInProgress, command: Command): "done" | "again" | "hold" {
     const { state, leases, host } = this.#parts;
@@ -139,7 +139,7 @@ export class Applier {
     return "hold";
   }
 
-  /** Finds the proposal of this member that was forwarded to the leader and became this entry. */
+  /** If this process forwarded `command` to the leader, takes the proposal that waits for its result. */
   #forwarded(command: Command | undefined): Proposal | undefined {
     const id = command?.requestId;
     const { self, incarnation, proposals } = this.#parts;
@@ -207,7 +207,7 @@ export class Applier {
       if (ttlSeconds > 0n) leases.granted(id, Number(ttlSeconds));
       else leases.revoked(id);
     }
-    // The live migration has ended. Clients could not renew leases here during it, so all TTLs restart.
+    // Clients could not renew leases in this cluster during the live migration. So restart all TTLs when it ends.
     if (isLast && leases.term !== undefined) leases.promote(leases.term, leaseSourceOf(state));
     if (auth === undefined) return;
     // The migration has replaced all users. Reporting this as AuthDisable invalidates the simple tokens of the
@@ -223,8 +223,8 @@ export class Applier {
     const { state, raft, hub, leases, host } = this.#parts;
     switch (result.kind) {
       case "nothing": {
-        // A leader's first entry in its term is empty. Once it is applied, all earlier lease grants are too, so
-        // the leader can start to expire leases.
+        // This may be the empty entry that begins a leader's term. All earlier lease grants are applied by then, so the
+        // leader can start to expire leases.
         const { role, term } = raft.briefStatus();
         if (role === "leader" && term === entry.term) leases.promote(term, leaseSourceOf(state));
         return;

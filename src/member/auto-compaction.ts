@@ -44,8 +44,8 @@ function startByRevision(retained: number, clock: Clock, target: CompactionTarge
 }
 
 /**
- * Compacts to the revision that was current `periodMs` ago: once per period, but at least every hour. The
- * revision is sampled ten times in that interval. A failed compaction is retried at the next sample.
+ * Compacts to the revision that was current `periodMs` ago. This runs every `periodMs` or every hour, whichever is
+ * shorter. The current revision is sampled ten times between runs. A failed compaction is retried at the next sample.
  */
 function startByPeriod(periodMs: number, clock: Clock, target: CompactionTarget): CancelTimer {
   const intervalMs = Math.min(periodMs, hourMs);

@@ -1,4 +1,4 @@
-/** Decides when the database is checkpointed, and when the Raft log is cut behind a checkpoint. */
+/** Decides when to checkpoint the SQLite database, and when to truncate ("cut") the Raft log after a checkpoint. */
 import type { LogIndex } from "../ids";
 import type { Clock, DatabaseJobs } from "../ports";
 import type { StateMachine } from "../state/state-machine";
@@ -11,11 +11,11 @@ interface CheckpointsParts {
   readonly clock: Clock;
   readonly jobs: () => Pick<DatabaseJobs, "checkpoint">;
   readonly isDiskShort: () => boolean;
-  /** Bytes written to the Raft log since the start. They estimate what the entries wrote to SQLite's WAL. */
+  /** Bytes written to the Raft log since startup. Used as an estimate of the bytes written to SQLite's WAL. */
   readonly loggedBytes: () => number;
   /** Removes old log entries. The synced database file contains all entries up to `coveredIndex`. */
   readonly cutLog: (coveredIndex: LogIndex) => Promise<void>;
-  /** Called after each checkpoint, because applying entries may have paused for it. */
+  /** Wakes the member after each checkpoint. It may have stopped applying entries while the checkpoint ran. */
   readonly wake: () => void;
   readonly warn: (message: string, fields: Record<string, unknown>) => void;
   readonly fatal: (error: unknown) => void;
@@ -27,14 +27,14 @@ interface CheckpointsParts {
  */
 const checkpointBytes = 2 * 1024 ** 2;
 /**
- * The log is cut when it has grown by this many bytes. Cutting after every checkpoint would force a snapshot on a
- * follower that was away for only a moment.
+ * The Raft log is truncated ("cut") each time it has grown by this many bytes. If it were cut after every checkpoint, a
+ * follower would need a snapshot after even a brief absence.
  */
 const cutBytes = 64 * 1024 ** 2;
 /** While there are new entries, the log is cut at least this often. */
 const cutIntervalMs = 60_000;
 const shortDiskCutIntervalMs = 3_000;
-/** The minimum time between two cuts that `checkpointEntries` triggers. */
+/** The option `checkpointEntries` triggers a cut only if the previous cut was at least this long ago. */
 const cutPauseMs = 30_000;
 
 export class Checkpoints {

@@ -1,7 +1,7 @@
 /**
- * Handles SQLite commits that fail because the disk is full. Their rows are written into a new open
- * transaction, so entries can still be applied and read, up to a memory limit. Nothing is lost, because the
- * Raft log keeps the entries until a commit succeeds.
+ * Handles SQLite commits that fail because the disk is full. The uncommitted rows are written again into a new
+ * transaction, which stays open. So the member can still apply entries and serve reads, up to a memory limit. Nothing
+ * is lost, because the Raft log keeps the entries until a commit succeeds.
  */
 import { waitingCommitBytesMax } from "../limits";
 import type { StateMachine } from "../state/state-machine";
@@ -10,7 +10,7 @@ import type { Clock, Ports } from "../ports";
 interface CommitsParts {
   readonly state: StateMachine;
   readonly ports: Pick<Ports, "clock" | "hasCommitRoom">;
-  /** Whether not even a small file can be written to the data directory. */
+  /** Returns true if writing a small file to the data directory fails for lack of space. */
   readonly diskIsFull: () => boolean;
   /** The index of the last entry that the synced database file contains. */
   readonly coveredIndex: () => number;
@@ -24,7 +24,7 @@ interface CommitsParts {
   readonly wake: () => void;
 }
 
-/** The shortest time between two checks whether a failed commit may be tried again. */
+/** After a failed commit, `#mayTry` checks the conditions for a retry at most this often. */
 const retryMs = 1_000;
 /**
  * A failed commit is retried after this long even if the disk still looks full, because SQLite may be able to
@@ -44,8 +44,8 @@ export class Commits {
   #anywayMs = retryAnywayMs;
   #coveredIndex = 0;
   /**
-   * Whether the disk seemed to have enough space at the last try. If the commit failed nevertheless,
-   * `#isDeceived` is set, and reported free space triggers no retry until a commit succeeds.
+   * `#seemedRoomy` is true if the disk reported enough free space before the last retry. If that retry still failed,
+   * `#isDeceived` is set. The reported free space is then ignored until a commit succeeds.
    */
   #seemedRoomy = false;
   #isDeceived = false;
@@ -62,8 +62,8 @@ export class Commits {
   }
 
   /**
-   * Whether a commit failed for lack of space; if so, prepares the retry. SQLite reports an exhausted file
-   * system quota only as SQLITE_IOERR, so for that code the disk is tested too.
+   * Returns true if a commit failed for lack of disk space, and then prepares the retry. SQLite reports an exceeded
+   * file system quota as a generic SQLITE_IOERR, so for that error code `diskIsFull` decides.
    */
   #isRefusal(error: unknown): boolean {
     const code = String((error as { code?: unknown }).code);
@@ -93,8 +93,8 @@ export class Commits {
   }
 
   /**
-   * Whether a commit may be tried again: when there is space, or when a checkpoint lets SQLite
-   * write its WAL from the beginning.
+   * Whether to retry the failed commit now. True if the disk has enough space, if `#anywayMs` has passed, or if a
+   * checkpoint has completed since the failure. After a checkpoint, SQLite can reuse the space in its WAL file.
    */
   #mayTry(): boolean {
     const { state, ports, coveredIndex } = this.#parts;
@@ -116,10 +116,7 @@ export class Commits {
     this.#seemedRoomy = false;
   }
 
-  /**
-   * True when the rows that wait for disk space have reached their memory limit.
-   * Nothing more may be applied then.
-   */
+  /** True if a commit has failed and the uncommitted rows have reached their memory limit. Applying must then pause. */
   get areFull(): boolean {
     const { state } = this.#parts;
     return state.commitRefused && state.unflushedBytes >= waitingCommitBytesMax;

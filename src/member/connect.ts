@@ -1,6 +1,4 @@
-/**
- * Connects a member to the transport, which needs its identity and the handler for messages of other members.
- */
+/** Connects a member to the peer transport. The transport gets the member's identity and its message handlers. */
 import { newestLevel } from "../feature-level";
 import type { BriefStatus } from "../consensus/raft";
 import { type ClusterId, hexId, type MemberId } from "../ids";
@@ -35,13 +33,12 @@ interface ConnectParts {
 }
 
 /**
- * Starts the transport.
+ * Starts the peer transport, whose handshake also detects a member that has lost its data.
  *
- * A voter that lost its data must not return under its old id, because it no longer knows how it voted and
- * which entries it acknowledged. It cannot tell this by itself: without data it looks like an initial member
- * that starts for the first time. But the other members know. A member publishes its client URLs only when it
- * has entries of a leader on disk (`membership/publication.ts`). So a member without data whose URLs are
- * published has lost its data.
+ * Such a member must not return under its old id, because it has forgotten its votes and the entries it acknowledged.
+ * It cannot detect the loss alone: an empty data directory looks like a first start. But its peers can. A member
+ * publishes its client URLs only after it has stored entries from a leader (`membership/publication.ts`). So a member
+ * that has published URLs (`hasLived`) but no such entries (`isFresh`) has lost its data.
  */
 export function connect(
   peers: Peers,

@@ -1,10 +1,10 @@
 /**
- * Checks for corruption: members compare hashes of their data. On start a member refuses to serve if it
- * differs from the others. The leader compares all members periodically, and raises the CORRUPT alarm for
+ * Detects corruption by comparing hashes of the members' data. At startup, a member refuses to serve if its hash
+ * differs from the others. The leader also compares all members periodically, and raises the CORRUPT alarm for
  * those that differ from the majority.
  *
- * Hashes can be compared if they have the same revision and the same compacted revision (etcd's HashKV). They
- * do not depend on how many compacted rows are removed already.
+ * As with etcd's HashKV, two hashes are comparable only if they have the same revision and the same compacted
+ * revision. A hash does not depend on how far physical compaction has progressed.
  */
 import { Type } from "@sinclair/typebox";
 import { isRefusal, refuse } from "../errors";
@@ -25,13 +25,13 @@ export const HashAnswerShape = Type.Object({ hash: Type.Integer(), compactRevisi
 /** How long a member that is asked for a hash waits to reach the requested revision. */
 const reachTimeoutMs = 3_000;
 const reachPollMs = 25;
-/** The timeout of a request. This is enough to hash a few million rows. */
+/** The timeout of a hash request. It is long enough to hash a few million key versions. */
 const answerTimeoutMs = 60_000;
-/** The check on start waits no longer than this for the other members. */
+/** How long the startup check waits for the hashes of the other members. */
 const startTimeoutMs = 4_000;
 const startRetryMs = 500;
 const startPollMs = 10;
-/** Rows hashed before other work gets a turn. */
+/** How many key versions are hashed before yielding to the event loop. */
 const hashSliceRows = 1_000;
 
 /** What the check needs from its member. */
@@ -81,8 +81,8 @@ type Verdict =
   | { readonly kind: "unclear"; readonly ids: readonly MemberId[] };
 
 /**
- * Compares hashes of one revision. A member counts as different only if a majority of all
- * members agrees with each other.
+ * Compares the members' hashes at one revision. If a majority of the whole cluster has the same hash, the members
+ * with another hash are the "deviants".
  */
 export function compareHashes(hashes: readonly MemberHash[], members: number): Verdict {
   const groups = new Map<string, MemberId[]>();
@@ -122,7 +122,7 @@ export class Consistency {
   #checking = false;
   /** Hashes that are being computed, by revision. */
   readonly #hashing = new Map<Revision, Promise<HashAnswer>>();
-  /** The number of comparisons, and of those that found a difference, for metrics. */
+  /** Metrics: `checks` counts all comparisons, and `mismatches` counts those that found a difference. */
   checks = 0;
   mismatches = 0;
 
@@ -214,9 +214,9 @@ export class Consistency {
   }
 
   /**
-   * Called before this member serves clients. Throws if its data differs from that of other members,
-   * unless a majority agrees with this member. Ends as soon as a majority agrees. Members that are
-   * down, slow or behind are left out.
+   * The startup check: compares this member's hash with those of its peers before clients are served. Throws if the
+   * hashes differ and this member is not part of a majority with equal hashes. Stops waiting for answers once any
+   * majority agrees. Ignores peers that are down, slow or behind.
    */
   async checkBeforeServing(): Promise<void> {
     const { member, clock, report } = this.#parts;
@@ -227,7 +227,7 @@ export class Consistency {
     const deadlineMs = clock.monotonicMs() + startTimeoutMs;
     const hashes: MemberHash[] = [];
     const isOver = () => clock.monotonicMs() >= deadlineMs || majorityAgrees(hashes, members.length);
-    // This member and the others compute their hashes at the same time, which leaves more time for slow ones.
+    // Ask the peers without waiting for the local hash, so that slow peers have more time before the deadline.
     const own = this.#hash(revision).then((hash) => void hashes.push({ id: member.id, ...hash }));
     await Promise.all([
       own,
@@ -249,8 +249,8 @@ export class Consistency {
   }
 
   /**
-   * Requests a member's hash until there is an answer or `isOver` returns true. Tries again after a failure,
-   * and when the member has connected since the last request.
+   * Asks member `id` for its hash until it answers or `isOver` returns true. A failed request is retried. The
+   * request is also sent again whenever that member connects or reconnects.
    */
   async #askUntil(
     id: MemberId,

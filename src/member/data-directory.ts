@@ -28,9 +28,9 @@ interface DataDirectoryOptions {
   readonly initialClusterState: "new" | "existing";
   /** How a member without data joins a running cluster. Absent if it founds a new one. */
   readonly joining?: JoinPlan;
-  /** --force-new-cluster: removes all other members without a quorum. Ignored if an earlier start had the flag. */
+  /** --force-new-cluster: removes all other members. This needs no quorum. Ignored if an earlier start had the flag. */
   readonly forceNewCluster?: boolean;
-  /** Only used by a member without data. Later the names and URLs come from the log. */
+  /** `name` and `initialCluster` matter only to a member without data. Later, names and URLs come from the log. */
   readonly name: string;
   readonly initialCluster: readonly InitialMember[];
   /**
@@ -43,7 +43,7 @@ interface DataDirectoryOptions {
   readonly logObserver?: LogObserver;
   /** The size of the log's segment files. Absent for the default. */
   readonly logSegmentBytes?: number;
-  /** The newest feature level that this member supports. Absent for that of this release. */
+  /** The newest feature level that this member supports. Defaults to the newest level of this release. */
   readonly newestLevel?: number;
 }
 
@@ -63,8 +63,8 @@ export interface OpenedData {
 }
 
 /**
- * Whether there is a member's data in these directories. Then the data says who the member is, and the
- * flags for new members are ignored.
+ * Whether these directories contain a member's data. If so, the member's identity comes from the data, and the flags
+ * for new members are ignored.
  */
 export function hasMember(options: Pick<DataDirectoryOptions, "dataDirectory" | "logDirectory">, disk: Disk) {
   return logExists(logDirectoryOf(options), disk);
@@ -80,7 +80,7 @@ function logDirectoryOf({
 /** The name of a temporary file in the data directory. */
 export const scratchName = "snapshot-0.tmp";
 
-/** Temporary files, including those of earlier releases and the files that SQLite creates for them. */
+/** Matches temporary files, including those left by earlier releases, and SQLite's companion files such as `-wal`. */
 const scratchPattern = /^snapshot-\d+\.tmp(-wal|-shm|-journal)?$/;
 
 /** Opens the member's data, or creates it for a new member. Throws if any of it is damaged. */
@@ -166,10 +166,7 @@ async function openDataDirectory(options: DataDirectoryOptions, ports: Ports): P
   return { log, recovered, database, databasePath, state, joining, ...recovered.identity };
 }
 
-/**
- * The directories of the data and of the log, and the size of the reserve file in each. A start frees this
- * space, so that it succeeds on a full disk.
- */
+/** Returns the directories that get a placeholder file, and the size of that file. See {@link keepRoomForStart}. */
 function reservesOf({ dataDirectory, logDirectory, bounds }: MemberOptions): [Set<string>, number] {
   return [
     new Set([dataDirectory, logDirectory ?? dataDirectory]),
@@ -177,7 +174,7 @@ function reservesOf({ dataDirectory, logDirectory, bounds }: MemberOptions): [Se
   ];
 }
 
-/** Creates placeholder files whose space the next start releases, so that it succeeds on a full disk. */
+/** Creates placeholder files. The next start frees their space, so the member can start even on a full disk. */
 export function keepRoomForStart(options: MemberOptions, disk: Disk): void {
   keepStartReserve(...reservesOf(options), disk);
 }
@@ -215,9 +212,9 @@ function reportFounded({ clusterId, memberId }: LogIdentity, { report }: DataDir
 }
 
 /**
- * Chooses the identity of a member without data, and for a founder the first entries of its log. A
- * joining member writes its plan to disk before its log, so that it continues with the same
- * identity if this start is interrupted.
+ * Chooses the identity of a member that has no data. If the member founds a cluster, also returns its first log
+ * entries. If it joins one, the join plan is saved before the log is created. So the member keeps its identity even if
+ * this start is interrupted.
  */
 async function beginIdentity(
   options: DataDirectoryOptions,

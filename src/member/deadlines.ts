@@ -1,6 +1,7 @@
 /**
- * On the leader: proposes to undo puts with automatic rollback that were not confirmed in time, and to delete
- * expired moments (named revisions). The deadlines are replicated, so they survive a change of leader.
+ * The leader enforces two kinds of deadlines here. It undoes a put with automatic rollback if nobody confirms the put
+ * in time. It also deletes expired moments (named revisions). The deadlines are replicated, so they survive a change of
+ * leader.
  */
 import { create } from "@bufbuild/protobuf";
 import { type Command, EndRollbackSchema, RecordChangeSchema } from "../proto/gen/keelson/command_pb";
@@ -18,7 +19,7 @@ export class Deadlines {
     this.#propose = propose;
   }
 
-  /** Call this every second while this member leads. Proposing something twice does no harm. */
+  /** Proposes the rollbacks and deletions that are due. The leader calls this every second. Duplicates are harmless. */
   check(logTimeMs: number): void {
     if (this.#proposing || this.#state.records.version === 0) return;
     const due = [...this.#due(logTimeMs)];

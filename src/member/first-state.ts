@@ -31,13 +31,13 @@ import type { Founding } from "./membership/bootstrap";
 import { databasePathOf, unfinishedName } from "./snapshots/generations";
 
 /**
- * The highest revision that a restored cluster may start at. Numbers are exact up to 2^53, which leaves room to
- * grow.
+ * The highest revision that a restored cluster may start at. JavaScript integers are exact only up to 2^53, so this
+ * limit leaves the revision room to grow.
  */
 const revisionMax = 2 ** 52;
 /**
- * A file in the temporary folder that holds the path of the new log, so that an interrupted restore can be
- * cleaned up.
+ * This file, in the temporary folder, contains the path of the new Raft log. After an interrupted restore, it tells
+ * which log to clean up.
  */
 const logNoteName = "log-directory";
 const segmentPattern = /^[0-9a-f]{16}\.wal/;
@@ -57,8 +57,8 @@ export interface FirstState {
 }
 
 /**
- * Creates a member's database and log. The data directory must be locked and hold no member. `fill` makes a
- * state database at the path that it is given, and closes it. Nothing is left after an error.
+ * Creates a member's database and log. The data directory must be locked and contain no member's data. `fill` must
+ * create a state database at `databasePath` and close it. After an error, the new files are removed.
  */
 export async function createMember(
   places: MemberPlaces,
@@ -78,8 +78,8 @@ export async function createMember(
     writeFileSync(join(unfinished, logNoteName), logDirectory, { mode: 0o600, flush: true });
     syncFile(database);
     for (const folder of [dirname(database), unfinished, dataDirectory]) disk.syncDirectory(folder);
-    // The log is created before the database is moved into place. A crash in between leaves a log without a
-    // database, with which the member refuses to start.
+    // The log is created before the database is moved into place. A crash in between leaves a log without a database. A
+    // member refuses to start in that state.
     await beginLog(logDirectory, state);
     for (const made of [unfinished, join(dataDirectory, lockFileName), logDirectory])
       handOver(made, dataDirectory);
@@ -99,7 +99,7 @@ export async function createMember(
   }
 }
 
-/** Whether the log is one that an interrupted {@link createMember} has made. No member has ever run on it. */
+/** Whether the Raft log is left over from an interrupted {@link createMember}. No member has ever used such a log. */
 export function hasUnfinishedLog(places: MemberPlaces): boolean {
   const unfinished = join(places.dataDirectory, unfinishedName);
   const note = join(unfinished, logNoteName);
@@ -169,7 +169,7 @@ function syncFile(path: string): void {
   }
 }
 
-/** When root restores, gives the files to the owner of the data directory, who will run the member. */
+/** When running as root, chowns the files to the owner of the data directory, who will run the member. */
 function handOver(path: string, dataDirectory: string): void {
   const { uid, gid } = statSync(dataDirectory);
   if (process.getuid?.() !== 0 || uid === 0) return;

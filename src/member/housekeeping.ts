@@ -42,7 +42,7 @@ interface HousekeepingHost {
 interface HousekeepingParts {
   readonly member: HousekeepingHost;
   readonly log: DurableLog;
-  /** Bytes written to the log since the start. They are an estimate of what SQLite wrote. */
+  /** Bytes written to the Raft log since the member started. Used to estimate how much SQLite has written. */
   readonly loggedBytes: () => number;
   readonly ports: Ports;
   readonly jobs: DatabaseJobs;
@@ -55,26 +55,26 @@ interface HousekeepingParts {
   readonly fatal: (error: unknown) => void;
 }
 
-/** An estimate of the database pages that change when a compaction removes one row, in bytes. */
+/** An estimate of how many bytes SQLite rewrites when compaction removes one row. */
 const removedRowBytes = 1024;
 /** Pages that one step of a defragmentation returns to the file system. */
 const vacuumPages = 64;
 const vacuumPauseMs = 1;
-/** Rows that one step of a compaction scans, which takes about 0.2 ms. */
+/** How many rows one step of physical compaction scans. A step takes about 0.2 ms. */
 const compactionStepRows = 64;
 /** How long physical compaction pauses while an open read still needs the rows that it would remove. */
 const pinnedPauseMs = 200;
-/** Compaction and defragmentation pause for this long while commits find no disk space. */
+/** How long compaction and defragmentation pause when the disk is too full to commit the database. */
 const noRoomPauseMs = 1_000;
 /**
- * The interval of commits while nothing is written. Reads also open a SQLite transaction, which only a commit
- * ends.
+ * How often the database commits while nothing is written. This is needed because reads also open a SQLite transaction,
+ * and only a commit ends it.
  */
 const idleFlushMs = 1_000;
-/** How often to poll for the end of a checkpoint that blocks the applying of entries. */
+/** A SQLite checkpoint may block applying entries. This is how often to check whether it has ended. */
 const holdPollMs = 1;
 
-/** The caller of long work. It is told the progress, and may cancel the work. */
+/** Lets the caller of a long operation receive progress reports and cancel the operation. */
 export interface WorkContext {
   progress(done: number, total: number): void;
   readonly canceled: boolean;
@@ -111,10 +111,10 @@ export class Housekeeping {
   /** Callers that wait until all compacted rows are removed. */
   readonly #compactionWaiters: Waiter[] = [];
   #compactedRows = 0;
-  /** Ids of the moments (named revisions) that were given up for lack of space, so that each is logged only once. */
+  /** Ids of the moments (named revisions) that were dropped for lack of space. Kept to log each loss only once. */
   #lostMoments: readonly number[] = [];
   #vacuuming = false;
-  /** True if a compaction requested the defragmentation. It then continues even if no caller waits for it. */
+  /** True if a compaction requested the defragmentation, which then continues even without a waiting caller. */
   #vacuumAfterCompaction = false;
   #vacuumedBytes = 0;
   readonly #vacuumWaiters: Waiter[] = [];
@@ -180,7 +180,7 @@ export class Housekeeping {
     wake();
   }
 
-  /** True if no more entries are applied until commits find disk space. */
+  /** True while applying entries is paused because the disk is too full to commit the database. */
   get waitsForRoom(): boolean {
     return this.#commits.areFull;
   }
@@ -202,7 +202,7 @@ export class Housekeeping {
     return true;
   }
 
-  /** Called when entries were applied. Schedules the commit of their transaction. */
+  /** Called when entries were applied. Schedules the commit of the open SQLite transaction. */
   applied(): void {
     if (this.#flushTimer !== undefined) return;
     const { member } = this.#parts;
@@ -262,8 +262,9 @@ export class Housekeeping {
   }
 
   /**
-   * Runs one step of physical compaction after `pauseMs`. A step blocks writes, so the configured batch and
-   * pause are both scaled down: steps are short, and the rate of rows stays the same.
+   * Runs one step of physical compaction after `pauseMs`. A step blocks writes, so it scans at most
+   * `compactionStepRows` rows. If the configured batch is larger, the pause shrinks by the same factor, which keeps the
+   * configured rate.
    */
   #compactionStep(pauseMs: number): void {
     const { member } = this.#parts;
@@ -307,16 +308,16 @@ export class Housekeeping {
   }
 
   /**
-   * Resolves when all compacted rows are removed. Rejects if the member stops or the caller cancels, which
-   * does not stop the compaction. The progress counts rows.
+   * Resolves when physical compaction is done. Rejects if the member stops or the caller cancels. Canceling does not
+   * stop the compaction. Progress is reported in rows.
    */
   async compactionFinished(by?: WorkContext): Promise<void> {
     if (this.#compacting) await this.#wait(this.#compactionWaiters, by);
   }
 
   /**
-   * Returns all free pages to the file system, a few at a time. Rejects if the member stops or the caller
-   * cancels. Canceling stops the work unless other callers wait for it. The progress counts bytes.
+   * Returns all free pages to the file system, a few at a time. Rejects if the member stops or the caller cancels.
+   * Canceling stops the defragmentation unless somebody else has requested it too. Progress is reported in bytes.
    */
   async defragment(by?: WorkContext): Promise<void> {
     const ended = this.#parts.member.options.observer?.defragmentationBegins();
@@ -407,17 +408,13 @@ export class Housekeeping {
     await Promise.all([this.#checkpoints.running, this.#jobs.close(reason)]);
   }
 
-  /**
-   * Called when a snapshot has replaced the state. From now on the background work is done on its database.
-   */
+  /** Called when a snapshot has replaced the state. Switches the background work to the new database. */
   useJobs(jobs: DatabaseJobs): void {
     this.#jobs = jobs;
     if (this.#parts.member.state.compactionPending) this.compact();
   }
 
-  /**
-   * The bytes by which the next checkpoint may enlarge the database file. They are only in the WAL so far.
-   */
+  /** How much the database file may grow when the next checkpoint copies SQLite's WAL into it. */
   get checkpointBytes(): number {
     const { state } = this.#parts.member;
     return this.#jobs.coveredIndex < state.flushedIndex ? this.#jobs.walBytes : 0;

@@ -1,7 +1,9 @@
 /**
- * Log time is the timestamp in proposed commands. Stored results of idempotent writes expire by it, so it must
- * not jump. It normally equals the wall clock. If the wall clock is set back, or ahead by more than 30 days,
- * log time advances by the monotonic clock instead: for at least an hour, and until all stored results have
+ * Log time is the timestamp in proposed commands. It decides when the stored results of idempotent writes expire, so it
+ * must not jump.
+ *
+ * Log time normally follows the wall clock. If the wall clock jumps back, or more than 30 days ahead, log time advances
+ * with the monotonic clock instead. It returns to the wall clock once an hour has passed and all stored results have
  * expired.
  */
 import { idempotencyKeptMs } from "../limits";
@@ -9,9 +11,9 @@ import type { Clock } from "../ports";
 
 /** Clocks that differ by less than this count as equal. */
 export const toleranceMs = 10_000;
-/** The largest forward jump of the wall clock that is followed at once. A suspended machine can cause such a jump. */
+/** Log time immediately follows a forward wall clock jump up to this size. Suspending a machine causes such jumps. */
 const aheadMaxMs = 30 * 24 * 3_600_000;
-/** The minimum time before a backward jump of the wall clock, or one above `aheadMaxMs`, is followed. */
+/** If the wall clock jumps back, or ahead by more than `aheadMaxMs`, log time ignores it for at least this long. */
 const acceptedAfterMs = 3_600_000;
 
 export class LogClock {
@@ -21,7 +23,7 @@ export class LogClock {
   /** The last log time, and the monotonic time at which it was read. */
   #lastMs: number;
   #lastAtMs: number;
-  /** The monotonic time at which a jump of the wall clock was noticed. Undefined while the wall clock is followed. */
+  /** The monotonic time at which a wall clock jump was noticed. Undefined while log time follows the wall clock. */
   #deviatesSinceMs: number | undefined;
 
   constructor(clock: Clock, newestKeptMs: () => number) {

@@ -1,6 +1,6 @@
 /**
- * Drives Raft: takes each Ready, writes it to the log, sends its messages and applies its committed entries.
- * Older batches may still be being written when the next one is taken.
+ * Drives Raft: takes each Ready, writes it to the log, sends its messages and applies its committed entries. The loop
+ * does not wait for a log write to finish before it takes the next Ready.
  */
 import type { Raft } from "../consensus/raft";
 import type { ConfirmedRead, Entry, HardState, Message, Ready, SnapshotPosition } from "../consensus/types";
@@ -17,8 +17,8 @@ export interface LoopHost {
   /** Called at the start of each iteration of the loop. Passes queued proposals and reads to Raft. */
   submitQueued(): void;
   /**
-   * Applies a committed entry. "again" means that the entry is applied in slices: call again with the same
-   * entry. "hold" means that nothing may be applied now. The host wakes the loop when it may continue.
+   * Applies a committed entry. Returns "again" if the entry is only partly applied: the loop must pass it again.
+   * Returns "hold" if nothing may be applied now: the host wakes the loop when applying can resume.
    */
   apply(entry: Entry): "done" | "again" | "hold";
   /** Called once after each run of applied entries, with the index of the last one. */
@@ -26,7 +26,7 @@ export interface LoopHost {
   reads(reads: readonly ConfirmedRead[]): void;
   /** This member lost its leadership before these reads were confirmed. */
   readsAbandoned(contexts: readonly number[]): void;
-  /** Raft needs the snapshot at this position, which the leader offers. */
+  /** Raft asks the host to install the leader's snapshot, which `position` identifies. */
   install(position: SnapshotPosition): void;
   /** On the leader: Raft needs a snapshot for a follower. */
   snapshotWanted(): void;
@@ -112,7 +112,7 @@ export class ConsensusLoop {
     this.#clock.defer(this.#turn);
   }
 
-  /** Starts no further turn. Batches that were passed to the log are still written. */
+  /** Stops the loop. Batches that were already passed to the log are still written. */
   stop(): void {
     this.#stopped = true;
     this.#commitNotices.stop();
@@ -137,8 +137,8 @@ export class ConsensusLoop {
   };
 
   /**
-   * Notes that a follower has forwarded a proposal or a read. For a while it then gets new commit indexes
-   * without delay.
+   * Notes that a follower has forwarded a proposal or a read. For a while, the leader sends new commit indexes to that
+   * follower immediately, instead of holding them back for the next append.
    */
   requestedBy(follower: MemberId): void {
     this.#commitNotices.requestedBy(follower);
@@ -177,7 +177,7 @@ export class ConsensusLoop {
     if (ready.wanted.length > 0) this.#olderEntries.wanted(ready.wanted);
   }
 
-  /** Appends the record of a snapshot after all earlier batches. Resolves when it is on disk. */
+  /** Appends a snapshot record to the Raft log, after all earlier batches. Resolves when the record is on disk. */
   appendSnapshot(snapshot: NonNullable<LogBatch["snapshot"]>): Promise<void> {
     this.#olderEntries.replaced();
     return new Promise((done) => {

@@ -1,6 +1,7 @@
 /**
- * One running member. It creates, starts and stops all parts, and the services use it. Raft, the state and
- * the watch hub are deterministic: they get the time, messages and data from the disk only from here.
+ * One running member. It creates, starts and stops its components, and the RPC services call it. Raft, the state
+ * machine and the watch hub are deterministic. Only the member gives them clock readings, peer messages and stored
+ * data.
  */
 import { assert } from "../assert";
 import type { BriefStatus, Raft, Status } from "../consensus/raft";
@@ -50,7 +51,7 @@ import { Timers } from "./timers";
 import { watchHubOf } from "./watch-feed";
 import { Writes } from "./requests/writes";
 
-/** How long a request that needs a newer feature level waits for the members to connect, and its polling interval. */
+/** How long `reachesLevel` waits for the cluster to reach a feature level, and how often it checks. */
 const levelPatienceMs = 3_000;
 const levelPollMs = 20;
 
@@ -73,7 +74,7 @@ export class Member {
   readonly calls: PeerCalls;
   /** Timeout of proposals and linearizable reads (E1). */
   readonly requestTimeoutMs: number;
-  /** Counters for metrics. */
+  /** Counted for metrics. */
   leaderChanges = 0;
   readonly #ports: Ports;
   readonly #events: MemberEvents;
@@ -101,9 +102,7 @@ export class Member {
   #leader: MemberId = noMember;
   #leaderSinceMs = 0;
   #learner = false;
-  /** True if this member is the only voter. */
   #isOnlyVoter = false;
-  /** True if this is the only member of its cluster. */
   #isOnlyMember = false;
   #stopping = false;
   #stopBegun = false;
@@ -333,8 +332,8 @@ export class Member {
     state.moments.bytesMax = Math.floor(
       (options.quotaBytes < 0 ? quotaBytesDefault : options.quotaBytes) / 10,
     );
-    // A moment is a named revision whose rows survive compaction. When one is deleted, those rows must be
-    // removed.
+    // A moment is a named revision whose key versions survive compaction. Deleting a moment triggers `onRecordChange`,
+    // and compaction must then remove those versions.
     state.onRecordChange(() => {
       if (state.compactionPending) this.housekeeping.compact();
     });
@@ -409,8 +408,8 @@ export class Member {
   }
 
   /**
-   * Like {@link write}, but resolves with a refusal instead of rejecting. With `term`, the operation is only
-   * proposed if this member leads in that term.
+   * Like {@link write}, but if the state machine refuses the operation, the promise resolves with a "refused" result.
+   * If `term` is given, the operation is proposed only if this member is the leader of that term.
    */
   propose(operation: Command["operation"], author?: Author, term?: Term): Promise<ApplyResult> {
     if (this.#stopping) throw refuse("stopped");
@@ -422,8 +421,8 @@ export class Member {
     return this.#loop.logIsFull || this.housekeeping.waitsForRoom;
   }
   /**
-   * True if there is a leader and this member applies its entries. If false, clients with open streams should
-   * move to another member.
+   * False if there is no leader, or if this member is a follower that is stuck on a full disk. Clients with open
+   * streams should then switch to another member.
    */
   get keepsUp(): boolean {
     return this.#leader !== noMember && (this.isLeader || !this.isStuck);
@@ -457,23 +456,24 @@ export class Member {
   }
 
   /**
-   * Adds a voter or a learner. Works on any member. Rejects with etcd's refusals: `memberNotEnoughStarted`,
-   * `unhealthy`, `memberExist`, `peerURLExist`, `tooManyLearners`. After `timeout` the outcome is unknown.
+   * Adds a voter or a learner. Can be called on any member. Rejects with etcd's refusals: `memberNotEnoughStarted`,
+   * `unhealthy`, `memberExist`, `peerURLExist`, `tooManyLearners`. If it rejects with `timeout`, the outcome is
+   * unknown.
    */
   addMember(member: NewMember): Promise<AddedMember> {
     return this.#membership.add(member);
   }
 
   /**
-   * Makes a learner a voter. Resolves with the list of members after that. Refusals: `memberNotFound`,
-   * `memberNotLearner`, `learnerNotReady`, `memberNotEnoughStarted`.
+   * Promotes a learner to voter. Resolves with the updated member list. Refusals: `memberNotFound`, `memberNotLearner`,
+   * `learnerNotReady`, `memberNotEnoughStarted`.
    */
   promoteMember(id: MemberId): Promise<readonly MemberRecord[]> {
     return this.#membership.change({ type: "promote", id });
   }
 
   /**
-   * Removes a member for good. Resolves with the list of members after that. Refusals: `memberNotFound`,
+   * Removes a member permanently. Resolves with the updated member list. Refusals: `memberNotFound`,
    * `memberNotEnoughStarted`, `unhealthy`. A leader steps down before it removes itself.
    */
   removeMember(id: MemberId): Promise<readonly MemberRecord[]> {
@@ -481,8 +481,7 @@ export class Member {
   }
 
   /**
-   * Changes a member's peer URLs. Resolves with the list of members after that. Refusals:
-   * `memberNotFound`, `peerURLExist`.
+   * Changes a member's peer URLs. Resolves with the updated member list. Refusals: `memberNotFound`, `peerURLExist`.
    */
   async updateMember(memberId: MemberId, peerUrls: readonly string[]): Promise<readonly MemberRecord[]> {
     await this.write({
@@ -563,7 +562,7 @@ export class Member {
   }
 
   /**
-   * Calls `listener` after each change of users, roles or permissions, and after each login, before the next
+   * Calls `listener` after each login and each change of users, roles or permissions. The listener runs before the next
    * entry is applied. `result` is undefined if a snapshot has replaced the whole state.
    */
   onAuthChange(listener: (result: AuthResult | undefined) => void): void {
@@ -571,8 +570,8 @@ export class Member {
   }
 
   /**
-   * Resolves with true once the cluster has reached this feature level. False if a member's release is too old
-   * for it, or after `levelPatienceMs`.
+   * Resolves with true once the cluster has reached this feature level. Resolves with false if a member's release is
+   * too old for the level, or if `levelPatienceMs` passes first.
    */
   async reachesLevel(level: number): Promise<boolean> {
     const untilMs = this.monotonicMs() + levelPatienceMs;
@@ -616,8 +615,8 @@ export class Member {
   }
 
   /**
-   * Transfers leadership if a log write has taken an election timeout. A leader applies only entries that are
-   * on its own disk, so its full or hanging disk would stall the cluster.
+   * Transfers leadership if a log write has been pending for an election timeout. A leader applies an entry only after
+   * writing it to its own disk. If that disk is full or hangs, the whole cluster stalls.
    */
   #stepDownIfDiskStalls(nowMs: number): void {
     const sinceMs = this.#loop.unpersistedSinceMs;
@@ -680,14 +679,14 @@ export class Member {
   }
 
   /**
-   * The replicated alarms. While low disk space blocks writes, also a NOSPACE alarm for each member that lacks
-   * space.
+   * Returns the replicated alarms. While low disk space blocks writes, the list also has a NOSPACE alarm for each
+   * member that lacks space.
    */
   alarms(): AlarmMember[] {
     return this.#shortage.alarmsWith(this.state.alarms());
   }
 
-  /** The error that clients get for new keys and leases because of an alarm. Undefined if there is none. */
+  /** The error with which an active alarm blocks puts and lease grants. Undefined if no alarm is active. */
   activeAlarm(): RefusalName | undefined {
     const raised = new Set(this.alarms().map(({ alarm }) => alarm));
     if (raised.has(AlarmType.CORRUPT)) return "corrupt";

@@ -6,7 +6,7 @@ import { type LeaseCheckpoint, Lessor } from "./leases/lessor";
 import type { MemberOptions } from "./options";
 import type { Clock } from "../ports";
 
-/** Replicates the remaining TTL of leases. 0 clears a checkpoint. */
+/** Replicates the remaining TTLs of leases. A remaining TTL of 0 clears the lease's checkpoint. */
 export function checkpointLeases(leases: readonly LeaseCheckpoint[]): Command["operation"] {
   const checkpoints = leases.map(({ id, remainingTtlSeconds }) => ({
     $typeName: "etcdserverpb.LeaseCheckpoint" as const,
@@ -27,7 +27,7 @@ export function raiseAlarm(memberID: MemberId, alarm: AlarmType): Command["opera
   };
 }
 
-/** Revokes an expired lease. The command has no effect if it is applied in another term. */
+/** Revokes an expired lease. The command takes effect only if its log entry has the term `term`. */
 function revokeExpired(id: LeaseId, term: Term): Command["operation"] {
   return {
     case: "leaseRevoke",
@@ -36,8 +36,8 @@ function revokeExpired(id: LeaseId, term: Term): Command["operation"] {
 }
 
 /**
- * Creates the lessor of a member. Its revokes and checkpoints are only valid in the leader's term, because a
- * later leader restarts the TTLs. `propose` logs its own failures.
+ * Creates the lessor of a member. The lessor proposes lease revocations and lease checkpoints. These are valid only in
+ * the term in which they were proposed, because a new leader restarts the TTLs. `propose` must log its own failures.
  */
 export function lessorOf(
   { electionTimeoutMs, leaseCheckpoints }: MemberOptions,

@@ -26,7 +26,7 @@ export interface MemberOptions {
   readonly clusterToken: string;
   /** How a member without data joins a running cluster. Absent if it founds a new one. */
   readonly joining?: JoinPlan;
-  /** --force-new-cluster: removes all other members without a quorum. Ignored if an earlier start had the flag. */
+  /** --force-new-cluster: removes all other members. This needs no quorum. Ignored if an earlier start had the flag. */
   readonly forceNewCluster?: boolean;
   readonly heartbeatIntervalMs: number;
   readonly electionTimeoutMs: number;
@@ -34,7 +34,7 @@ export interface MemberOptions {
   readonly requestBytesMax: number;
   /** The space quota of the state database. Negative for none. */
   readonly quotaBytes: number;
-  /** Near the quota, history older than this is compacted. Absent means never. */
+  /** When the database nears its quota, history older than this is compacted. Absent turns this compaction off. */
   readonly quotaCompactionKeepMs?: number | undefined;
   readonly autoCompaction: AutoCompaction | undefined;
   readonly compactionBatchRows: number;
@@ -64,15 +64,15 @@ export interface MemberOptions {
    */
   readonly corruptCheckIntervalMs?: number;
   /**
-   * How often the leader looks for a new compaction, and compares all members' hashes at its revision. Absent
-   * or 0 means never.
+   * How often the leader checks for a new compaction. If there is one, the leader compares all members' hashes at the
+   * compacted revision. Absent or 0 means never.
    */
   readonly compactHashCheckIntervalMs?: number;
   /** The size of the log's segment files. Absent for the default. */
   readonly logSegmentBytes?: number;
   /**
-   * The newest feature level that the member supports. Absent for that of this release. Tests use it to
-   * run members of several releases.
+   * The newest feature level that the member supports. Defaults to this release's level. Tests set it to simulate
+   * members of other releases.
    */
   readonly newestLevel?: number;
   /** Receives events about the member's work, for metrics. */
@@ -109,7 +109,7 @@ export interface MemberEvents {
   readonly applyObserver?: ApplyObserver;
 }
 
-/** Numbers of a member for metrics and Status. */
+/** A member's statistics, for metrics and the Status RPC. */
 export interface MemberCounters {
   readonly proposalsPending: number;
   readonly proposalsFailed: number;

@@ -13,7 +13,7 @@ import { loggable } from "../proto/loggable";
 
 export type SlowApplyFields = Readonly<Record<string, string>>;
 
-/** The fields for a range: the number and size of the key-values found, or the error. */
+/** The log fields for a slow range request. They include the number and size of the key-values found, or the error. */
 export function slowRange(
   request: RangeRequest,
   tookMs: number,
@@ -31,7 +31,7 @@ export function slowRange(
   };
 }
 
-/** The fields for a command that was applied. */
+/** The log fields for a command that was slow to apply. */
 export function slowCommand(
   command: Command | undefined,
   tookMs: number,

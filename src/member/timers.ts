@@ -10,7 +10,7 @@ export class Timers {
     this.#clock = clock;
   }
 
-  /** Calls `work` after each interval, not at once. */
+  /** Calls `work` every `intervalMs`. The first call comes after one interval. */
   every(intervalMs: number, work: () => void): void {
     let cancel: CancelTimer = () => {};
     const next = (): void => {

@@ -18,7 +18,9 @@ export interface WorkObserver {
   defragmentationBegins(): () => void;
   /** A checkpoint has updated and synced the database file. */
   checkpointEnded(tookMs: number): void;
-  /** A snapshot in etcd's format was closed. `tookMs` is how long it was open. */
+  /**
+   * The member has released a snapshot that it opened for export in etcd's format. `tookMs` is how long it was open.
+   */
   snapshotTaken(tookMs: number): void;
   /** All data was hashed, either at a given revision (HashKV) or in its current state. */
   hashed(tookMs: number, atRevision: boolean): void;
@@ -28,6 +30,6 @@ export interface WorkObserver {
   /** Another member's snapshot is completely on disk. */
   receivedSnapshotSaved(tookMs: number): void;
 
-  /** On the leader: a learner became a voter, or was refused for this reason. */
+  /** The leader handled a request to promote a learner. `refusal` says why it failed, or is undefined on success. */
   promotion(refusal: string | undefined): void;
 }

@@ -1,4 +1,4 @@
-/** The metrics of scheduled backups. Those from replicated state are the same on all members. */
+/** The metrics of scheduled backups. Values that come from replicated state are the same on all members. */
 import type { DestinationStatus } from "../service/backups/backups";
 import type { Metrics } from "./metrics";
 

@@ -1,6 +1,6 @@
 /**
- * Declares metrics: name, type, help text and labels are stated once. The code that counts gets the
- * instrument to increment.
+ * Declares metrics by name, type, help text and labels. A declaration returns the counter, gauge or histogram that the
+ * caller then updates.
  */
 import { Registry, type Metric } from "prom-client";
 import {

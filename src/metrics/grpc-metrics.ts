@@ -18,8 +18,8 @@ import {
 const handlingBounds = Float64Array.of(0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10);
 
 /**
- * The most distinct `client-api-version` labels, because clients can send any text. Further ones count as
- * "other".
+ * Limit on distinct `client-api-version` label values, because clients can send any text. Values beyond the limit are
+ * counted as "other".
  */
 const clientVersionsMax = 64;
 
@@ -28,7 +28,7 @@ interface GrpcMetricsOptions {
   readonly extensive: boolean;
 }
 
-/** Counts the calls of every API that uses the method table. Pass it to each of them as the observer. */
+/** Counts the calls of every API that uses the method table. Pass this object to each API as its observer. */
 export class GrpcMetrics implements Required<GrpcObserver> {
   /** `etcd_network_client_grpc_received_bytes_total`: payload bytes from clients. */
   readonly receivedBytes: Counter;

@@ -1,8 +1,7 @@
 /**
- * Counters, gauges and histograms that are cheap to update. prom-client's own look up their labels by hash at
- * each call, which takes about 0.5 µs. These are plain numbers and typed arrays, and their samples are only
- * made at a scrape. They implement prom-client's metric interface, so that its registry still checks names
- * and writes the text format.
+ * Counters, gauges and histograms that are cheap to update. The classes of prom-client hash the labels at each update,
+ * which takes about 0.5 µs. The classes here update plain numbers and typed arrays, and samples are only built for a
+ * scrape. prom-client's registry still checks the names and writes the text format (see `Series`).
  */
 import type { MetricValue } from "prom-client";
 
@@ -95,8 +94,8 @@ export class Labelled<Child> {
   ) {}
 
   /**
-   * The child for these label values, given in the order of `labelNames`. Call this once and keep the child,
-   * not at every request.
+   * Returns the child for these label values, given in the order of `labelNames`. The lookup is too slow to repeat for
+   * every request, so keep the result.
    */
   of(...values: readonly string[]): Child {
     const key = values.join("\u0000");

@@ -1,6 +1,6 @@
 /**
- * All metrics of Keelson, grouped by the part that updates them. Where etcd has the same metric, name, type,
- * labels and buckets are etcd's. The names of our own begin with `keelson_`.
+ * All metrics of Keelson, grouped by the component that updates them. A metric that etcd also has uses etcd's name,
+ * type, labels and buckets. The names of all other metrics begin with `keelson_`.
  */
 import { methods } from "../api/methods";
 import { Catalogue } from "./catalogue";
@@ -23,7 +23,7 @@ export function createMetrics(options: MetricsOptions = {}) {
   const catalogue = new Catalogue();
   const c = catalogue;
   const metrics = {
-    /** Pass this observer to every API that uses the method table. */
+    /** Counts RPCs. Pass it as the observer to every API that serves the RPCs in `methods`. */
     grpc: new GrpcMetrics(c, methods, { extensive: options.extensive ?? false }),
 
     wal: {
@@ -66,8 +66,8 @@ export function createMetrics(options: MetricsOptions = {}) {
     },
 
     /**
-     * etcd measures these on its snapshot files. Here they measure checkpoints of the
-     * database and received snapshots.
+     * In etcd, these metrics time the saving of snapshot files. Here they time SQLite checkpoints and the saving of
+     * received snapshots.
      */
     snap: {
       /** Seconds. */
@@ -97,8 +97,8 @@ export function createMetrics(options: MetricsOptions = {}) {
     },
 
     /**
-     * In etcd these count reads and writes of the old v2 store, which still holds the members. Here they count
-     * those of the table of members, which has no watchers and no expiring entries.
+     * In etcd, these metrics describe the old v2 store, which still holds the member list. Here they describe the table
+     * of members, which has no watchers and no expiring entries.
      */
     store: {
       reads: c.counters("etcd_debugging_store_reads_total", "Reads of the table of members.", "action"),
@@ -377,8 +377,7 @@ export function createMetrics(options: MetricsOptions = {}) {
     /** The registry, for declaring metrics in other files. */
     catalogue,
     /**
-     * The callback runs before each scrape. For values that are cheaper to read then
-     * than to update at each change.
+     * Registers a callback that runs before each scrape. Use it for values that are costly to update at each change.
      */
     onScrape: (callback: () => void | Promise<void>): void => c.onScrape(callback),
     /** All metrics in Prometheus' text format. */

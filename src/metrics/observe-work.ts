@@ -50,7 +50,7 @@ export function workObserver(metrics: Metrics): WorkObserver {
     txnRead: (request, response) => countTxn(metrics, request, response),
     compactionStep(tookMs, removedRows) {
       mvcc.compactedKeys.inc(removedRows);
-      // A compaction step cleans rows and index together, so both metrics get the same time.
+      // One compaction step cleans both the database and the key index, so both metrics get the same duration.
       mvcc.compactionPause.observe(tookMs);
       mvcc.indexCompactionPause.observe(tookMs);
     },

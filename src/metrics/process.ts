@@ -18,7 +18,7 @@ async function readProc(path: string): Promise<string> {
 export function parseLimit(limits: string, name: "Max open files" | "Max address space"): number {
   const found = new RegExp(`^${name}\\s+(\\d+|unlimited)`, "m").exec(limits)?.[1];
   if (found === undefined) return 0;
-  // Go's client library reports the largest 64-bit number for "unlimited".
+  // Report "unlimited" as Prometheus's Go client does: as the largest 64-bit number.
   return found === "unlimited" ? 2 ** 64 : Number(found);
 }
 

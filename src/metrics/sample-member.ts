@@ -33,7 +33,7 @@ const storeActions: Readonly<Record<string, string>> = {
   updateMember: "update",
 };
 
-/** Counts applied operations and measures how long they and the commits of the database take. */
+/** Counts applied operations, and measures apply and database commit durations. */
 export function applyObserver(metrics: Metrics): ApplyObserver {
   const { lease, server, backend, store } = metrics;
   const ofOperation = (operation: string | undefined, success: string) =>

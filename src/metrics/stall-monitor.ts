@@ -2,14 +2,14 @@
 import type { Gauge, Histogram } from "./instruments";
 
 /**
- * Timer wake-ups cost CPU time. So the interval is `calmPaceMs`, and `alertPaceMs` only shortly after a
- * stall.
+ * The timer normally fires only every `calmPaceMs`, because wake-ups cost CPU time. After a stall of at least
+ * `alertingStallMs`, it fires every `alertPaceMs` until `alertForMs` have passed.
  */
 const calmPaceMs = 100;
 const alertPaceMs = 5;
 const alertingStallMs = 25;
 const alertForMs = 1_000;
-/** Timers are up to this late on an idle machine, so shorter delays are ignored. */
+/** Even on an idle machine a timer can fire this late, so shorter delays are ignored. */
 const noiseMs = 2;
 
 interface StallMonitor {
@@ -20,9 +20,8 @@ interface StallMonitor {
 }
 
 /**
- * Starts measuring. A stall may be reported too short by up to one interval, because it can begin
- * before the timer is due. `onStall` is called for stalls of at least `reportMs`. The
- * timer does not keep the process alive.
+ * Starts measuring. Only the time after the timer was due counts, so a stall can be underestimated by up to one timer
+ * interval. `onStall` is called for stalls of at least `reportMs`. The timer does not keep the process alive.
  */
 export function startStallMonitor(options: {
   readonly histogram?: Histogram;

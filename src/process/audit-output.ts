@@ -11,7 +11,7 @@ export function openAuditOutput(options: ServerOptions): LogOutput | undefined {
   const path = auditFileOf(options);
   if (path === undefined) return auditLog === "off" ? undefined : openLogOutputs([auditLog])[0];
   const open = () => new LogFile(path, auditLogRotation);
-  // The default file is in the data directory, which is not locked yet. So it is opened at the first write.
+  // The default file is in the data directory, which is not locked yet. So open the file only at the first write.
   if (auditLog === "default") return openedAtFirstLine(open);
   try {
     return open();
@@ -33,7 +33,8 @@ function openedAtFirstLine(open: () => LogFile): LogOutput {
         (file ??= open()).write(text);
       } catch (error) {
         beforeOpen.add(error);
-        // `over` lets the loss be reported now. Normally that waits for a successful write, which may never come.
+        // `Losses` reports lost lines only after `over()`, which normally follows a successful write. The file may
+        // never open, so call it now.
         beforeOpen.over();
       }
     },

@@ -1,7 +1,4 @@
-/**
- * Sends datagrams to unix sockets of this machine. systemd and its journal use them, but
- * the runtime does not offer them.
- */
+/** Sends datagrams to Unix sockets through libc. systemd and journald need this, and Bun has no API for it. */
 import { constants } from "node:os";
 import { errorNumber, libc, openLibrary } from "../storage/libc";
 
@@ -9,10 +6,7 @@ import { errorNumber, libc, openLibrary } from "../storage/libc";
 const familyUnix = 1;
 const typeDatagram = 2;
 const closeOnExec = 0o2000000;
-/**
- * MSG_DONTWAIT and MSG_NOSIGNAL: sending neither blocks when the receiver is full nor
- * raises SIGPIPE when it is gone.
- */
+/** MSG_DONTWAIT: do not block if the receiver's queue is full. MSG_NOSIGNAL: no SIGPIPE if the receiver is gone. */
 const sendFlags = 0x40 | 0x4000;
 
 const calls = {
@@ -25,21 +19,18 @@ let library: ReturnType<typeof openLibrary<typeof calls>> | undefined;
 /** Sends one datagram. Returns 0, or the error number. */
 export type SendDatagram = (bytes: Uint8Array) => number;
 
-/**
- * The struct sockaddr_un of a socket path, or of a socket without a file, whose name
- * is written with "@" in front.
- */
+/** Builds a `struct sockaddr_un`. `name` is a file path, or "@name" for a socket in the abstract namespace. */
 export function unixAddress(name: string): Buffer {
   const path = name.startsWith("@") ? `\0${name.slice(1)}` : `${name}\0`;
   const family = Buffer.alloc(2);
-  // In the byte order of the processor. Bun only runs on little-endian ones.
+  // `sun_family` is in native byte order, and Bun runs only on little-endian processors.
   family.writeUInt16LE(familyUnix);
   return Buffer.concat([family, Buffer.from(path)]);
 }
 
 /**
- * Opens a socket that sends to the socket with this name. Throws when there is no C
- * library or no free file descriptor.
+ * Returns a function that sends datagrams to the Unix socket `name`. Throws when there is no C library or no free file
+ * descriptor.
  */
 export function datagramsTo(name: string): SendDatagram {
   library ??= openLibrary(calls);

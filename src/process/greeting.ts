@@ -34,7 +34,7 @@ function consoleAddress(urls: readonly string[]): string {
   return url === undefined ? "behind a Unix socket, which no browser opens" : `${dialable(url)}/ui/`;
 }
 
-/** Replaces "all addresses" (0.0.0.0 and ::) by 127.0.0.1, because not every client can connect to them. */
+/** Replaces a wildcard address (0.0.0.0 or ::) by 127.0.0.1, because some clients cannot connect to a wildcard. */
 function dialable(url: string): string {
   return url.replace(/\/\/(?:0\.0\.0\.0|\[::\])(?=:)/, "//127.0.0.1");
 }

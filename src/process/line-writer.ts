@@ -14,7 +14,7 @@ type Write = (descriptor: number, bytes: Buffer) => number;
 export class LineWriter {
   readonly #waiting: Buffer[] = [];
   #waitingBytes = 0;
-  /** Whether the last line was only written in part: its rest still waits or was dropped. */
+  /** True if a line was only partly written. The rest of that line is still waiting, or was dropped. */
   #begun = false;
   #retryTimer: ReturnType<typeof setTimeout> | undefined;
 

@@ -31,7 +31,7 @@ export class LogFile implements LogOutput {
   /** Owner and permissions of the file that was just renamed. The next file gets the same. */
   #renamed: Stats | undefined;
 
-  /** Throws the system's error when the file cannot be opened, except for a temporary one. */
+  /** Opens the file. Throws if that fails, unless the error is one of `temporaryErrors`. */
   constructor(
     readonly path: string,
     readonly rotation?: LogRotation,
@@ -74,14 +74,14 @@ export class LogFile implements LogOutput {
     this.#size += bytes;
   }
 
-  /** Renames the full file, and the next line begins a new one. If renaming fails, the file keeps growing. */
+  /** Renames the full log file, so that the next write creates a new one. If renaming fails, the file keeps growing. */
   #rotate(rotation: LogRotation): void {
     const nowMs = this.wallMs();
     try {
       this.#renamed = statSync(this.path);
       renameSync(this.path, backupName(this.path, nowMs, rotation.localTime));
     } catch (error) {
-      // If another program has removed or renamed the file, a new one is begun all the same.
+      // ENOENT means that another program has removed or renamed the file. Start a new file in that case too.
       if ((error as NodeJS.ErrnoException).code !== "ENOENT") return;
     }
     if (this.#writer !== undefined) closeSync(this.#writer.descriptor);

@@ -20,7 +20,7 @@ const standardDescriptors = { stdout: 1, stderr: 2 } as const;
 const getFlags = 3;
 const setFlags = 4;
 
-/** Returns a descriptor of the same stream on which writing never blocks. */
+/** Returns a non-blocking descriptor for the same stream. */
 function withoutWaiting(descriptor: number): number {
   const { O_WRONLY, O_NONBLOCK, O_NOCTTY } = fileConstants;
   const isTerminal = isatty(descriptor);
@@ -29,8 +29,8 @@ function withoutWaiting(descriptor: number): number {
       // Reopens the stream. Setting O_NONBLOCK on the old descriptor would affect the shell, which shares it.
       return openSync(`/proc/self/fd/${descriptor}`, O_WRONLY | O_NONBLOCK | O_NOCTTY);
     } catch (error) {
-      // A pipe that belongs to another user cannot be opened again. Then the shared
-      // descriptor is changed below.
+      // Reopening fails for a pipe that another user owns. The code below then sets O_NONBLOCK on the shared
+      // descriptor.
       if (isTerminal) throw error;
     }
   }
@@ -46,7 +46,7 @@ function standardStream(name: keyof typeof standardDescriptors): LogOutput {
   try {
     if (process.platform === "linux") open = withoutWaiting(descriptor);
   } catch {
-    // The descriptor still blocks, so the process waits for slow readers.
+    // The descriptor could not be made non-blocking, so a slow reader of the log will block the process.
   }
   const writer = new LineWriter(open, losses);
   return {

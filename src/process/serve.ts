@@ -11,11 +11,11 @@ import type { StopSignals } from "./stop-signals";
 import { supervisorOf } from "./supervisor";
 import { openAuditOutput } from "./audit-output";
 
-/** A stop that takes longer than this is aborted. */
+/** If a graceful shutdown takes longer than this, the process exits with code 1. */
 const stopDeadlineMs = 10_000;
 /**
- * These signals would end the process without a log line, so they are ignored, as
- * in etcd. SIGHUP still ends it.
+ * These signals are ignored, as in etcd. By default they would kill the process without a log line. SIGHUP is not
+ * ignored.
  */
 const ignoredSignals = ["SIGUSR1", "SIGUSR2", "SIGALRM", "SIGVTALRM", "SIGPROF", "SIGXCPU", "SIGIO"] as const;
 
@@ -91,7 +91,7 @@ export async function serve(
       },
     );
   };
-  // Stop signals are handled before `startServer`, because it may wait a long time for other members.
+  // Install the signal handlers first, because `startServer` may wait a long time for other members.
   signals.handle(stop);
   for (const signal of ignoredSignals) process.on(signal, () => {});
 

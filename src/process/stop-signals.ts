@@ -1,7 +1,7 @@
 /**
- * Receives the signals that ask a server to stop. They are handled before the server's modules are loaded,
- * which takes a moment. Without a handler, the first process of a container would ignore such a signal, and
- * any other process would end without a log line.
+ * Receives the signals that ask a server to stop. Loading the server's modules takes a while, so the handlers are
+ * installed first. Without a handler, PID 1 in a container would ignore the signal, and any other process would exit
+ * without a log line.
  */
 export class StopSignals {
   #heard: string | undefined;
@@ -11,7 +11,7 @@ export class StopSignals {
     for (const signal of ["SIGTERM", "SIGINT"] as const) process.on(signal, () => this.#hear(signal));
   }
 
-  /** Calls `handler` for each signal from now on, and at once if a signal has already arrived. */
+  /** Calls `handler` for each future signal. If a signal has already arrived, also calls `handler` immediately. */
   handle(handler: (signal: string) => void): void {
     this.#handler = handler;
     if (this.#heard !== undefined) handler(this.#heard);

@@ -4,10 +4,7 @@ import { datagramsTo, type SendDatagram } from "./datagram";
 
 /** The program that started this process and waits for its notifications. */
 interface Supervisor {
-  /**
-   * Reports that clients are served from now on. If a watchdog is configured, it is
-   * notified regularly from here on.
-   */
+  /** Reports that the server is ready for clients. Also starts the watchdog notifications, if they are configured. */
   ready(): void;
   stopping(): void;
 }
@@ -15,14 +12,14 @@ interface Supervisor {
 const nobody: Supervisor = { ready() {}, stopping() {} };
 
 /**
- * Delay before sending again when the receiver is busy. If "ready" got lost, systemd would stop the service
- * after its start timeout.
+ * The delay before a notification is resent because systemd's socket was busy. READY=1 must not be lost, or systemd
+ * would stop the service after its start timeout.
  */
 const retryDelayMs = 100;
 
 /**
- * The supervisor named by NOTIFY_SOCKET, or a dummy without one. When it cannot be reached, `report` is
- * called and the server runs without it.
+ * Returns the supervisor that NOTIFY_SOCKET names, or a no-op supervisor if the variable is unset. If the socket is
+ * unreachable, `report` is called and the server keeps running.
  */
 export function supervisorOf(
   environment: Readonly<Record<string, string | undefined>>,

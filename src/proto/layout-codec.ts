@@ -1,7 +1,7 @@
 /**
- * Encodes and decodes etcd's messages for commands that must start fast. Messages have the same shape as with the
- * protobuf library, which is avoided because loading its descriptors takes longer than a whole `etcdctl get`. Unknown
- * fields are skipped.
+ * Encodes and decodes etcd's messages for CLI commands that must start fast. It avoids the protobuf library, whose
+ * descriptors take longer to load than a whole `etcdctl get` takes to run. The message objects have the same shape as
+ * the library's. Unknown fields are skipped.
  */
 import { messageLayouts } from "./gen/etcd/layouts";
 import { varint64Size, writeVarint64 } from "./wire";
@@ -14,7 +14,7 @@ export interface FieldLayout {
   /** A scalar type, "enum", or the full name of a message. */
   readonly type: string;
   readonly repeated: boolean;
-  /** The property of the oneof to which the field belongs. */
+  /** If the field is in a oneof: the name of the message's property that holds the oneof. */
   readonly oneof: string | undefined;
 }
 
@@ -55,7 +55,7 @@ export function layoutOf(typeName: string): readonly FieldLayout[] {
   return layout;
 }
 
-/** The value of a field, or undefined if it is not sent: absent, empty, or zero outside a oneof. */
+/** The value of a field, or undefined if protobuf omits the field. Empty and zero values are sent only in a oneof. */
 export function presentValue(message: object, { property, oneof }: FieldLayout): unknown {
   if (oneof !== undefined) {
     const chosen = (message as Fields)[oneof] as { case?: string; value?: unknown } | undefined;
@@ -93,7 +93,7 @@ function contentOf(type: string, value: unknown): Uint8Array {
   return type === "string" ? Buffer.from(value as string) : encodeMessage(type, value as object);
 }
 
-/** Reads past the end of the input yield zeros. Callers detect this by comparing `at` with the length. */
+/** Reading past the end of the input gives zeros, not an error. Callers must compare `at` with the input's length. */
 class Reader {
   at = 0;
   constructor(readonly bytes: Buffer) {}
@@ -128,7 +128,7 @@ class Reader {
     else throw new Error(`there is no wire type ${wire}`);
   }
 
-  /** Reads a length, and returns the offset behind that many bytes. */
+  /** Reads a field's length prefix, and returns the offset at which the field ends. */
   endOfContent(): number {
     const length = this.number();
     return this.at + length;

@@ -1,6 +1,6 @@
 /**
- * Requests as etcd writes them to its log: protobuf's text format in one line, with the size of each value
- * instead of the value. Not for messages with passwords or tokens.
+ * Formats requests for log lines as etcd does: protobuf's text format on one line, with each value replaced by its
+ * size. Do not use this for messages that contain passwords or tokens.
  */
 import type { DescField, DescMessage, Message } from "@bufbuild/protobuf";
 import { reflect, type ReflectMessage } from "@bufbuild/protobuf/reflect";

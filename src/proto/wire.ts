@@ -26,7 +26,7 @@ export function varint64Size(value: bigint): number {
   return Math.max(1, Math.ceil(bits / 7));
 }
 
-/** Writes a 64-bit value as a varint, computing with 32-bit numbers. Returns the offset after it. */
+/** Writes a 64-bit value as a varint, using 32-bit arithmetic. Returns the offset after the varint. */
 export function writeVarint64(target: Uint8Array, offset: number, value: bigint): number {
   let low = Number(BigInt.asUintN(32, value));
   let high = Number(BigInt.asUintN(32, value >> 32n));
@@ -40,7 +40,7 @@ export function writeVarint64(target: Uint8Array, offset: number, value: bigint)
   return at;
 }
 
-/** A field with a length: its tag byte, the length and the content. */
+/** Encodes a length-delimited field: tag byte, length, content. */
 export function encodeField(tag: number, content: Uint8Array): Uint8Array {
   const bytes = Buffer.allocUnsafe(1 + varintSize(content.length) + content.length);
   bytes[0] = tag;

@@ -26,13 +26,13 @@ function misfit(first: ValueError | undefined): Problem {
   const where = first.path === "" ? "The body" : `The body at ${first.path}`;
   const { schema: wanted, value: found } = first;
   const message = choicesOf(wanted) ?? first.message;
-  // "Expected integer" does not say what was found instead, so this is added.
+  // Add the actual type to a message such as "Expected integer".
   const instead = /^Expected \w+$/.test(message) ? `, not ${kindOf(found)}` : "";
   const unquoted = wanted.type === "string" && (typeof found === "number" || typeof found === "boolean");
   return new Problem("bad-body", `${where}: ${message}${instead}.`, unquoted ? { fix: quotesFix } : {});
 }
 
-/** The allowed values of a union of constants, which the validator's error does not name. */
+/** For a union of constants, returns a message that lists the allowed values. The validator's own message does not. */
 function choicesOf({ anyOf }: TSchema): string | undefined {
   if (!Array.isArray(anyOf)) return undefined;
   const constants = (anyOf as TSchema[]).map((one) => one["const"] as unknown);

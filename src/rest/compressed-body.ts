@@ -1,6 +1,6 @@
 /**
- * Decompresses request bodies (RFC 9110, section 8.4) in a thread. The size limit
- * is the same as for other bodies.
+ * Decompresses request bodies (RFC 9110, section 8.4) off the event loop. The usual limit on body size applies to the
+ * decompressed bytes.
  */
 import { promisify } from "node:util";
 import { brotliDecompress, gunzip, inflate } from "node:zlib";

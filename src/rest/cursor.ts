@@ -7,15 +7,15 @@ import { Problem } from "../transport/http/problem";
 
 export interface Cursor {
   readonly revision: Revision;
-  /** The last key that was scanned. Undefined for sorted lists. */
+  /** The last key that was scanned. Undefined if the list has a custom sort order, which uses `skipped` instead. */
   readonly lastKey: Uint8Array | undefined;
-  /** The number of keys on earlier pages of a sorted list. */
+  /** The number of keys on earlier pages. Used only if the list has a custom sort order. */
   readonly skipped: number;
   /** The number of keys in the whole range, which the first page counted. */
   readonly count: number;
 }
 
-/** Encodes a cursor as text for a URL. It can only be used with the same query. */
+/** Encodes a cursor as text for a URL. The text is valid only for the query with this `queryHash`. */
 export function encodeCursor(cursor: Cursor, queryHash: string): string {
   const key = cursor.lastKey === undefined ? "" : Buffer.from(cursor.lastKey).toString("base64url");
   const parts = [cursor.revision, cursor.skipped, cursor.count, queryHash, key];

@@ -24,8 +24,8 @@ export const idempotencyKeyPattern = /^[\x21-\x7e]{1,128}$/;
 const noBytes = new Uint8Array(0);
 
 /**
- * Passed to Elysia in place of a `Request`. Elysia reads only the method and the URL, which are
- * kept here as the client sent them.
+ * The router (Elysia) gets this object in place of a Fetch `Request`. It reads only `method` and `url`. The path in
+ * `url` is exactly as the client sent it.
  */
 export class Exchange implements RestRequest<Record<string, unknown>, Record<string, unknown>, unknown> {
   readonly method: string;
@@ -54,7 +54,7 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
   constructor(
     readonly plain: PlainRequest,
     readonly requestId: string,
-    /** Returns the caller. Throws if it may not use the API. */
+    /** Identifies the client that sent the request. Throws if the client is not allowed to use the API. */
     readonly callerOf: () => Caller,
   ) {
     const { path, query } = rawTarget(plain.target) ?? { path: "", query: "" };
@@ -81,9 +81,7 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
     return this.plain.header(name);
   }
 
-  /**
-   * Whether the query has the flag `serializable`. Other errors in the query are reported later, by `read`.
-   */
+  /** Whether the query string sets `serializable`. This does not validate the query; `read` does that later. */
   isSerializable({ query }: Operation): boolean {
     if (this.#rawQuery === "" || query["serializable"] === undefined) return false;
     return this.#rawQuery.split("&").some((part) => {
@@ -92,7 +90,9 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
     });
   }
 
-  /** Reads the path, the query, the headers and the body as the operation declares them. Throws Problems. */
+  /**
+   * Parses and validates the path, query, headers and body against `operation`. Throws a `Problem` if one is invalid.
+   */
   async read(operation: Operation, bytesMax: number): Promise<void> {
     const { tail } = operation;
     const rawTail = tail === undefined ? "" : this.#rawPath.slice(operation.path.indexOf("{"));
@@ -151,8 +151,8 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
   }
 
   /**
-   * Requires the JSON content type, against CSRF: browsers send text across sites freely, but JSON needs a
-   * preflight.
+   * Requires the JSON content type, to prevent CSRF. Browsers send cross-site text/plain requests without asking, but
+   * JSON requests only after a CORS preflight.
    */
   #checkMediaType(optional: boolean): void {
     const type = this.header("content-type");

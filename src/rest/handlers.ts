@@ -65,8 +65,8 @@ export class HttpRestHandler implements RestHandler, BodyBudget {
   }
 
   #answer(request: NodeRequest): Promise<Answer> | Answer {
-    // The explorer's files contain no data of the store, so everybody may read them. The requests that they
-    // make are checked like all others.
+    // The API explorer's files contain no store data, so anyone may read them. API requests made from the explorer are
+    // checked like all others.
     const page = this.explorerPage(rawTarget(request.target)?.path ?? "");
     if (page !== undefined) return page;
     const visitor = visitorOf(request);
@@ -125,7 +125,7 @@ export class KeyRequestHandler implements LaneHandler {
   }
 }
 
-/** Calls `ask` once the caller is identified. If `waiting` rejects, responds with that error. */
+/** Waits for the credential check `waiting`, if any, then calls `ask`. If the check fails, responds with its error. */
 function settled(
   api: RestApi,
   waiting: Promise<void> | undefined,

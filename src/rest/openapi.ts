@@ -31,8 +31,8 @@ type Schemas = Record<string, object>;
 export async function openApiDocument(operations: readonly Operation[]): Promise<string> {
   const { swagger } = await import("@elysiajs/swagger");
   const schemas: Schemas = {};
-  // A separate Elysia app, only for the document. Routes of the real app have validator functions instead of
-  // body schemas, and the plugin cannot describe those.
+  // A separate Elysia app, only for the document. Routes of the real app have validator functions instead of body
+  // schemas, and the Swagger plugin cannot describe a function.
   const app = new Elysia({ prefix: basePath }).use(
     swagger({
       // The plugin's own pages are not used, because they load scripts from other servers.

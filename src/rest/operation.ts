@@ -18,9 +18,7 @@ export type Read<Of extends Parameters> = {
   readonly [Name in keyof Of]: Of[Name] extends Parameter<infer Value> ? Value : never;
 };
 
-/**
- * A parameter that takes the whole rest of the path, including slashes. It is read before percent-decoding.
- */
+/** A parameter that takes the rest of the path, including slashes. `read` gets the text still percent-encoded. */
 export interface TailParameter {
   readonly name: string;
   readonly description: string;
@@ -54,13 +52,13 @@ interface AnswerDescription {
   readonly headers?: Readonly<Record<string, HeaderDescription>>;
 }
 
-/** Refers to a value in the JSON response to another operation's example. `at` is the path to that value. */
+/** A value taken from the JSON response that the example of `operation` received. `at` is the path in that JSON. */
 interface Given {
   readonly operation: string;
   readonly at: readonly (string | number)[];
 }
 
-/** An example request. Tests run it after those in `after`. */
+/** An example request. Tests run every example. */
 interface Example {
   readonly summary: string;
   /** The path after {@link basePath}, and the query. */
@@ -69,9 +67,9 @@ interface Example {
   /** The request body. A string is sent as it is, anything else as JSON. */
   readonly body?: unknown;
   readonly status: number;
-  /** The ids of operations whose examples must run before. */
+  /** The ids of operations whose examples must run before this one. */
   readonly after?: readonly string[];
-  /** For each `{name}` placeholder in `target`: where an earlier response has its value. */
+  /** Maps each `{name}` placeholder in `target` to a value from the response to an earlier example. */
   readonly given?: Readonly<Record<string, Given>>;
 }
 
@@ -97,7 +95,7 @@ export interface RestRequest<Path, Query, Body> {
   header(name: string): string | undefined;
   /** A streamed body, as it arrives. */
   pieces(): AsyncIterable<Uint8Array>;
-  /** Creates the call for a service method. For a write pass its RPC, so that `Idempotency-Key` works. */
+  /** Creates the `call` argument for a service method. Writes must pass `rpc`, so that `Idempotency-Key` works. */
   call(rpc?: DescMethod): PlainCall;
   /** Hashes the query, leaving out the parameters in `without`. The hash ties a page cursor to its query. */
   queryHash(without: readonly string[]): string;
@@ -109,7 +107,7 @@ interface Common {
   /** The OpenAPI operation id. */
   readonly id: string;
   readonly method: "GET" | "PUT" | "POST" | "DELETE";
-  /** The path after {@link basePath}, in the form of OpenAPI. */
+  /** The path after {@link basePath}, as an OpenAPI template such as "/previews/{id}". */
   readonly path: string;
   readonly tag: string;
   readonly summary: string;
@@ -117,14 +115,13 @@ interface Common {
   /** Who may use the operation. Usually the rules of the equivalent RPC, from `rulesOf`. */
   readonly rules: Rules;
   /**
-   * Whether the operation changes anything. Errors of writes say whether the change may have been applied.
-   * "replicated" writes go through the Raft log and accept an Idempotency-Key. "local" is for all other
-   * changes.
+   * Whether the operation changes anything. A "replicated" write goes through the Raft log and accepts an
+   * Idempotency-Key. Any other write is "local". If a write fails, the error says whether it may have taken effect.
    */
   readonly write: "no" | "replicated" | "local";
-  /** Set to audit a read that exports the store's data. Changes that require root are always audited. */
+  /** Set this on reads that export the store's data, to audit them. Changes that require root are always audited. */
   readonly audited?: boolean;
-  /** The response may take very long or never end. When the server stops, it is canceled. */
+  /** The response may take very long or never end, so the request is canceled when the server stops. */
   readonly endless?: boolean;
   readonly tail?: TailParameter;
   /** The request headers that the operation reads. */
@@ -135,7 +132,7 @@ interface Common {
   readonly examples: readonly Example[];
 }
 
-/** An operation without the types of its parameters, as the rest of this folder uses it. */
+/** An operation with its parameter types erased. The rest of this folder works with this type. */
 export interface Operation extends Common {
   readonly pathParameters: Parameters;
   readonly query: Parameters;

@@ -12,11 +12,11 @@ import { base64UrlDecode } from "../transport/http/raw-target";
 export interface Parameter<Value> {
   readonly schema: TSchema;
   readonly description: string;
-  /** An example value, as in JSON. */
+  /** An example value for the OpenAPI document. */
   readonly example?: string | number | boolean;
   /** Whether an empty value is allowed. */
   readonly mayBeEmpty?: boolean;
-  /** Converts the decoded bytes. Throws a Problem that names the parameter. */
+  /** Parses the percent-decoded value. If it is invalid, throws a Problem that names the parameter. */
   read(bytes: Uint8Array, name: string): Value;
 }
 
@@ -53,8 +53,8 @@ export function integer(description: string, min: number, max: number): Paramete
 }
 
 /**
- * A flag. It is true without a value or with "true", and false with "false". Upper case is allowed
- * too, as some programs write it.
+ * A boolean. `?name` and `?name=true` are true, and `?name=false` is false. The value is case-insensitive, because some
+ * clients write "True".
  */
 export function flag(description: string): Parameter<boolean> {
   return {

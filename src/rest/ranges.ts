@@ -25,9 +25,7 @@ export const rangeParameters = {
 
 type RangeQuery = Partial<Record<keyof typeof rangeParameters, Uint8Array | undefined>>;
 
-/**
- * Reads a range from a query. Without parameters it contains all keys. Throws a Problem if they are invalid.
- */
+/** Reads a key range from query parameters. The default is all keys. Throws a Problem for invalid parameters. */
 export function rangeOf(query: RangeQuery): KeyRangeBounds {
   const prefix = either(query, "prefix");
   const from = either(query, "from");

@@ -1,19 +1,19 @@
 /**
- * Limits the requests per second of each client address, with a token bucket that holds two seconds. One IPv4
- * address counts as a client, or one /64 network of IPv6. A refused client is told when it may try again.
+ * Limits each client's request rate with a token bucket. The bucket holds two seconds' worth of requests. A client
+ * is one IPv4 address or one IPv6 /64 network. A refused client is told when it may try again.
  */
 import { isLoopback } from "../transport/http/admin-access";
 import { Problem } from "../transport/http/problem";
 
 /** The default limit for clients on other machines. It is far above what a person's script needs. */
 export const requestsPerSecondDefault = 10_000;
-/** The capacity of the token bucket, in seconds of the allowed rate. */
+/** The size of the token bucket: it holds this many seconds' worth of requests. */
 const burstSeconds = 2;
-/** The most addresses that are remembered. Above that, idle ones are forgotten first, then the oldest. */
+/** The maximum number of addresses to track. At the limit, idle addresses are evicted first, then the oldest. */
 const addressesMax = 10_000;
 
 interface RateLimitOptions {
-  /** 0 for no limit. Absent for the default, which does not apply to clients on this machine. */
+  /** 0 means no limit. If absent, `requestsPerSecondDefault` applies, and loopback clients are exempt. */
   readonly requestsPerSecond?: number | undefined;
   readonly monotonicMs?: () => number;
 }
@@ -72,8 +72,8 @@ export class RateLimit {
   }
 
   /**
-   * Removes buckets that have refilled, which loses no information. If too many remain, removes the oldest
-   * too.
+   * Removes the buckets that have refilled, since a full bucket is the same as a new one. If too many buckets
+   * remain, removes the oldest too.
    */
   #forget(nowMs: number): void {
     for (const [client, { atMs }] of this.#buckets)
@@ -87,8 +87,8 @@ export class RateLimit {
 }
 
 /**
- * Returns the rate limit key of an address. For IPv6 that is the /64 network, since one client can use all of
- * it.
+ * Returns the rate limit key for an address. IPv6 addresses are grouped by /64 network, because one client can use
+ * any address in its /64.
  */
 function clientOf(address = ""): string {
   if (!address.includes(":")) return address;

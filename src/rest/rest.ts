@@ -40,7 +40,7 @@ interface RestOptions {
   readonly requestIdPrefix?: string;
   /** Called when an invariant is violated. The process must then exit. */
   readonly onFatal?: (error: Error) => void;
-  /** Called for each request of an operation when it has ended, successful or not. */
+  /** Called when a request has ended, successfully or not. Not called for requests that match no operation. */
   readonly answered?: HttpObserver;
 }
 

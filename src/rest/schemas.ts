@@ -23,10 +23,7 @@ export function strict<Properties extends TProperties>(
   return Type.Object(properties, { additionalProperties: false, ...options });
 }
 
-/**
- * An object that may not have other properties, with a name in the OpenAPI document. Generated clients use that name
- * for the type.
- */
+/** Like {@link strict}, but names the schema in the OpenAPI document. Generated clients use `name` as the type name. */
 export function named<Properties extends TProperties>(
   name: string,
   properties: Properties,
@@ -35,7 +32,7 @@ export function named<Properties extends TProperties>(
   return strict(properties, { $id: name, ...options });
 }
 
-/** Two properties for the same bytes, as text or as base64. Exactly one of them is present. */
+/** Schemas for a byte string: `<name>` holds it as text, `<name>64` as base64url. An object has only one of the two. */
 export const bytesProperties = <Name extends string>(name: Name, what: string) =>
   ({
     [name]: Type.Optional(Type.String({ description: `${what}, as text when it is valid UTF-8.` })),

@@ -8,7 +8,7 @@ import type { ApiServices } from "../service/services";
 const pattern = "^\\d{4}-\\d{2}-\\d{2}T\\d{2}:\\d{2}:\\d{2}(\\.\\d{1,9})?(Z|[+-]\\d{2}:\\d{2})$";
 const expression = new RegExp(pattern);
 
-/** A time in the format of RFC 3339. Its value is in milliseconds since 1970. */
+/** A parameter that takes an RFC 3339 time. `read` converts it to milliseconds since 1970. */
 export const timeParameter: Parameter<number> = {
   schema: Type.String({ format: "date-time", pattern }),
   description: "As of this moment (RFC 3339), to a second, instead of a revision.",
@@ -27,10 +27,7 @@ export const timeParameter: Parameter<number> = {
   },
 };
 
-/**
- * Returns the revision to read at, from the query's `revision` or `time`. Without either it is 0, the current
- * one.
- */
+/** Returns the revision selected by the query's `revision` or `time`. Defaults to 0, meaning the current revision. */
 export async function revisionOf(
   query: {
     readonly revision?: bigint | undefined;

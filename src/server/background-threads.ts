@@ -1,7 +1,7 @@
 /**
- * Lowers the priority of the runtime's background threads, which compile code or return memory. They run for
- * milliseconds at a time. Linux may make the event loop or a log sync wait behind them, even while another
- * CPU is idle. They must not starve either, because garbage collection waits for the compiler threads.
+ * Lowers the priority of the runtime's background threads, which compile code or release memory. These threads run for
+ * milliseconds at a time. Linux may make the event loop or a log sync wait behind them, even while another CPU is idle.
+ * But their priority must not be too low, because garbage collection waits for the compiler threads.
  */
 import { readdirSync, readFileSync } from "node:fs";
 import { getPriority } from "node:os";
@@ -41,19 +41,16 @@ const servingName = /^Bun Pool/;
  */
 const servingSliceNs = 500_000;
 
-/**
- * Keeps setting the priorities of this process's threads until the returned function is called. Does nothing
- * except on Linux.
- */
+/** Periodically sets the priorities of this process's threads, until the returned function is called. Linux only. */
 export function startBackgroundThreads(ports: ThreadPorts = systemPorts): () => void {
   let known: ReadonlyMap<number, string> = new Map();
   /** Threads that had the same name in two checks in a row. Their names are not read again. */
   const settled = new Set<number>();
   const prioritize = (thread: number, name: string, own: number): void => {
     if (backgroundNames.has(name)) {
-      // Never lower a nice value: that needs root, and a high one was set on purpose. If the event loop's
-      // value is negative, shift the target by as much. Otherwise these threads could starve while the event
-      // loop waits for them.
+      // If the event loop's nice value (`own`) is negative, add it to the target: -5 turns 10 into 5. Otherwise
+      // background threads could starve while the event loop waits for them. Never go below the thread's current nice
+      // value: that needs root, and a high value was set on purpose.
       const nice = Math.max(background.nice + Math.min(0, own), ports.nice(thread));
       ports.schedule(thread, { ...background, nice });
     } else if (thread === ports.own || servingName.test(name)) {

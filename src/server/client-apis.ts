@@ -36,13 +36,13 @@ const stopGraceMs = 7_000;
 
 export interface Server {
   readonly member: Member;
-  /** The member's name. A member with data keeps its stored name unless another one is set. */
+  /** The member's name. After a restart this is the stored name, unless the settings give another one. */
   readonly name: string;
   /** The client URLs, with port 0 replaced by the port that was bound. */
   readonly clientUrls: readonly string[];
   /** The URLs of console and REST. They differ from the client URLs when HTTP/1.1 has its own ports. */
   readonly consoleUrls: readonly string[];
-  /** The REST API, for calls without a socket. */
+  /** The REST API, for in-process calls. */
   readonly rest: RestApi;
   /**
    * Accepts no new connections, waits for unary calls, ends streams, and closes the
@@ -51,10 +51,7 @@ export interface Server {
   stop(): Promise<void>;
 }
 
-/**
- * Opens the metrics port as soon as the member exists, as etcd does. Clients have to
- * wait until the member is ready.
- */
+/** Opens the metrics port as soon as the member exists, as etcd does. The client APIs open later. */
 export function openMetricsPort(parts: HttpApiBasics, ports: ServerPorts): void {
   ports.metrics?.open({ http: createHttpDoor({ ...httpApiBasics(parts), metricsOnly: true }) });
 }

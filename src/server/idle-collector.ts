@@ -1,6 +1,6 @@
 /**
- * Forces a garbage collection when the server becomes idle after load. The runtime collects only when more is
- * allocated, so an idle process could keep as much garbage as it has live objects. The collection runs in the
+ * Forces a garbage collection when the server becomes idle after load. The runtime starts a collection only when the
+ * program allocates memory, so up to half of an idle process's heap could remain garbage. The collection runs in the
  * background; with a million keys it blocks the event loop for a few milliseconds at a time.
  */
 
@@ -20,13 +20,13 @@ const idleShare = 0.2;
 /** A collection starts after this many idle checks in a row. */
 const idleChecksMin = 3;
 /**
- * A second collection runs after this many further idle checks. The first misses objects allocated while it
- * ran, and may only have completed a collection that began under load.
+ * A second collection runs after this many further idle checks. One is not enough: a collection misses objects that are
+ * allocated while it runs, and the first `collect()` may only finish a collection that began under load.
  */
 const repeatAfterChecks = 8;
 /**
- * Another collection is only worthwhile when the event loop was busy for this long since the last one.
- * Kept low, because a second of puts already leaves 250 MB of garbage.
+ * A collection is forced only if the event loop has been busy for this long since the previous collection. The
+ * threshold is low, because one second of puts already leaves 250 MB of garbage.
  */
 const workMs = 300;
 /** Each idle check multiplies the accumulated busy time by this factor: a half-life of seven seconds. */

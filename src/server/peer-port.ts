@@ -52,8 +52,8 @@ export function openPeers(
 }
 
 /**
- * The peer URLs as other members can use them. A listener on all addresses is replaced by the first IPv4
- * address of this machine that is not a loopback address.
+ * The URLs at which other members can reach the peer listeners. A wildcard address such as 0.0.0.0 is replaced by this
+ * machine's first non-loopback IPv4 address.
  */
 export function dialableUrls(endpoints: ServerOptions["listenPeerEndpoints"]): string[] {
   let address = hostname();
@@ -62,17 +62,14 @@ export function dialableUrls(endpoints: ServerOptions["listenPeerEndpoints"]): s
     const outer = addresses.find(({ internal, family }) => !internal && family === "IPv4");
     address = outer?.address ?? address;
   } catch {
-    // A restricted systemd unit may not list network interfaces. Then the host name is used.
+    // A systemd sandbox can forbid listing the network interfaces. Then the host name is used.
   }
   return endpoints.map((endpoint) =>
     isUnspecified(endpoint) ? `${endpoint.scheme}://${address}:${endpoint.port}` : endpoint.url,
   );
 }
 
-/**
- * The client certificate and CA for --join. Those not set for the join default to the member's client TLS
- * files.
- */
+/** The client certificate and CA for --join. Each defaults to the matching file in the member's client TLS settings. */
 function joinTlsOf({ joinTls, clientTls }: ServerOptions): ClientTls {
   const own = clientTlsOf(clientTls);
   const { certFile, keyFile } = joinTls.certFile === undefined ? own : joinTls;

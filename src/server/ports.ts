@@ -1,6 +1,6 @@
 /**
- * Binds the client ports and reads the admin token. Runs before the member starts, so that a failure leaves
- * no data.
+ * Binds the client ports and reads the admin token. This runs before the member starts, so that a failure here leaves
+ * no member data on disk.
  */
 import { readFileSync } from "node:fs";
 import type { ServerOptions } from "../server-options";

@@ -30,8 +30,8 @@ const uncounted: ReadonlySet<string> = new Set(["getActivity", "getOverview"]);
 const noSizes = { requestBytes: 0, answerBytes: 0 };
 
 /**
- * Buckets from 0.1 ms to 13 s. Above 13 ms they are narrow, because the reported cluster health depends on
- * them: with doubling buckets, requests of 55 ms would show a p99 of 100 ms.
+ * A histogram with buckets from 0.1 ms to 13 s. The reported cluster health depends on latencies above 13 ms, so the
+ * buckets are narrow there. If their bounds kept doubling, requests of 55 ms would show a p99 of 100 ms.
  */
 export function latencyHistogram(): Histogram {
   return new Histogram(
@@ -41,7 +41,10 @@ export function latencyHistogram(): Histogram {
 
 export interface MeterParts {
   readonly sampler: Sampler;
-  /** Durations of requests that read or write keys, in seconds. Others, such as Defragment, take long by nature. */
+  /**
+   * Durations of requests that read or write keys, in seconds. Other requests are left out, because some of them, such
+   * as Defragment, are always slow.
+   */
   readonly latency: Histogram;
   readonly slowCalls: SlowCallLog;
 }

@@ -26,8 +26,8 @@ import { openTls, type ServerTls } from "./tls";
 import { withRecentLines } from "../service/status/recent-log";
 
 /**
- * Starts a member on its data directory and serves clients once it is ready. Rejects when the directory is in
- * use or damaged, or when an address cannot be bound. Nothing is left running then.
+ * Starts a member on its data directory, and serves clients once the member is ready. Rejects if the directory is in
+ * use or damaged, or if an address cannot be bound. A failed start leaves nothing running.
  */
 export async function startServer(options: ServerOptions, output: Logger, ends: ServerEnds): Promise<Server> {
   const log = withRecentLines(output, () => systemClock.wallMs());
@@ -50,8 +50,8 @@ export async function startServer(options: ServerOptions, output: Logger, ends: 
 }
 
 /**
- * Locks the data directory and the log directory. Two members that share one would
- * overwrite each other's entries.
+ * Locks the data directory and the WAL directory. Two members in the same directory would overwrite each other's log
+ * entries.
  */
 function lockDirectories({ dataDirectory, walDirectory }: ServerOptions, disk: Disk): DirectoryLock {
   const directories = new Set([resolve(dataDirectory), resolve(walDirectory ?? dataDirectory)]);
@@ -176,8 +176,8 @@ async function inTime(ready: Promise<void>, timeoutMs: number): Promise<boolean>
 }
 
 /**
- * The peer URLs that the user has set for this member, directly or through its
- * listen URLs. Undefined for defaults.
+ * Returns this member's advertised peer URLs if the user has set them, with --initial-advertise-peer-urls or through
+ * --listen-peer-urls. Returns undefined if they are the defaults.
  */
 function peerUrlsSaid(options: ServerOptions): readonly string[] | undefined {
   const { settingOrigins: said, initialAdvertisePeerUrls: urls, listenPeerEndpoints } = options;
@@ -187,8 +187,8 @@ function peerUrlsSaid(options: ServerOptions): readonly string[] | undefined {
 }
 
 /**
- * Promotes this member to voter if it joined with --join, even if it has restarted since. Failures are only
- * logged.
+ * Promotes this member to voter if it joined with --join. An unfinished promotion resumes after a restart. Failures are
+ * only logged.
  */
 async function keepJoining(dataDirectory: string, member: Member, disk: Disk, log: Logger): Promise<void> {
   try {
@@ -199,8 +199,8 @@ async function keepJoining(dataDirectory: string, member: Member, disk: Disk, lo
       report: (level, message, fields) => log[level](message, fields),
     });
   } catch (error) {
-    // Writing the join plan can fail on a full disk. The next start retries, and finds the member already
-    // promoted.
+    // Writing the join plan can fail on a full disk. That is harmless: at its next start the member finds that it is
+    // already a voter, and writes the plan again.
     log.warn("could not write down that this member is a voter", { error: String(error) });
   }
 }

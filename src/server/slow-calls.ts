@@ -20,8 +20,8 @@ import type { HandledCall, HttpRequest } from "../api/observer";
 import type { Method } from "../api/methods";
 
 /**
- * The most slow-call lines per second, so that logging adds little load. The next line logged counts the
- * dropped ones.
+ * At most this many slow calls are logged per second, so that logging adds little load. The next line that is logged
+ * says how many were skipped.
  */
 const linesPerSecond = 50;
 
@@ -86,8 +86,8 @@ function timesOf(durationMs: number): LogFields {
 }
 
 /**
- * The fields of etcd's log line. As in etcd, calls of other services than KV get -1 for all counts and no
- * content, because the content might be secret.
+ * Builds the fields of etcd's log line. As in etcd, calls outside the KV service are logged with -1 for all counts.
+ * Their content is omitted, because it might be secret.
  */
 function statsOf({ desc, path }: Method, durationMs: number, call: HandledCall): LogFields {
   const known = desc.parent === KV && desc !== KV.method.compact;
@@ -122,15 +122,15 @@ function countsOf(desc: Method["desc"], { request, requestBytes, answer }: Handl
     return { ...nothing, found: Number(numbersOf(DeleteRangeResponseSchema, answer, 0, 1).deleted) };
   }
   const { success, failure } = request as TxnRequest;
-  // Only the operations of the branch that was carried out.
+  // Count only the operations of the branch that ran.
   const ops = numbersOf(TxnResponseSchema, answer, 0).succeeded ? success : failure;
   const opsBytes = ops.reduce((sum, op) => sum + toBinary(RequestOpSchema, op).length, 0);
   return { written: ops.length, requestBytes: opsBytes, found: 0 };
 }
 
 /**
- * Decodes only the summary fields of a response, such as `count`. For an `EncodedMessage`, `places` are the
- * indexes of the chunks that hold them, so that the key-values need not be decoded.
+ * Decodes only the summary fields of a response, such as `count`, and skips the key-values. If the response is an
+ * `EncodedMessage`, `places` lists the indexes of the chunks that contain the summary fields.
  */
 function numbersOf<Schema extends DescMessage>(
   schema: Schema,

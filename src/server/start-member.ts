@@ -19,7 +19,7 @@ export interface ServerEnds {
   fatal(error: unknown): void;
   /** The member was removed from its cluster. The server should finish running calls and stop. */
   removed(): void;
-  /** Where the audit log goes. Without one, its newest entries are only kept in memory. */
+  /** Where the audit log goes. If unset, only the newest audit entries are kept, in memory. */
   readonly auditOutput?: LogOutput | undefined;
 }
 

@@ -53,13 +53,13 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
     return this.#member.state.auth.enabled;
   }
 
-  /** If the client sends both a token and a certificate, the token identifies it. */
+  /** If a client sends both a token and a certificate, the token takes precedence. */
   identify({ token, commonName }: Credentials): Caller {
     if (token !== undefined) return this.#tokens.holderOf(token) ?? unknownToken;
     return commonName === undefined ? nobody : this.userOf(commonName);
   }
 
-  /** Waits for this member to catch up if the token was issued by a log entry that it has not applied yet. */
+  /** If this member has not yet applied the log entry that issued the token, waits until the member has caught up. */
   settle({ token }: Credentials): Promise<void> | undefined {
     if (token === undefined) return undefined;
     const index = this.#tokens.createdBy?.(token) ?? 0;
@@ -82,7 +82,7 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
         if (caller.hasBadToken === true) return refuse("invalidAuthToken");
         return caller.authRevision === undefined ? refuse("userEmpty") : undefined;
       default:
-        // The services check permissions on keys, users and roles.
+        // Permissions on keys, users and roles depend on the request, so each service checks them itself.
         return undefined;
     }
   }
@@ -134,7 +134,7 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
     this.#audit.record({ caller: this.userOf(name), remote }, { kind: "login", action });
   }
 
-  /** Whether {@link checkPassword} has accepted this password from this address, and it is still the user's. */
+  /** Whether {@link checkPassword} has accepted this password from this address, and the password is unchanged. */
   knowsPassword(name: string, password: string, remote: string | undefined): boolean {
     return this.#throttle.knows(this.#attempt(name, password, remote));
   }
@@ -163,14 +163,14 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
     return {
       kind: "user",
       user,
-      // Always the current revision, so that the login stays valid when users or roles change, unlike a JWT.
+      // Unlike a JWT, this caller always has the current auth revision. So it stays valid when users or roles change.
       get authRevision() {
         return member.state.auth.revision;
       },
     };
   }
 
-  /** The caller for requests with the admin token, which act as the user root. */
+  /** The `Caller` for requests with the admin token. Such requests run as the user root. */
   get root(): Caller {
     return { kind: "admin", user: "root", authRevision: this.#member.state.auth.revision };
   }
@@ -186,8 +186,8 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
   }
 
   /**
-   * Called after a snapshot has replaced the auth table. This member skipped the log entries in between, so
-   * it now drops the tokens of users who were deleted or whose password changed.
+   * Called after a snapshot has replaced the auth table. Drops the tokens of users who were deleted or whose password
+   * changed. Applying log entries normally does that, but this member skipped the entries that the snapshot covers.
    */
   #replaced(): void {
     const before = this.#auth;
@@ -206,7 +206,7 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
 function randomLetters(): string {
   let text = "";
   while (text.length < tokenLetters) {
-    // Skip bytes of 208 (4 × 52 letters) and above, to avoid modulo bias.
+    // Skip byte values of 208 (4 × 52 letters) and above, to avoid modulo bias.
     for (const byte of randomBytes(tokenLetters)) {
       if (byte < 4 * letters.length && text.length < tokenLetters) text += letters[byte % letters.length];
     }

@@ -211,8 +211,9 @@ export class AuthService {
 }
 
 /**
- * The error for an auth change while some member runs an older release that cannot apply it. Mimics an etcd
- * without users or roles. Changes that would have to be stored get Keelson's own error `noUsers`.
+ * Chooses the error for an auth change while some member runs an older release that cannot apply the change. If an
+ * etcd without users or roles would refuse the change, the error is etcd's. If the change would have to be stored,
+ * the error is Keelson's own `noUsers`.
  */
 function refusalOfOlder(change: Change, isEmpty: boolean): RefusalName | undefined {
   if (!isEmpty) return "noUsers";

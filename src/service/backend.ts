@@ -24,8 +24,8 @@ export interface WatchBackend {
   /** True once the member is stopping. */
   readonly stopping: boolean;
   /**
-   * Calls `listener` once when the member stops, or at once if it is stopping already. The returned
-   * function removes the listener.
+   * Calls `listener` when the member stops, or immediately if it is already stopping. Returns a function that removes
+   * the listener.
    */
   onStop(listener: () => void): () => void;
   /** Returns an error if the caller may not watch this range. If absent, every watch is allowed. */

@@ -56,7 +56,7 @@ export class ElectionService {
     this.#watch = watch;
   }
 
-  /** Enters the election, and waits until the caller leads it. */
+  /** Enters the election, and waits until the caller has won. */
   campaign(request: CampaignRequest, call: Call): Promise<CampaignResponse> {
     const kv = this.#kv;
     return runProgram(call, this.#watch, async (lifeline) => {
@@ -93,7 +93,7 @@ export class ElectionService {
     });
   }
 
-  /** Changes the leader's value. Fails if the caller's key no longer leads. */
+  /** Changes the leader's value. Fails if the caller is no longer the leader of the election. */
   proclaim(request: ProclaimRequest, call: Call): Promise<ProclaimResponse> {
     return runProgram(call, this.#watch, async () => {
       const leader = present(request.leader);
@@ -169,8 +169,8 @@ export class ElectionService {
   }
 
   /**
-   * The first put under the prefix after `revision`. Undefined if that part of the history is compacted: the
-   * caller then reads the current leader again.
+   * Waits for the first put under `prefix` after `revision`. Returns undefined if those revisions are compacted. The
+   * caller must then read the current leader again.
    */
   async #firstPut(
     prefix: Uint8Array,
@@ -188,7 +188,7 @@ export class ElectionService {
     }
   }
 
-  /** Sends a leader's value. Throws if the caller may no longer see it. */
+  /** Sends the leader's key and value. Throws if the caller has lost permission to read the key. */
   async #report(stream: ObserveStream, header: ResponseHeader, kv: KeyValue, caller: Caller): Promise<void> {
     const key = toBinaryString(kv.key);
     const refusal = this.#watch.refusalNow?.({ low: key, high: `${key}\0` }, caller);

@@ -19,7 +19,7 @@ import { encodeRecords, rangeRecordTag } from "./encode";
 /** Responses with more key-values than this, or more bytes of keys and values, are encoded in slices. */
 const atOnceKeysMax = 1_000;
 const atOnceBytesMax = 512 * 1024;
-/** The most key-values and bytes in one slice, which takes about a millisecond to encode. */
+/** A slice holds up to this many key-values and bytes. Encoding one slice takes about a millisecond. */
 const sliceKeys = 500;
 const sliceBytes = 1024 * 1024;
 

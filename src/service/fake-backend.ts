@@ -49,8 +49,8 @@ export async function turn(): Promise<void> {
 }
 
 /**
- * A stream with one client. Tests push its requests, and find the responses in `sent`. After `capacity`
- * responses it is full until `drain` is called.
+ * A fake streaming RPC. Tests push requests into it and find the responses in `sent`. After `capacity` responses, the
+ * stream counts as full until `drain` is called.
  */
 export class FakeStream<Input extends DescMessage, Output extends DescMessage> implements ServerStream<
   Input,

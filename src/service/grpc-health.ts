@@ -39,10 +39,7 @@ export class HealthService {
     return create(listResponse, { statuses: { "": this.#answer("") } });
   }
 
-  /**
-   * Sends the current status at once, and then each change. For an unknown service
-   * this is always SERVICE_UNKNOWN.
-   */
+  /** Sends the current status immediately, and then each change. An unknown service has the status SERVICE_UNKNOWN. */
   async watch(
     stream: ServerStream<typeof HealthCheckRequestSchema, typeof HealthCheckResponseSchema>,
     call: Call,

@@ -10,7 +10,7 @@ import { checkRead } from "./permissions";
 
 export type { Writer };
 
-/** Soft size limit of a response. The version that exceeds it is the last one included. */
+/** Soft size limit of a response. Versions are added until their total size exceeds this limit. */
 const answerBytesMax = 4 * 1024 ** 2;
 
 interface KeyHistory {

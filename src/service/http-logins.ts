@@ -1,4 +1,7 @@
-/** Logins over HTTP: by user and password (Basic), a token of Authenticate (Bearer), or a client certificate. */
+/**
+ * Authenticates HTTP requests. A client sends a user name and password (Basic), a token from the Authenticate RPC
+ * (Bearer), or a client certificate.
+ */
 import type { Caller } from "../api/caller";
 import type { Member } from "../member/member";
 import type { Access } from "./access";
@@ -43,8 +46,8 @@ export class HttpLogins {
   }
 
   /**
-   * The user's password hash as text, by which sessions notice a password change. Undefined for an unknown
-   * user.
+   * Returns the user's password hash as text, or undefined for an unknown user. Sessions compare it to detect a
+   * password change.
    */
   stampOf(user: string): string | undefined {
     const hash = this.#member.state.auth.user(user)?.password;

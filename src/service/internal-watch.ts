@@ -16,8 +16,8 @@ import type { WatchStream } from "../watch/stream";
 import type { WatchBackend } from "./backend";
 
 /**
- * Responses that may wait for {@link InternalWatch.next}. Above that the hub pauses this watch, and later
- * reads the missed events from the history.
+ * How many responses may be queued for {@link InternalWatch.next}. When the queue is full, the hub pauses this
+ * watch. The watch later catches up from the history.
  */
 const waitingMax = 16;
 

@@ -7,7 +7,7 @@ import { GrpcCode, messageOf, StoreError } from "../errors";
 
 /** How many jobs may run at the same time. */
 const runningMax = 4;
-/** How many jobs are remembered. Above that the oldest ended ones are forgotten. */
+/** How many jobs are remembered. Beyond this number, finished jobs are forgotten, oldest first. */
 const rememberedMax = 256;
 
 type JobState = "running" | "done" | "failed" | "canceled";
@@ -26,14 +26,12 @@ export interface JobView {
   readonly error: string | undefined;
 }
 
-/**
- * The `Call` for a job's work. It has the caller that started the job, but outlives that caller's request.
- */
+/** The `Call` under which a job runs. Its `caller` is whoever started the job. It outlives the original request. */
 export interface JobContext extends Call {
   progress(done: number, total: number): void;
 }
 
-/** Finished jobs stay listed, so their `work` is cleared to free the memory that it references. */
+/** A job stays listed after it ends. Its `work` is then cleared, to free memory. */
 interface Job {
   view: JobView;
   work: Work | undefined;
@@ -115,7 +113,7 @@ export class Jobs {
     return [...this.#jobs.values()].map(({ view }) => view).toReversed();
   }
 
-  /** Cancels a job. One that has ended does not change. Undefined if there is no job with this id. */
+  /** Cancels a job, unless it has already ended. Returns undefined if there is no job with this id. */
   cancel(id: string, _call: Call): JobView | undefined {
     const job = this.#jobs.get(id);
     if (job === undefined) return undefined;

@@ -21,7 +21,7 @@ export interface JwtOptions {
   readonly ttlMs: number;
 }
 
-/** How many verified tokens are remembered, because clients send theirs with every call. */
+/** Size of the cache of verified tokens. The cache helps because a client sends the same token with every call. */
 const verifiedMax = 1_000;
 
 interface Verified {

@@ -61,7 +61,8 @@ export class KeyBrowser {
   }
 
   /**
-   * Runs a transaction that the console has built. Its limit is `stepOperationsMax` instead of --max-txn-ops.
+   * Runs a transaction that the console has built. It may have up to `stepOperationsMax` operations, regardless of
+   * --max-txn-ops.
    */
   async writeInOneStep(
     request: TxnRequest,
@@ -78,8 +79,8 @@ export class KeyBrowser {
   }
 
   /**
-   * Whether the leader confirms in time that this member's data is up to date. If not,
-   * the pages read next may be old.
+   * Waits up to `confirmMs` for this member to catch up with the leader's read index. If this returns false, the pages
+   * read next may be stale.
    */
   async confirm(_call: Call): Promise<boolean> {
     const member = this.#member;

@@ -27,7 +27,7 @@ export type { Bounds, ChangeKind, Position, SortField } from "../state/mvcc/scan
 const sliceMs = 3;
 /** The maximum number of cached scans. An evicted scan starts over. */
 const keptMax = 64;
-/** Scans that return more rows than this are used only once, and are not cached. */
+/** A scan is not cached if its query asks for more results than this. */
 const keptRowsMax = 100;
 
 export const prefixBounds = (prefix: string): Bounds => ({ low: prefix, high: prefixEndOf(prefix) });
@@ -53,7 +53,7 @@ interface Question {
 
 export class KeyScanner {
   readonly #member: Member;
-  /** Limits concurrency. It is acquired per time slice, so that a long scan does not block short ones. */
+  /** Limits concurrent scans. A scan queues again after each time slice, so a long scan does not block short ones. */
   readonly #gate = new Gate(2, 100);
   readonly #kept = new Map<string, Scan>();
 
@@ -106,15 +106,15 @@ export class KeyScanner {
       this.#filter(question, call),
       question,
     );
-    // Unlimited scans are not cached: the console's watch page starts one every second, which would evict
-    // searches.
+    // Scans without a time limit are not cached. The console's watch page starts one every second, and they would push
+    // searches out of the cache.
     const scan = effortMs === Infinity ? fresh : this.#resumed(question, call, fresh);
     return { ...(await this.#run(scan, effortMs, call)), ...scan.first.page() };
   }
 
   /**
-   * The nearest uncompacted revision before or after `at` at which the range has other content. `at` if there
-   * is none.
+   * Finds the nearest revision before or after `at` where the range's content differs from its content at `at`. Returns
+   * `at` if there is no such revision, or if it is compacted.
    */
   async neighbour({ bounds, at }: Question, side: "before" | "after", call: Call): Promise<Revision> {
     const scan = new Neighbours(bounds, at);

@@ -37,18 +37,18 @@ import { RangeStreams, refuseUnstreamable } from "./range-stream";
 const rangeAtOnceKeysMax = 1_000;
 const rangeAtOnceBytesMax = 4 * 1024 ** 2;
 /**
- * Reads that wait for the same read index all continue in the same turn of the event loop. When they have
- * read this many bytes, the rest of them waits for the next turn. Otherwise a thousand reads of a megabyte
- * each would block the event loop for seconds.
+ * Reads that wait for the same read index all resume in the same turn of the event loop. Once this many bytes have been
+ * read, the remaining reads wait for the next turn. Otherwise a thousand reads of a megabyte each would block the event
+ * loop for seconds.
  */
 const turnBytesMax = 2 * 1024 ** 2;
 /**
- * The most keys and bytes in one slice of a large range. It takes less than a millisecond, so that the
- * garbage collector can run between two slices.
+ * Limits for one slice of a large range. They keep a slice under a millisecond, and the garbage collector can run
+ * between slices.
  */
 const sliceKeysMax = 256;
 const sliceBytesMax = 512 * 1024;
-/** How long slices are read one after another before other work gets a turn. */
+/** A large range is read for this long, slice by slice, before it yields to the event loop. */
 const sliceMs = 3;
 /** How many large ranges are read at the same time. Further ones wait. */
 const largeRangesMax = 4;
@@ -60,8 +60,8 @@ interface KvServiceOptions {
   readonly txnOpsMax: number;
   readonly requestBytesMax: number;
   /**
-   * A memory limit for all large ranges being read. The range that exceeds it is refused, unless it is the
-   * only one.
+   * Limits the total bytes of the large ranges that are being read. A range that takes the total over the limit is
+   * refused, unless no other large range is being read.
    */
   readonly rangeBytesMax?: number;
   /** Called for reads that took longer than the member's `warningApplyMs`. */
@@ -77,7 +77,7 @@ export class KvService {
   readonly #streams: RangeStreams;
   readonly #meter: RangeMeter;
   readonly #readIndex: TracedReadIndex;
-  /** Bytes read in this turn of the event loop. */
+  /** Bytes read since reads last had to wait for a new turn of the event loop. See `turnBytesMax`. */
   #turnBytes = 0;
   #nextTurn: Promise<void> | undefined;
 
@@ -114,10 +114,7 @@ export class KvService {
     return new EncodedMessage(chunks);
   }
 
-  /**
-   * Counts bytes read in this event loop turn. Once they exceed `turnBytesMax`, schedules a reset for the
-   * next turn.
-   */
+  /** Adds to `#turnBytes`. If the sum exceeds `turnBytesMax`, it is reset in the next turn of the event loop. */
   #spend(bytes: number): void {
     this.#turnBytes += bytes;
     if (this.#turnBytes <= turnBytesMax) return;
@@ -128,8 +125,8 @@ export class KvService {
   }
 
   /**
-   * Waits for the next event loop turn. Other reads may use up its `turnBytesMax` first, so call this in a
-   * loop.
+   * Waits for the next turn of the event loop. Call this in a loop: other reads may resume first and exceed
+   * `turnBytesMax` again.
    */
   async #turn(call: Call): Promise<void> {
     await this.#nextTurn;
@@ -313,7 +310,7 @@ export class KvService {
     });
   }
 
-  /** Like {@link txn}, but always returns a message, even for a large response. */
+  /** Like {@link txn}, but never returns an `EncodedMessage`, even for a large response. */
   async txnResponse(request: TxnRequest, call: Call): Promise<TxnResponse> {
     checkTxn(request, this.#options.txnOpsMax);
     call.trace?.touches(firstKeysOf(request));
@@ -415,8 +412,8 @@ export class KvService {
 }
 
 /**
- * Whether a transaction that only reads may be answered from local data, without asking the leader: when all
- * its ranges are serializable, or it has none.
+ * Whether a read-only transaction may be answered without a read index. True if all its operations are serializable
+ * ranges, or if it has no operations.
  */
 function isSerializableTxn(request: TxnRequest): boolean {
   return [...request.success, ...request.failure].every(

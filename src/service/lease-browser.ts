@@ -14,7 +14,8 @@ const TimesAnswer = Type.Array(Type.Union([Type.Number(), Type.Null()]));
 /** Number of leases and keys to visit before yielding to the event loop. */
 const sliceVisits = 10_000;
 /**
- * Finding lock and election names scans all leases. The result is cached 1 ms per this many leases and keys.
+ * Finding the names of locks and elections needs a scan of all leases and their keys. The larger the scan, the longer
+ * its result is cached: `visits / visitsPerMs` milliseconds.
  */
 const visitsPerMs = 20;
 

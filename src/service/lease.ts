@@ -25,10 +25,7 @@ import { encodeKeepAlive, encodeRecords } from "./encode";
 import { Gate } from "../api/gate";
 import { checkLease } from "./permissions";
 
-/**
- * Leases, or keys of a lease, that are handled in one slice, which takes about a millisecond.
- * Between two slices other work runs.
- */
+/** How many leases, or keys of a lease, are processed before yielding to the event loop. This takes about 1 ms. */
 const sliceMax = 2_000;
 
 /** The current state of a lease. */
@@ -41,9 +38,7 @@ interface DescribedLease {
 
 export class LeaseService {
   readonly #member: Member;
-  /**
-   * Only one list of all leases is built at a time, because building one takes time in every event loop turn.
-   */
+  /** Lets only one call at a time list all leases. Each running call would add work to every event loop turn. */
   readonly #lists = new Gate(1, waitingRangesMax);
   readonly #ttlSecondsMin: number;
   /** The number of answered renewals, for metrics. */
@@ -96,10 +91,7 @@ export class LeaseService {
     return create(LeaseRevokeResponseSchema, { header: this.#member.headers.message(result.revision) });
   }
 
-  /**
-   * Sends one response per request, in order. The header is taken before the renewal, so the store may
-   * already be at a newer revision.
-   */
+  /** Sends one response per request, in order. A response's header has the revision from before the renewal. */
   async leaseKeepAlive(
     stream: ServerStream<typeof LeaseKeepAliveRequestSchema, typeof LeaseKeepAliveResponseSchema>,
     call: Call,

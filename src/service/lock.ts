@@ -42,10 +42,11 @@ export class LockService {
   }
 
   /**
-   * Waits until the caller's key is the oldest in the queue, which means that the caller holds the lock. If
-   * its lease expires, another client gets the lock, perhaps while the caller still works. To be safe,
-   * callers write in transactions that compare the create revision of their key, the fencing token. `queued`
-   * is called if another client holds the lock.
+   * Waits until the caller holds the lock, that is, until its key is the oldest in the queue. Calls `queued` if the
+   * caller has to wait.
+   *
+   * If the holder's lease expires, the next client gets the lock, though the old holder may still be working. So a
+   * holder should write in transactions that compare the create revision of its lock key (the fencing token).
    */
   lock(request: LockRequest, call: Call, queued: () => void = () => {}): Promise<LockResponse> {
     const kv = this.#kv;
@@ -67,8 +68,8 @@ export class LockService {
       const place = { key, createRevision };
       const holder = foundBy(entered, 1)[0];
       if (holder === undefined || holder.createRevision === createRevision) {
-        // Release the lock if the call was aborted during the put, because the client will never learn that
-        // it holds it.
+        // If the call was aborted during the put, the client will never learn that it got the lock. So release the
+        // lock.
         if (lifeline.ended !== undefined && entered.succeeded) await leaveQuietly(kv, place, call);
         lifeline.check();
         return create(LockResponseSchema, { header: entered.header!, key });
@@ -79,8 +80,8 @@ export class LockService {
         own = await waitForTurn(kv, this.#watch, prefix, place, call, lifeline);
       } catch (error) {
         const left = await leaveQuietly(kv, place, call);
-        // The caller's key is still queued and may acquire the lock later. A plain "canceled" would hide that
-        // from a caller that still reads the response, such as a REST request whose wait has timed out.
+        // If the caller's key could not be deleted, it is still queued and may get the lock later. Report that instead
+        // of "canceled". Some canceled calls still get a response, such as a REST request whose wait has timed out.
         if (!left && error instanceof StoreError && error.code === GrpcCode.canceled) throw stillQueued();
         throw error;
       }

@@ -17,7 +17,7 @@ const forgetMs = 60_000;
 const rememberedMax = 10_000;
 /** How many wrong passwords and how many connections are remembered for one user and address. */
 const detailsMax = 64;
-/** The most refusals that are delayed at the same time. Further ones are sent without delay. */
+/** The most failed logins whose responses are delayed concurrently. Further ones are answered without delay. */
 const waitingMax = 10_000;
 
 export interface Attempt {
@@ -39,7 +39,8 @@ class Failures {
   readonly wrong = new Map<string, Uint8Array>();
   readonly byConnection = new Map<string | undefined, number>();
   /**
-   * Throttled attempts compete in rounds of one second. When the round is `over`, only `chosen` is checked.
+   * The current one-second round of throttled attempts. When `over` resolves, the `chosen` attempt has its password
+   * checked. All other attempts of the round are refused.
    */
   round: { readonly over: Promise<void>; chosen: Attempt } | undefined;
 }
@@ -62,8 +63,8 @@ export class LoginThrottle {
   }
 
   /**
-   * Whether this password is cached as correct. The cache saves bcrypt work: REST clients send it with every
-   * request.
+   * Whether this password is cached as correct. REST clients send the password with every request, so the cache saves
+   * much bcrypt work.
    */
   knows(attempt: Attempt): boolean {
     return attempt.hash !== undefined && this.#right.get(this.#nameOf(attempt)) === attempt.hash;
@@ -108,8 +109,8 @@ export class LoginThrottle {
   }
 
   /**
-   * Lets one throttled attempt per second proceed: the one whose connection has the fewest tries. The others
-   * throw.
+   * Lets one throttled attempt per second proceed, and throws `tooManyLogins` for the others. The attempt from the
+   * connection with the fewest tries wins.
    */
   async #turn(attempt: Attempt, failures: Failures): Promise<void> {
     const tries = ({ remote }: Attempt): number => failures.byConnection.get(remote) ?? 0;
@@ -146,7 +147,7 @@ export class LoginThrottle {
   }
 
   #failuresOf({ remote, user, hash }: Attempt): Failures {
-    // All unknown users share one entry, so that made-up names cannot evict real users.
+    // All unknown user names from one host share an entry, so that made-up names cannot evict real users' entries.
     const name = `${hostOf(remote)} ${hash === undefined ? "" : user}`;
     const failures = this.#failures.get(name) ?? new Failures();
     if (this.#clock.monotonicMs() - failures.lastAtMs >= forgetMs) failures.count = 0;

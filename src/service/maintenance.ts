@@ -43,7 +43,7 @@ import { checkRoot } from "./permissions";
 
 /** Rows hashed before other work gets a turn. */
 const hashSliceRows = 2_000;
-/** The bytes of the database in one message of a snapshot stream. */
+/** How many database bytes one SnapshotResponse carries. */
 const blobBytes = 32 * 1024;
 const digestBytes = 32;
 /**
@@ -51,7 +51,7 @@ const digestBytes = 32;
  */
 const [remainingBytesTag, blobTag] = [0x10, 0x1a];
 const versionField = Uint8Array.of(0x22, etcdClusterVersion.length, ...Buffer.from(etcdClusterVersion));
-/** The versions that etcd accepts as the target of a downgrade: "3.5", or a full version. */
+/** The formats that etcd accepts for a downgrade target: major.minor ("3.5") or a full version ("3.5.0"). */
 const downgradeVersion = /^\d+\.\d+(\.\d+(-[\w.-]+)?(\+[\w.-]+)?)?$/;
 
 /** How many clients may download a snapshot at the same time, and how many more may wait. */
@@ -165,8 +165,8 @@ export class MaintenanceService {
   }
 
   /**
-   * Hashes the same data as HashKV. The result differs from etcd's, which hashes its database file, so it can
-   * only be compared between Keelson members.
+   * Hashes the same data as HashKV. etcd hashes its database file instead, so the result is comparable only between
+   * Keelson members.
    */
   async hash(_request: unknown, call: Call): Promise<HashResponse> {
     const { hash, revision } = await this.#hashes.pass(() => this.#hash(0, call, false), call);
@@ -175,8 +175,7 @@ export class MaintenanceService {
 
   async hashKV(request: HashKVRequest, call: Call): Promise<HashKVResponse> {
     if (request.revision > BigInt(Number.MAX_SAFE_INTEGER)) throw refuse("futureRev");
-    // All negative revisions are treated alike, as being before the first one. etcd returns the
-    // requested number in its response.
+    // Any negative revision is treated as -1. As in etcd, the response still echoes the revision that was requested.
     const negative = request.revision < 0n;
     const asked = negative ? -1 : toCounter(request.revision, "revision");
     const { hash, compactRevision, hashRevision, revision } = await this.#hashes.pass(

@@ -22,7 +22,7 @@ export const momentKeptMsDefault = 7 * 86_400_000;
 const answerBytesMax = 4 * 1024 ** 2;
 
 export interface MomentInfo extends Moment {
-  /** The bytes that this member retains for the moment. */
+  /** How many bytes this member retains to keep this moment readable. */
   readonly keptBytes: number;
   /** True if this member dropped the moment's data for lack of space. */
   readonly lost: boolean;
@@ -43,8 +43,8 @@ interface MomentRange {
 }
 
 /**
- * Returns why a moment's name is invalid, or undefined. A name must not look like a revision or a time,
- * because some input fields accept any of the three.
+ * Returns why a moment's name is invalid, or undefined if it is valid. Some input fields accept a name, a revision or
+ * a time, so a name must not look like a revision or a time.
  */
 export function faultOfName(name: string): string | undefined {
   if (!/^\p{L}[^\p{C}\p{Zl}\p{Zp}]{0,79}$/u.test(name) || name !== name.trim()) {
@@ -136,8 +136,8 @@ export class MomentService {
   }
 
   /**
-   * Reads a range at a moment's revision. The size limit may end the page before `limit` keys. A moment only
-   * retains the keys under its prefix, so a wider range is refused instead of being answered incompletely.
+   * Reads a range at a moment's revision. Returns fewer than `limit` keys if the response reaches `answerBytesMax`. A
+   * moment retains only the keys under its prefix, so a range that goes beyond the prefix is refused.
    */
   range(name: string, range: MomentRange, call: Call): Promise<{ kvs: KeyValue[]; more: boolean }> {
     return this.#reads.pass(() => this.#range(name, range, call), call);

@@ -5,8 +5,8 @@ import { Gate } from "../api/gate";
 /** bcrypt ignores everything after the first 72 bytes of a password. */
 export const passwordBytesMax = 72;
 /**
- * How many passwords are hashed at the same time, and how many callers may wait. Each takes about 50 ms of
- * processor time, which the rest of the server needs as well.
+ * How many passwords are hashed at the same time, and how many callers may wait. One hash takes about 50 ms of CPU
+ * time, so unlimited hashing would starve the rest of the server.
  */
 const hashesMax = 2;
 const waitingMax = 1_000;

@@ -3,9 +3,8 @@ import { refuse } from "../errors";
 import { socketProblemOf } from "../socket-url";
 
 /**
- * Returns the URLs sorted, as etcd does, without duplicates. Throws `memberBadURLs` if the list is
- * empty or a member could not connect to one of them. Members use http or https, with a host and
- * a port but no path, or a Unix socket.
+ * Returns the URLs sorted, as etcd does, and without duplicates. Throws `memberBadURLs` if the list is empty or a URL
+ * is invalid. A valid URL is `http://host:port` or `https://host:port` without a path, or names a Unix socket.
  */
 export function checkedPeerUrls(urls: readonly string[]): string[] {
   if (urls.length === 0) throw refuse("memberBadURLs");

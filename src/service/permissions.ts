@@ -26,7 +26,7 @@ export function checkRead(
   if (refusal !== undefined) throw refuse(refusal);
 }
 
-/** Throws if the caller may not read all keys with this prefix, which is a binary string. */
+/** Throws unless the caller may read every key with this prefix. `prefix` is a binary string. */
 export function checkReadPrefix(member: Judge, call: Pick<Call, "caller">, prefix: string): void {
   checkRead(member, call, fromBinaryString(prefix || "\0"), prefixRangeEnd(fromBinaryString(prefix)));
 }
@@ -47,7 +47,7 @@ export function checkReadTxn({ state }: Judge, call: Pick<Call, "caller">, reque
   check(call, (caller) => state.refusalOf(caller, { case: "txn", value: request }));
 }
 
-/** Throws if the caller may not read or write all keys that are attached to a lease. */
+/** Throws unless the caller has the given `access` to every key that is attached to the lease. */
 export function checkLease(
   { state }: Judge,
   call: Pick<Call, "caller">,
@@ -56,8 +56,8 @@ export function checkLease(
 ): void {
   if (!state.auth.enabled) return;
   check(call, (caller) => {
-    // A lease without keys passes the key check, so anonymous callers are refused separately, by
-    // `refusalOfRoot`.
+    // `refusalOfLease` checks only the attached keys, so it would let anyone use a lease that has none. Callers without
+    // a login therefore go to `refusalOfRoot`, which refuses anonymous clients.
     const isUser = caller.authRevision !== undefined;
     return isUser ? state.refusalOfLease(caller, id, access) : state.auth.refusalOfRoot(caller);
   });

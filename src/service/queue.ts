@@ -31,7 +31,7 @@ import type { KvBackend, WatchBackend } from "./backend";
 import { decodeAnswer } from "../api/call";
 import { InternalWatch, Lifeline } from "./internal-watch";
 
-/** The TTL of the lease that the server grants to a caller without one. Nobody renews it. */
+/** If a caller brings no lease, the server grants one with this TTL. Nobody renews that lease. */
 const sessionTtlSeconds = 60n;
 
 /**
@@ -95,12 +95,12 @@ export async function sessionLease(kv: KvBackend, lease: LeaseId, call: Call): P
   if (lease !== 0n) return lease;
   const request = create(LeaseGrantRequestSchema, { TTL: sessionTtlSeconds });
   const granted = decodeAnswer(LeaseGrantResponseSchema, await kv.leaseGrant(request, call)).ID;
-  // Stop if the call was canceled during the grant, before its key is put into the queue.
+  // The call may have been canceled during the grant. Stop here, so that it does not join the queue.
   if (call.canceled) throw refuse("canceled");
   return granted;
 }
 
-/** Requests the oldest key of a queue, which belongs to the lock's holder or the leader. */
+/** Builds the request for the oldest key of a queue. That key's owner holds the lock or has won the election. */
 export function oldestRequest(prefix: Uint8Array): RangeRequest {
   return create(RangeRequestSchema, {
     key: prefix,

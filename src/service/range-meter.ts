@@ -13,9 +13,8 @@ export interface Found {
 }
 
 /**
- * Reports the duration of ranges to the metrics, and slow ones to the log. Reading the clock costs as
- * much as reading a key. So only every 64th read of a single key is timed, and its duration is
- * reported for the following ones too.
+ * Records Range durations in the metrics, and logs slow Ranges. Reading the clock costs as much as reading a key, so
+ * only every 64th single-key read is timed. The other single-key reads report the last measured duration.
  */
 export class RangeMeter {
   readonly #member: Member;

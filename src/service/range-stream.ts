@@ -1,7 +1,7 @@
 /**
- * KV.RangeStream of etcd 3.7: a range whose response is sent in parts, all from one revision (E19). Only the
- * last part has the header, `more` and `count`. Kubernetes counts the keys of that part, so it must not be
- * empty. Therefore each part is held back until the next read shows whether it is the last.
+ * KV.RangeStream of etcd 3.7: a range response that is split into several messages ("parts"), all read at one revision
+ * (E19). Only the last part has the header, `more` and `count`. Kubernetes counts the keys in the last part, so that
+ * part must not be empty. Therefore a part is sent only once it is known whether more keys follow.
  */
 import { GrpcCode, refuse, StoreError } from "../errors";
 import type { Revision } from "../ids";
@@ -22,14 +22,14 @@ import { encodeRangeEnd, encodeRecords, rangeRecordTag } from "./encode";
 import { Gate } from "../api/gate";
 
 /**
- * The number of keys in the first part. It is then doubled or halved, so that a part has about as many
- * bytes as the request limit allows.
+ * The key limit of the first part. For later parts the limit is doubled or halved, to bring their size close to
+ * --max-request-bytes.
  */
 const firstPartKeys = 10;
 const partKeysMax = 500;
 /**
- * An open stream keeps compaction from removing the rows of its revision. So the stream fails if that
- * revision is compacted and the client has read nothing for `stalledReaderMs`. This is checked every
+ * An open stream keeps compaction from removing the key versions that the stream reads. To limit this, a stream fails
+ * once its revision is compacted and its client has read nothing for `stalledReaderMs`. The check runs every
  * `stalledLookMs`.
  */
 const stalledReaderMs = 10_000;
@@ -49,8 +49,7 @@ export class RangeStreams {
   }
 
   /**
-   * Answers a request. The caller has already checked it, and confirmed the read with the leader
-   * if the request is linearizable.
+   * Answers a request that is already validated. A linearizable request must already have waited for its read index.
    */
   async answer(request: RangeRequest, stream: Stream, call: Call): Promise<void> {
     if (this.#parts.waiting >= waitingRangesMax) throw refuse("overloaded");
@@ -99,8 +98,8 @@ export class RangeStreams {
   }
 
   /**
-   * Waits until the client can receive more. Throws if it stalls for long and its revision has been
-   * compacted, because compacted rows must not be kept for ever.
+   * Waits until the client can receive more. Throws if the client has stalled for `stalledReaderMs` and revision `at`
+   * has been compacted. Otherwise the stream could keep compacted data on disk for ever.
    */
   async #drained(stream: Stream, at: Revision): Promise<void> {
     const drained = stream.drained().then(() => true);

@@ -10,7 +10,7 @@ export type { NamedRecord };
 /** The call that changes a record. While authentication is on, its caller must be root or this member. */
 type Changer = Pick<Call, "caller">;
 
-/** Reads check no permission. The service that owns a kind of record must do that. */
+/** The read methods do not check permissions. The services that call them must do that. */
 export class RecordService {
   readonly #member: Member;
 
@@ -35,8 +35,9 @@ export class RecordService {
   }
 
   /**
-   * Resolves with the record's new version. With `ifVersion` the record must have that version, and with 0 it
-   * must not exist. Refusals: `recordChanged`, `recordTooLarge`, `tooManyRecords`, `olderMembers`.
+   * Writes a named record and resolves with its new version. If `ifVersion` is given, the record must currently
+   * have that version; 0 means that it must not exist. Rejects with `recordChanged`, `recordTooLarge`,
+   * `tooManyRecords` or `olderMembers`.
    */
   async put(kind: string, name: string, value: string, call: Changer, ifVersion?: number): Promise<number> {
     if (this.#member.state.records.refusalOf(kind, name, value) === "recordTooLarge")

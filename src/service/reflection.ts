@@ -22,7 +22,7 @@ import { methods } from "../api/methods";
 
 type Answer = ServerReflectionResponse["messageResponse"];
 
-/** Describes every service in the method table, under each of its names. */
+/** Describes every service in the method table. A service with aliases is also described under each alias. */
 export class ReflectionService {
   #services: readonly string[] = [];
   readonly #files = new Map<string, DescFile>();
@@ -106,7 +106,7 @@ export class ReflectionService {
   }
 }
 
-/** Returns a copy of the file with its declarations in another package. The file must not import others. */
+/** Copies a .proto file descriptor into the protobuf package `name`. The file must have no imports. */
 function inPackage(file: DescFile, name: string): DescFile {
   const text = toJsonString(FileDescriptorProtoSchema, file.proto);
   const proto = fromJsonString(

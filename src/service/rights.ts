@@ -85,14 +85,14 @@ export class RightsService {
     return user && { name, roles: user.roles, hasPassword: user.options?.noPassword !== true };
   }
 
-  /** All permissions of a user, without those of the role root. */
+  /** Returns the permissions from all of a user's roles except "root". */
   grants(name: string, call: Call): Grant[] {
     return grantsOf(this.#tableFor(name, call), name);
   }
 
   /**
-   * Whether a user may access these keys while authentication is on, and which of its permissions overlap
-   * them.
+   * Returns whether the user may access the key range when authentication is on. Also returns the user's permissions
+   * that overlap the range.
    */
   test(name: string, access: KeyAccess, { key, rangeEnd }: Keys, call: Call) {
     const auth = this.#tableFor(name, call);

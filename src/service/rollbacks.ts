@@ -50,7 +50,7 @@ export class RollbackService {
       .sort((a, b) => a.untilMs - b.untilMs);
   }
 
-  /** Keeps the value that was put at this revision, or rolls it back now. Resolves with the store's revision. */
+  /** Confirms or rolls back the pending put that was made at `revision`. Resolves with the store's revision. */
   async end(revision: bigint, how: "keep" | "roll-back", call: Call): Promise<Revision> {
     if (!(await this.#member.reachesLevel(recordsLevel))) throw refuse("rollbackNotFound");
     const value = create(EndRollbackSchema, { revision, keep: how === "keep" });

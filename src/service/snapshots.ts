@@ -1,6 +1,6 @@
 /**
- * Snapshots that members keep in their data directories. Every member can take, list, read, check and remove
- * the snapshots of all members. They have etcd's format, except those that earlier releases took.
+ * Snapshots that members keep in their data directories. Any member can take, list, read, verify and remove snapshots
+ * on any other member. The files are in etcd's snapshot format, unless an earlier Keelson release wrote them.
  */
 import { type Static, type TSchema, Type } from "@sinclair/typebox";
 import { createHash } from "node:crypto";
@@ -24,7 +24,7 @@ import { answerOf } from "./status/other-member";
 
 const folderName = "snapshots";
 const digestBytes = 32;
-/** The most bytes that one member reads from another's snapshot at once. */
+/** The maximum number of snapshot bytes that one `read` call returns. */
 const pieceBytesMax = 256 * 1024;
 const hashPieceBytes = 1024 ** 2;
 /** Timeout for taking or checking a snapshot on another member, which takes minutes for many gigabytes. */
@@ -41,7 +41,7 @@ const InfoShape = Type.Object({
   appliedIndex: Type.Number(),
   /** The size of the whole file. */
   bytes: Type.Number(),
-  /** The hash of the database in the file, in hexadecimal. */
+  /** The SHA-256 of the file without its trailing 32-byte digest, in hexadecimal. */
   sha256: Type.String(),
   /** The SHA-256 of the whole file, as `sha256sum` prints it. Absent for snapshots of earlier releases. */
   fileSha256: Type.Optional(Type.String()),
@@ -57,7 +57,7 @@ const VerdictShape = Type.Object({
 type SnapshotVerdict = Readonly<Static<typeof VerdictShape>>;
 
 /**
- * Returns the id of the member that stores a snapshot, which is the start of its name. Undefined for an
+ * Returns the id of the member that stores a snapshot. The snapshot's name starts with that id. Undefined for an
  * invalid name.
  */
 function snapshotOwner(name: string): MemberId | undefined {
@@ -102,7 +102,7 @@ const method = "snapshots";
 /** Interval between two requests for another member's progress. */
 const progressEveryMs = 100;
 
-/** Taking or verifying a snapshot on behalf of another member, which can poll the progress or cancel. */
+/** A "take" or "verify" job that another member requested. That member can poll the job's progress or cancel it. */
 class AskedWork extends PlainCall implements JobContext {
   at: Progress | undefined;
 
@@ -168,10 +168,10 @@ export class Snapshots {
   }
 
   /**
-   * Takes a snapshot on the given member. If the job is canceled, this throws and removes the snapshot.
-   * With `keep` false the snapshot is temporary: it uses no disk space, is not listed, and expires when it is
-   * not read.
-   * With `before`, the id of a restore, the snapshot has the state from before that restore.
+   * Takes a snapshot on the given member. If the job is canceled, removes the snapshot and throws.
+   * If `keep` is false, the snapshot is temporary: it uses no disk space, is not listed, and expires if nobody reads
+   * it.
+   * If `before` is the id of a restore, the snapshot contains the state that the restore replaced.
    */
   async take(member: MemberId, job: JobContext, keep = true, before?: string): Promise<SnapshotInfo> {
     let taken: SnapshotInfo | undefined;
@@ -225,8 +225,8 @@ export class Snapshots {
   }
 
   /**
-   * Runs a long request of another member. It is registered under `name`, so that the member can poll or
-   * cancel it.
+   * Runs a long request from another member. `name` is the request's `work` id, which that member uses to poll progress
+   * or to cancel.
    */
   async #named<Outcome>(
     name: string | undefined,
@@ -373,8 +373,8 @@ export class Snapshots {
       const snapshot = await pin();
       const { digest, fileSha256 } = await this.#write(snapshot, scratch, context);
       const info = { ...describe(snapshot, digest), fileSha256 };
-      // Synchronous, so that no other snapshot can take the same name meanwhile. The snapshot is complete
-      // when its JSON file exists too.
+      // The rename is synchronous, so that no other snapshot can take the name that `describe` just chose. The snapshot
+      // counts as complete only once its JSON file exists too.
       renameSync(scratch, this.#path(info.name, "snapshot"));
       for (const ending of ["json", "snapshot", "tmp"] as const) written.push(this.#path(info.name, ending));
       await writeFile(this.#path(info.name, "tmp"), JSON.stringify(info), { flush: true, mode: 0o600 });

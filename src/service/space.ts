@@ -15,26 +15,25 @@ export type { Cause, Group, RankedKey } from "../state/mvcc/survey";
 
 /** Number of keys to visit between checks of the elapsed time. */
 const stepKeys = 1_000;
-/**
- * A scan of the key index alternates between `sliceMs` of work and `pauseMs` of rest. Only one runs at a
- * time.
- */
+/** A scan of the key index works for `sliceMs`, pauses for `pauseMs`, and repeats. Only one scan runs at a time. */
 const sliceMs = 2;
 const pauseMs = 4;
 const waitingMax = 8;
-/** Results are cached for this multiple of their computing time, to keep the CPU cost near 1 %. */
+/** A result is cached for `reuseFactor` times as long as it took to compute. This keeps the CPU cost near 1 %. */
 const reuseFactor = 100;
-/** While a new scan runs, the old result is still shown unless it expired more than this long ago. */
+/** While a new scan runs, the previous result is still shown, for up to this long after its expiry. */
 const shownMsMax = 60_000;
 const rememberedMax = 32;
-/** The time window for "recently written" figures, used when the database is not growing. */
+/**
+ * Writes within this time count as recent. If the database's growth rate is known, its `growthSpanMs` is used instead.
+ */
 const recentMsDefault = 600_000;
 
 export interface SpaceSurvey extends Findings {
   /** The store's revision and the time when the survey began. */
   readonly revision: Revision;
   readonly atMs: number;
-  /** The length of the time window that the "recently written" figures cover. */
+  /** Writes within this time before `atMs` count as recent. */
   readonly recentMs: number;
 }
 
@@ -62,7 +61,7 @@ export class SpaceService {
     return this.#member.options.autoCompaction;
   }
 
-  /** How much history is kept by the compaction that runs near the quota. Undefined if that is disabled. */
+  /** When the database nears its quota, history older than this is compacted. Undefined if this feature is off. */
   get quotaKeepMs(): number | undefined {
     return this.#member.options.quotaCompactionKeepMs;
   }
@@ -72,7 +71,7 @@ export class SpaceService {
     return this.#member.state.compactionPending;
   }
 
-  /** The exact usage of a prefix, which is a binary string. Takes microseconds. */
+  /** The exact space usage of the keys under `prefix` (a string with one character per byte). Takes microseconds. */
   usage(prefix: string, call: Call): Usage {
     checkReadPrefix(this.#member, call, prefix);
     return this.#member.state.keyIndex.usage(prefix, prefixEndOf(prefix));
@@ -87,8 +86,8 @@ export class SpaceService {
   }
 
   /**
-   * Scans the space usage of a prefix, and what a compaction at `compactAt` (default: newest revision) would
-   * free.
+   * Computes how much space the keys under `prefix` use, and how much a compaction at `compactAt` would free.
+   * `compactAt` defaults to the newest revision.
    */
   async survey(prefix: string, compactAt: Revision | undefined, call: Call): Promise<SpaceSurvey> {
     const { running, done } = this.#refreshed(prefix, compactAt, call);
@@ -176,14 +175,14 @@ export class SpaceService {
   }
 
   /**
-   * Finds the revision that was current `wantedMs` ago. If it is compacted, `recentMs` is less than
-   * `wantedMs`.
+   * Returns as `since` the revision that was current `wantedMs` ago, and as `recentMs` the time from then to now. If
+   * the history does not reach back that far, `since` is the oldest readable revision and `recentMs` is shorter.
    */
   #recent(nowMs: number, wantedMs: number): { since: Revision; recentMs: number } {
     const { state } = this.#member;
     let since = Math.max(1, state.compactedRevision);
     const recentMs = Math.max(1_000, Math.min(wantedMs, nowMs - (state.timeOf(since) ?? 0)));
-    // Revisions imported from etcd have no timestamps, so `revisionAt` cannot be used.
+    // A binary search. `revisionAt` cannot be used, because revisions imported from etcd have no timestamps.
     for (let high = state.revision; since < high;) {
       const middle = Math.ceil((since + high) / 2);
       if ((state.timeOf(middle) ?? 0) < nowMs - wantedMs) since = middle;

@@ -1,6 +1,4 @@
-/**
- * etcd's simple tokens: random strings that every member keeps in memory until they are unused for the TTL.
- */
+/** etcd's simple tokens: random strings that every member keeps in memory. A token expires if unused for one TTL. */
 import type { Caller } from "../api/caller";
 import type { LogIndex } from "../ids";
 
@@ -9,8 +7,8 @@ export interface Tokens {
   /** Who holds this token. Undefined if it is not valid. */
   holderOf(token: string): Caller | undefined;
   /**
-   * The index of the log entry that issued a token, taken from its suffix. 0 if the token is known or
-   * malformed.
+   * The index of the log entry that issued the token: 42 for "abc.42". The member must apply that entry before it can
+   * check the token. Returns 0 if there is nothing to wait for, because the token is already known or is malformed.
    */
   createdBy?(token: string): LogIndex;
 }

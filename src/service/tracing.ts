@@ -4,7 +4,7 @@ import type { Member } from "../member/member";
 import type { TxnRequest, TxnResponse } from "../proto/gen/etcd/rpc_pb";
 import type { TracedKeys } from "../trace";
 
-/** Waits for a read index and times the wait. Reads in the same batch share one clock reading. */
+/** Waits for a read index and measures the wait. The clock is read only once for each batch of reads. */
 export class TracedReadIndex {
   readonly #member: Member;
   #round: Promise<void> | undefined;
@@ -16,8 +16,8 @@ export class TracedReadIndex {
   }
 
   /**
-   * Like {@link Member.linearizable}, but resolves with the time at which the wait ended. Pass it to
-   * {@link passed}.
+   * Like {@link Member.linearizable}, but resolves with the time at which the wait ended. The caller must give that
+   * time to {@link passed}.
    */
   wait({ trace }: Call): Promise<number> {
     if (trace !== undefined) trace.askedAtMs = trace.startedAtMs;
@@ -35,8 +35,8 @@ export class TracedReadIndex {
 }
 
 /**
- * The keys under which statistics list a transaction: those of its first operation, or else its first
- * comparison.
+ * Returns the key range that represents a transaction in the statistics. This is the range of its first operation or,
+ * if it has no operations, of its first comparison.
  */
 export function firstKeysOf({ success, failure, compare }: TxnRequest): TracedKeys | undefined {
   const first = (success[0] ?? failure[0])?.request;

@@ -1,6 +1,6 @@
 /**
- * Keeps the cluster's record of this member's peer URLs correct. The URLs in the flags may be outdated. So they
- * replace the recorded URLs only if they reach this member and the recorded ones do not.
+ * Keeps this member's peer URLs correct in the cluster's member list. The URLs given as flags may be outdated too. So
+ * the list is updated only if the given URLs reach this member and the listed URLs do not.
  */
 import { isIP } from "node:net";
 import { GrpcCode, messageOf, StoreError } from "../errors";
@@ -8,7 +8,7 @@ import { hexId } from "../ids";
 import type { Member } from "../member/member";
 
 interface AddressIo {
-  /** Whether another member has connected to this one at the recorded URLs. */
+  /** Whether another member has connected to this one, using the peer URLs in the member list. */
   isDialed(): boolean;
   /** Whether a URL reaches this process. */
   leadsHere(url: string): Promise<boolean>;
@@ -70,8 +70,8 @@ async function isSettled(
   const everywhereLocal = others.every(({ peerURLs }) => peerURLs.every(isLocal));
   const fits = differs && (everywhereLocal || !given.some(isLocal)) && (await leadHere(given, "every", io));
   const message = "the peer URLs by which the cluster knows this member do not lead here";
-  // A single member does not change its address. No other member connects to it, so it cannot know whether
-  // the recorded URLs still work from other machines.
+  // The only member of a cluster never updates its peer URLs. No peer connects to it, so it cannot know whether the
+  // recorded URLs still work from other machines.
   if (!fits || others.length === 0) {
     io.report("warn", message, { known, toChange: update(fits ? given : io.ownUrls()) });
     return true;
@@ -93,7 +93,7 @@ async function leadHere(urls: readonly string[], which: "some" | "every", io: Ad
   return answers[which](Boolean);
 }
 
-/** Whether a URL means a different machine on each machine that uses it, as localhost does. */
+/** Whether a URL works only on the local machine: localhost, a loopback address or a Unix socket. */
 function isLocal(url: string): boolean {
   if (url.startsWith("unix")) return true;
   if (!URL.canParse(url)) return false;

@@ -30,7 +30,7 @@ export interface BeginningOptions {
   readonly forceNewCluster?: boolean;
   /** The error message if the bootstrap flags are invalid. Only a member without data fails with it. */
   readonly beginningProblem?: string | undefined;
-  /** The source of each setting that the user gave, such as a flag or a variable, by flag name. */
+  /** Maps the flag name of each setting that the user gave to its source, such as a flag or a variable. */
   readonly settingOrigins: Readonly<Record<string, string>>;
 }
 
@@ -59,9 +59,8 @@ const existingTimeoutMs = 5_000;
 const checkTimeoutMs = 2_000;
 
 /**
- * Returns the plan with which this member joins a running cluster. Undefined for an initial member of a new
- * cluster, for a member with data, and when an earlier start has already saved a plan. Rejects with an
- * explanation when the flags do not fit.
+ * Returns the plan with which this member joins a running cluster. Returns undefined if the member bootstraps a new
+ * cluster, already has data, or resumes a saved plan. Rejects with an explanation if the flags are wrong.
  */
 export async function decideBeginning(
   options: BeginningOptions,
@@ -80,8 +79,8 @@ export async function decideBeginning(
   }
   const before = readJoinPlan(dataDirectory, io.disk);
   const etcdDefaultDirectory = before === undefined && usesDefault ? `${options.name}.etcd` : undefined;
-  // Checked even if there is a saved join plan (`before`). That file remains after a join, so it does not prove
-  // that the member is new: its log may be missing because of a wrong --wal-dir.
+  // This check runs even if a join plan was saved (`before`). The plan file remains after a join, so it does not
+  // prove that the member is new. The member's log may only seem missing because of a wrong --wal-dir.
   refuseOtherData({ dataDirectory, walDirectory, etcdDefaultDirectory }, io.disk);
   if (before === undefined && options.beginningProblem !== undefined)
     throw new BadBeginning(options.beginningProblem);
@@ -90,8 +89,8 @@ export async function decideBeginning(
       io.report("goes on with a join that was cut short", { memberId: hexId(before.memberId) });
       return undefined;
     }
-    // The cluster no longer lists the member of the saved plan. That member never ran, so it is safe to join
-    // anew.
+    // The cluster no longer lists the member id in the saved plan. No member ever ran with that id, so it is safe to
+    // join again.
     removeJoinPlan(dataDirectory, io.disk);
   }
   if (joinEndpoints.length > 0) {
@@ -117,8 +116,8 @@ export async function decideBeginning(
 }
 
 /**
- * The URLs of --join, without those of this member itself. Its own URLs are listed when all machines have the
- * same flags, and nothing answers there until the member has joined.
+ * Returns the URLs of --join, except this member's own. --join includes them when all machines use the same flags.
+ * But this member cannot answer requests until it has joined.
  */
 async function urlsOfOthers(
   { joinEndpoints, listenClientEndpoints }: BeginningOptions,
@@ -131,8 +130,8 @@ async function urlsOfOthers(
   const others: string[] = [];
   for (const { url } of joinEndpoints) {
     const [named, ...found] = await placesOf(url, io);
-    // One host name may stand for all members, including this one. It is only left out if all its addresses
-    // are this member's.
+    // One host name may resolve to several members, including this one. So a URL is left out only if all its
+    // addresses belong to this member.
     const places = found.length > 0 ? found : [named!];
     if (!places.every((place) => own.has(place))) others.push(url);
   }
@@ -147,8 +146,8 @@ async function urlsOfOthers(
 const spaceBytesMin = 20 * 1024 ** 2;
 
 /**
- * Throws when a disk has no space for a member. Without this check, the cluster would get a learner that
- * cannot start, and no other member could join until it is removed.
+ * Throws if the disk has too little space for a new member. Without this check, the cluster would get a learner that
+ * cannot start. No other member could join until that learner is removed.
  */
 function requireSpace(directory: string, disk: Disk): void {
   // If the process is killed here, the next start removes this file.
@@ -171,9 +170,8 @@ function requireSpace(directory: string, disk: Disk): void {
 }
 
 /**
- * Warns when the flags name members of another cluster than the data belongs to. The member stays in the
- * cluster of its data, but the user may have chosen the wrong directory. Members that do not answer are
- * ignored.
+ * Warns if the flags point to one cluster and the data directory belongs to another, because the user may have chosen
+ * the wrong directory. The member stays in the data directory's cluster. Peers that do not answer are ignored.
  */
 export async function warnOfOtherCluster(
   clusterId: ClusterId,
@@ -206,7 +204,7 @@ export async function warnOfOtherCluster(
   });
 }
 
-/** Whether the cluster still has the member for which the plan was made. True when no member answers. */
+/** Whether the cluster still lists the member id in the saved join plan. Also true if no --join URL answers. */
 async function stillWanted(
   plan: JoinPlan,
   { joinEndpoints }: BeginningOptions,
@@ -262,7 +260,7 @@ async function joinAsAdded(options: BeginningOptions, io: BeginningIo): Promise<
     try {
       return planFrom(each, answers, self, options, isSame);
     } catch (error) {
-      // A member that is behind may not know this one yet, while others do.
+      // A lagging peer may not list this member yet, so try the next peer's answer.
       refusal ??= error;
     }
   }
@@ -300,7 +298,7 @@ function planFrom(
   };
 }
 
-/** Checks as etcd does: both lists must have the same members, compared by their peer URLs. */
+/** Throws unless --initial-cluster and `answer` list the same members. Like etcd, compares their peer URLs. */
 function refuseDifferentMembers(
   initialCluster: readonly InitialMember[],
   answer: PeerAnswer,
@@ -345,9 +343,11 @@ async function comparisonOf(
 }
 
 /**
- * For --initial-cluster-state=new: throws if a running peer reports that this member was removed or has run
- * before. Waits, without writing anything, while at least half of the initial members belong to another
- * cluster. That happens with wrong flags, or while an old cluster is being replaced machine by machine.
+ * Checks the other initial members for --initial-cluster-state=new. Throws if one of them reports that this member
+ * was removed or has run before.
+ *
+ * While at least half of the initial members belong to another cluster, this function waits and writes nothing. That
+ * happens with wrong flags, or while an old cluster is being replaced machine by machine.
  */
 async function awaitFounders(options: BeginningOptions, io: BeginningIo): Promise<void> {
   const { name, initialCluster, initialClusterToken, dataDirectory } = options;
@@ -360,7 +360,7 @@ async function awaitFounders(options: BeginningOptions, io: BeginningIo): Promis
       others.flatMap(({ peerUrls }) => peerUrls),
       newTimeoutMs,
     );
-    // A cluster of etcd with the same flags has the same id, so `isEtcd` is checked too.
+    // An etcd cluster started with the same flags has the same cluster id, so `isEtcd` is checked too.
     const foreign = answers.filter(({ clusterId, isEtcd }) => isEtcd || clusterId !== identity.clusterId);
     for (const { peerUrl, members } of answers) {
       if (foreign.some((answer) => answer.peerUrl === peerUrl)) continue;

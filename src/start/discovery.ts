@@ -24,7 +24,7 @@ interface DiscoveryWish {
   readonly domain: string;
   /** Suffix of the service name, which tells several clusters in a domain apart. May be empty. */
   readonly serviceName: string;
-  /** The name of this member. SRV records have no member names, so its own record is recognised by `peerUrls`. */
+  /** The name of this member. SRV records have no member names, so this member finds its record by `peerUrls`. */
   readonly name: string;
   readonly peerUrls: readonly string[];
 }

@@ -1,4 +1,4 @@
-/** Logs in for the calls of `--join`, which need the role root while authentication is on. */
+/** Logs in for the RPCs that `--join` makes. They need the root role while authentication is on. */
 import { readFileSync } from "node:fs";
 import { create } from "@bufbuild/protobuf";
 import { callMember } from "../client/grpc-call";
@@ -9,7 +9,7 @@ import { readSavedText } from "../saved-text";
 import type { JoinLogin } from "../server-options";
 import type { JoinIo } from "./join";
 
-/** Each call logs in anew, because joining may wait for longer than a token lives. */
+/** Returns a function that logs in before every RPC, because a token could expire while the join is waiting. */
 export function callsAs(login: JoinLogin | undefined, tls: ClientTls): JoinIo["call"] {
   let password: string | undefined;
   return async (url, method, request, timeoutMs) => {

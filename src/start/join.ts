@@ -1,7 +1,7 @@
 /**
- * `--join`: a member without data adds itself to a running cluster as a learner and gets the list of the
- * other members. It uses the client API of any member. After a timeout or the loss of the leader, it looks up
- * whether it was added before it tries again. So it never adds itself twice.
+ * `--join`: a member without data adds itself to a running cluster as a learner and gets the member list. It uses the
+ * client API of any member. A MemberAdd can take effect despite a timeout or a lost leader. So each retry reads the
+ * member list first, and the member is never added twice.
  */
 import { create, type DescMethodUnary, type MessageShape } from "@bufbuild/protobuf";
 import { GrpcCode, refusals, StoreError } from "../errors";
@@ -73,14 +73,13 @@ interface View {
 }
 
 /**
- * Adds this member to the cluster, and resolves with its ids and the other members (`JoinPlan`). Waits while
- * the cluster cannot be reached or has another learner. Rejects without having changed anything when waiting
- * would not help.
+ * Adds this member to the cluster. Resolves with the cluster id, the member id and the other members. Keeps retrying
+ * while the cluster is unreachable or has another learner. Rejects on errors that a retry cannot fix.
  */
 export async function joinCluster(wish: JoinWish, io: JoinIo): Promise<JoinPlan> {
   /**
-   * Whether this process has already asked to be added. If so, a member with these URLs
-   * that never started is this one.
+   * Whether this process has already sent MemberAdd. If so, and the cluster lists an unstarted member with our peer
+   * URLs, then that request succeeded.
    */
   let asked = false;
   let isOurs = false;
@@ -105,8 +104,8 @@ export async function joinCluster(wish: JoinWish, io: JoinIo): Promise<JoinPlan>
       }
       refuseUnlessNew(own, wish, url);
       if (asked || !own.isLearner) return plan(wish, view.clusterId, own.ID, view.members);
-      // This learner was added by an earlier start that was interrupted, or by an operator. It may have run before.
-      // Without its log it has forgotten what it acknowledged, so it is replaced by a member with a new id.
+      // An interrupted earlier start, or an operator, added this learner. It looks unstarted, but may have
+      // acknowledged entries and then lost its log. So remove it. The next attempt adds a learner with a new id.
       io.report("replaces a learner with these peer URLs that was added but never started", {
         memberId: hexId(own.ID),
       });
@@ -135,8 +134,8 @@ async function refuseEtcd({ clusterId, members }: View, url: string, io: JoinIo)
   const own = answers.filter((answer) => answer.clusterId === clusterId);
   if (own.some(({ isEtcd }) => isEtcd)) throw new Error(cannotMix(url));
   if (own.length === 0 && peerUrls.some((peerUrl) => peerUrl.startsWith("https:"))) {
-    // No peer answered over TLS, probably because of wrong certificates. Joining must wait: this member could
-    // not catch up, and the cluster may still turn out to be etcd.
+    // No peer answered over TLS, probably because of wrong certificates. Do not join yet: without a peer connection,
+    // this member can neither receive the log nor rule out that the cluster runs etcd.
     throw new StoreError(
       GrpcCode.unavailable,
       `no member lets this one in at ${peerUrls.join(", ")}; check --peer-cert-file and --peer-trusted-ca-file`,
@@ -144,7 +143,7 @@ async function refuseEtcd({ clusterId, members }: View, url: string, io: JoinIo)
   }
 }
 
-/** The error message when a member is to join a cluster of etcd. */
+/** The error message for an attempt to join an etcd cluster. */
 export function cannotMix(url: string): string {
   return (
     `the cluster at ${url} is one of etcd, and members of etcd and of Keelson cannot mix; begin a cluster of its own, and ` +
@@ -180,8 +179,8 @@ function isTemporary({ code, message }: StoreError): boolean {
 }
 
 /**
- * A member with one of these peer URLs already exists. Throws unless it has never
- * run and has exactly these URLs.
+ * `own` is an existing member that has one of our peer URLs. Throws if it has run before, or if its peer URLs are not
+ * exactly ours.
  */
 function refuseUnlessNew(own: Member, { peerUrls }: JoinWish, url: string): void {
   const id = hexId(own.ID);

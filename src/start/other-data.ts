@@ -1,6 +1,6 @@
 /**
- * Looks for existing data, such as etcd's, before a member starts with none of its own. The member must then
- * import the data or refuse to start, and never start empty.
+ * Before a new member starts, looks for existing data, such as etcd's. If there is any, the member must import it or
+ * refuse to start. It must not start empty.
  */
 import { join } from "node:path";
 import { readJoinPlan } from "../member/membership/join-plan";
@@ -21,8 +21,8 @@ interface DataPlaces {
 }
 
 /**
- * Imports etcd's data directory, if there is one and this member neither has data nor joins a cluster.
- * Rejects if the import fails, or if etcd's data have changed since an earlier import.
+ * Imports etcd's data directory, if there is one. Skips the import if this member already has data or is joining a
+ * cluster. Rejects if the import fails, or if etcd's data have changed since an earlier import.
  */
 export async function takeOverEtcd(
   options: TakeOverOptions & { readonly joinEndpoints: readonly unknown[] },
@@ -55,8 +55,8 @@ function hasDatabase(dataDirectory: string, disk: Disk): boolean {
 }
 
 /**
- * Throws when a new member would start next to data of etcd, or next to its own database while its log is
- * elsewhere. Such a member would look healthy but be empty.
+ * Throws if a member without a Raft log finds existing data: either etcd's files, or its own database, as after a start
+ * with the wrong --wal-dir. Otherwise the member would start empty and look healthy.
  */
 export function refuseOtherData(places: DataPlaces, disk: Disk): void {
   const { dataDirectory, walDirectory, etcdDefaultDirectory } = places;
@@ -95,7 +95,7 @@ function etcdData(dataDirectory: string, disk: Disk): string | undefined {
   return hasState || holdsLogOfEtcd(join(member, "wal"), disk) ? member : undefined;
 }
 
-/** Whether a directory has files named like segments of etcd's log: sequence number and first index. */
+/** Whether a directory has files named like etcd's WAL segments: `<sequence>-<first index>.wal`. */
 function holdsLogOfEtcd(directory: string, disk: Disk): boolean {
   return namesIn(directory, disk).some((name) => /^[0-9a-f]{16}-[0-9a-f]{16}\.wal$/.test(name));
 }

@@ -28,7 +28,7 @@ export interface PeerAnswer extends RunningCluster {
 
 const answerBytesMax = 4 * 1024 ** 2;
 
-/** Asks one peer URL. Undefined when nothing answers there, or something that is not a member. */
+/** Requests `/members` from one peer URL. Returns undefined unless a cluster member answers there. */
 async function askPeer(peerUrl: string, timeoutMs: number, tls: ClientTls): Promise<PeerAnswer | undefined> {
   const isSocket = socketPathOf(peerUrl) !== undefined;
   if (!isSocket && !URL.canParse(peerUrl)) return undefined;
@@ -52,7 +52,7 @@ async function askPeer(peerUrl: string, timeoutMs: number, tls: ClientTls): Prom
       const isEtcd = await hasLeasePage(url, init, named);
       return { peerUrl, clusterId: BigInt(`0x${clusterId}`), members, isEtcd };
     } catch {
-      // Nothing answers at this address, or it is not a member.
+      // Nothing answers at this address, or the server there is not a cluster member.
     }
   }
   return undefined;
@@ -67,8 +67,8 @@ function hasLeasePage(url: string, init: RequestInit, tls: ClientTls): Promise<b
 }
 
 /**
- * One URL for each IP address of the host. Given a host name, `fetch` would do a blocking DNS lookup in the
- * thread pool that also syncs the Raft log.
+ * Resolves the host name, and returns one URL for each IP address. If `fetch` resolved the name, its DNS lookup would
+ * block a thread of the pool that also syncs the Raft log.
  */
 async function addressUrls(peerUrl: string): Promise<readonly string[]> {
   if (socketPathOf(peerUrl) !== undefined) return [peerUrl];

@@ -1,6 +1,6 @@
 /**
- * Applies one committed command. Returns the result at once, or a generator of steps when the work may take
- * several slices.
+ * Applies one committed command. Returns either the result or, if the work may take several slices, a generator that
+ * produces the result.
  */
 import { assert } from "../assert";
 import { toBinaryString } from "../bytes";
@@ -67,8 +67,11 @@ export function applyCommand(
 }
 
 /**
- * Returns the error if the caller lacks permission. If an alarm also forbids the operation, its error wins, as in etcd.
- * The command's version is ignored: a lagging member may propose an old one after auth was enabled.
+ * Returns an error if the caller lacks permission. If an alarm also forbids the operation, the alarm's error is
+ * returned instead, as in etcd.
+ *
+ * Permissions are checked regardless of the command's feature level (`command.version`). A lagging member may still
+ * propose commands at an old level after auth was enabled.
  */
 function deniedTo(context: ApplyContext, command: Command): RefusalName | undefined {
   if (!context.auth.enabled) return undefined;
@@ -188,7 +191,7 @@ function refused(store: MvccStore, name: RefusalName): ApplyResult {
 }
 
 /**
- * The refusal for an operation that an active alarm or a migration forbids. It is the same on all members
+ * Returns the error if an active alarm or a live migration forbids the operation. All members get the same result
  * (E15).
  */
 function forbiddenBy(cluster: ClusterTable, operation: Command["operation"]): RefusalName | undefined {
@@ -294,7 +297,7 @@ function* revoke(context: ApplyContext, term: Term, { id, expiredInTerm }: Lease
   return { kind: "lease-revoke", revision: store.writingRevision, id, ignored: false, deleted };
 }
 
-/** Sorts many keys in slices. `sorted` returns their positions in `keys`, in key order. */
+/** Sorts many keys in slices. In the result, `keys` is unsorted, and `sorted` has indexes into it in key order. */
 function* inKeyOrder(
   unordered: Iterable<string>,
   slice: Slice,
@@ -304,15 +307,15 @@ function* inKeyOrder(
   for (let from = 0; from < keys.length; from += slice.keys) {
     const part = keys.slice(from, from + slice.keys);
     sorted.add(part.map((rank, at) => ({ sequence: from + at, position: from + at, rank })));
-    // Sorting a key costs less than deleting it, so it counts as a quarter.
+    // Sorting is cheaper than deleting, so four sorted keys count as one against the slice's limit.
     yield* spend(slice, Math.ceil(part.length / 4));
   }
   return { keys, sorted };
 }
 
 /**
- * Stores the remaining TTLs of leases, so that a new leader need not start them anew. 0 stands for the
- * granted TTL.
+ * Stores the remaining TTLs of leases, so that a new leader does not reset each lease to its full TTL. A remaining
+ * TTL of 0 means the full TTL.
  */
 function checkpoint(
   store: MvccStore,

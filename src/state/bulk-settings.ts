@@ -41,7 +41,7 @@ export class BulkSettings {
     this.#remove = database.prepare("DELETE FROM settings WHERE name = ?1 RETURNING checksum");
   }
 
-  /** Verifies the stored rows, adds them to `sum` and calls `found` with each name. Yields between pages. */
+  /** Verifies each stored row, adds its checksum to `sum` and calls `found` with its name. Yields between pages. */
   *load(sum: RowSum, found: (name: string) => void): Generator<void, void> {
     for (let rows = this.#page(bulkPrefix, "", pageRows); rows.length > 0;) {
       for (const { name, checksum } of rows) {

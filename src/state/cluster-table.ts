@@ -52,7 +52,7 @@ export class ClusterTable {
     this.settings = new SettingsTable(journal, this.#tables);
   }
 
-  /** Reads the stored rows, checks them and adds them to `sum`. */
+  /** Reads and verifies the stored rows, and adds their checksums to `sum`. */
   load(sum: RowSum): void {
     for (const row of this.#tables.select().from(members).all()) {
       check("a member", row.checksum, memberChecksum(row.member, row.removed), sum);
@@ -185,7 +185,7 @@ export class ClusterTable {
     return this.#alarms.length > 0 && this.#alarms.some((raised) => raised.alarm === alarm);
   }
 
-  /** Carries out an alarm request. Returns the alarms that it asked for, raised or disarmed (E15). */
+  /** Lists, raises or disarms alarms, depending on `action`. Returns the alarms concerned (E15). */
   alarm({ action, memberID, alarm }: AlarmRequest): AlarmMember[] {
     if (action === AlarmAction.GET) {
       return this.#alarms.filter((raised) => alarm === AlarmType.NONE || raised.alarm === alarm);

@@ -1,6 +1,6 @@
 /** The error for stored data that differ from what was written. */
 
-/** Rows are changed, missing or contradict each other; the message says which and what to do. */
+/** Database rows are altered, missing or inconsistent. The message names the damage and says what to do. */
 export class DamagedStateError extends Error {
   override readonly name = "DamagedStateError";
 

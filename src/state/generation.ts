@@ -19,7 +19,7 @@ import { RowSum } from "../row-sum";
 import { TimeMarks } from "./time-marks";
 import { Writers } from "./writers";
 
-/** An entry proposed at least this long before the current log time sets log time back; see `proposedAt`. */
+/** Log time is set back if an entry's proposal time is at least this far behind it. See `proposedAt`. */
 const steppedBackMs = 2 * 3_600_000;
 
 export class Generation {
@@ -56,15 +56,15 @@ export class Generation {
     this.history = new MvccHistory(this.store, () => sweep.reached);
   }
 
-  /** Log time, the replicated clock: the latest proposal time stored by an applied entry. */
+  /** Log time, the replicated clock. It is the newest timestamp in `times` or `kept`. */
   get timeMs(): number {
     return Math.max(this.times.lastMs, this.kept.lastMs);
   }
 
   /**
-   * Call this with each entry's proposal time. Log time, the replicated clock, normally never goes back. The exception
-   * is an entry that is at least `steppedBackMs` behind. A leader proposes one to correct a log time that a wrong clock
-   * has pushed ahead (`member/log-clock.ts`).
+   * Call this with each entry's proposal time. If that time is at least `steppedBackMs` behind log time (the replicated
+   * clock), log time is set back. A leader proposes such an entry after a wrong clock has pushed log time into the
+   * future (`member/log-clock.ts`).
    */
   proposedAt(timeMs: number): void {
     this.kept.settleTime();

@@ -13,14 +13,15 @@ import { type Restore, restoreKind } from "./restores";
 import { TimeMarks } from "./time-marks";
 
 /**
- * A restore jumps this far past both the snapshot's and the store's revision, and compacts there. The gap ensures that
- * even fully synced watchers are canceled as compacted.
+ * After a restore, the revision is `max(snapshot's revision, store's revision) + revisionGap`, and all earlier
+ * revisions are compacted. The gap ensures that even fully synced watchers are canceled as compacted.
  */
 const revisionGap = 1_000;
 
 const usersSettings = "(name = 'auth' OR name GLOB 'auth *')";
 /**
- * Settings that refer to past revisions. A restore drops those of both the snapshot and the running store.
+ * An SQL condition that matches the settings that refer to past revisions. A restore drops these settings, whether they
+ * come from the snapshot or from the running store.
  */
 const historySettings = `(name = 'bumps' OR name GLOB 'move *' OR name GLOB '~*' OR name GLOB 'moment:*' OR name GLOB 'record:[[]"moment",*' OR name GLOB 'record:[[]"rollback",*')`;
 
@@ -32,8 +33,8 @@ export interface RestoreEntry {
 }
 
 /**
- * Modifies `snapshot` in place. It keeps its keys and leases, and gets members, alarms, settings and the results of
- * idempotent writes from `running`. `running` is only read, and must be at the entry just before the restore.
+ * Modifies `snapshot` in place. Its keys and leases stay. Members, alarms, settings and the results of idempotent
+ * writes are copied from `running`, which is not modified. The last entry applied to `running` must be `index - 1`.
  */
 export function graftState(
   snapshot: Database,
@@ -52,7 +53,8 @@ export function graftState(
   }
   removeRows(journal, "settings", replaced);
   copyRows(running, journal, "settings", `${replaced} AND NOT ${historySettings}`);
-  // Times must rise with revisions, so this drops marks that are not before the restore, as from a fast clock.
+  // Time marks map revisions to times, and must be in time order. The restore adds a mark at `atMs` below. So drop the
+  // snapshot's marks at or after `atMs`, which a fast clock may have written.
   removeRows(journal, "time_marks", `time_ms >= ${atMs} OR revision > ${position.revision}`);
 
   const revision = Math.max(before.revision, position.revision) + revisionGap;
@@ -60,7 +62,7 @@ export function graftState(
   const { settings } = new ClusterTable(journal);
   settings.load(new RowSum());
   if (restore.withUsers) {
-    // An auth revision above those of both databases invalidates all tokens that were issued before the restore.
+    // Set the auth revision higher than in either database. This invalidates all tokens issued before the restore.
     const [own, other] = [authOf(snapshot), authOf(running)];
     settings.set(
       "auth",

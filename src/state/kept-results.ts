@@ -1,7 +1,7 @@
 /**
- * The results of writes with an idempotency key. A repeated request gets the stored result and is not applied
- * again. Results are kept for 15 minutes of log time, never shorter: when there are too many, new keys are
- * refused.
+ * The results of writes with an idempotency key. A repeated request gets the stored result and is not applied again.
+ * Results are kept for 15 minutes of log time. They are not evicted to make room: when there are too many, writes with
+ * a new idempotency key are refused.
  */
 import type { Statement } from "bun:sqlite";
 import { toBinaryString } from "../bytes";
@@ -15,11 +15,11 @@ import { decodeResult, encodeResult } from "./result-codec";
 import type { ApplyResult } from "./results";
 import { type RowSum, rowChecksum } from "../row-sum";
 
-/** When this many results are kept, new keys are refused. */
+/** When this many results are kept, writes with a new idempotency key are refused. */
 const resultsMax = 100_000;
-/** When the kept results have this many bytes, new keys are refused. */
+/** When the kept results total this many bytes, writes with a new idempotency key are refused. */
 const resultBytesMax = 256 * 1024 ** 2;
-/** Number of expired results that one log entry removes at most. */
+/** Applying one log entry removes at most this many expired results. */
 const expireMax = 64;
 const loadPageRows = 1_000;
 
@@ -52,7 +52,7 @@ export class KeptResults {
     this.#remove = database.prepare("DELETE FROM kept_results WHERE key = ?1 RETURNING checksum");
   }
 
-  /** Reads the stored results, checks them and adds them to `sum`. Yields between pages. */
+  /** Loads and verifies the stored results, and adds their checksums to `sum`. Yields every `loadPageRows` rows. */
   *load(sum: RowSum): Generator<void, void> {
     const page = this.#journal.database.prepare(
       `SELECT rowid, * FROM kept_results WHERE rowid > ?1 ORDER BY rowid LIMIT ${loadPageRows}`,
@@ -71,8 +71,7 @@ export class KeptResults {
       if (rows.length < loadPageRows) break;
       yield;
     }
-    // Row numbers do not show the order, because SQLite reuses those of removed rows. So the results are
-    // sorted by time.
+    // Sort by time. `rowid` does not give the insertion order, because SQLite reuses the ids of deleted rows.
     found.sort((a, b) => a.timeMs - b.timeMs);
     for (const kept of found) this.#hold(kept);
   }
@@ -93,7 +92,7 @@ export class KeptResults {
     return this.#lastMs;
   }
 
-  /** Removes the results stored after `timeMs`. Called when log time is set back, as they would expire too late. */
+  /** Removes the results stored after `timeMs`. Once log time is set back to `timeMs`, they would expire too late. */
   forgetAfter(timeMs: number): void {
     const later = [...this.#kept.values()].filter((kept) => kept.timeMs > timeMs);
     for (const kept of later) this.#forget(kept);
@@ -101,8 +100,8 @@ export class KeptResults {
   }
 
   /**
-   * Recomputes `#lastMs` if the newest result was removed. Call this before each entry. A restarted member sees only
-   * the remaining results, and all members must agree on the time.
+   * Recomputes `#lastMs` if the newest result was removed. Call this before applying each entry. A restarted member
+   * computes `#lastMs` from the remaining results, and a running member must get the same value.
    */
   settleTime(): void {
     if (!this.#lastIsGone) return;
@@ -112,16 +111,17 @@ export class KeptResults {
   }
 
   /**
-   * Log time for a command: the time at which it was proposed, but not before the newest time in earlier
-   * entries.
+   * Returns the log time for a command: the later of its proposal time and the current log time. `markedMs` is the
+   * newest time in `TimeMarks`.
    */
   timeAt(command: Command, markedMs: number): number {
     return Math.max(Number(command.proposedAtMs), markedMs, this.#lastMs);
   }
 
   /**
-   * Looks up a command's idempotency key. Returns the result of the same request, a refusal, or undefined. In
-   * the last case apply the command and pass the result to {@link keep}.
+   * Looks up a command's idempotency key. Returns the stored result if the command is a repeat. Returns a refusal if a
+   * different request used the key, or if too many results are kept. Otherwise returns undefined: apply the command
+   * then, and pass its result to {@link keep}.
    */
   find(command: Command, nowMs: number): ApplyResult | RefusalName | undefined {
     this.#expire(nowMs);

@@ -1,6 +1,7 @@
 /**
  * An in-memory copy of the open SQLite transaction's writes. When a commit fails on a full disk, SQLite rolls the
- * transaction back, and the writes are redone from this copy. Until then, it also serves the missing revision rows.
+ * transaction back, and the writes are redone from this copy. Until they are redone, readers get the rolled-back rows
+ * of the `revisions` table from this copy.
  */
 import type { Revision } from "../ids";
 
@@ -11,17 +12,14 @@ export type RowValues = [sequence: number, main: Revision, sub: number, checksum
 const stepBytesMax = 1024 ** 2;
 
 /**
- * Writes to one table are repeated in their order. The tables come one after another, because their writes do
- * not depend on each other.
+ * Redoes writes in three groups: writes to tables other than `revisions`, inserts into `revisions`, and deletes from
+ * `revisions`. Each group keeps its order. Reordering across tables is safe, because their writes are independent.
  */
 export class KeptWrites {
   readonly #others: (() => void)[] = [];
   /** Sorted by sequence number, and so by revision. */
   readonly #rows: RowValues[] = [];
-  /**
-   * Deletes of rows of revisions. They are repeated last, because the same transaction may have written the
-   * row.
-   */
+  /** Deletes from the `revisions` table. They are redone last, because they may delete a row in `#rows`. */
   readonly #removals: (() => void)[] = [];
   /** How many items of `#others`, `#rows` and `#removals` have been redone since the rollback. */
   #othersBack = 0;

@@ -15,11 +15,11 @@ import type { RecordTable } from "./record-table";
 import type { SettingsTable } from "./settings-table";
 
 export const momentKind = "moment";
-/** A version saved for a moment is a setting named by this prefix, the moment's id, a colon and the key in hex. */
+/** Each version saved for a moment is a row of the `settings` table, named `~moment:<moment id>:<key in hex>`. */
 export const keptVersionPrefix = "~moment:";
-/** Prefix of the settings that store how much space each moment's saved versions take. */
+/** Name prefix of the `settings` rows that store each moment's space usage. */
 export const momentUsagePrefix = "moment:";
-/** Moments are limited because compaction may copy each row that it removes once per moment. */
+/** The number of moments is limited, because compaction may have to copy each removed version for every moment. */
 export const momentsMax = 32;
 
 const sliceKeys = 256;
@@ -70,7 +70,7 @@ export class Moments {
     this.#store = store;
   }
 
-  /** Reads each moment's space usage from the settings, which must already be loaded. */
+  /** Reads each moment's space usage from the `settings` table. That table must be loaded first. */
   load(): void {
     for (const row of this.#settings.valuesOf(momentUsagePrefix)) {
       const usage = JSON.parse(row) as Usage;
@@ -115,8 +115,8 @@ export class Moments {
   }
 
   /**
-   * Called before physical compaction removes a row, which held the key's value during revisions [from, to). Saves a
-   * copy for each moment that needs it, and returns the number of copies.
+   * Called before physical compaction removes a version of `key`. That version was current during revisions [from, to).
+   * Saves a copy for each moment that needs the version, and returns the number of copies.
    */
   keep(key: string, sequence: number, from: Revision, to: Revision): number {
     let copies = 0;
@@ -139,7 +139,8 @@ export class Moments {
   }
 
   /**
-   * Drops the largest moments until `bytes` more fit within the limit. False if `growing` itself was dropped.
+   * Drops the largest moments until the moment `growing` can grow by `bytes` without the total exceeding `bytesMax`.
+   * Returns false if `growing` itself was dropped.
    */
   #makeRoom(growing: Usage, bytes: number): boolean {
     const sizeOf = (usage: Usage) => usage.bytes + (usage === growing ? bytes : 0);
@@ -158,7 +159,7 @@ export class Moments {
     return false;
   }
 
-  /** Writes changed space usage to the settings. Call this before each database commit. */
+  /** Writes each changed `Usage` to the `settings` table. Call this before each database commit. */
   save(): void {
     if (this.#unsaved.size === 0) return;
     for (const usage of this.#unsaved)
@@ -179,7 +180,7 @@ export class Moments {
     return this.list().some((moment) => moment.id === id);
   }
 
-  /** Removes up to `rowsMax` rows that no moment needs. */
+  /** Removes up to `rowsMax` saved versions of a deleted or dropped moment. */
   removeLeftovers(rowsMax: number): void {
     const usage = this.#leftover();
     if (usage === undefined) return;
@@ -207,7 +208,8 @@ export class Moments {
     if (this.usageOf(moment).lost) throw refuse("momentLost");
     const { index, rows } = this.#store;
     const prefix = rowsOf(moment.id);
-    // Merges one page of the key index with one page of saved versions. Only keys below `end` are covered by both.
+    // Read a limited number of keys from the key index and from the saved versions, and merge them. Either read may
+    // stop early and lower `end`. The merged list is complete only below `end`.
     let end = high;
     const found: [key: string, source: string | number][] = [];
     let visits = 0;
@@ -253,7 +255,10 @@ function hexOf(key: string): string {
   return Buffer.from(key, "latin1").toString("hex");
 }
 
-/** Estimates the disk space of a settings row, including its name in SQLite's index, whose pages may be half empty. */
+/**
+ * Estimates the disk space of a `settings` row. The name is also stored in an SQLite index. That copy counts twice,
+ * because index pages may be half empty.
+ */
 function storedBytes(name: string, value: string): number {
   const rowBytes = name.length + value.length + rowOverheadBytes;
   const restBytes = (rowBytes % pageBytes) + (rowBytes < pageBytes ? 0 : pageBytes / 8);

@@ -27,8 +27,10 @@ interface MoveContext {
 /** The setting with the source cluster's id. It exists only during a migration. */
 const sourceSetting = "move source";
 /**
- * The setting with a migration's progress: the number of applied requests, and the last one's checksum to detect
- * retries. While a batch is incomplete, the count and bytes of its received parts follow.
+ * The setting that stores a migration's progress, as "step checksum [parts bytes]".
+ * - `step` is the number of applied requests.
+ * - `checksum` is the checksum of the last request. It detects retries.
+ * - `parts` and `bytes` say how much has arrived of a batch that spans several requests.
  */
 const stepsSetting = "move steps";
 const partSetting = (part: number) => `move part ${part}`;
@@ -130,8 +132,8 @@ function* take({ store, auth, cluster, slice }: MoveContext, batch: MoveBatch): 
   const fields = new RecordFields();
   for (const [at, record] of batch.records.entries()) {
     const { lease } = parseRecord(record, fields);
-    // Old versions may refer to leases that no longer exist. A placeholder is granted, and removed once it
-    // has no keys.
+    // Old key versions may refer to leases that no longer exist. A placeholder lease is granted for them. A later batch
+    // removes the placeholder once no key is attached to it.
     if (lease !== 0n && leases.get(lease) === undefined) leases.grant(lease, leaseTtlSecondsMax);
     store.adopt(record, fields, batch.subs[at]!);
     if (at % 16 === 15) yield* spend(slice, 16);

@@ -1,4 +1,4 @@
-/** The state's position (applied index and revisions), and the SQLite transaction that commits it with the data. */
+/** `Position` holds the applied index and revisions. `Journal` commits them in one SQLite transaction with the data. */
 import type { Database, Statement } from "bun:sqlite";
 import { assert } from "../assert";
 import { emptyBytes } from "../bytes";
@@ -15,7 +15,7 @@ class Position {
   revision: Revision = 1;
   /** -1 before the first compaction, as in etcd. */
   compactedRevision: Revision = -1;
-  /** Number of the last row that physical compaction has processed. */
+  /** Sequence number of the last row in `revisions` that physical compaction has processed. */
   sweptSequence = 0;
   /** The last compacted revision for which physical compaction is finished. */
   sweptRevision: Revision = -1;
@@ -47,13 +47,12 @@ type PositionRow = [number, number, number, number, number, number, number, numb
 export type JudgeCommitError = (error: unknown) => boolean;
 
 /**
- * Keeps one SQLite transaction open. The first read or write begins it. `commit` writes the position into it
- * and ends it. After a crash before the commit, the log is replayed. Reads use the same transaction, because
- * looking up a row takes 0.6 µs in an open one and 4 µs in one of its own.
+ * Keeps one SQLite transaction open, from the first read or write until `commit`, which also saves `position`. After a
+ * crash, uncommitted writes are replayed from the Raft log. Reads share the transaction for speed: a row lookup takes
+ * 0.6 µs, compared with 4 µs in a separate transaction.
  *
- * When a commit finds no disk space, SQLite rolls back the whole transaction. If that may happen (`careful`),
- * the writes are kept in memory and repeated in steps (`writeAgain`). So the transaction stays open and
- * readable, and can be committed later.
+ * If a commit fails on a full disk, SQLite rolls back the whole transaction. While `careful` is set, the writes are
+ * therefore also kept in memory. `writeAgain` redoes them in a new transaction, which can be committed later.
  */
 export class Journal {
   readonly position = new Position();
@@ -65,13 +64,13 @@ export class Journal {
   readsAlone = false;
   /** Whether transactions keep a copy of their writes in memory, to redo them if the commit fails on a full disk. */
   careful = false;
-  /** True from a commit that failed on a full disk until the next successful commit. */
+  /** Set when a commit fails on a full disk. Cleared by the next successful commit. */
   refused = false;
   /** The in-memory copy of the open transaction's writes. Undefined unless `careful` is set. */
   #kept: KeptWrites | undefined;
   /**
-   * SQLite's `total_changes()` when the transaction began, and the number of row changes that a failed commit rolled
-   * back. `writeAgain` uses both to verify that it has redone every write.
+   * `#changedBefore` is SQLite's `total_changes()` at the start of the transaction. `#lostRows` counts the row changes
+   * that a failed commit rolled back. `writeAgain` uses both to verify that it has redone every write.
    */
   #changedBefore = 0;
   #lostRows = 0;
@@ -124,7 +123,7 @@ export class Journal {
     return this.#state !== "closed";
   }
 
-  /** True when a commit would write something, even if only pages that a vacuum has moved. */
+  /** True if a commit would write anything. Pages moved by a vacuum count too. */
   get writes(): boolean {
     return this.#state === "writing" || this.committedIndex !== this.position.appliedIndex;
   }
@@ -138,15 +137,15 @@ export class Journal {
   }
 
   /**
-   * Call this before reading any table except `revisions`. Throws while the writes that a failed commit has rolled back
-   * are still missing from those tables. Missing rows of `revisions` can be read from {@link lost} instead.
+   * Call this before reading any table except `revisions`. After a failed commit, it throws until the rolled-back
+   * writes to those tables are redone. Readers of `revisions` need not wait: they find missing rows in {@link lost}.
    */
   readOthers(): void {
     if (this.lost?.othersAreBack === false) throw refuse("timeout");
     this.read();
   }
 
-  /** The database is about to be closed. Reads that are still under way are refused from now on. */
+  /** Call this before closing the database. Rolls back the open transaction and makes all further reads fail. */
   retire(): void {
     this.#retired = true;
     if (this.database.inTransaction) this.database.run("ROLLBACK");
@@ -167,8 +166,8 @@ export class Journal {
     const { careful, database } = this;
     assert(this.#state !== "writing again", "nothing is written before what a refused commit lost");
     if (this.#spills === careful) {
-      // With `cache_spill`, SQLite writes pages before the commit, so any statement could fail on a full disk. It is
-      // therefore off while `careful` is set. The pragma only takes effect outside a transaction.
+      // With `cache_spill`, SQLite writes pages before the commit, so any statement could fail on a full disk. Spilling
+      // is therefore off while `careful` is set. The pragma only takes effect outside a transaction.
       if (this.#state === "reading") this.#endRead.run();
       this.#state = "closed";
       database.run(`PRAGMA cache_spill = ${careful ? "OFF" : "ON"}`);
@@ -190,8 +189,8 @@ export class Journal {
   }
 
   /**
-   * Report every write here, except those made by {@link append}, so that it can be redone after a failed commit.
-   * Undefined unless `careful` is set.
+   * Callers must register each write with this object, so that the write can be redone after a failed commit.
+   * {@link append} registers its own writes. Undefined unless `careful` is set.
    */
   get kept(): Pick<KeptWrites, "wrote" | "removed"> | undefined {
     return this.#kept;
@@ -207,9 +206,9 @@ export class Journal {
   }
 
   /**
-   * Commits the open transaction, also when only the position has changed. When the commit fails and
-   * `isRefusal` returns true for the error, `refused` is set and a new transaction is open, in which {@link
-   * writeAgain} must repeat the writes.
+   * Commits the open transaction, even if only `position` has changed. `isRefusal` tells whether an error means a full
+   * disk. After such an error, a `careful` journal does not throw: it sets `refused` and begins a new transaction. The
+   * caller must then redo the writes with {@link writeAgain}.
    */
   commit(isRefusal: JudgeCommitError = () => false): void {
     const at = this.position;
@@ -257,9 +256,7 @@ export class Journal {
     this.#state = "writing again";
   }
 
-  /**
-   * Repeats up to `statementsMax` writes that a failed commit has lost. Returns true when none is missing.
-   */
+  /** Redoes up to `statementsMax` writes that a failed commit rolled back. Returns true once all are redone. */
   writeAgain(statementsMax: number): boolean {
     const { lost } = this;
     if (lost === undefined) return true;
@@ -274,7 +271,7 @@ export class Journal {
     return true;
   }
 
-  /** Computes the checksum of a new row and adds the row to the sum of all rows. */
+  /** Computes the checksum of a new database row, adds it to the total in `position.rows`, and returns it. */
   added(bytes: Uint8Array = emptyBytes, a = 0, b = 0, c = 0, d = 0): number {
     const checksum = rowChecksum(bytes, a, b, c, d);
     this.position.rows.add(checksum);

@@ -21,8 +21,8 @@ export function protectedIn(records: Records, { low, high }: KeyRange): string[]
 }
 
 /**
- * The `keelson-confirm` value that a command needs but lacks; undefined if the command may be applied. Deletes in both
- * branches of a transaction are checked.
+ * If a command deletes from a protected prefix without confirmation, returns the `keelson-confirm` value that it
+ * needs. Otherwise returns undefined. Both branches of a transaction are checked.
  */
 export function missingConfirmation(records: Records, { operation, confirm }: Command): string | undefined {
   if (operation.case !== "deleteRange" && operation.case !== "txn") return undefined;

@@ -11,10 +11,7 @@ import { RowSum } from "../row-sum";
 interface RebaseOptions {
   /** The membership changes that add the founding members of the new cluster. */
   readonly founders: readonly ConfigurationChange[];
-  /**
-   * The log index up to which this state counts as applied: that of the last entry that adds a founding
-   * member.
-   */
+  /** The new applied index. It is the index of the log entry that adds the last founding member. */
   readonly index: LogIndex;
   readonly term: Term;
   /**
@@ -43,7 +40,8 @@ export function rebaseState(database: Database, options: RebaseOptions): Revisio
     for (const [checksum] of rows) position.rows.subtract(checksum);
   }
   const cluster = new ClusterTable(journal);
-  // Loads the settings, which the new cluster keeps. The `RowSum` is a throwaway: `position.rows` already counts them.
+  // Loads the settings, which the new cluster keeps. Their checksums are already in `position.rows`, so the new
+  // `RowSum` is discarded.
   cluster.load(new RowSum());
   for (const founder of options.founders) cluster.change(founder);
   // Drops the records of backup progress and restores, which refer to files of the old cluster.

@@ -10,7 +10,7 @@ export interface NamedRecord {
   readonly kind: string;
   readonly name: string;
   readonly value: string;
-  /** Rises with each change and is never used again, not even after the record was deleted. */
+  /** Increases with each change. A version is never reused, even after the record is deleted. */
   readonly version: number;
 }
 
@@ -20,7 +20,7 @@ export interface NamedRecord {
  */
 export const recordLimits = { nameBytes: 1_024, valueBytes: 64 * 1_024, perKind: 256 } as const;
 
-/** The kind of the records that track backups. They describe one cluster's history, so `rebase.ts` drops them. */
+/** The `kind` of the records that track backups. `rebase.ts` drops them when a snapshot seeds another cluster. */
 export const backupProgressKind = "backup-progress";
 
 const rowPrefix = "record:";
@@ -98,7 +98,7 @@ export class RecordTable {
   }
 }
 
-/** The settings key of a record. JSON escapes the characters that SQLite's text cannot hold. */
+/** The name of the setting that stores a record. JSON encoding escapes characters that SQLite text cannot hold. */
 function rowName(kind: string, name: string): string {
   return rowPrefix + JSON.stringify([kind, name]);
 }

@@ -27,7 +27,7 @@ export interface Restore {
     readonly revision: Revision;
     readonly atMs: number;
   };
-  /** Set once the restore is confirmed. The state that it replaced is then no longer kept. */
+  /** Set once the finished restore is confirmed as final. Members then delete their copy of the previous state. */
   readonly confirmed?: true;
   /** Set once no member's log contains the restore entry, so the staged file can be deleted. */
   readonly released?: true;
@@ -49,7 +49,7 @@ export function storedRestore(records: Pick<RecordTable, "list">, id: string): S
   return storedRestores(records).find(({ restore }) => restore.id === id);
 }
 
-/** The restore that a command carries out. Undefined if it was given up, or is done already. */
+/** Returns the pending restore that a "restore" command refers to. Undefined if it was abandoned or is done. */
 export function dueRestore(records: Pick<RecordTable, "list">, { operation }: Command): Restore | undefined {
   const restore =
     operation.case === "restore" ? storedRestore(records, operation.value.id)?.restore : undefined;

@@ -1,4 +1,4 @@
-/** Encodes the results of client writes. They are stored for idempotency keys, and sent between members. */
+/** Encodes the results of client writes, to store them under idempotency keys or send them to other members. */
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import { type KeptResult, KeptResultSchema } from "../proto/gen/keelson/command_pb";
 import { DamagedStateError } from "./damage";

@@ -7,8 +7,8 @@ import type { MoveBatch } from "../proto/gen/keelson/move_pb";
 import type { RevisionChanges } from "./mvcc/changes";
 
 /**
- * The result of a command. `revision` goes into the header of the response. Records are encoded
- * mvccpb.KeyValue messages. A refused command has changed nothing.
+ * The result of a command. `revision` goes into the response header. The `previous` fields hold encoded
+ * `mvccpb.KeyValue` messages. A refused command has changed nothing.
  */
 export type ApplyResult =
   | {
@@ -21,7 +21,7 @@ export type ApplyResult =
   | {
       readonly kind: "put";
       readonly revision: Revision;
-      /** The key's version now, 1 when it was created. */
+      /** The key's version after the put: 1 if the put created the key. */
       readonly version: number;
       readonly previous: Uint8Array | undefined;
     }
@@ -29,7 +29,7 @@ export type ApplyResult =
       readonly kind: "delete-range";
       readonly revision: Revision;
       readonly deleted: number;
-      /** In key order; empty unless asked for. */
+      /** The deleted key-values, in key order. Empty unless the request set `prev_kv`. */
       readonly previous: readonly Uint8Array[];
     }
   /** The headers in the response have only the revision. The service adds the other fields. */
@@ -40,14 +40,12 @@ export type ApplyResult =
       readonly revision: Revision;
       readonly id: LeaseId;
       readonly ttlSeconds: number;
-      /**
-       * Set when this is the stored result of an earlier request with the same idempotency key. Nothing has
-       * changed now.
-       */
+      /** Set when the request was a retry with the same idempotency key. The stored result is returned again. */
       readonly repeated?: true;
     }
   /**
-   * `ignored` is true when a leader of another term decided that the lease had expired. The lease then stays.
+   * `ignored` is true if a leader found the lease expired in one term, but the revoke entered the log in another term.
+   * The lease is then not revoked.
    */
   | {
       readonly kind: "lease-revoke";
@@ -55,7 +53,7 @@ export type ApplyResult =
       readonly id: LeaseId;
       readonly ignored: boolean;
       readonly deleted: number;
-      /** Set when this is the stored result of an earlier request with the same idempotency key. */
+      /** Set when the request was a retry with the same idempotency key. The stored result is returned again. */
       readonly repeated?: true;
     }
   | { readonly kind: "lease-checkpoint"; readonly revision: Revision }
@@ -67,7 +65,7 @@ export type ApplyResult =
   | { readonly kind: "auth"; readonly revision: Revision; readonly change: AuthChange["change"] }
   /** A user has logged in and got a token. */
   | { readonly kind: "login"; readonly revision: Revision; readonly user: string; readonly token: string }
-  /** A named record was changed. `version` is the one that it has now, 0 after a deletion. */
+  /** A named record was changed. `version` is its new version, or 0 if it was deleted. */
   | { readonly kind: "record"; readonly revision: Revision; readonly version: number }
   /** One step of a migration (`move-in.ts`). `batch` is the imported data, which may span many revisions. */
   | { readonly kind: "move"; readonly revision: Revision; readonly batch: MoveBatch | undefined }
@@ -78,8 +76,9 @@ export type ApplyResult =
 export type AuthResult = Extract<ApplyResult, { kind: "auth" | "login" }>;
 
 /**
- * What `apply` and `resume` return. While `pending` is true, call `resume`. Until it is false, nothing else
- * may be applied or committed. `changes` is undefined when there is no new revision.
+ * The result of `apply` and `resume`. `pending` means that the entry is only partly applied: call `resume` until it is
+ * done, and do not apply other entries or commit the database meanwhile. `changes` is undefined if the entry created no
+ * revision.
  */
 export type Applied =
   | { readonly pending: true }

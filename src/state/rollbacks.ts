@@ -1,6 +1,6 @@
 /**
  * Puts that are rolled back unless somebody confirms them in time. Each pending rollback is stored in the `RecordTable`
- * under the put's revision. The replaced version is copied to a setting, so that it survives compaction.
+ * under the put's revision. The key's previous version is copied to `BulkSettings`, where compaction cannot remove it.
  */
 import { fromBinaryString, toBinaryString } from "../bytes";
 import type { RefusalName } from "../errors";
@@ -62,7 +62,7 @@ export class Rollbacks {
     if (ifModRevision !== undefined && ifModRevision !== BigInt(currentRevision)) return "keyChanged";
     const resolved = resolvePut(store, request, key);
     if (resolved.refused !== undefined) return resolved.refused;
-    // If the current value is unconfirmed too, this put rolls back to the last confirmed value.
+    // If the key's current value is itself unconfirmed, the new rollback will restore the last confirmed value.
     const earlier = this.get(currentRevision);
     const revision = store.revision + 1;
     const previousRevision = earlier?.previousRevision ?? currentRevision;
@@ -91,7 +91,7 @@ export class Rollbacks {
     return { kind: "record", revision: this.#store.writingRevision, version: 0 };
   }
 
-  /** Removes a rollback, and returns the record that it would have restored. */
+  /** Removes a rollback. Returns the key's saved previous version, or undefined if the key did not exist. */
   #take({ revision }: Rollback): Uint8Array | undefined {
     const stored = this.#rows.get(rollbackPrefix + revision);
     this.#rows.remove(rollbackPrefix + revision);

@@ -13,15 +13,13 @@ export const revisions = sqliteTable("revisions", {
   main: integer("main").notNull(),
   sub: integer("sub").notNull(),
   checksum: integer("checksum").notNull(),
-  /**
-   * An encoded mvccpb.KeyValue. The byte before it is the id of the encryption key, 0 for none (`seal.ts`).
-   */
+  /** One byte with the id of the encryption key (0 for none, see `seal.ts`), then an encoded mvccpb.KeyValue. */
   record: blob("record", { mode: "buffer" }).notNull(),
 });
 
 /**
- * One row with the position of the state in the log. It is written in the same transaction as the rows that
- * it describes.
+ * A single row that says how far the Raft log has been applied. It is updated in the same transaction as the other
+ * tables.
  */
 export const position = sqliteTable("position", {
   id: integer("id").primaryKey(),
@@ -29,7 +27,7 @@ export const position = sqliteTable("position", {
   appliedTerm: integer("applied_term").notNull(),
   revision: integer("revision").notNull(),
   compactedRevision: integer("compacted_revision").notNull(),
-  /** Number of the last row that physical compaction has processed. */
+  /** The `sequence` of the last row in `revisions` that physical compaction has processed. */
   sweptSequence: integer("swept_sequence").notNull(),
   /** The last compacted revision for which physical compaction is finished. */
   sweptRevision: integer("swept_revision").notNull(),

@@ -1,6 +1,6 @@
 /**
- * Single values by name, such as the cluster version. Releases skip settings that they do not know, so a new
- * one needs no new database format.
+ * Stores named values, such as the cluster version. Older releases ignore unknown settings, so adding a setting does
+ * not change the database format.
  */
 import { eq, lt } from "drizzle-orm";
 import type { BunSQLiteDatabase } from "drizzle-orm/bun-sqlite";
@@ -20,7 +20,7 @@ export class SettingsTable {
     this.bulk = new BulkSettings(journal);
   }
 
-  /** Reads the stored rows except those of {@link bulk}, checks them and adds them to `sum`. */
+  /** Loads all settings except the {@link bulk} ones. Verifies each checksum and adds it to `sum`. */
   load(sum: RowSum): void {
     for (const row of this.tables.select().from(settings).where(lt(settings.name, bulkPrefix)).all()) {
       const { name, value, checksum } = checked(row);

@@ -51,7 +51,7 @@ import type { Pin } from "./mvcc/pins";
 import type { History } from "./mvcc/history";
 
 interface StateMachineOptions {
-  /** Number of keys that one slice of a large entry handles, at about 10 µs each. */
+  /** A large log entry is applied in slices of this many keys. One key takes about 10 µs. */
   readonly sliceKeys?: number;
   /** The newest feature level that is accepted. By default the newest one that this build knows. */
   readonly newestLevel?: number;
@@ -71,7 +71,7 @@ interface CommitGuard {
   readonly isRefusal: JudgeCommitError;
   /** Whether a commit that found no disk space may be tried again. */
   mayTry(): boolean;
-  /** Called after each commit of rows. */
+  /** Called after each successful SQLite commit that wrote data. */
   committed(): void;
 }
 
@@ -85,7 +85,7 @@ export class StateMachine {
   readonly #newestLevel: number;
   #aroundCommit: ((commit: () => void) => void) | undefined;
   #guard: CommitGuard = { isRefusal: () => false, mayTry: () => true, committed: () => {} };
-  /** When the entry that is being applied was proposed, by the proposer's clock. */
+  /** The proposal time of the entry being applied, by the proposer's clock. */
   #proposedAtMs = 0;
   #command: Command | undefined;
   readonly #recordListeners = new Set<() => void>();
@@ -120,8 +120,8 @@ export class StateMachine {
   }
 
   /**
-   * Switches to a state loaded from a snapshot, and drops any partly applied entry. Returns the old state, on which
-   * reads in progress continue. The caller closes it when they are done.
+   * Switches to a state loaded from a snapshot, and drops any partly applied entry. Returns the old state. Reads in
+   * progress keep using the old state, so the caller must close it only after they have finished.
    */
   replace(loaded: LoadingState): RetiredState {
     assert(loaded.done, "the state to come is not read to its end");
@@ -168,11 +168,14 @@ export class StateMachine {
   get compactedRevision(): Revision {
     return this.#now.journal.position.compactedRevision;
   }
-  /** Log time, the replicated clock: the latest proposal time stored by an applied entry. */
+  /**
+   * Log time, the replicated clock. It is the latest proposal timestamp that was saved with a revision or a kept
+   * result.
+   */
   get timeMs(): number {
     return this.#now.timeMs;
   }
-  /** When the newest result of a write with an idempotency key was stored, by the clock of {@link timeMs}. */
+  /** The log time ({@link timeMs}) at which the response of an idempotent write was last stored. */
   get newestKeptMs(): number {
     return this.#now.kept.lastMs;
   }
@@ -223,8 +226,8 @@ export class StateMachine {
   }
 
   /**
-   * Applies a membership change. Its context is an encoded etcdserverpb.Member, or empty for a removal. A
-   * change that is refused must not be passed to consensus either.
+   * Applies a membership change. `change.context` is an encoded etcdserverpb.Member, or empty for a removal. If the
+   * result is "refused", the caller must not apply the change to Raft's configuration.
    */
   applyConfiguration(index: LogIndex, term: Term, change: ConfigurationChange): Applied {
     this.#expect(index);
@@ -264,9 +267,10 @@ export class StateMachine {
   }
 
   /**
-   * Commits the open transaction: rows and position together. Without disk space the transaction stays open,
-   * and {@link commitRefused} is true. Reads then continue, and `flushedIndex` stays behind. Further entries
-   * can be applied once {@link writeAgain} has returned true.
+   * Commits the open SQLite transaction, which saves the data and the applied index atomically.
+   *
+   * If the disk is full, the changes stay uncommitted: {@link commitRefused} becomes true and `flushedIndex` does not
+   * advance. Reads still work. Further entries can be applied once {@link writeAgain} has returned true.
    */
   flush(): void {
     assert(this.#pending === undefined, "no commit may fall inside an entry");
@@ -278,20 +282,21 @@ export class StateMachine {
     if (!journal.writes) return journal.commit();
     if (this.#aroundCommit === undefined) journal.commit(guard.isRefusal);
     else this.#aroundCommit(() => journal.commit(guard.isRefusal));
-    // A full disk rolled the transaction back. Starts redoing its writes at once; one call usually redoes them all.
+    // If the disk was full, the transaction was rolled back. Start redoing its writes now. One call is usually enough.
     if (journal.refused) this.writeAgain();
     else guard.committed();
   }
 
   /**
-   * True while the writes of a failed commit are being repeated. Nothing may be applied or removed meanwhile.
+   * True while the writes of a failed SQLite commit are being redone. Applying entries and physical compaction must
+   * pause meanwhile.
    */
   get writesAgain(): boolean {
     return this.#now.journal.lost !== undefined;
   }
   /**
-   * After a failed commit, repeats as many of its writes as fit into one slice. Returns true when none is
-   * missing. Reads can run between the calls.
+   * Redoes the next slice of the writes that a failed SQLite commit lost. Returns true when all are redone. Reads can
+   * run between calls.
    */
   writeAgain(): boolean {
     return this.#now.journal.writeAgain(this.#sliceKeys);
@@ -304,8 +309,8 @@ export class StateMachine {
   }
 
   /**
-   * True when the last commit found no disk space. Everything applied since the commit before is in an open
-   * transaction.
+   * True if the last SQLite commit failed because the disk was full. The changes since the last successful commit are
+   * kept in an open transaction.
    */
   get commitRefused(): boolean {
     return this.#now.journal.refused;
@@ -317,18 +322,19 @@ export class StateMachine {
   }
 
   /**
-   * While on, reads leave no transaction open, so that a checkpoint can restart SQLite's WAL. `flush` also
-   * ends a transaction that has only read; call it at least every second, even when nothing is applied.
+   * Normally a read leaves its SQLite transaction open until the next `flush`. So call `flush` at least once a second,
+   * even if nothing was applied. While `on` is true, reads leave no transaction open, so that a checkpoint can restart
+   * SQLite's WAL.
    */
   holdTransactions(on: boolean): void {
     this.#now.journal.readsAlone = on;
   }
-  /** True when `flush` has something to do: rows to commit, or a transaction of reads to end. */
+  /** True if `flush` has changes to commit or a read transaction to end. */
   get flushable(): boolean {
     return this.#now.journal.open || this.#now.journal.committedIndex !== this.appliedIndex;
   }
 
-  /** Answers a range at once. Throws the refusals `compacted` and `futureRev`. */
+  /** Answers a range request in one synchronous call. Throws the refusals `compacted` and `futureRev`. */
   range(request: RangeRequest): RangeAnswer {
     const { revision } = this;
     const at = readRevision(this.#now.store, request.revision, revision);
@@ -361,7 +367,7 @@ export class StateMachine {
     return limited ? Math.min(keys, Number(request.limit)) : keys;
   }
 
-  /** An upper bound for the size of any record. Times {@link rangeCost}, it bounds the bytes that a range reads. */
+  /** An upper bound for the size of any stored KeyValue. A range reads at most this size times {@link rangeCost}. */
   get longestRecordBytes(): number {
     return this.#now.store.rows.longestBytes;
   }
@@ -374,8 +380,8 @@ export class StateMachine {
   }
 
   /**
-   * Lists keys without their values in slices; `revision` 0 is the newest. Throws the refusals `compacted` and
-   * `futureRev`.
+   * Lists keys without their values. The work is done in slices. `revision` 0 means the newest revision. Throws the
+   * refusals `compacted` and `futureRev`.
    */
   listing(query: ListingQuery, revision: Revision): SlicedListing {
     const at = readRevision(this.#now.store, BigInt(revision), this.revision);
@@ -389,7 +395,7 @@ export class StateMachine {
     };
   }
 
-  /** Runs a transaction that only reads, on the published state. Throws when it is refused. */
+  /** Runs a read-only Txn at the current revision. Throws if the Txn is refused. */
   readTxn(request: TxnRequest): TxnResponse {
     const run = this.readTxnSliced(request);
     for (;;) {
@@ -428,15 +434,16 @@ export class StateMachine {
   }
 
   /**
-   * HashKV at the revision of the last compaction, as it was before that compaction. etcd computes and
-   * remembers this hash when it compacts. Undefined when no compaction at this revision was applied since the
-   * state was opened.
+   * Computes the HashKV that `revision` had just before the store was compacted at that revision. etcd caches this hash
+   * when it compacts. Returns undefined unless the latest compaction was at `revision` and was applied since the
+   * database was opened.
    */
   hashBeforeCompaction(revision: Revision): SlicedHash | undefined {
     const { store } = this.#now;
     const { trail } = store;
     if (revision <= 0 || trail?.revision !== revision) return undefined;
-    // The hash saved by the compaction omits the records of --bump-revision, so it would differ from etcd's.
+    // etcd's hash includes the marker records that --bump-revision leaves (see `mvcc/bumps.ts`), but `trail.hash` does
+    // not. If the compaction covered such a marker, return no hash rather than a wrong one.
     if (this.#bumps.some((bump) => bump > trail.before && bump <= revision)) return undefined;
     // The pin stops physical compaction until the hash is done.
     return new HashRun(store, revision, this.#bumps, this.pin(trail.before).release, trail);
@@ -452,18 +459,17 @@ export class StateMachine {
     return this.#now.store.pins.count;
   }
 
-  /** True when rows wait to be removed physically. */
+  /** True if physical compaction has work left. */
   get compactionPending(): boolean {
     return this.#now.sweep.pending || this.#now.moments.hasLeftovers;
   }
 
-  /**
-   * Checks about `rowsMax` rows, at about 5 µs each, and removes those that compaction has made superfluous.
-   */
+  /** Runs one step of physical compaction. It visits about `rowsMax` stored key versions, at about 5 µs each. */
   compactionStep(rowsMax: number): SweepStep {
     if (this.#pending !== undefined || this.writesAgain) return { done: false, waiting: true, removed: 0 };
     const { sweep, moments, writers } = this.#now;
-    // Removes the saved versions of deleted or dropped moments first, to free space for those of other moments.
+    // First remove the key versions that were saved for deleted or dropped moments. This frees space for the versions
+    // that the sweep will save for the remaining moments.
     if (moments.hasLeftovers) {
       moments.removeLeftovers(Math.ceil(rowsMax / 2));
       return { done: false, waiting: false, removed: 0 };
@@ -472,7 +478,7 @@ export class StateMachine {
     return { ...step, done: step.done && writers.thin(Math.ceil(rowsMax / 32)) && !moments.hasLeftovers };
   }
 
-  /** Returns up to `pagesMax` free pages to the file system. True when none is left. */
+  /** Releases up to `pagesMax` free SQLite pages to the file system. Returns true if no free pages remain. */
   vacuumStep(pagesMax: number): boolean {
     if (this.#pending !== undefined || this.writesAgain) return false;
     this.#now.journal.write(0);
@@ -488,15 +494,15 @@ export class StateMachine {
     return this.#now.times.timeOf(revision);
   }
   /**
-   * The newest revision written up to a time, to within a second. Undefined for times before the oldest known
-   * one.
+   * The revision that was current at `timeMs`, accurate to one second. Undefined if the recorded write times do not go
+   * back that far.
    */
   revisionAt(timeMs: number): Revision | undefined {
     return this.#now.times.revisionAt(timeMs, this.revision);
   }
   /**
-   * Records of a key's retained versions below `before`, newest first, tombstones included: as many as the
-   * limits allow.
+   * Returns the stored versions of a key that are older than revision `before`, newest first, including tombstones.
+   * `versionsMax` and `bytesMax` limit the result.
    */
   versions(key: string, before: Revision, versionsMax: number, bytesMax: number): KeyVersions {
     return versionsOf(this.#now.store, key, before, versionsMax, bytesMax);
@@ -514,7 +520,10 @@ export class StateMachine {
   get moments(): Pick<Moments, "list" | "usageOf" | "read" | "bytesMax"> {
     return this.#now.moments;
   }
-  /** Puts that await confirmation. Do not cache the result: a snapshot may replace the state. */
+  /**
+   * Puts that will be rolled back unless they are confirmed in time. Do not cache the result: a snapshot may replace
+   * the state.
+   */
   get rollbacks(): Pick<Rollbacks, "get" | "list" | "applies"> {
     return this.#now.rollbacks;
   }
@@ -533,7 +542,7 @@ export class StateMachine {
   leases(): LeaseInfo[] {
     return this.#now.leases.list();
   }
-  /** Every lease, one by one; leases may be granted and revoked meanwhile. */
+  /** Iterates over all leases. It is safe to grant or revoke leases during the iteration. */
   eachLease(): IteratorObject<LeaseInfo, undefined> {
     return this.#now.leases.each();
   }
@@ -575,7 +584,7 @@ export class StateMachine {
     this.#recordListeners.add(listener);
     return () => this.#recordListeners.delete(listener);
   }
-  /** Checks an operation against this member's applied permissions. Returns the error, or undefined if permitted. */
+  /** Checks an operation against the permissions in the local state. Returns the error, or undefined if permitted. */
   refusalOf(caller: Identity, operation: Command["operation"]): RefusalName | undefined {
     return this.auth.enabled ? refusalOfOperation(this.#now, caller, operation) : undefined;
   }
@@ -586,8 +595,8 @@ export class StateMachine {
   /** The highest version of commands and formats that all members support; see `feature-level.ts`. */
   get featureLevel(): number {
     const { cluster, auth, records } = this.#now;
-    // A restore resets the stored level, but the restored data may use newer features. Reporting the level that the
-    // data needs keeps out older releases, which would ignore users or named records.
+    // A restore resets the stored feature level, but the restored data may need a higher one. Report the higher level.
+    // This locks out older releases, which would ignore users or named records.
     if (this.isMoving || cluster.settings.get(bumpsSetting) !== undefined || records.version > 0)
       return Math.max(cluster.featureLevel, recordsLevel);
     return auth.isEmpty ? cluster.featureLevel : Math.max(cluster.featureLevel, usersLevel);

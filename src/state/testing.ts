@@ -13,7 +13,7 @@ export type Operation = NonNullable<MessageInitShape<typeof CommandSchema>["oper
 
 export const bytes = (text: string): Uint8Array => Buffer.from(text, "latin1");
 
-/** Applies an operation as the next log entry, and resumes until it is finished. */
+/** Applies an operation as the next log entry. Runs a long operation to completion. */
 export function apply(
   state: StateMachine,
   operation: Operation,
@@ -71,7 +71,7 @@ export function reopened(state: StateMachine): StateMachine {
   return StateMachine.open(state.database);
 }
 
-/** The bytes of the bulk settings with a prefix. */
+/** The total size in bytes of the bulk settings whose names begin with `prefix`. */
 export function bulkBytes(state: StateMachine, prefix = "~"): number {
   state.flush();
   const sum = state.database.query(

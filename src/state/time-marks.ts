@@ -1,7 +1,7 @@
 /**
- * When revisions were written, which etcd does not store. The first write of each second stores a mark with
- * its revision and the time at which it was proposed. The times of marks always rise, whatever the clocks do,
- * so that revisions can be found by time.
+ * Tracks when revisions were written (etcd does not). At most once per second, a write stores a mark: its revision
+ * and the time at which it was proposed. Each mark has a later time than the one before, even if a clock goes back.
+ * So a revision can be looked up by time.
  */
 import type { Statement } from "bun:sqlite";
 import type { Revision } from "../ids";
@@ -11,7 +11,7 @@ import { type RowSum, rowChecksum } from "../row-sum";
 
 /** Shortest time between two marks. */
 const markIntervalMs = 1_000;
-/** Each new mark removes up to this many marks of compacted revisions, which spreads out the cleanup. */
+/** The maximum number of obsolete marks to remove each time a mark is added. This spreads out the cleanup. */
 const pruneMax = 8;
 const loadPageRows = 5_000;
 const noBytes = new Uint8Array(0);
@@ -50,7 +50,7 @@ export class TimeMarks {
     );
   }
 
-  /** Reads the stored marks, checks them and adds them to `sum`. Yields between pages. */
+  /** Reads the stored marks, verifies their checksums, and adds the checksums to `sum`. Yields after each batch. */
   *load(sum: RowSum): Generator<void, void> {
     const page = this.#journal.database.prepare(
       `SELECT revision, time_ms, checksum FROM time_marks WHERE revision > ?1 ORDER BY revision LIMIT ${loadPageRows}`,
@@ -101,8 +101,8 @@ export class TimeMarks {
   }
 
   /**
-   * Removes old marks. The newest one at or below the compacted revision stays, because it gives that
-   * revision's time.
+   * Removes the marks of compacted revisions. Keeps the newest mark at or below `compactedRevision`, because
+   * `timeOf(compactedRevision)` needs it.
    */
   #prune(compactedRevision: Revision): void {
     if (compactedRevision < 1) return;
@@ -116,7 +116,7 @@ export class TimeMarks {
     }
   }
 
-  /** When a revision was written, to within a second. Undefined when no mark is that old. */
+  /** When a revision was written, to within a second. Undefined if the revision is older than the oldest mark. */
   timeOf(revision: Revision): number | undefined {
     if (revision >= this.#lastRevision) return this.#lastRevision === 0 ? undefined : this.#lastMs;
     this.#journal.readOthers();
@@ -124,16 +124,16 @@ export class TimeMarks {
   }
 
   /**
-   * The newest revision written up to a time, to within a second; `newest` is the store's revision. Undefined
-   * for a time before all marks.
+   * Returns the revision that was current at `timeMs`, to within a second. Returns undefined if `timeMs` is before
+   * the oldest mark. `newest` is the store's current revision.
    */
   revisionAt(timeMs: number, newest: Revision): Revision | undefined {
     this.#journal.readOthers();
     const mark = this.#byTime.values(timeMs)[0] as [Revision, number] | undefined;
     if (mark === undefined) return undefined;
     const [revision, markedMs] = mark;
-    // Revisions written after the mark, but in the same second, may be later than the given time. They are
-    // left out.
+    // Revisions written within a second after the mark have no mark of their own, so they may be later than
+    // `timeMs`. Return the marked revision, which is certainly not later.
     if (timeMs < markedMs + markIntervalMs) return revision;
     const next = this.#next.values(revision)[0] as [Revision] | undefined;
     return next === undefined ? newest : next[0] - 1;

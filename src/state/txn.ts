@@ -1,6 +1,6 @@
 /**
- * Transactions, and range deletes, which plain requests use as well (E9, E10). They are generators that yield
- * after each slice of keys. With little to do they finish without yielding.
+ * Executes transactions and range deletes (E9, E10). A DeleteRange request outside a transaction uses this code too.
+ * The work is done by generators that yield after each slice of keys. Small requests finish without yielding.
  */
 import { create, fromBinary } from "@bufbuild/protobuf";
 import { InvariantError } from "../assert";
@@ -43,8 +43,8 @@ export interface SlicedTxn {
 }
 
 /**
- * Limits the work between two yields when a large entry is applied: `keys` per slice, `left` in the current
- * one.
+ * Limits the work between two yields while a large entry is applied. Each slice may handle `keys` keys. `left` is how
+ * many the current slice may still handle.
  */
 export interface Slice {
   readonly keys: number;
@@ -61,7 +61,7 @@ export function* spend(slice: Slice, keys: number): Steps<void> {
   slice.left = slice.keys;
 }
 
-/** Bytes of records after which a slice ends. */
+/** A slice ends once it has read this many bytes of key-value records. */
 const sliceBytes = 1024 ** 2;
 /** Number of keys handled between two checks of whether to yield. */
 const batchKeys = 256;
@@ -103,8 +103,8 @@ export function* deleteRange(
 }
 
 /**
- * Prepares a put: the replaced record if asked for, and the value and the lease to write. Or the reason for
- * refusing it.
+ * Prepares a put. Returns the value and the lease to write, plus the previous key-value if `prev_kv` is set. Returns
+ * `refused` if the put must fail.
  */
 export function resolvePut(
   store: MvccStore,
@@ -141,11 +141,11 @@ export function resolvePut(
 }
 
 /**
- * Runs a transaction. Its comparisons see `at` as the newest revision. A transaction that only reads may run
- * at any revision.
+ * Runs a transaction. Its comparisons read the store at revision `at`. In a read-only transaction, `at` may be an old
+ * revision.
  */
 export class TxnRun {
-  /** Whether each transaction takes its success branch: the outermost first, nested ones in their order. */
+  /** One flag per transaction, true if its success branch runs. The outermost comes first, then the nested ones. */
   readonly #path: boolean[] = [];
   #next = 0;
 
@@ -158,8 +158,8 @@ export class TxnRun {
   ) {}
 
   /**
-   * Fast path for the transaction that Kubernetes writes with: single-key comparisons that all succeed, and one put.
-   * For any other transaction it changes nothing and returns undefined.
+   * Fast path for Kubernetes' usual write: a transaction whose single-key comparisons all succeed, followed by one
+   * put. For any other transaction, this method changes nothing and returns undefined.
    */
   runGuardedPut(): TxnResponse | undefined {
     const { compare, success } = this.request;
@@ -370,8 +370,8 @@ export class TxnRun {
 }
 
 /**
- * Tracks the keys deleted by earlier operations while a transaction is checked, because a later put with `ignore_value`
- * or `ignore_lease` needs its key to exist.
+ * Used while a transaction is checked, before it runs. Tracks which keys its operations so far would delete. A later
+ * put of such a key must fail if it sets `ignore_value` or `ignore_lease`.
  */
 class Overlay {
   readonly #deleted = new KeyRanges();
@@ -392,7 +392,7 @@ class Overlay {
   put({ key, lease, ignoreValue, ignoreLease }: PutRequest): RefusalName | undefined {
     if (ignoreValue || ignoreLease) {
       const name = toBinaryString(key);
-      // etcd's duplicate-key check misses open-ended deletes (E10), so an earlier one may have deleted this key.
+      // An earlier open-ended delete may have removed this key. etcd's duplicate-key check allows that (E10).
       if (this.#deletedFrom !== undefined && name >= this.#deletedFrom) return "keyNotFound";
       if (this.#deleted.holds(name)) return "keyNotFound";
       if (!this.#store.index.find(name)?.live) return "keyNotFound";

@@ -1,4 +1,4 @@
-/** The checks that etcd makes before a request may reach the log; each throws the refusal (E3, E8–E10). */
+/** etcd's checks of a request before it is proposed. A failed check throws etcd's error (E3, E8–E10). */
 import { toBinaryString } from "../bytes";
 import { refuse } from "../errors";
 import {
@@ -37,12 +37,13 @@ export function checkDeleteRange(request: DeleteRangeRequest): void {
 }
 
 /**
- * Throws `tooManyOps`, `duplicateKey`, or the error of an invalid operation. `txnOpsMax` limits each of the lists
- * compare, success and failure. A nested transaction's limit is its parent's minus the parent's longest list.
+ * Throws `tooManyOps`, `duplicateKey`, or the error of an invalid operation. `txnOpsMax` limits the length of each
+ * list: `compare`, `success` and `failure`. A nested transaction gets what its parent leaves: if the parent's limit
+ * is 128 and its longest list has 10 items, the nested limit is 118.
  */
 export function checkTxn(request: TxnRequest, txnOpsMax: number): void {
   checkShape(request, txnOpsMax);
-  // Only one of the two outermost branches runs, so they may touch the same keys.
+  // Only one of `success` and `failure` runs, so each is checked for duplicate keys separately.
   if (mayConflict(request.success)) touchedBy(request.success);
   if (mayConflict(request.failure)) touchedBy(request.failure);
 }
@@ -84,9 +85,11 @@ interface Touched {
 }
 
 /**
- * Returns the keys that a list of operations may put and delete, and refuses keys that one transaction must
- * not touch twice. As in etcd, a delete "to the end" (range_end is one zero byte) counts as an empty range
- * here. etcd runs such transactions in order, and `Overlay` in txn.ts takes care of their effects.
+ * Returns the keys that `ops` may put and delete. Throws `duplicateKey` if a key is put twice, or both put and
+ * deleted.
+ *
+ * As in etcd, this check misses open-ended deletes (`range_end` "\0"). So a transaction may put a key that it has
+ * just deleted this way. `Overlay` in txn.ts handles that case.
  */
 function touchedBy(ops: readonly RequestOp[]): Touched {
   const deletes = new KeyRanges();

@@ -1,7 +1,8 @@
 /**
- * Records which client wrote each revision; etcd does not. One row covers a block of 512 revisions, with a list of
- * writers and a run-length encoding of who wrote what. The newest block is updated in memory and saved at each commit.
- * A revision's writer is kept at least until compaction has removed all of the revision's rows.
+ * Records which client wrote each revision; etcd does not. Revisions are grouped into blocks of 512. Each block is
+ * stored as one bulk setting, with a list of writers and a run-length encoding of who wrote what. The newest block is
+ * updated in memory and saved at each commit. A revision's writer is kept at least until compaction has removed every
+ * key version of that revision.
  */
 import { recordsLevel } from "../feature-level";
 import type { Revision } from "../ids";
@@ -21,7 +22,7 @@ export const writersPrefix = "~writers:";
 const blockRevisions = 512;
 /** Longer user names are cut, which limits the size of a block. */
 const userCharactersMax = 128;
-/** A block is not pruned while its revisions still have this many rows, because the saving would be negligible. */
+/** Pruning skips a block that still covers at least this many stored key versions, because it would save little. */
 const thinnedRowsMax = 1_024;
 
 type StoredWriter = [user: string, address: string, by: Writer["by"]];
@@ -124,12 +125,15 @@ export class Writers {
     return writer && { user: writer[0], address: writer[1], by: writer[2] };
   }
 
-  /** Physical compaction has removed a row of this revision. */
+  /** Call this when physical compaction has removed a key version written at `revision`. */
   removed(revision: Revision): void {
     this.#stale.add(blockOf(revision));
   }
 
-  /** Prunes the writers of fully compacted revisions from up to `blocksMax` blocks. True when all blocks are done. */
+  /**
+   * Prunes the writers of revisions that compaction has fully removed. Checks at most `blocksMax` blocks per call, and
+   * returns true when no block is left to check.
+   */
   thin(blocksMax: number): boolean {
     let left = blocksMax;
     for (const number of this.#stale) {
@@ -142,7 +146,8 @@ export class Writers {
 
   #thin(block: Block): void {
     if (block.writers.length === 0) return;
-    // Pruning part of a single-writer block would only add runs to its encoding, so it is kept until no row is left.
+    // Partly pruning a block with one writer would only make its run-length encoding longer. So such a block is kept
+    // whole until compaction has removed all of its revisions.
     const rowsMax = block.writers.length === 1 ? 1 : thinnedRowsMax;
     const first = block.number * blockRevisions;
     const stored = this.#store.rows.revisionsIn(first, first + blockRevisions, rowsMax);
@@ -173,7 +178,7 @@ function causeOf({ operation, byAdminToken, version }: Command): Writer["by"] {
   if (byAdminToken) return "admin-token";
   if (operation.case === "endRollback" && operation.value.byMember) return "rollback";
   const expired = operation.case === "leaseRevoke" && operation.value.expiredInTerm !== 0n;
-  // Entries of an older feature level must produce the same rows as in the release that wrote them.
+  // Commands below `recordsLevel` store an expiry as "client", so that old and new releases store the same data.
   return expired && version >= recordsLevel ? "lease-expiry" : "client";
 }
 

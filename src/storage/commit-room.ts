@@ -8,12 +8,10 @@ import { dirname } from "node:path";
 import { freeBytesOf } from "./disk";
 import { errorNumber, libc, openLibrary } from "./libc";
 
-/** Margin on top of twice the size of a commit's rows, for pages of other tables and for SQLite's WAL index. */
+/** A commit reserves twice the size of its rows, plus this margin for other tables' pages and SQLite's WAL index. */
 const spareBytes = 1024 ** 2;
 
-/**
- * FALLOC_FL_KEEP_SIZE of linux/falloc.h: the file keeps its length, which tells SQLite where the WAL ends.
- */
+/** FALLOC_FL_KEEP_SIZE from linux/falloc.h. The file size must not change: SQLite uses it to find the WAL's end. */
 const keepSize = 1;
 
 type Fallocate = (descriptor: number, mode: number, offset: number, length: number) => number;

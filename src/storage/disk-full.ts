@@ -1,4 +1,4 @@
-/** Finds out whether a disk is full when an error does not say so. */
+/** Detects a full disk, for I/O errors that do not name their cause. */
 import type { Disk } from "../ports";
 import { isFull } from "./wal/errors";
 

@@ -1,10 +1,7 @@
-/**
- * A disk whose syncs go through a function: for --unsafe-no-fsync, and for tests that delay syncs or let them
- * fail.
- */
+/** Intercepts a disk's syncs. Used by --unsafe-no-fsync, and by tests that delay syncs or make them fail. */
 import type { Disk, DiskFile } from "../ports";
 
-/** The same disk, with every sync handed to `around`, which decides whether and when the real one runs. */
+/** Wraps `disk` so that each sync calls `around`. That function may run, delay or skip the real sync. */
 export function wrapSyncs(disk: Disk, around: (sync: () => Promise<void>) => Promise<void>): Disk {
   const wrapFile = (file: DiskFile): DiskFile => ({
     write: (offset, bytes) => file.write(offset, bytes),

@@ -29,8 +29,8 @@ const directoryMode = 0o700;
 
 const { EINTR, EINVAL, ENOSYS, EOPNOTSUPP } = constants.errno;
 /**
- * Errors of systems and file systems that cannot reserve space. musl returns them, while glibc writes zeros
- * itself.
+ * `posix_fallocate` returns these errors if the OS or file system does not support it. This happens with musl; glibc
+ * falls back to writing zeros instead.
  */
 const noReservation: ReadonlySet<number> = new Set([EINVAL, ENOSYS, EOPNOTSUPP]);
 
@@ -115,8 +115,8 @@ function syncDirectory(directory: string): void {
 }
 
 /**
- * Syncs a parent directory, so that its entries are durable. Skips one that this process may not read, assuming that
- * somebody else created the entry in it earlier.
+ * Syncs `directory`, so that a subdirectory created in it is durable. Does nothing if this process has no read
+ * permission there: in that case somebody else has presumably created the subdirectory earlier.
  */
 function syncNameIn(directory: string): void {
   try {
@@ -161,9 +161,8 @@ export function systemDisk(library = libc): Disk {
     },
     makeDirectory: (path) => {
       const first = resolve(mkdirSync(path, { recursive: true, mode: directoryMode }) ?? path);
-      // Each new directory must be durable in its parent, or a power cut could remove the whole path. This
-      // also holds for one that was already there: the process that made it may have been killed before it
-      // synced the parent.
+      // Sync the parent of each new directory, or a power cut could remove the whole path. Sync the parent of `path`
+      // even if `path` already existed: the process that created it may have been killed before syncing.
       for (let made = resolve(path); ; made = dirname(made)) {
         syncNameIn(dirname(made));
         if (made === first || made === dirname(made)) return;

@@ -1,4 +1,4 @@
-/** The calls of the C library that the runtime does not offer: reserving file space, locking a file, scheduling a thread. */
+/** Binds C library functions that Bun lacks. They reserve file space, lock files and schedule threads. */
 import { dlopen, type FFIFunction, type Library, type Pointer, read } from "bun:ffi";
 import { constants } from "node:os";
 import { messageOf } from "../errors";
@@ -22,15 +22,15 @@ const linuxCalls = {
 const darwinCalls = { flock, __error: pointer } as const;
 
 /**
- * The C library's name on each system; musl accepts glibc's name too. These resolve to the library that is already
- * loaded. Do not try other names: the runtime would look for an unknown one in the working directory.
+ * The C library's name on each system. musl accepts glibc's name too. These names resolve to the library that is
+ * already loaded. Do not try other names: Bun would search the working directory for a library it cannot find.
  */
 const libraryNames: Readonly<Record<string, string>> = {
   linux: "libc.so.6",
   darwin: "/usr/lib/libSystem.B.dylib",
 };
 
-/** Functions of a system's C library. Throws the runtime's error when it cannot be loaded. */
+/** Loads the functions `calls` from the system's C library. Throws Bun's error if the library cannot be loaded. */
 export function openLibrary<Calls extends Record<string, FFIFunction>>(
   calls: Calls,
   platform: string = process.platform,
@@ -41,7 +41,7 @@ export function openLibrary<Calls extends Record<string, FFIFunction>>(
   return open(name, calls).symbols;
 }
 
-/** The C library with the same functions on every system. */
+/** Loads the C library, and hides the differences between Linux and macOS behind {@link Libc}. */
 export function openLibc(platform: string, open: typeof dlopen = dlopen): Libc {
   if (platform === "darwin") {
     const { flock, __error } = openLibrary(darwinCalls, platform, open);

@@ -1,7 +1,7 @@
 /**
- * Prevents two processes from using the same data directory, with the kernel's `flock` on a file in it. The
- * kernel releases the lock however the process ends. The lock also works between containers that share a
- * volume. The process id in the file is only for people.
+ * Prevents two processes from using the same data directory, by calling `flock` on its LOCK file. The kernel
+ * releases the lock when the process ends, even in a crash. The lock also works between containers that share a
+ * volume. The process id in the file is only informational.
  */
 import { closeSync, constants, existsSync, ftruncateSync, openSync, readFileSync, writeSync } from "node:fs";
 import { constants as system } from "node:os";

@@ -1,6 +1,7 @@
 /**
- * Reads snapshot files. A file consists of a database and its SHA-256. The database has etcd's format or, if
- * an earlier release saved it, is the state database itself. Everything here blocks: a server uses a Worker.
+ * Reads snapshot files. Such a file is a database followed by its SHA-256. The database is in etcd's format. Earlier
+ * releases saved the SQLite state database instead, which can be read too. All functions here block, so a server calls
+ * them in a Worker.
  */
 import { Database } from "bun:sqlite";
 import {
@@ -48,13 +49,13 @@ export interface WholeFile {
   readonly sha256: string;
   /** Size of the database, without the SHA-256 at the end. */
   readonly databaseBytes: number;
-  /** The state database's format version. For a file in etcd's layout, the version that it is converted to. */
+  /** The format version of the state database. If `layout` is "etcd", this is the version after conversion. */
   readonly format: number;
   readonly layout: "etcd" | "sqlite";
 }
 
 export interface SnapshotFacts extends WholeFile, Contents {
-  /** The storage version that etcd 3.6 and later write, such as "3.6.0". Otherwise empty. */
+  /** The storage version recorded in the file, such as "3.6.0". Empty if there is none, as before etcd 3.6. */
   readonly etcdVersion: string;
 }
 
@@ -75,7 +76,8 @@ export function checkSnapshot(path: string, progress: Progress, options: ReadOpt
 }
 
 /**
- * Checks a snapshot file and makes a new state database of it, closed and synced. Leaves none after an error.
+ * Checks a snapshot file and converts it to a new state database at `to`, which is then closed and synced. After an
+ * error, the new database is removed.
  * @throws {BadSnapshot} as {@link checkSnapshot} does.
  */
 export function snapshotToDatabase(
@@ -119,8 +121,8 @@ function convertEtcd(path: string, file: WholeFile, to: string, progress: Progre
 }
 
 /**
- * Opens a state database that is thrown away after any failure. So it needs no journal, which would double
- * the time and the space. The caller syncs the file.
+ * Opens a state database that is being built. The caller must discard the file after any failure, and sync it on
+ * success. So SQLite's journal is turned off; it would double the time and the disk space.
  */
 export function openUnfinishedDatabase(path: string): Database {
   writeFileSync(path, "", { flag: "a", mode: 0o600 });
@@ -130,7 +132,7 @@ export function openUnfinishedDatabase(path: string): Database {
   return database;
 }
 
-/** Maps the progress of pass 0 or 1 over a file to the first or second half of the overall progress. */
+/** For work that reads a file twice: reports pass 0 as the first half of `progress`, and pass 1 as the second half. */
 export function half(progress: Progress, pass: 0 | 1): Progress {
   return (done, total) => progress(Math.ceil((pass * total + done) / 2), total);
 }
@@ -152,7 +154,7 @@ export function contentsOf(state: StateMachine): Contents {
 }
 
 function describeSqlite(path: string, file: WholeFile): SnapshotFacts {
-  // SQLite ignores the SHA-256 behind the database, because the header has the number of pages.
+  // SQLite reads only as many pages as the file header states, so it ignores the SHA-256 at the end of the file.
   using database = new Database(path, { readonly: true });
   try {
     const contents =
@@ -163,7 +165,7 @@ function describeSqlite(path: string, file: WholeFile): SnapshotFacts {
   }
 }
 
-/** What a database in an older format holds. Its rows are only checked when a restore has converted it. */
+/** Summarizes a database of an older format. Its rows are not verified here, but after a restore has converted it. */
 function olderContents(database: Database): Contents {
   const number = (sql: string): number =>
     Number((database.query<unknown, []>(sql).values()[0] as unknown[])[0]);

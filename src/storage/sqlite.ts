@@ -12,8 +12,8 @@ export class StateDatabaseError extends Error {
 }
 
 /**
- * The SQL that leads from each format to the next. drizzle-kit generates it from the schema; `README.md` says
- * how. It is embedded, so that the executable needs no other file. Never change the SQL of a released format.
+ * The SQL scripts that migrate the database from each format to the next. drizzle-kit generates them from the schema
+ * (see `README.md`). They are embedded in the executable. Never change the script of a released format.
  */
 const migrations: readonly string[] = [first, idempotencyAndTime];
 
@@ -27,16 +27,16 @@ export const emptyStateBytes = 64 * 1024;
 const creationPragmas = ["page_size = 4096", "auto_vacuum = INCREMENTAL"];
 
 /**
- * With `synchronous = NORMAL` SQLite syncs its WAL only at checkpoints. That is enough, because the Raft log
- * is durable and is cut only below what a finished checkpoint contains. Checkpoints run in a Worker, so that
- * no commit syncs on the event loop.
+ * With `synchronous = NORMAL`, SQLite syncs its WAL only at checkpoints. That is enough, because the durable Raft log
+ * keeps each entry until a finished checkpoint includes it. Automatic checkpoints are off, because they would sync on
+ * the event loop. A Worker runs the checkpoints instead.
  */
 const connectionPragmas = [
   "journal_mode = WAL",
   "synchronous = NORMAL",
   "wal_autocheckpoint = 0",
-  // A small cache is enough, because the operating system caches the file too. With 64 MiB random reads of a
-  // million keys were no faster, and the process took 60 MB more.
+  // A small cache is enough, because the operating system caches the file too. A 64 MiB cache did not speed up random
+  // reads of a million keys, and cost 60 MB more memory.
   "cache_size = -8192",
   "temp_store = MEMORY",
   // Only a checkpoint can block a write, and only for a few milliseconds.
@@ -88,7 +88,10 @@ export function adoptStateDatabase(database: Database, path: string): Database {
   }
 }
 
-/** The format of the file, 0 when it is new. Changes nothing, so that a refused file stays as it was. */
+/**
+ * Returns the database's format number, or 0 for a new file. Throws if the database is not Keelson's or its format is
+ * too new. Only reads, so that such a file stays unchanged.
+ */
 function ownFormat(database: Database, path: string): number {
   const format = pragmaNumber(database, "user_version");
   const owner = pragmaNumber(database, "application_id");

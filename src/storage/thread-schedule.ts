@@ -14,7 +14,7 @@ export interface ThreadSchedule {
 
 /** The system probes that {@link mayBeScheduled} uses. Tests replace them. */
 interface FilterPorts {
-  /** The text of /proc/self/status; throws elsewhere than on Linux. */
+  /** Returns the text of /proc/self/status. Throws on systems other than Linux. */
   status(): string;
   /** Whether a child process can lower its own priority. False if it is killed for trying. */
   childMay(): boolean;

@@ -15,7 +15,7 @@ import { messageOf } from "../errors";
 /** The error codes of a system without IPv6. */
 const withoutFamily: ReadonlySet<string | undefined> = new Set(["EAFNOSUPPORT", "EADDRNOTAVAIL"]);
 
-/** Resolves with the URL and its actual port. Rejects with an error that names the URL. */
+/** Listens on `url`. Returns the URL with the port that was actually bound. Error messages include the URL. */
 export async function bind(server: Server, url: string): Promise<string> {
   try {
     const path = socketPathOf(url);
@@ -64,17 +64,14 @@ async function listenOnHost(server: Server, host: string, port: number): Promise
   }
 }
 
-/** The first IPv4 address of a name. If it has none, its first address. */
+/** Resolves a host name to one IP address, preferring IPv4. */
 async function firstAddress(host: string): Promise<string> {
   if (isIPv4(host) || host.includes(":")) return host;
   const addresses = await lookup(host, { all: true });
   return (addresses.find(({ family }) => family === 4) ?? addresses[0])?.address ?? host;
 }
 
-/**
- * Listens on a Unix socket. Replaces the socket file of a killed
- * process, but not one that a process still serves.
- */
+/** Listens on a Unix socket. An existing socket file is replaced only if no process is listening on it. */
 async function listenOnFile(server: Server, path: string): Promise<void> {
   try {
     await listen(server, { path });

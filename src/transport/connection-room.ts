@@ -12,13 +12,13 @@ const idleMs = 60_000;
 /** If no idle connection is found, the next search starts at least this much later. */
 const searchPauseMs = 1_000;
 
-/** A port that shares the limit of connections with other ports. */
+/** A listening port. All ports share one connection limit. */
 export interface RoomPort {
   /** How many connections are open. */
   readonly connections: number;
   /** How many connections this port may have even when the shared limit is reached. */
   readonly reserved: number;
-  /** Closes one connection that had no call for at least this long. Returns false when there is none. */
+  /** Closes one connection that has had no call for at least `idleMs`. Returns false if there is no such connection. */
   closeIdle(idleMs: number): boolean;
 }
 

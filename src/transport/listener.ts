@@ -57,33 +57,31 @@ export interface SecurityOptions {
 
 interface PortOptions extends SecurityOptions {
   /**
-   * `http://host:port`, `http://[::1]:port`, `unix:///path`, or the same with https and unixs for TLS. Port 0 picks a free
-   * one, 0.0.0.0 means all addresses. An address that is listed with and without TLS serves both.
+   * `http://host:port`, `http://[::1]:port` or `unix:///path`. For TLS, use https or unixs. Port 0 picks a free port,
+   * and 0.0.0.0 means all addresses. An address listed both with and without TLS accepts both kinds of connection.
    */
   readonly urls: readonly string[];
-  /**
-   * If the first bytes of a connection do not show its protocol within this time, it is closed. Default 10 s.
-   */
+  /** A connection is closed if its protocol cannot be detected within this time. Default 10 s. */
   readonly firstByteTimeoutMs?: number;
   /** Limit of open connections. Further ones are closed at once. Default 65536. */
   readonly connectionsMax?: number;
   /** How many connections this port may have even when the process-wide limit is reached. Default 0. */
   readonly reserved?: number;
-  /** Counts the connections of all ports together. Default: the instance of this process. */
+  /** Counts the connections of all ports together. Default: `processRoom`, which the whole process shares. */
   readonly room?: ConnectionRoom;
   readonly log?: (message: string, fields: Readonly<Record<string, unknown>>) => void;
 }
 
 /**
- * Ports that are bound before their gRPC and HTTP servers exist. Connections wait until `open` is called, as they wait
- * in the kernel's listen backlog while etcd starts.
+ * Ports that are bound before their gRPC and HTTP servers exist. Connections wait until `open` is called. This mimics
+ * etcd, where connections wait in the kernel's listen backlog during startup.
  */
 export interface BoundPorts {
   /** The URLs with the actual port numbers. */
   readonly urls: readonly string[];
   /** How many connections are open. */
   readonly connections: number;
-  /** Passes all connections to these servers, including those that are waiting. May be called only once. */
+  /** Starts passing connections to `handlers`, including connections that are already waiting. Call it only once. */
   open(handlers: Handlers): Listener;
   /** Accepts no further connections. Open ones stay open. */
   stopAccepting(): void;
@@ -98,7 +96,7 @@ interface ListenerCounts {
   readonly refused: number;
   /** Closed because the first bytes did not arrive in time. */
   readonly timedOut: number;
-  /** Errors of sockets. Those of single connections are only counted here, not logged. */
+  /** Socket errors. An error on a client's socket is counted but not logged. */
   readonly errors: number;
 }
 
@@ -120,10 +118,12 @@ const earlyBytesMax = 16 * 1024;
 
 /** The first byte of every TLS handshake. No request begins with it. */
 const handshakeByte = 0x16;
-/** Responses to a TLS client on a plain port, and to a plain client on a TLS port (the text of Go's HTTP server). */
+/**
+ * `noTlsHere` answers a TLS client on a plain port. `onlyTlsHere` answers the opposite mistake, as Go's server does.
+ */
 const noTlsHere = "HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Length: 0\r\n\r\n";
 const onlyTlsHere = "HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n";
-/** How long a client that used the wrong scheme has to read the error before its socket is closed. */
+/** After a wrong-scheme error is sent, the socket stays open this long so that the client can read the error. */
 const farewellMs = 1_000;
 
 /** The HTTP/2 connection preface. No HTTP/1.1 request begins with it. */
@@ -148,7 +148,7 @@ export async function bindPorts(options: PortOptions): Promise<BoundPorts> {
   return ports;
 }
 
-/** Binds all URLs and passes connections on at once. */
+/** Binds all URLs and starts serving immediately. */
 export async function listen(options: PortOptions & Handlers): Promise<Listener> {
   return (await bindPorts(options)).open(options);
 }
@@ -164,7 +164,7 @@ class ClientPorts implements BoundPorts, Listener, RoomPort {
   readonly #bound = new Map<string, string>();
   readonly #sockets = new Set<Socket>();
   #handlers: Handlers | undefined;
-  /** Each function hands over one connection that came before the gRPC and HTTP servers were attached. */
+  /** One callback per connection that arrived before `open`. Each passes its connection to the gRPC or HTTP server. */
   readonly #early = new Set<() => void>();
   readonly #seldom = new OncePerMinute();
   #accepted = 0;

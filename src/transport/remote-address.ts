@@ -1,6 +1,6 @@
 import type { Duplex } from "node:stream";
 
-/** Caches remote addresses, because reading one from a socket is slow, and impossible once it is closed. */
+/** Caches remote addresses. Asking the socket is slow, and impossible after the socket has closed. */
 const known = new WeakMap<Duplex, string>();
 
 /** The address of the other end of a socket, formatted as in Go. "@" when it has none. */

@@ -1,32 +1,26 @@
 /** The limits of the watch hub. A scan is one read of history, shared by unsynced watchers. */
 
-/** The most revisions that one scan of history reads for unsynced watchers, and so the most in one response. */
+/** Limit on the revisions that one scan of history reads. This also limits the revisions in one response. */
 export const scanRevisionsMax = 1_000;
 /**
- * The most bytes that one scan of history reads, and that it sends to one watcher. A revision is never split,
- * so the last one may exceed the limit.
+ * Limit on the bytes that one scan of history reads, and on the bytes it sends to one watcher. A revision is never
+ * split, so a scan's last revision may exceed the limit.
  */
 export const scanBytesMax = 1024 ** 2;
 /** The most unsynced watchers that are served from one scan of history. */
 export const scanWatchersMax = 512;
 /**
- * A scan of history compares each watcher with each change. This limits the number of comparisons, so that a
- * scan takes a few milliseconds at most.
+ * Limit on the comparisons in one scan of history, which compares each watcher with each change. The limit keeps a scan
+ * within a few milliseconds.
  */
 export const scanComparisonsMax = 200_000;
-/** When more events than this wait for the next flush, they are sent at once. */
+/** If more than this many events are pending, the hub flushes them early. */
 export const pendingEventsMax = 1_000;
-/** When the events that wait for the next flush hold more bytes than this, they are sent at once. */
+/** If the pending events total more than this many bytes, the hub flushes them early. */
 export const pendingBytesMax = 256 * 1024;
-/**
- * Number of recent revisions kept in memory. Watchers that are only a little late are served from them,
- * without a read of the database.
- */
+/** The number of recent revisions kept in memory, so that slightly lagging watchers need no database read. */
 export const tailRevisionsMax = 16_384;
-/**
- * Bytes of the recent revisions kept in memory: their records, and the previous values that watchers asked
- * for.
- */
+/** Limit on the bytes of recent revisions in memory. Counts their key-values and any loaded `prev_kv` values. */
 export const tailBytesMax = 8 * 1024 ** 2;
 /**
  * For watchers that asked for fragments, a response is split when its events exceed --max-request-bytes by this

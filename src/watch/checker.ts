@@ -18,7 +18,7 @@ export interface Truth {
   readonly compactedRevision: Revision;
   /** Every revision since the beginning, compacted ones too. */
   readonly log: readonly RevisionChanges[];
-  /** The key's record as it was before this revision, even when that is compacted. */
+  /** The encoded KeyValue that `key` had just before `revision`. Works for compacted revisions too. */
   recordBefore(key: string, revision: Revision): Uint8Array | undefined;
 }
 
@@ -45,9 +45,9 @@ interface Watched {
   readonly floor: Revision;
   /** The index in `Truth.log` of the next revision to compare with this watcher's events. */
   position: number;
-  /** The newest revision that this watcher got events of, or that a progress notification covered. */
+  /** The highest revision that this watcher has seen in an event or a progress notification. */
   reached: Revision;
-  /** The fragments received so far of a response whose last fragment is still to come. */
+  /** The fragments of the current response, collected until the last fragment arrives. */
   pieces: ReceivedMessage[];
 }
 
@@ -240,8 +240,8 @@ export class StreamChecker {
   }
 
   /**
-   * The next revision up to `limit` with a change that this watcher must get. Leaves `position` at that
-   * revision.
+   * Finds the next revision, at most `limit`, that has a change for this watcher. Advances `watched.position` to the
+   * revision found.
    */
   #next(watched: Watched, limit: Revision): { revision: Revision; changes: readonly Change[] } | undefined {
     const { log } = this.truth;
@@ -263,7 +263,7 @@ export class StreamChecker {
 
 const records = new WeakMap<KeyValue, Uint8Array>();
 
-/** The encoded record of an event. An event that several watchers got is encoded only once. */
+/** Returns `kv` as protobuf bytes. The result is cached, because several watchers may get the same event. */
 function recordOf(kv: KeyValue | Uint8Array): Uint8Array {
   if (kv instanceof Uint8Array) return kv;
   let record = records.get(kv);

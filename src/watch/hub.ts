@@ -32,25 +32,25 @@ import { Group, interestName, wantsKey, wantsType, Watcher } from "./watcher";
 import { controlResponse, fragmentField, headerField, responsePrefix, watchIdField } from "./wire";
 
 export interface WatchHubOptions {
-  /** The stored revisions, read for watchers that are behind and for previous values. */
+  /** The stored revisions. The hub reads them to let watchers catch up, and to find previous values (`prev_kv`). */
   readonly history: History;
-  /** The encoded etcdserverpb.ResponseHeader with this revision and the member's present ids and term. */
+  /** Returns an encoded etcdserverpb.ResponseHeader with `revision` and the current cluster id, member id and term. */
   readonly header: (revision: Revision) => Uint8Array;
   /**
-   * Called when {@link WatchHub.work} has something to do, and not again until `work` has returned false.
-   * `wake` must schedule a call of `work`, not call the hub synchronously.
+   * Called when {@link WatchHub.work} has something to do. It is not called again until `work` has returned false.
+   * It must only schedule a call of `work`, and must not call the hub synchronously.
    */
   readonly wake?: () => void;
   /**
-   * Responses with more bytes of events are split for watchers that asked for fragments: --max-request-bytes
-   * plus 512 KiB, as in etcd.
+   * The size at which a response is split into fragments, if the watcher asked for fragments. As in etcd, it is
+   * --max-request-bytes plus 512 KiB.
    */
   readonly fragmentBytes?: number;
   /** Time between periodic progress notifications (etcd's --watch-progress-notify-interval). */
   readonly progressIntervalMs?: number;
   /**
-   * Returns a number in [0, 1). It delays a stream's notifications by up to a tenth of the interval, so that
-   * not all streams send at once.
+   * Returns a random number in [0, 1). The hub uses it to delay each stream's progress notifications by up to a
+   * tenth of `progressIntervalMs`, so that streams do not all send at the same time.
    */
   readonly jitter?: () => number;
 }
@@ -71,7 +71,10 @@ interface WatchStats {
   readonly revisionsInMemory: number;
 }
 
-/** The id in answers that concern no single watcher: stream-wide progress and refused creates. */
+/**
+ * The watch id in responses that belong to no watcher: stream-wide progress notifications and refused create
+ * requests.
+ */
 const noWatcher = -1n;
 
 /** All watchers of a member. Deterministic: no clock, no timer, no socket. Times are passed as arguments. */
@@ -86,13 +89,13 @@ export class WatchHub implements StreamHub {
 
   readonly #streams = new Set<WatchStream>();
   readonly #groups = new Map<string, Group>();
-  /** Watcher groups that watch a single key, by that key. */
+  /** The watcher groups that watch a single key instead of a range, indexed by the watched key. */
   readonly #exact = new Map<string, Group[]>();
   readonly #ranges = new IntervalIndex<Group>();
   readonly #tail: Tail;
   /** Streams that have unsynced watchers and are not paused by backpressure. The first one is served next. */
   readonly #runnable = new Set<WatchStream>();
-  /** Streams that have watchers with periodic progress. */
+  /** Streams with at least one watcher that asked for periodic progress notifications. */
   readonly #notified = new Set<WatchStream>();
 
   /** Watcher groups with events that wait for the next {@link flush}. */
@@ -154,7 +157,7 @@ export class WatchHub implements StreamHub {
 
   // --- What the member reports -------------------------------------------------------------------------------
 
-  /** Takes the changes of one revision; revisions come in order. The next {@link flush} sends them. */
+  /** Queues the changes of one revision for the next {@link flush}. Revisions must be published in order. */
   publish(source: RevisionChanges): void {
     assert(
       source.revision > this.#revision,
@@ -173,7 +176,7 @@ export class WatchHub implements StreamHub {
     if (this.#pendingEvents > pendingEventsMax || this.#pendingBytes > pendingBytesMax) this.flush();
   }
 
-  /** Raises the hub's revision when the revisions up to the given one changed no key. */
+  /** Advances the hub to `revision` without events. Used for revisions that changed no key. */
   advance(revision: Revision): void {
     assert(revision >= this.#revision, () => `revision ${revision} after ${this.#revision}`);
     this.#revision = revision;
@@ -195,15 +198,15 @@ export class WatchHub implements StreamHub {
   }
 
   /**
-   * The store was compacted at this revision. Watchers that still need older events are canceled, each as soon
-   * as its stream is not paused by backpressure.
+   * Called after a compaction at `revision`. Watchers that still need older events will be canceled. If a watcher's
+   * stream is paused by backpressure, the cancellation waits until the stream resumes.
    */
   compacted(revision: Revision): void {
     assert(revision <= this.#revision, `compaction at ${revision} above revision ${this.#revision}`);
     this.#wake();
   }
 
-  /** The state was replaced by a snapshot. Every watcher continues where it was, from the new history. */
+  /** Called after a snapshot has replaced the state. Each watcher resumes at its next revision in the new `history`. */
   reset(history: History): void {
     assert(
       history.revision >= this.#revision,
@@ -224,8 +227,8 @@ export class WatchHub implements StreamHub {
   }
 
   /**
-   * Serves watchers that are behind: one read of history for all that need the same revisions. Call it again
-   * while it returns true, and let other work run in between.
+   * Does one step of catching up: reads a range of history, and sends it to the unsynced watchers that need it.
+   * Returns true if there is more to do. The caller should then let other work run, and call this again.
    */
   work(budget: Partial<WorkBudget> = {}): boolean {
     this.flush();
@@ -253,7 +256,7 @@ export class WatchHub implements StreamHub {
 
   /** Periodic work: frees memory, and sends the progress notifications that are due at this monotonic time. */
   tick(nowMs: number): void {
-    // The tail is for watchers that are behind. Without any, it would only hold memory.
+    // The tail caches recent revisions for watchers that are behind. If no watcher is behind, free its memory.
     if (this.#tail.size > 0 && this.#dirty.length === 0 && this.stats.catchingUp === 0)
       this.#tail.restart(this.#revision + 1);
     if (nowMs < this.#progressDueAtMs) return;
@@ -282,7 +285,7 @@ export class WatchHub implements StreamHub {
     return stream;
   }
 
-  // --- StreamHub: what streams ask for --------------------------------------------------------------------------
+  // --- StreamHub: methods that streams call ---------------------------------------------------------------------
 
   createWatcher(stream: WatchStream, request: WatchCreateRequest): void {
     this.flush();
@@ -425,7 +428,7 @@ export class WatchHub implements StreamHub {
     }
   }
 
-  /** Sends events of one watcher as one response, or as fragments if it asked for them and they are too big. */
+  /** Sends events to a watcher in one response. If the watcher asked for fragments, a large response is split. */
   #sendEvents(watcher: Watcher, header: Uint8Array, events: readonly PendingEvent[]): void {
     watcher.quiet = false;
     this.#eventsSent += events.length;
@@ -475,8 +478,8 @@ export class WatchHub implements StreamHub {
     if (from >= this.#tail.from) {
       const entries = this.#tail.read(from, revisionsMax, bytesMax);
       const last = entries[entries.length - 1];
-      // After the newest entry, the next revision follows the hub's own. That can be higher than the entry's,
-      // because revisions that changed no key have no entry.
+      // If the whole rest of the tail was read, continue after the hub's revision. It can be higher than
+      // `last.revision`, because the tail omits revisions that changed no key.
       const complete = last === undefined || last === this.#tail.newest;
       return { from, entries, next: complete ? this.#revision + 1 : last.revision + 1 };
     }
@@ -495,8 +498,9 @@ export class WatchHub implements StreamHub {
   }
 
   /**
-   * Returns the watchers that can share one read of history: `lead`, for which it was read, and others whose
-   * next revision is in [lead.next, windowNext). The search is bounded, so it may miss some.
+   * Returns the watchers that one scan of history can serve. The scan was made for `lead`. Another watcher can
+   * share it if its next revision is in [lead.next, windowNext). The search is bounded, so it may miss some
+   * watchers.
    */
   #gather(lead: Watcher, windowNext: Revision, watchersMax: number): Watcher[] {
     const fed = [lead];
@@ -516,7 +520,7 @@ export class WatchHub implements StreamHub {
     if (stream.paused) return;
     stream.catchUpFirst = false;
     const position = watcher.next;
-    // Watchers of one group that continue at the same revision get the same events, which are collected once.
+    // Watchers with the same group and the same next revision need the same events, so collect them only once.
     let batch = shared.get(group);
     if (batch === undefined || batch.position !== position) {
       batch = { position, ...eventsFrom(window, group.interest, position), message: undefined, id: 0n };
@@ -587,8 +591,8 @@ export class WatchHub implements StreamHub {
   // --- Helpers -----------------------------------------------------------------------------------------------------
 
   /**
-   * Whether progress may be reported for this watcher: it must have all events, and its start revision must
-   * be reached.
+   * Whether a progress notification may be sent for this watcher. The watcher must be synced, and its start
+   * revision must not be in the future.
    */
   #isCurrent(watcher: Watcher): boolean {
     return watcher.synced && watcher.startRevision <= this.#revision;
@@ -647,20 +651,21 @@ interface ScanWindow {
   readonly next: Revision;
 }
 
-/** What one scan found for the watchers of one group that continue at the same revision. */
+/** The events from one scan, shared by all watchers of a group whose next revision is `position`. */
 interface SharedBatch {
   readonly position: Revision;
   readonly events: readonly PendingEvent[];
   /** The first revision that `events` do not cover. */
   readonly next: Revision;
-  /** The response that was last built from `events`. It is reused for further watchers whose watch id is `id`. */
+  /** The last response built from `events`, for watch id `id`. Other watchers with the same id reuse it. */
   message: EncodedMessage | undefined;
   id: bigint;
 }
 
 /**
- * The events in `window`, from revision `from` on, that match `interest`. Stops early after `scanBytesMax`
- * bytes of events, because previous values (`prev_kv`) can make them much larger than the scanned changes.
+ * Returns the events in `window` that match `interest`, starting at revision `from`. Stops after `scanBytesMax`
+ * bytes of events. The limit on the scan is not enough, because previous values (`prev_kv`) can make events much
+ * larger.
  */
 function eventsFrom(
   window: ScanWindow,

@@ -1,6 +1,6 @@
 /**
- * Finds all key ranges that contain a key. A treap ordered by start, in which each node knows the largest end
- * below it. A lookup visits O(log n + hits) nodes; insert and remove take O(log n).
+ * Finds all key ranges that contain a key. The index is a treap ordered by `start`. Each node stores the largest `end`
+ * in its subtree. A lookup visits O(log n + hits) nodes; insert and remove take O(log n).
  */
 
 /** The upper bound of an open-ended range. Sorts after every key, because a key's characters go up to 0xff only. */

@@ -11,8 +11,8 @@ export class RevisionEvents {
   readonly revision: Revision;
   readonly changes: readonly Change[];
   /**
-   * The cache of recent revisions (`Tail`) that holds this object. `grew` tells it the size of loaded previous
-   * values.
+   * The cache of recent revisions (`Tail`) that holds this object. Loading a `prev_kv` makes this object larger, and
+   * `grew` reports the added bytes to the cache.
    */
   keeper: { grew(revision: Revision, bytes: number): void } | undefined;
   #bytes = 0;
@@ -27,14 +27,14 @@ export class RevisionEvents {
     for (const change of source.changes) this.#bytes += change.record.length + 64;
   }
 
-  /** Approximate memory: the records, the previous records read so far, and 64 bytes for each change. */
+  /** Approximate memory use: the encoded KeyValues, each `prev_kv` loaded so far, and 64 bytes per change. */
   get bytes(): number {
     return this.#bytes;
   }
 
   /**
-   * The encoded `events` field of the change at `index`. With the previous value if asked for and not
-   * compacted.
+   * Returns the change at `index`, encoded as an `events` field of a WatchResponse. If `withPrevious` is true, the
+   * event includes `prev_kv`, unless the previous revision is compacted.
    */
   event(index: number, withPrevious: boolean): Uint8Array {
     const change = this.changes[index]!;
@@ -47,8 +47,8 @@ export class RevisionEvents {
   }
 
   /**
-   * Encodes an event with `prev_kv`. The previous value counts as memory in use, because it may be far larger
-   * than the change itself, as for a delete.
+   * Encodes an event with `prev_kv`, and adds the previous value's size to `bytes`. The previous value can be far
+   * larger than the change itself, for example when the change is a delete.
    */
   #encodeWithPrevious({ type, key, record }: Change): Uint8Array {
     const previous = this.#history.before(key, this.revision);

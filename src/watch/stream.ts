@@ -4,7 +4,7 @@ import { EncodedMessage } from "../proto/encoded-message";
 import { endOfKeys } from "./interval-index";
 import type { Watcher } from "./watcher";
 
-/** The keys from `low` up to `high`, exclusive, as binary strings. `high` undefined means to the end. */
+/** The key range [low, high), as binary strings. If `high` is undefined, the range has no upper bound. */
 export interface WatchedRange {
   readonly low: string;
   readonly high: string | undefined;
@@ -19,19 +19,17 @@ export interface WatchSink {
   send(message: EncodedMessage): boolean;
 }
 
-/** What a stream calls on its hub. A closed stream calls nothing more. */
+/** The hub methods that a stream calls. A closed stream no longer calls them. */
 export interface StreamHub {
   /** Starts a watcher. Its created response is sent first, then its events. */
   createWatcher(stream: WatchStream, request: WatchCreateRequest): void;
-  /** Answers a create request with one response: created, canceled and the reason. */
+  /** Refuses a create request. Sends a single response with `created`, `canceled` and `cancel_reason` set. */
   rejectWatcher(stream: WatchStream, reason: string): void;
   /** Ends a watcher and sends the canceled response, with `reason` if the server is the one that cancels. */
   cancelWatcher(stream: WatchStream, watchId: bigint, reason?: string): void;
-  /**
-   * Sends one progress response for the whole stream if every watcher has all its events; otherwise nothing.
-   */
+  /** Sends one progress response for the whole stream, but only if every watcher has been sent all its events. */
   answerProgress(stream: WatchStream): void;
-  /** The client does not keep up. Watchers of this stream become unsynced when their next events come. */
+  /** Backpressure has begun. Each watcher of this stream becomes unsynced when it next has an event to send. */
   streamPaused(stream: WatchStream): void;
   /** Backpressure has ended, so the stream's unsynced watchers can be served again. */
   streamResumed(stream: WatchStream): void;
@@ -45,11 +43,11 @@ export interface StreamHub {
  */
 export class WatchStream {
   readonly watchers = new Map<bigint, Watcher>();
-  /** Watchers that are behind and read history. The first one is served next. */
+  /** Watchers that have fallen behind and must catch up from history, in the order in which they will be served. */
   readonly unsynced = new Set<Watcher>();
   /**
-   * True from the end of a pause until one of the stream's unsynced watchers was served. Meanwhile synced
-   * watchers get no new events, which could fill the connection again and starve the unsynced ones.
+   * Set when the stream resumes with unsynced watchers, and cleared when one of them is served. While it is set, synced
+   * watchers are sent no events. Otherwise they could fill the connection again and starve the unsynced watchers.
    */
   catchUpFirst = false;
   /** Watchers with periodic progress notifications. */
@@ -83,17 +81,20 @@ export class WatchStream {
     if (!this.closed) this.#hub.createWatcher(this, request);
   }
 
-  /** Answers a create request that may not be served: created and canceled at once, with the reason. */
+  /** Refuses a create request; see {@link StreamHub.rejectWatcher}. */
   reject(reason: string): void {
     if (!this.closed) this.#hub.rejectWatcher(this, reason);
   }
 
-  /** Ends one watcher and confirms it; an unknown id gets no answer. */
+  /** Cancels one watcher and sends the `canceled` response. An unknown id gets no response. */
   cancel(watchId: bigint, reason?: string): void {
     if (!this.closed) this.#hub.cancelWatcher(this, watchId, reason);
   }
 
-  /** Ends the watchers for whose keys `reasonOf` returns a reason. The client gets it as `cancel_reason`. */
+  /**
+   * Calls `reasonOf` with each watcher's key range. If it returns a string, the watcher is canceled with that
+   * `cancel_reason`.
+   */
   cancelWhere(reasonOf: (range: WatchedRange) => string | undefined): void {
     for (const [watchId, { group }] of this.watchers) {
       const { start, end } = group.interest;
@@ -129,7 +130,7 @@ export class WatchStream {
     else this.#pass(message);
   }
 
-  /** The next id that the hub assigns: 0, 1, 2 … without those in use. */
+  /** Returns the next automatic watch id. Counts up from 0 and skips ids that are in use. */
   assignId(): bigint {
     while (this.watchers.has(this.#nextId)) this.#nextId++;
     return this.#nextId++;

@@ -1,4 +1,4 @@
-/** The newest revisions in memory, so that watchers that are a little late need no read of the database. */
+/** Keeps the newest revisions in memory, so that slightly lagging watchers catch up without reading the database. */
 import type { Revision } from "../ids";
 import { tailBytesMax, tailRevisionsMax } from "./bounds";
 import type { RevisionEvents } from "./revision-events";
@@ -14,22 +14,22 @@ export class Tail {
     this.#from = from;
   }
 
-  /** The revision from which on all changes are in memory. */
+  /** All changes at or after this revision are in memory. */
   get from(): Revision {
     return this.#from;
   }
 
-  /** Number of revisions held. */
+  /** The number of revisions in memory. */
   get size(): number {
     return this.#entries.length - this.#head;
   }
 
-  /** The newest revision with changes that is held. */
+  /** The events of the newest revision in memory. */
   get newest(): RevisionEvents | undefined {
     return this.#entries[this.#entries.length - 1];
   }
 
-  /** Forgets everything; what is pushed next starts at `from` or later. */
+  /** Drops all revisions. The next revision pushed must be `from` or later. */
   restart(from: Revision): void {
     this.#entries = [];
     this.#head = 0;
@@ -49,8 +49,8 @@ export class Tail {
   }
 
   /**
-   * Adds bytes of previous values that were read for this revision. The next {@link trim} drops old revisions
-   * if the limit is passed.
+   * Counts the memory of a `prev_kv` that was loaded for `revision`. If the total now exceeds `tailBytesMax`, the next
+   * {@link trim} drops old revisions.
    */
   grew(revision: Revision, bytes: number): void {
     if (revision >= this.#from) this.#bytes += bytes;
@@ -73,7 +73,7 @@ export class Tail {
     }
   }
 
-  /** The held revisions from `from` on, oldest first: as many as the limits allow, but at least one. */
+  /** Returns revisions starting at `from`, oldest first. The last one may take the total above `bytesMax`. */
   read(from: Revision, revisionsMax: number, bytesMax: number): readonly RevisionEvents[] {
     let low = this.#head;
     let high = this.#entries.length;

@@ -43,8 +43,8 @@ interface Version {
 }
 
 /**
- * A multi-version store in memory. It keeps the whole log for the checks, but its {@link History} has only
- * what a compacted store still has.
+ * A multi-version store in memory. `log` keeps every change, for the assertions of tests. The methods of
+ * {@link History} respect compaction, as in the real store.
  */
 export class ModelStore implements History {
   revision: Revision = 1;
@@ -125,15 +125,14 @@ export class ModelStore implements History {
         break;
       }
       for (const change of entry.changes) bytes += change.record.length;
-      // Simulates an unfinished physical compaction: the even compacted revisions are gone, the odd ones
-      // remain.
+      // Simulates an unfinished physical compaction: below `compactedRevision`, only odd-numbered revisions remain.
       if (entry.revision < this.compactedRevision && entry.revision % 2 === 0) continue;
       revisions.push(entry);
     }
     return { revisions, next };
   }
 
-  /** The key's record as it was before this revision, even when that is compacted. */
+  /** Returns the key's last version before `revision`, even if that version has been compacted. */
   recordBefore(key: string, revision: Revision): Uint8Array | undefined {
     let found: Uint8Array | undefined;
     for (const version of this.#versions.get(key) ?? []) {
@@ -171,7 +170,7 @@ export class Reader implements WatchSink {
     return this.#room > 0;
   }
 
-  /** The client has read everything and takes `capacity` further messages. */
+  /** Simulates that the client has read everything, so that it accepts `capacity` more messages. */
   makeRoom(): void {
     this.#room = this.capacity;
   }
@@ -205,7 +204,7 @@ export function createRequest(key: string, options: CreateOptions = {}): WatchCr
   });
 }
 
-/** A short form of a response for comparisons: only what is set. */
+/** Formats a response as a short string for assertions. Fields that are not set are left out. */
 export function brief(message: WatchResponse): string {
   const parts = [`#${message.watchId}`, `rev ${message.header?.revision}`];
   if (message.created) parts.push("created");

@@ -13,7 +13,7 @@ export interface Interest {
   readonly previous: boolean;
 }
 
-/** A map key that is equal exactly for watchers with the same key range, filters and `prev_kv` option. */
+/** Returns a map key. Two watchers share it only if they have the same key range, filters and `prev_kv` option. */
 export function interestName(interest: Interest): string {
   const flags = (interest.noPut ? 1 : 0) | (interest.noDelete ? 2 : 0) | (interest.previous ? 4 : 0);
   const end = interest.end === undefined ? "" : `+${interest.end}`;
@@ -66,7 +66,7 @@ export class Watcher {
     readonly group: Group,
     /** Events below this revision are never sent. */
     readonly floor: Revision,
-    /** The start revision that the client asked for, or 0. Progress is not reported before it is reached. */
+    /** The start revision that the client asked for, or 0. No progress notification is sent for a lower revision. */
     readonly startRevision: Revision,
     readonly fragment: boolean,
     readonly progressNotify: boolean,

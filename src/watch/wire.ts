@@ -1,11 +1,11 @@
-/** Puts WatchResponse messages together from stored bytes, field by field as etcd does. */
+/** Builds encoded WatchResponse messages directly from stored bytes. The fields are encoded as in etcd. */
 
 const createdField = Uint8Array.of(0x18, 1);
 const canceledField = Uint8Array.of(0x20, 1);
 /** The encoded field `fragment: true`. */
 export const fragmentField: Uint8Array = Uint8Array.of(0x38, 1);
 
-/** Number of bytes of an unsigned number below 2^53 as a varint. */
+/** The size in bytes of `value` as a varint. `value` must be non-negative and below 2^53. */
 function varintSize(value: number): number {
   let size = 1;
   for (let rest = value; rest >= 0x80; rest = Math.floor(rest / 0x80)) size++;
@@ -24,7 +24,7 @@ function putVarint(target: Uint8Array, offset: number, value: number): number {
   return at;
 }
 
-/** One int64 field; negative numbers take ten bytes. Zero is absent, as in every proto3 message. */
+/** Encodes an int64 field. Negative numbers take ten bytes. Zero is omitted, as usual in proto3. */
 function int64Field(field: number, value: bigint): Uint8Array {
   if (value === 0n) return new Uint8Array(0);
   const bytes = [(field << 3) | 0];
@@ -37,7 +37,7 @@ function int64Field(field: number, value: bigint): Uint8Array {
   return Uint8Array.from(bytes);
 }
 
-/** One field of bytes. Field numbers stay below 16, so the tag is one byte. */
+/** Encodes a length-delimited field. Field numbers stay below 16, so the tag is one byte. */
 function bytesField(field: number, value: Uint8Array): Uint8Array {
   const out = new Uint8Array(1 + varintSize(value.length) + value.length);
   out[0] = (field << 3) | 2;
@@ -84,7 +84,7 @@ export function eventField(
   return out;
 }
 
-/** Joins the header field and the id field of one watcher: what precedes its events. */
+/** Concatenates the encoded `header` and `watch_id` fields, which precede the events in a WatchResponse. */
 export function responsePrefix(header: Uint8Array, idField: Uint8Array): Uint8Array {
   const out = new Uint8Array(header.length + idField.length);
   out.set(header);

@@ -9,7 +9,7 @@ import type { Chunks, Store } from "./store";
 const partBytes = 8 * 1024 ** 2;
 /** A request fails after this long without progress. Bun's own timeout is six minutes and cannot be changed. */
 const silenceMsDefault = 20_000;
-/** Multiplies the idle timeout for uploads, which report progress only after each whole part. */
+/** An upload's idle timeout is this many times longer, because it reports progress only once per `partBytes`. */
 const uploadPatience = 9;
 
 const problems: readonly (readonly [code: RegExp, problem: string])[] = [
@@ -63,9 +63,7 @@ export class BucketStore implements Store {
     }
   }
 
-  /**
-   * Uploads from a stream, because Bun's `writer` completes an upload even when it is ended with an error.
-   */
+  /** Uploads through a stream. Bun's S3 `writer` is not used, because it completes the upload even after an error. */
   async write(path: string, chunks: Chunks): Promise<void> {
     const file = this.#file(path);
     const source = (async function* () {

@@ -7,7 +7,7 @@ import type { Store } from "./store";
 /** Hashing this much takes about a millisecond. */
 const sliceBytes = 512 * 1024;
 
-/** Reads a file, and throws at its end unless it has this size and hash. */
+/** Streams a file. After the last chunk, throws if the size or the hash differs from `expected`. */
 export async function* readChecked(
   store: Store,
   path: string,
@@ -42,8 +42,8 @@ export async function readWhole(store: Store, path: string, bytesMax: number): P
 }
 
 /**
- * Writes a small file and verifies it by reading it back. The file is removed if its content differs. If only the read
- * fails, the file stays: a newer leader may already have continued the archive from it.
+ * Writes a small file and verifies it by reading it back. If the content differs, the file is removed. If the file
+ * cannot be read, it is kept: it may be a log segment after which a newer leader has already archived more.
  */
 export async function writeChecked(store: Store, path: string, content: Uint8Array): Promise<void> {
   await store.write(path, [content]);

@@ -1,4 +1,4 @@
-/** Backups in a folder. Nothing here blocks, because the folder may be on a network that hangs. */
+/** Stores backups in a folder. All I/O is asynchronous, because the folder may be a network mount that hangs. */
 import { createReadStream } from "node:fs";
 import { mkdir, open, readdir, rename, rm, statfs } from "node:fs/promises";
 import { dirname, join } from "node:path";

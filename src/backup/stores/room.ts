@@ -1,6 +1,4 @@
-/**
- * Checks free disk space. Backups may share a disk with a member, which refuses writes when space runs low.
- */
+/** Checks free disk space. A backup must not fill a disk that a member uses, or the member would refuse writes. */
 import type { StatsFs } from "node:fs";
 import { diskReserveBytes } from "../../limits";
 import { freeBytesOf, sizeBytesOf } from "../../storage/disk";

@@ -1,4 +1,4 @@
-/** Finds endpoint and credentials of S3. They belong to one process, and are never replicated or shown. */
+/** Finds the S3 endpoint and credentials. They are local to this process, and are never replicated or shown. */
 import { readFileSync } from "node:fs";
 import { readSavedText } from "../../saved-text";
 import type { S3Settings } from "../../server-options";
@@ -34,8 +34,8 @@ export function readS3Access(settings: S3Settings, environment: Variables): S3Ac
         : "S3 needs credentials: give --s3-credentials-file, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
     );
   }
-  // Without a session token, Bun's client falls back to these variables. That would leak the token of other credentials
-  // to this endpoint.
+  // If it is given no session token, Bun's S3 client takes one from these variables. That token belongs to other
+  // credentials and must not be sent to this endpoint.
   const stray = ["S3_SESSION_TOKEN", "AWS_SESSION_TOKEN"].find((name) => environment[name]);
   if (sessionToken === "" && stray !== undefined)
     throw new BackupError("invalid", `${stray} does not belong to the S3 credentials in use; unset it`);

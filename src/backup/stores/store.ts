@@ -1,10 +1,13 @@
-/** The files at a destination. All methods reject with a `BackupError` when the destination fails. */
+/**
+ * File access to a backup destination (a folder or S3 bucket). All methods reject with a `BackupError` when the
+ * destination fails.
+ */
 
 export type Chunks = AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
 
 export interface Store {
   readonly destination: string;
-  /** The names directly in a folder; "" is the destination itself. Empty if there is no such folder. */
+  /** Lists a folder's entries, without recursion. Pass "" for the root. Empty if the folder does not exist. */
   list(folder: string): Promise<string[]>;
   read(path: string): AsyncIterable<Uint8Array>;
   /** Writes a file atomically. If `chunks` throws, the promise rejects with the same error. */

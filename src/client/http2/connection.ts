@@ -1,7 +1,7 @@
 /**
- * A minimal gRPC client over HTTP/2 for the command-line tools. A call costs a few microseconds of CPU time, where a
- * general client needs tens, so a benchmark saturates the server before the client. Each `Connection` collects its
- * frames in a buffer and writes them once per turn of the event loop.
+ * A minimal gRPC client over HTTP/2 for the command-line tools. A call costs a few microseconds of CPU time, compared
+ * with tens in a general-purpose client. So the client is not the bottleneck in a benchmark. Each `Connection`
+ * collects its frames in a buffer and writes them together in a microtask.
  */
 import type { Socket } from "bun";
 
@@ -55,7 +55,7 @@ export interface Stream {
   send(message: Uint8Array): void;
   /** Tells the server that no more messages follow. */
   finish(): void;
-  /** Cancels the call. The handler's `end` gets code 1. */
+  /** Cancels the call. The handler's `end` gets the gRPC code CANCELLED. */
   cancel(): void;
   /** While the call is paused, no WINDOW_UPDATE is sent for it, so the server soon has to stop sending. */
   pause(paused: boolean): void;
@@ -68,8 +68,8 @@ const codeInternal = 13;
 const codeUnavailable = 14;
 
 /**
- * For headers of calls that have already ended. They must still be decoded,
- * because they change the HPACK table.
+ * Discards the headers of calls that have already ended. Such headers must still be decoded, because they change the
+ * HPACK table.
  */
 const nobody: HeaderSink = { header() {} };
 
@@ -239,7 +239,7 @@ export class Connection implements FrameSink {
     });
   }
 
-  /** Closes the connection. Open calls end with code 14. */
+  /** Closes the connection. Open calls end with the gRPC code UNAVAILABLE. */
   close(): void {
     this.#fail("connection closed by the client");
   }
@@ -255,7 +255,7 @@ export class Connection implements FrameSink {
     return this.#failure === undefined && !this.#goingAway && !this.#retired;
   }
 
-  /** Sends keepalive pings, but only while a call is open: servers treat other pings as abuse. */
+  /** Sends keepalive pings, but only while a call is open. Servers treat pings on an idle connection as abuse. */
   #watchSilence(pinged = false): void {
     const { keepAlive } = this.options;
     if (keepAlive === undefined) return;
@@ -628,8 +628,8 @@ export class Connection implements FrameSink {
 }
 
 /**
- * Adds data to the response that has partly arrived, and passes it to the handler when it is complete.
- * Returns the offset behind the data used.
+ * Appends bytes from `chunk` to the partly received response. If the response is then complete, the handler gets it.
+ * Returns the offset of the first unused byte in `chunk`.
  */
 function continuePartial(call: OpenCall, chunk: Buffer, start: number): number {
   let partial = call.partial!;

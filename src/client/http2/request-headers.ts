@@ -55,7 +55,8 @@ export class RequestHeaderEncoder {
     this.#contentTypeAt = this.#field(parts, 31, "", "application/grpc", this.#contentTypeAt);
     this.#trailersAt = this.#field(parts, 0, "te", "trailers", this.#trailersAt);
     if (pathAt >= 0) {
-      // A new table entry changes the index of all others, so the blocks of all methods are encoded again.
+      // Adding an entry to the HPACK dynamic table shifts the indexes of the others. So rebuild the cached header
+      // blocks.
       const paths = [...this.#paths, [path, pathAt] as const];
       this.#paths = paths;
       for (const [one, at] of paths) this.#blocks.set(one, this.#indexedBlock(at));
@@ -78,7 +79,8 @@ export class RequestHeaderEncoder {
   }
 
   /**
-   * Appends one header. `enteredAt` and the result are its position in the table, or -1 when it is not there.
+   * Appends one header to `parts`. Entries of the dynamic table are numbered in the order they were added. `enteredAt`
+   * is this header's number, or -1 if it is not in the table. Returns the `enteredAt` to pass next time.
    */
   #field(parts: Buffer[], nameIndex: number, name: string, value: string, enteredAt: number): number {
     if (enteredAt >= 0) {

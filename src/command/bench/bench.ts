@@ -16,9 +16,9 @@ import { jsonReport, passed, textReport } from "./report";
 import { type Progress, runBenchmark, warmingUp } from "./run";
 import { messageOf } from "../../errors";
 
-/** The first of these signals ends a run early, and the report is still printed. */
+/** Either signal ends the benchmark early. The report is still printed. */
 const endingSignals = ["SIGINT", "SIGTERM"] as const;
-/** Another signal this long after the first one exits without a report. */
+/** A second signal exits without a report, but only if it comes at least this long after the first. */
 const secondSignalAfterMs = 500;
 
 const examples = `
@@ -289,8 +289,8 @@ function progressBar(options: BenchOptions, output: BenchOutput): { show: Progre
 }
 
 /**
- * Runs `keelson bench`. Returns the exit code: 0, 1 when a check or the run
- * failed, 2 for a wrong command line.
+ * Runs `keelson bench`. Returns the exit code: 0 on success, 1 if a check or the run failed, and 2 for a wrong
+ * command line.
  */
 export async function runBench(
   argv: readonly string[],

@@ -39,7 +39,7 @@ export async function openConnections(targets: readonly Target[], count: number)
   }
 }
 
-/** Makes one unary call with decoded messages. Rejects with {@link CallFailed}. */
+/** Makes one unary call: encodes the request and decodes the response. Rejects with {@link CallFailed}. */
 export function callOnce<Input extends DescMessage, Output extends DescMessage>(
   connection: Connection,
   path: string,

@@ -65,7 +65,7 @@ export class Histogram {
     return 0;
   }
 
-  /** Counts for ranges that double in width. Empty ranges at both ends are left out. */
+  /** Returns a coarser histogram, with one bucket per power of two. Empty buckets at both ends are left out. */
   byDoubling(): { readonly fromMs: number; readonly toMs: number; readonly count: number }[] {
     const rows = Array.from({ length: doublings + 1 }, (_, doubling) => {
       let count = 0;

@@ -73,7 +73,7 @@ class Keeper implements CallHandler {
   }
 
   #send(dueAtMs: number): void {
-    // The stream may have ended while this keep-alive was waiting for its time.
+    // The stream may have ended since this keep-alive was scheduled.
     if (this.#end !== undefined) {
       this.load.measurement.failure(this.#end.code, this.#end.text);
       this.#next();

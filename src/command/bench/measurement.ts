@@ -8,7 +8,7 @@ export class Measurement {
   readonly latency = new Histogram();
   readonly latencyByKind = new Map<string, Histogram>();
   succeeded = 0;
-  /** Number of successful calls, without the reads and the failed compares of a --profile run. */
+  /** Number of successful calls. In a --profile run, reads and transactions whose compare failed are not counted. */
   written = 0;
   failed = 0;
   /** Number of failed calls that may still have taken effect. */
@@ -77,9 +77,9 @@ export class Pace {
   }
 
   /**
-   * Returns when the next operation is due, or undefined at the end of the run. With a fixed rate this is the
-   * scheduled time, and latency is measured from there. Otherwise a slow server would get fewer requests, and
-   * its delays would not show in the result.
+   * Returns the time at which the next operation is due, or undefined at the end of the run. With a fixed rate, this
+   * time follows the schedule and may be in the past. Latency is measured from it, so that the delays of a slow server
+   * are not hidden (coordinated omission).
    */
   next(nowMs: number): number | undefined {
     if (this.#stopped || this.#issued >= this.#total || nowMs >= this.#endAtMs) return undefined;

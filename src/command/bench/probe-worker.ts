@@ -1,8 +1,8 @@
 // oxlint-disable unicorn/require-post-message-target-origin -- the other side is a thread, not a window
 /**
- * Runs in a Worker with its own connection. Every few milliseconds it sends a small serializable range, one
- * at a time. The longest response time shows how long the server was blocked, even when the event loop of the
- * load generator is busy.
+ * A latency probe. Every few milliseconds it sends a small serializable range request, with at most one in flight.
+ * The longest response time shows how long the server was blocked. The probe has its own Worker and connection, so
+ * that the load generator's busy event loop does not distort the result.
  */
 import { create, toBinary } from "@bufbuild/protobuf";
 

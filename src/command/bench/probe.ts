@@ -5,7 +5,7 @@ import type { Target } from "../../client/connect";
 export interface ProbeReport {
   /** The longest response time of a read, in milliseconds. */
   longestStallMs: number;
-  /** When the read of `longestStallMs` was sent, in milliseconds after the probe's start. */
+  /** When the slowest read was sent, in milliseconds after the probe's start. */
   stalledAtMs: number;
   probes: number;
   failed: number;

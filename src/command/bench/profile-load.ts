@@ -49,7 +49,8 @@ export class ProfileLoad {
   readonly next = (): NextRequest => this.#weighted[this.#rng.below(this.#weighted.length)]!();
 
   /**
-   * Loads the mod revisions of objects from an earlier run, so that the first update of each does not fail its compare.
+   * Caches the mod revisions of objects that an earlier run has left. Otherwise the compare in each object's first
+   * update would fail.
    */
   async fillCache(connection: Connection): Promise<void> {
     const { resource } = this.#profile.shares.find(({ kind }) => kind === "update")!;
@@ -70,7 +71,7 @@ export class ProfileLoad {
     }
   }
 
-  /** The key range of each watcher. Like those of a Kubernetes API server, the watchers ask for previous values. */
+  /** The key range of each watcher. The watchers ask for previous values, as a Kubernetes API server does. */
   watchedRanges(): WatchedRange[] {
     const watchers = Math.min(this.#profile.watchers, this.#options.keySpace);
     const objects = Math.floor(this.#options.keySpace / watchers);
@@ -121,7 +122,7 @@ export class ProfileLoad {
       success: [{ request: { case: "requestPut", value: put } }],
       failure: [{ request: { case: "requestRange", value: get } }],
     });
-    // Numbers of created objects start at the current time, so that they do not collide with those of earlier runs.
+    // New objects are numbered starting from the current timestamp, so that their keys differ from earlier runs' keys.
     let count = kind === "create" ? Date.now() * 1_000 : 0;
     return () => {
       const index = kind === "create" ? count++ : count++ % this.#options.keySpace;

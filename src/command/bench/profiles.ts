@@ -1,8 +1,8 @@
 /** The mixes of requests that `keelson bench --profile` offers, modelled on a Kubernetes API server. */
 
 /**
- * "update" is a guarded write of an object: compare its mod revision, then put, else get. "create" is the
- * same for a new object. "list" reads a page of objects.
+ * "update" is a Txn that puts an object if its mod revision is unchanged, and otherwise gets it. "create" is the same
+ * Txn for a new object. "list" reads a page of objects.
  */
 export type RequestKind = "update" | "create" | "put" | "get" | "list";
 
@@ -15,7 +15,7 @@ export interface Share {
 }
 
 export interface Profile {
-  /** The defaults of --rate and --key-space, which is the number of objects of each resource. */
+  /** The defaults for --rate and --key-space. The key space is the number of objects per resource. */
   readonly ratePerSecond: number | undefined;
   readonly keySpace: number;
   /** Number of watchers per resource. Each watches a different part of the objects, so each event is delivered once. */
@@ -35,7 +35,7 @@ export const profiles = {
       { kind: "list", resource: "pods", weight: 2, valueBytes: 0 },
     ],
   },
-  // 130,000 nodes renew their lease every 10 s, beside 1,000 new pods per second.
+  // 130,000 nodes each renew their lease every 10 s. In addition, 1,000 pods are created per second.
   "large-cluster": {
     ratePerSecond: 14_000,
     keySpace: 130_000,

@@ -4,7 +4,7 @@ import type { Histogram } from "./histogram";
 import { isProfile } from "./profiles";
 import type { BenchResult } from "./run";
 
-/** If the load generator uses more than this share of a processor, it may limit the result. */
+/** If the load generator uses more than this fraction of a CPU core, it may itself be the bottleneck. */
 const saturatedShare = 0.9;
 const barWidth = 40;
 

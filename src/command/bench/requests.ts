@@ -36,12 +36,12 @@ export function benchValue(bytes: number, seed: number): Buffer {
 }
 
 /**
- * An encoded request with one key, or with the two keys of a range. {@link
- * RequestTemplate.at} overwrites their digits.
+ * A pre-encoded request with one key, or with the start and end keys of a range. Each key ends in a number, which
+ * {@link RequestTemplate.at} overwrites in place.
  */
 export class RequestTemplate {
   readonly #bytes: Buffer;
-  /** For each key: the offset behind its last digit, and the number to add to the index. */
+  /** For each key in the request: `at` is the offset after its last digit, and its key number is `index + add`. */
   readonly #keyEnds: readonly { readonly at: number; readonly add: number }[];
   readonly #digits: number;
 

@@ -18,8 +18,8 @@ interface RevisionCheck {
   readonly before: bigint;
   readonly after: bigint;
   /**
-   * The revision must have advanced by at least `expectedMin`, the number of successful writes, and at most
-   * `expectedMax`. Failed writes that may have taken effect make the difference.
+   * Bounds for `after - before`. `expectedMin` is the number of successful writes. `expectedMax` adds the failed writes
+   * that may have taken effect.
    */
   readonly expectedMin: number;
   readonly expectedMax: number;
@@ -67,9 +67,7 @@ export type Progress = (
   perSecond: number,
 ) => void;
 
-/**
- * Runs the benchmark. Rejects with an Error when it cannot start. `interrupted` ends it early, with a result.
- */
+/** Runs the benchmark, or rejects if it cannot start. If `interrupted` fires, returns the results so far. */
 export async function runBenchmark(
   options: BenchOptions,
   progress: Progress,
@@ -139,7 +137,7 @@ async function measure(
   }
 }
 
-/** Writes every key once, so that ranges find them. */
+/** Writes every key once, so that the benchmark's range requests find data. */
 async function prepareKeys(
   options: BenchOptions,
   connections: readonly Connection[],
@@ -149,7 +147,7 @@ async function prepareKeys(
   const measurement = new Measurement();
   const limits = { total: options.keySpace, durationMs: undefined, ratePerSecond: undefined };
   const guard = new Guard(measurement, limits, "writing keys", progress, interrupted);
-  // One failed put means that a key is missing, so the rest is not written.
+  // The benchmark needs every key, so stop at the first failed put.
   measurement.onFailure = () => guard.pace?.stop();
   const gaveUp = await guard.run(
     runUnaryLoad({
@@ -221,7 +219,7 @@ function load(
   });
 }
 
-/** Puts whose value contains the time at which they were sent. */
+/** A template for puts that carry their send time in the value. */
 function timedPuts(options: BenchOptions): RequestTemplate {
   const template = requestTemplate("put", options);
   return new TimedTemplate(template, options.valueBytes);

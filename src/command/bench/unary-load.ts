@@ -9,7 +9,7 @@ export interface NextRequest {
   readonly bytes: Uint8Array;
   /** For --profile: the kind of request, such as "get". Latency is also reported per kind. */
   readonly kind?: string;
-  /** For --profile: tells from the response whether the request created a revision. If absent, that is assumed. */
+  /** For --profile: tells from the response whether the request created a revision. The default is true. */
   readonly wrote?: (answer: Uint8Array) => boolean;
 }
 
@@ -30,7 +30,7 @@ interface UnaryLoad {
 
 const shortAnswerCode = 15;
 
-/** Makes calls one after the other. A client has one slot for each call that it may have open. */
+/** Makes one call at a time, in a loop. Each client has `inFlight` slots. */
 class Slot implements CallHandler {
   #dueAtMs = 0;
   #answerBytes = 0;
@@ -56,8 +56,8 @@ class Slot implements CallHandler {
   }
 
   /**
-   * A timer may fire slightly early. Then latency is measured from now, because from the scheduled time it would
-   * look too short.
+   * The timer may fire slightly early. In that case latency is measured from now. Measuring from the scheduled time
+   * would understate it.
    */
   #sendDue(): void {
     this.#dueAtMs = Math.min(this.#dueAtMs, performance.now());

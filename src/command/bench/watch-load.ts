@@ -1,4 +1,4 @@
-/** The watch workload: puts on watched keys, while every event is counted at every watcher. */
+/** The watch workload. It puts to watched keys, and counts the events that the watchers receive. */
 import { create, toBinary } from "@bufbuild/protobuf";
 
 import { WatchRequestSchema } from "../../proto/gen/etcd/rpc_pb";
@@ -14,18 +14,18 @@ export interface WatchedRange {
   readonly prevKv?: boolean;
 }
 
-/** What the watchers of the watch workload watch: one key each. */
+/** Assigns one key to each watcher. */
 export function watchedKeys(options: BenchOptions): WatchedRange[] {
   return Array.from({ length: options.watchers }, (_, at) => ({
     key: benchKey(options, at % options.keySpace),
   }));
 }
 
-/** All watchers of a run. Each connection has one stream, which they share. */
+/** All watchers of a benchmark run. Watchers on the same connection share one stream. */
 export class Watchers {
   /** Number of events delivered, over all watchers. */
   delivered = 0;
-  /** Time from sending a put to receiving its event. Only measured when the value contains the time. */
+  /** Time from sending a put to receiving its event. Only measured for values with a timestamp (see `writeTime`). */
   readonly latency = new Histogram();
   failure: string | undefined;
   lastDeliveryAtMs = 0;
@@ -103,7 +103,7 @@ export class Watchers {
   }
 }
 
-/** Bytes at the start of a value that hold the time of its put. */
+/** The length of the timestamp that `writeTime` puts at the start of a value. */
 export const timeBytes = 16;
 
 /** Writes the current time to the start of a value. */

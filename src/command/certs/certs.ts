@@ -5,7 +5,7 @@ import { BadFolder, CertificateFolder, type Made, type Wishes } from "./folder";
 import { authorityName, type MemberHosts, ownerName, parseMembers } from "./owners";
 
 const clientDefault = "client";
-/** Limit for --days. Dates in X.509 have four digits for the year, so a certificate must expire before 10000. */
+/** Limit for --days. X.509 years have four digits, so a certificate must expire before the year 10000. */
 const daysMax = 365_000;
 
 interface Flags {

@@ -1,4 +1,4 @@
-/** The folder in which `keelson certs` keeps an authority and the certificates that it signed. */
+/** The folder in which `keelson certs` keeps a certificate authority (CA) and the certificates that the CA issued. */
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import {
   existsSync,
@@ -32,7 +32,7 @@ function withLocalHosts(hosts: readonly string[]): string[] {
 /** A certificate that was made. */
 export interface Made {
   readonly certificate: string;
-  /** The file of its key. Undefined when the certificate was renewed, which keeps the key. */
+  /** The path of the new key file. Undefined after a renewal, which keeps the existing key. */
   readonly key: string | undefined;
   readonly hosts: readonly string[];
   readonly until: Date;
@@ -41,11 +41,11 @@ export interface Made {
 export interface Wishes {
   readonly members: readonly MemberHosts[];
   readonly clients: readonly string[];
-  /** How long certificates are valid. An authority is valid for at least ten years. */
+  /** How long new certificates are valid. The CA certificate always gets at least ten years. */
   readonly days: number;
 }
 
-/** A certificate to make or renew. `path` is that of its two files, without ".crt" and ".key". */
+/** A certificate to create or renew. Its files are `<path>.crt` and `<path>.key`. */
 interface Item {
   readonly path: string;
   readonly commonName: string;
@@ -54,7 +54,7 @@ interface Item {
   readonly uses: readonly ("server" | "client")[];
 }
 
-/** A file to write. An existing one is only replaced if that is asked for. */
+/** A file to write. An existing file is overwritten only if `replace` is true. */
 interface Output {
   readonly path: string;
   readonly text: string;
@@ -84,7 +84,7 @@ export class CertificateFolder {
     return existsSync(this.#path("ca.crt")) || existsSync(this.#path("ca.key"));
   }
 
-  /** Makes new certificates with new keys, and first an authority if there is none. Replaces nothing. */
+  /** Creates new certificates and keys. If the folder has no CA, creates one first. Never overwrites a file. */
   create(wishes: Wishes): Made[] {
     const made: Made[] = [];
     const outputs: Output[] = [];
@@ -116,8 +116,8 @@ export class CertificateFolder {
   }
 
   /**
-   * Renews certificates for their existing keys. So a running member never reads a certificate that does not match its
-   * key, and the key files are not needed here. The hosts stay the same unless new ones are given.
+   * Renews certificates without changing their keys. A running member therefore never sees a mismatched certificate and
+   * key. Only the CA's private key is needed. Each certificate keeps its hosts unless `wishes` lists new ones.
    */
   renew(wishes: Wishes): Made[] {
     const authority = this.#readAuthority();
@@ -140,8 +140,8 @@ export class CertificateFolder {
   }
 
   /**
-   * Renews the authority's own certificate. It keeps its key, so all certificates that it signed stay valid, and members
-   * with the old and the new file trust each other.
+   * Renews the CA certificate. The CA key stays the same, so all issued certificates stay valid. Members trust each
+   * other whether they have the old or the new `ca.crt`.
    */
   renewAuthority(days: number): Made {
     const { key, certificate } = this.#readAuthority(true);
@@ -211,7 +211,7 @@ export class CertificateFolder {
     ];
   }
 
-  /** Each member's folder also has the authority's certificate, so that it can be copied to a machine as it is. */
+  /** Lists the copies of `ca.crt` that members' folders lack. With its copy, a folder is ready to deploy. */
   #copies(members: readonly MemberHosts[], { certificate }: CertificatePair): Output[] {
     return members
       .map(({ name }) => ({ path: this.#path(name, "ca.crt"), text: certificate }))
@@ -257,7 +257,7 @@ export class CertificateFolder {
   }
 }
 
-/** Reads a certificate. `fix` says what to do when there is none. */
+/** Reads a certificate. `fix` is the advice for the error message if the file is missing. */
 function readCertificate(path: string, fix: string): X509Certificate {
   if (!existsSync(path)) throw new BadFolder(`${path} is missing; ${fix}`);
   try {
@@ -288,7 +288,7 @@ function write(outputs: readonly Output[]): void {
     for (const { path, text, mode = 0o644, replace = false } of outputs) {
       mkdirSync(dirname(path), { recursive: true });
       const target = replace ? `${path}.new` : path;
-      // Fails if another run has made the file meanwhile.
+      // The flag "wx" makes this fail if another process has created the file meanwhile.
       writeFileSync(target, text, { flag: replace ? "w" : "wx", mode, flush: true });
       if (replace) renameSync(target, path);
       else created.push(path);

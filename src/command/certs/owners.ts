@@ -1,4 +1,4 @@
-/** Reads for whom `keelson certs` makes certificates: members with their addresses, and clients. */
+/** Parses the certificate owners given to `keelson certs`: members with their addresses, and clients. */
 import { isIP } from "node:net";
 import { BadValue } from "../flag-types";
 import { memberName } from "../flags";
@@ -9,7 +9,7 @@ export interface MemberHosts {
   readonly hosts: readonly string[] | undefined;
 }
 
-/** The name that stands for the authority itself. */
+/** The name reserved for the certificate authority. */
 export const authorityName = "ca";
 
 /**

@@ -67,8 +67,9 @@ async function answerFor(program: string, before: readonly string[], typed: stri
 }
 
 /**
- * Prints completions. `__complete` takes the program's arguments and completes the last one. `__completeLine`
- * takes the raw line, and the suffix of it that a completion replaces.
+ * Prints completions. The arguments depend on the mode:
+ * - `__complete`: the words typed so far. The last word is completed.
+ * - `__completeLine`: the raw command line, and optionally the trailing text that the shell will replace.
  */
 export async function runComplete(program: string, [mode, ...given]: readonly string[]): Promise<never> {
   const raw = mode === "__completeLine" ? splitLine(given[0] ?? "") : undefined;

@@ -19,8 +19,9 @@ const timeoutMs = 3000;
 const keysMax = 200;
 
 /**
- * Lists the keys with the prefix `typed`, each truncated after the first match of `end` beyond that prefix,
- * without duplicates. Returns undefined if there are too many.
+ * Lists the distinct completions of the key prefix `typed`. The regex `end` matches the text to add from the rest of
+ * each key. For example, if `end` matches up to a slash, "a/" and the key "a/b/c" give "a/b/". Returns undefined if
+ * there are more than `keysMax` completions.
  */
 async function keysUpTo(
   end: RegExp,
@@ -71,8 +72,8 @@ export async function fromCluster(kind: string, typed: string, line: CommandLine
     case "role":
       return (await client.call("roleList", {}, options)).roles.map((word) => ({ word }));
     default:
-      // With too many keys, complete only the next character. Given a partial list, the shell would insert a
-      // prefix that not all keys share.
+      // Complete up to the next "/". If that gives too many candidates, complete only the next character. Truncating
+      // the list would be wrong: the shell inserts the candidates' common prefix, which omitted keys may not share.
       return (
         (await keysUpTo(/^[^/]*\//, typed, client, options)) ??
         (await keysUpTo(/^./su, typed, client, options)) ??

@@ -1,6 +1,12 @@
-/** Splits and quotes words by bash's rules. Bash passes the raw command line, and inserts completions unquoted. */
+/**
+ * Splits and quotes words by bash's rules. Completion must do both itself: bash passes it the raw command line, and
+ * inserts its results without quoting them.
+ */
 
-/** The words of a line up to the cursor, the last one maybe empty, and the quote that is still open. */
+/**
+ * Splits `line`, the command line up to the cursor, into words. The last word may be empty. `openQuote` is the quote
+ * character that is not closed yet, or "".
+ */
 export function splitLine(line: string): { readonly words: string[]; readonly openQuote: string } {
   const words = [""];
   let openQuote = "";
@@ -27,7 +33,7 @@ export function quoted(text: string, openQuote: string): string {
   return text.replace(/[^\w./:=,@%+\u0080-\uffff-]/g, "\\$&");
 }
 
-/** Fills in exported variables and the home directory, as in `--cacert ~/ca.crt`. Runs nothing. */
+/** Expands environment variables and `~`, as in `--cacert ~/ca.crt`. Never executes a command. */
 export function expanded(word: string, environment: Readonly<Record<string, string | undefined>>): string {
   return word.replace(
     /^~(?=\/)|\$\{(\w+)\}|\$(\w+)/g,

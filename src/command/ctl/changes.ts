@@ -25,7 +25,8 @@ async function read(session: Session, key: Uint8Array, revision = 0n): Promise<K
 }
 
 /**
- * Replaces the value of `current` and keeps its lease. Returns the new revision, or undefined if the value is equal.
+ * Sets the key's value and keeps its lease. Throws if the key has changed since `current` was read. Returns the new
+ * revision, or undefined if the key already had this value.
  */
 async function replace(session: Session, key: Uint8Array, current: KeyValue | undefined, value: Uint8Array) {
   if (current !== undefined && Buffer.compare(current.value, value) === 0) return undefined;

@@ -23,7 +23,7 @@ interface Writes {
   readonly total: number;
   readonly keyBytes: number;
   readonly valueBytes: number;
-  /** The writes are spread over this time, and end with it. Absent: as fast as possible. */
+  /** The writes are spread evenly over this time, and none starts later. If absent, they run as fast as possible. */
   readonly durationMs?: number;
 }
 
@@ -32,7 +32,10 @@ function say(session: Session, line: string): void {
   else printLines([line]);
 }
 
-/** Returns the selected load. Refuses a prefix that has keys, because the check deletes the prefix afterwards. */
+/**
+ * Returns the workload that --load selects. Throws if keys exist under --prefix, because the check ends by deleting
+ * all keys there.
+ */
 async function prepare(session: Session, quotes: string) {
   const { line } = session;
   const load = loads.find(({ names }) => names.includes(line.text("load")));

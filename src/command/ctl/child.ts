@@ -13,7 +13,9 @@ const signalWords: Readonly<Record<string, string>> = {
   SIGTERM: "terminated",
 };
 
-/** Runs a command without stdin, as etcdctl does. Throws a {@link Failure} with its exit code unless that is 0. */
+/**
+ * Runs a command without stdin, as etcdctl does. If the exit code is not 0, throws a {@link Failure} with that code.
+ */
 export async function runChild(
   command: readonly string[],
   variables: Readonly<Record<string, string>>,
@@ -31,7 +33,7 @@ export async function runChild(
   if (exitCode !== 0) throw new Failure(exitCode, `exit status ${exitCode}`);
 }
 
-/** From now on, SIGINT and SIGTERM abort the returned signal instead of ending the process. */
+/** Makes SIGINT and SIGTERM abort the returned `AbortSignal` instead of ending the process. */
 export function catchInterrupts(): AbortSignal {
   const interrupts = new AbortController();
   for (const name of ["SIGINT", "SIGTERM"])

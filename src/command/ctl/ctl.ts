@@ -1,4 +1,4 @@
-/** `keelson ctl`, and the program under the name etcdctl. */
+/** Entry point of `keelson ctl`. Also used when the executable is invoked as `etcdctl`. */
 import { runProgram } from "./program";
 import { Session } from "./session";
 import { ctlTree } from "./tree";

@@ -29,7 +29,7 @@ export function badArguments(message: string): Failure {
   return new Failure(exit.usage, message);
 }
 
-/** Formats an error. The text starts like that of etcd's client, because scripts match on it. */
+/** Formats an error. The text starts with the same words as in etcd's client, because scripts match on them. */
 export function errorText(error: unknown): string {
   if (error instanceof Unreachable)
     return error.code === GrpcCode.deadlineExceeded

@@ -73,7 +73,10 @@ export function leaseText(id: bigint): string {
   return id < 0n ? `-${(-id).toString(16).padStart(15, "0")}` : id.toString(16).padStart(16, "0");
 }
 
-/** Formats a size such as "20 kB" or "1.5 MB". Like etcdctl, rounds to one decimal, and from 10 on half to even. */
+/**
+ * Formats a size as etcdctl does. A number below 10 has one decimal ("1.5 MB"). A larger number is rounded to an
+ * integer ("20 kB"), with ties going to the even one.
+ */
 export function humanBytes(bytes: number | bigint): string {
   if (bytes < 10) return `${bytes} B`;
   const power = Math.floor((String(bytes).length - 1) / 3);

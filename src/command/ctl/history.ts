@@ -1,4 +1,4 @@
-/** `history`: the versions of a key that compaction has left. */
+/** The `history` command. It lists the versions of a key that have not been compacted yet. */
 import { fetchMember } from "../../client/direct-fetch";
 import type { GrpcClient } from "../../client/grpc-client";
 import { cancelReasonOf, eventType, Watcher } from "../../client/watcher";
@@ -27,7 +27,10 @@ interface RestPage {
   readonly before?: string;
 }
 
-/** Reads the history from Keelson's REST API, which adds times and writers. Throws if the server lacks it. */
+/**
+ * Reads the history from Keelson's REST API, which also tells who wrote each version and when. Throws if the server has
+ * no such API.
+ */
 async function askRest(
   { endpoint, options }: GrpcClient,
   key: Buffer,
@@ -65,7 +68,7 @@ async function askRest(
   return versions;
 }
 
-/** Reads the history with a watch, which works with etcd too. A progress notification marks its end. */
+/** Reads the history through a watch, which also works against etcd. Stops at a progress notification. */
 async function replay(session: Session, key: Buffer, limit: number, startRevision = 1n): Promise<Version[]> {
   const [kept] =
     (await session.call("range", { key, revision: startRevision }).catch(() => undefined))?.kvs ?? [];
@@ -99,7 +102,8 @@ async function replay(session: Session, key: Buffer, limit: number, startRevisio
 export async function history(session: Session): Promise<void> {
   const key = bytesOf(session.exactly(1, "history needs one key")[0]);
   const limit = Number(session.line.number("limit")) || Infinity;
-  // This read selects a reachable endpoint for `askRest`, and gives the same errors as `get`, such as a denial.
+  // This read finds a reachable endpoint for `askRest`. It also makes `history` fail with the same errors as `get`,
+  // such as "permission denied".
   await session.call("range", { key, countOnly: true });
   const versions = await askRest(
     await session.client(),

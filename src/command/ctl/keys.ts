@@ -67,7 +67,7 @@ export function rangeRequest(line: CommandLine): RequestOf<"range"> {
       throw new Failure(exit.feature, `getMin${kind}Rev(=${min}) > getMax${kind}Rev(=${max})`);
     return { [`min${kind}Revision`]: min, [`max${kind}Revision`]: max };
   };
-  // Ascending by key is the default order, so it is not requested: a sort makes the server read beyond the limit.
+  // Ascending by key is the default, so send no sort order. An explicit one makes the server read beyond --limit.
   const sortOrder = sortTarget === 0 && order === 1 ? 0 : order;
   return {
     ...range,
@@ -157,7 +157,7 @@ export function deleteView(printer: Printer, message: DeleteRangeResponse) {
   };
 }
 
-/** Makes the one request that etcdctl makes, but prints the keys while the response arrives. */
+/** Sends a single Range request, as etcdctl does, but prints keys while the response is still arriving. */
 export async function get(session: Session): Promise<void> {
   const request = rangeRequest(session.line);
   const format = session.format();

@@ -105,7 +105,7 @@ export async function keepAlive(session: Session): Promise<void> {
     for await (const response of keepLease(client, id, session.line.durationMs("command-timeout")))
       showLease(session, response);
   } catch (error) {
-    // Report a connection error. etcdctl prints that the lease has expired, but it may still be alive.
+    // Report a connection error, because the lease may still be alive. etcdctl would print that the lease expired.
     if (error instanceof StoreError) failsWith(exit.connection)(error);
     throw error;
   }

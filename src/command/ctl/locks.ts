@@ -1,6 +1,6 @@
 /**
- * `lock` and `elect`, with the protocol of etcd's clients: each contender writes the key NAME/LEASE, and the
- * oldest key wins. So they can share a lock with etcdctl and with clients of the lock service.
+ * The commands `lock` and `elect`. Each contender writes the key NAME/LEASE, and the oldest key wins. This is etcd's
+ * protocol, so these commands can share a lock with etcdctl and with clients of the lock service.
  */
 import type { GrpcClient } from "../../client/grpc-client";
 import { keepLease } from "../../client/lease-keeper";
@@ -26,7 +26,7 @@ interface Contender {
   readonly whenLost: string;
 }
 
-/** Yields the events after a revision. Ends if it was compacted; the caller must then read the keys again. */
+/** Yields the events after `revision`. Ends if they were compacted; the caller must then read the keys again. */
 async function* eventsAfter(client: GrpcClient, range: WatchWish, revision: bigint, signal: AbortSignal) {
   for await (const response of new Watcher(client, { ...range, startRevision: revision + 1n }, { signal })) {
     if (response.canceled && response.compactRevision === 0n) throw new Error(cancelReasonOf(response));

@@ -1,4 +1,4 @@
-/** `make-mirror`: copies keys to another cluster, and then every change. */
+/** `make-mirror`: copies keys to another cluster, and then keeps copying every change to them. */
 import { GrpcClient } from "../../client/grpc-client";
 import { pagesOf } from "../../client/pages";
 import { cancelReasonOf, eventType, Watcher } from "../../client/watcher";
@@ -27,7 +27,7 @@ class Mirror {
     return Buffer.concat([bytesOf(this.newPrefix), key.subarray(bytesOf(this.prefix).length)]);
   }
 
-  /** Returns the revision that was copied. */
+  /** Copies all keys under the prefix. Returns the source's revision at which they were read. */
   async copy(report: (done: number, total: number) => void): Promise<bigint> {
     let revision = 0n;
     let total = 0;

@@ -95,7 +95,7 @@ export class Printer {
     this.show({ message, simple: () => [sentence], fields: () => this.headerFields(message) });
   }
 
-  /** Prints a result for which etcdctl ignores `--write-out`: `lines`, or `json` if {@link addsJson} is true. */
+  /** For commands where etcdctl ignores `--write-out`. Prints `json` if {@link addsJson} is true, otherwise `lines`. */
   tell(lines: readonly string[], json: unknown): void {
     printLines(this.addsJson ? [goJson(json)] : lines);
   }

@@ -33,7 +33,10 @@ export function commonCommands(original: "etcdctl" | "etcdutl"): Record<string, 
   };
 }
 
-/** Recovers arguments that are not UTF-8 from /proc. Bun replaces their invalid bytes, which would change a key. */
+/**
+ * Restores the exact bytes of the arguments from /proc/self/cmdline. Bun replaces invalid UTF-8 with U+FFFD, which
+ * would corrupt a binary key.
+ */
 function exactWords(words: readonly string[]): readonly string[] {
   if (process.platform !== "linux" || !words.some((word) => word.includes("\ufffd"))) return words;
   return textOf(process.getBuiltinModule("node:fs").readFileSync("/proc/self/cmdline"))

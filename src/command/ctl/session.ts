@@ -23,14 +23,14 @@ export function warn(line: string): void {
 }
 
 export class Session extends Printer {
-  /** The endpoints as the user typed them, in the client's order. Set when the client is created. */
+  /** The endpoints as the user typed them, in the same order as in `#client`. Empty until the client is created. */
   endpointNames: readonly string[] = [];
   #client: GrpcClient | undefined;
   #isLoggedIn = false;
   readonly #problems = new Map<string, string>();
   #warnsAtOnce = false;
 
-  /** Sets the command's inherited flags from environment variables. */
+  /** Reads global flags, such as --endpoints, from environment variables. The command's own flags are skipped. */
   readVariables(): void {
     const { line } = this;
     for (const name of line.flags.keys()) {
@@ -100,7 +100,7 @@ export class Session extends Printer {
     return (this.#client = new GrpcClient({ ...options, tls: { ...options.tls, serverName } }));
   }
 
-  /** Builds client options from the flags. With the `prefix` "dest-", `--dest-cert` is read for `--cert`, and so on. */
+  /** Builds client options from the flags. If `prefix` is "dest-", reads `--dest-cert` instead of `--cert`, etc. */
   async clientOptions(endpoints: string, prefix = ""): Promise<ClientOptions> {
     const { line } = this;
     const [cert, key, cacert] = ["cert", "key", "cacert"].map((name) => {

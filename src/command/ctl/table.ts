@@ -1,4 +1,4 @@
-/** Tables: with borders as `-w table` of etcdctl draws them, and without for a terminal. */
+/** Draws tables in two styles: with borders, like etcdctl's `-w table`, or as plain columns for a terminal. */
 import { harmless } from "../terminal/byte-text";
 import { paint } from "../terminal/output";
 import { wrap } from "../terminal/wrap";
@@ -8,7 +8,7 @@ export interface Table {
   readonly rows: readonly (readonly string[])[];
 }
 
-/** In a table with borders, a wider cell is broken at spaces. */
+/** In a table with borders, cells wider than this are wrapped at spaces. */
 const cellWidthMax = 30;
 
 const gap = (text: string, width: number): string => " ".repeat(Math.max(0, width - Bun.stringWidth(text)));

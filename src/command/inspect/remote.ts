@@ -17,11 +17,11 @@ export interface RemoteFlags extends ConnectionFlags {
 
 export interface Survey {
   readonly overview: OverviewJson;
-  /** One line for each endpoint that gave no answer. */
+  /** One line for each endpoint that gave no answer or belongs to another cluster. */
   readonly problems: readonly string[];
 }
 
-/** Reads a duration of a flag. Throws {@link BadUsage}. */
+/** Parses a flag's value as a duration. Throws {@link BadUsage}. */
 export function durationMs(flag: string, text: string): number {
   const ms = parseDurationMs(text);
   if (ms !== undefined && ms > 0 && ms < 2 ** 31) return ms;
@@ -32,7 +32,7 @@ export const canWrite = ({ verdict }: OverviewJson): boolean =>
   ["healthy", "slow", "at-risk", "degraded"].includes(verdict.kind);
 
 export class Remote {
-  /** The endpoint that answered last. */
+  /** The endpoint whose answer was used for the previous request. */
   #preferred: string | undefined;
   readonly #closed = new AbortController();
 
@@ -84,7 +84,7 @@ export class Remote {
     return { overview, problems: [...failures.map(({ message }) => message), ...strangers] };
   }
 
-  /** Asks the endpoint that answered last, and then the others. */
+  /** Tries the endpoints in turn, starting with the one that answered the previous request. */
   async get<Answer>(path: string): Promise<Answer> {
     const failures: Failure[] = [];
     const { endpoints } = this.options;

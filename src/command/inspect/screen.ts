@@ -52,7 +52,7 @@ export function safe(text: string | Uint8Array): string {
     .join("");
 }
 
-/** Cuts a line, which may have colours, at its end. */
+/** Truncates a line to `columns`, ending it with "…". The line may contain ANSI colour codes. */
 export function clipped(line: string, columns: number): string {
   let cut = line;
   // A double-width character at the cut may exceed the width, so retry with less.
@@ -68,7 +68,7 @@ function squeezed(text: string, columns: number): string {
   return clipped(`${Bun.sliceAnsi(text, 0, columns - 1 - end)}…${Bun.sliceAnsi(text, -end)}`, columns);
 }
 
-/** Wraps `text` after `head`, with a hanging indent. `hard` also breaks long words. */
+/** Returns `head` followed by `text`, wrapped with a hanging indent. If `hard` is true, long words are split. */
 export function hanging(head: string, text: string, { columns }: Screen, hard = false): string[] {
   const indent = Bun.stringWidth(head);
   if (columns === Infinity || columns - indent < 20) return [head + text];
@@ -80,7 +80,7 @@ export function hanging(head: string, text: string, { columns }: Screen, hard = 
 export interface Column<Row> {
   readonly head: string;
   readonly right?: boolean;
-  /** Whether the column may be dropped on a narrow screen. The rightmost optional column goes first. */
+  /** Whether the column may be dropped on a narrow screen. Optional columns are dropped from right to left. */
   readonly optional?: boolean;
   /** Returns the text of a cell, which must already be escaped with {@link safe}. */
   readonly cell: (row: Row) => string;
@@ -89,7 +89,7 @@ export interface Column<Row> {
 
 const gap = "  ";
 
-/** The head and the rows, aligned and fitted to the screen. */
+/** Formats a table with a header line. Its columns are aligned and fitted to the screen width. */
 export function table<Row>(all: readonly Column<Row>[], rows: readonly Row[], screen: Screen): string[] {
   const columns = all.map((column) => {
     const cells = [column.head, ...rows.map(column.cell)];

@@ -1,4 +1,4 @@
-/** The command `keelson status`: the verdict, members, alarms and the last backup. */
+/** The command `keelson status`. It shows the cluster's health, its members, alarms and the last backup. */
 import type { OverviewJson } from "../../rest/operations/overview";
 import { exitCodes, Failure, program, runProgram, withConnection } from "./program";
 import { canWrite, Remote, type RemoteFlags, type Survey } from "./remote";
@@ -37,7 +37,8 @@ export function runStatus(words: readonly string[]): Promise<number> {
   return runProgram(command, words, exitCodes.down, async (form) => {
     const remote = await Remote.of(command.opts<RemoteFlags>());
     const survey = await remote.survey().catch((error: Failure) => {
-      // Exit as "down" for permission errors too: exit code 1 would mean that the cluster can write.
+      // Even a permission error exits with 2 ("down"). Code 1 ("attention") would claim that the cluster accepts
+      // writes.
       throw new Failure(error.message, exitCodes.down);
     });
     const { overview, problems } = survey;

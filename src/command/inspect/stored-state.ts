@@ -36,7 +36,7 @@ export function databasesIn(directory: string): string[] {
   );
 }
 
-/** Reads the header of SQLite's WAL, which changes when the WAL restarts. Undefined after a clean close. */
+/** Reads the header of SQLite's WAL. The header changes when the WAL is reset. Undefined if there is no WAL file. */
 export function walHeaderOf(path: string): string | undefined {
   if (!existsSync(`${path}-wal`)) return undefined;
   const file = openSync(`${path}-wal`, "r");
@@ -49,9 +49,9 @@ export function walHeaderOf(path: string): string | undefined {
 }
 
 /**
- * Copies a database that a member may be writing. It takes no read lock, which would block the member's checkpoints.
- * Every page that changes during the copy is also in SQLite's WAL, so the WAL is copied second. If the WAL was
- * restarted meanwhile, such pages may be missing, and the copy is repeated.
+ * Copies a database that a member may be writing to. No read lock is taken, because that would block the member's
+ * SQLite checkpoints. The database file is copied first, then SQLite's WAL, which has every page that changed
+ * meanwhile. If SQLite reset the WAL during the copy, such pages may be missing, so the copy is repeated.
  */
 export function copyDatabase(path: string, to: string): void {
   for (let attempt = 0; attempt < copyAttemptsMax; attempt++) {
@@ -69,8 +69,8 @@ export function copyDatabase(path: string, to: string): void {
 }
 
 /**
- * Opens a temporary database that `fill` writes. Its file is unlinked as soon as it is open, so that no copy of the
- * store stays behind. SIGINT, SIGTERM and SIGHUP are deferred until the file is unlinked.
+ * Calls `fill` to write a temporary database, and opens it. The file is unlinked as soon as it is open, so that no copy
+ * of the store stays behind. SIGINT, SIGTERM and SIGHUP are deferred until the file is unlinked.
  */
 export async function openTemporary(fill: (path: string) => void): Promise<Database> {
   const signals = ["SIGINT", "SIGTERM", "SIGHUP"] as const;

@@ -14,7 +14,7 @@ export async function chooseTarget(
   overwrites: boolean,
   display: Display,
 ): Promise<Target> {
-  // Checks for the root role on both clusters before anything is written: only root may list users.
+  // Only root may list users. So this checks that we have the root role on both clusters, before anything is written.
   for (const side of [source, store]) await side.call("userList", {});
   const { clusterId } = (await source.call("status", {})).header!;
   if (await store.isFrozen()) {
@@ -55,8 +55,8 @@ export async function chooseTarget(
 }
 
 /**
- * Detects whether source and target are one cluster, by granting a lease on the target and looking it up on
- * the source. Cluster ids cannot tell, because equal flags give equal ids.
+ * Detects whether source and target are the same cluster: grants a lease on the target and looks for it on the source.
+ * Comparing cluster ids would not work, because two clusters started with the same flags have the same id.
  */
 async function isSame(source: Store, store: Store): Promise<boolean> {
   const ID = BigInt(randomInt(2 ** 40, 2 ** 48));

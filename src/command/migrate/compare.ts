@@ -4,7 +4,7 @@ import { allKeys, callTimeoutMs, hashTimeoutMs, isPassing, type Store } from "./
 import type { Display, Target } from "./target";
 
 export interface Comparison {
-  /** "hashkv" covers revisions and history. "keys" is a SHA-256 over key, value and lease. */
+  /** "hashkv": etcd's HashKV, which includes history. "keys": the SHA-256 that `hashOfKeys` computes. */
   readonly comparedBy: "hashkv" | "keys";
   readonly hash: string;
 }
@@ -31,7 +31,7 @@ export async function hashOfKeys(
   return hash.digest("hex");
 }
 
-/** Compares source and target. Undefined if the source changed meanwhile. Rejects with {@link HashesDiffer}. */
+/** Rejects with {@link HashesDiffer} if source and target differ. Returns undefined if the source changed meanwhile. */
 export async function compare(
   source: Store,
   store: Store,

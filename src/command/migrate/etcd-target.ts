@@ -1,7 +1,7 @@
 /**
- * A migration target that is written through etcd's API, and so assigns its own revisions. They match the
- * source's only if the target was restored from a source snapshot and each revision is replayed as one
- * request.
+ * A migration target that is written through etcd's API. Such a target assigns revision numbers itself. They match
+ * the source's only if the target was restored from a snapshot of the source, and each later revision is replayed
+ * as one request.
  */
 import { compareBytes, toBinaryString } from "../../bytes";
 import { wasRefused } from "../../client/grpc-client";
@@ -32,7 +32,10 @@ export class EtcdTarget implements Target {
   #hasCopied = false;
   readonly #leases: LeaseKeeper;
 
-  /** `commonRevision` is set if the target is an exact copy of the source at that revision, as after a restore. */
+  /**
+   * If the target starts as an exact copy of the source (as after a restore), `commonRevision` is the revision of
+   * that copy.
+   */
   constructor(
     readonly store: Store,
     readonly source: Store,
@@ -146,7 +149,10 @@ export class EtcdTarget implements Target {
     return (await this.store.call("leaseTimeToLive", { ID, keys: true })).keys;
   }
 
-  /** Replays a source revision as one request. Returns the target's new revision, or undefined if no request can. */
+  /**
+   * Replays a source revision as one request, and returns the target's new revision. Returns undefined if the
+   * changes cannot be made in one request.
+   */
   async #writeAsOne(changes: Changes): Promise<bigint | undefined> {
     if (changes.length > txnOpsMax && changes.every(({ version }) => version === 0n))
       return this.#deleteAsOne(changes);
@@ -156,7 +162,10 @@ export class EtcdTarget implements Target {
     });
   }
 
-  /** Replays a revision with too many deletes for a transaction as one range delete or lease revocation. */
+  /**
+   * Handles a revision whose deletes do not fit into one transaction. Tries to replay them as one range delete, or
+   * else as one lease revocation.
+   */
   async #deleteAsOne(changes: Changes): Promise<bigint | undefined> {
     const { store } = this;
     if (changes.some(({ key }, at) => at > 0 && compareBytes(changes[at - 1]!.key, key) >= 0))
@@ -198,7 +207,7 @@ export class EtcdTarget implements Target {
           : ({ case: "requestPut", value: { key, value, lease } } as const),
     }));
     const { request } = success[0]!;
-    // Send a single put without a transaction, whose overhead could exceed the request size limit.
+    // Do not wrap a single put in a transaction: the extra bytes could push it over the request size limit.
     const isOnePut = success.length === 1 && request.case === "requestPut";
     const { header } = await (isOnePut
       ? this.store.call("put", request.value)

@@ -1,4 +1,4 @@
-/** Gives a running etcd the users and roles of the source, through its API. A second run changes nothing. */
+/** Copies the migration source's users and roles into a running etcd, through its API. This is idempotent. */
 import type { Permission, Role, User } from "../../proto/gen/etcd/auth_pb";
 import type { AuthContents } from "../../state/auth/auth-table";
 import type { Store } from "./store";
@@ -9,7 +9,7 @@ const textOf = ({ permType, key, rangeEnd }: Permission) => `${permType} ${key.t
 export async function replaceUsers(target: Store, { enabled, users, roles }: AuthContents): Promise<void> {
   const status = await target.callIfKnown("authStatus", {});
   if (status === undefined) {
-    // etcd 3.4 would ignore the password hash and set an empty password.
+    // Only etcd 3.4 and older lack AuthStatus. They would ignore the password hash and set an empty password.
     throw new Error(
       "--to: etcd 3.4 cannot be given the passwords of users; restore a snapshot with its etcdctl instead",
     );
@@ -20,7 +20,7 @@ export async function replaceUsers(target: Store, { enabled, users, roles }: Aut
   for (const role of roles) await writeRole(target, role, otherRoles.delete(nameOf(role)));
   for (const user of users) await writeUser(target, user, otherUsers.delete(nameOf(user)));
   for (const name of otherUsers) await target.call("userDelete", { name });
-  // Keep the root role: users can hold it even if it is not listed, and deleting it would revoke it.
+  // Never delete the role root. Users can have it even if the source does not list it, and they would lose it.
   for (const role of otherRoles) if (role !== "root") await target.call("roleDelete", { role });
   if (enabled && !status.enabled) await target.call("authEnable", {});
 }
@@ -40,7 +40,7 @@ async function writeRole(target: Store, role: Role, exists: boolean): Promise<vo
 async function writeUser(target: Store, user: User, exists: boolean): Promise<void> {
   const name = nameOf(user);
   const noPassword = user.options?.noPassword === true;
-  // etcd accepts a password hash only in UserChangePassword, so create the user with a random password.
+  // etcd accepts a password hash only in UserChangePassword. So a new user first gets a random password.
   if (!exists)
     await target.call("userAdd", {
       name,

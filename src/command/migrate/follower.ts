@@ -1,4 +1,6 @@
-/** Watches all keys of the source. Hands out every revision once, whole and in order, across broken connections. */
+/**
+ * Watches all keys of the source cluster. Delivers each revision once, complete and in order, even across reconnects.
+ */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Revision } from "../../ids";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
@@ -7,7 +9,7 @@ import { allKeys, callTimeoutMs, isPassing, type Store } from "./store";
 /** The changes of one revision. A delete has version 0. */
 export type Changes = readonly KeyValue[];
 
-/** Thrown when the source no longer has revisions that the target lacks. */
+/** Thrown when the source has compacted revisions that the target still needs. */
 export class FellBehind extends Error {
   override readonly name = "FellBehind";
 
@@ -47,7 +49,7 @@ export class Follower {
     this.#taken();
   }
 
-  /** All revisions that have arrived. Waits up to `waitMs` for the first. */
+  /** Removes and returns all queued revisions. If there are none, first waits up to `waitMs` for one. */
   async take(waitMs: number): Promise<Changes[]> {
     if (this.#queue.length === 0 && this.#failure === undefined) {
       const { promise, resolve } = Promise.withResolvers<void>();

@@ -9,7 +9,7 @@ import { makeDataDirectory, type NewMember, type Restored } from "../snapshot/re
 export interface EtcdPlaces {
   /** The data directories of one or more members of the same etcd cluster. */
   readonly directories: readonly string[];
-  /** One for each directory, or none. */
+  /** The WAL directory for each of `directories`, in the same order. Empty if the WALs are in the default place. */
   readonly walDirectories: readonly string[];
   readonly allowsMinority: boolean;
 }
@@ -42,7 +42,8 @@ export async function migrateDirectory(
     (path) => {
       const { alarms, revision } = directoryToDatabase(newest, path, progress);
       if (isInPlace) writeTakenNote(dataDirectory, dataDirectory);
-      // The last entry identifies the log, so members migrated from different logs cannot form one cluster.
+      // The hash includes the term and index of etcd's last log entry, and the default cluster token is derived from
+      // it. So members migrated from different logs get different cluster ids.
       return {
         alarms,
         sha256: Bun.SHA256.hash(`${clusterId} ${last.term} ${last.index} ${revision}`, "hex"),

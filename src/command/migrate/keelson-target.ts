@@ -1,4 +1,4 @@
-/** A Keelson cluster as the target of a migration. It keeps the source's revisions and history (`state/move-in.ts`). */
+/** A Keelson cluster as a migration target. The source's revisions and history are preserved (`state/move-in.ts`). */
 import { create, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import { toBinaryString } from "../../bytes";
 import type { ClusterId, LeaseId, Revision } from "../../ids";
@@ -19,7 +19,10 @@ interface Row {
   readonly record: Uint8Array;
 }
 
-/** A batch ends at the first revision boundary after `batchBytes`. One request carries at most `partBytes` of it. */
+/**
+ * A batch is closed when it has reached `batchBytes` and its last revision is complete. It is sent in one or more
+ * requests of at most `partBytes` each.
+ */
 const batchBytes = 512 * 1024;
 const partBytes = 768 * 1024;
 const rowOverheadBytes = 64;
@@ -68,8 +71,9 @@ export class KeelsonTarget implements Target {
   }
 
   /**
-   * Finds keys whose tombstones the source compacted before the target received them. They are deleted at the
-   * target's next revision, which becomes unreadable once the target is compacted too.
+   * Returns tombstones for the deletes that the target has missed because the source has already compacted them. Their
+   * real revisions are unknown, so they get the target's next revision. That inexact revision becomes unreadable when
+   * the target is compacted like the source.
    */
   async #missedDeletes(database: EtcdDatabase): Promise<Row[]> {
     const main = this.revision + 1;
@@ -159,7 +163,7 @@ export class KeelsonTarget implements Target {
   }
 }
 
-/** Yields the rows after `revision`, with `added` inserted at the end of `revision + 1`. */
+/** Yields the database's key versions newer than `revision`. Inserts `added` as the last changes of `revision + 1`. */
 function* rowsAfter(database: EtcdDatabase, revision: Revision, added: Row[]): Generator<Row, void> {
   for (const row of database.rows()) {
     if (row.main > revision + 1 && added.length > 0) yield* added.splice(0);

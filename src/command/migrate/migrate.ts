@@ -181,7 +181,7 @@ async function betweenClusters(flags: Flags): Promise<void> {
   say("done: the hashes are equal. Point the clients at the target");
 }
 
-/** Terminal input is ignored for this long, to discard keystrokes buffered during the copy. */
+/** For this long after the cut-over prompt, terminal input is ignored. This discards keys that were pressed earlier. */
 const typedAheadMs = 300;
 
 /** Calls `listener` for a line on standard input. The returned function stops reading. */

@@ -31,11 +31,14 @@ export interface Moved extends Comparison {
 }
 
 const pollMs = 200;
-/** Unless writes to the source are blocked (--freeze-source), the cut-over waits until it had none for this long. */
+/** Without --freeze-source, the cut-over waits until the source has had no writes for this long. */
 const quietMs = 2_000;
 /** How often leases and compactions are synced to the target, and progress is reported. */
 const upkeepIntervalMs = 10_000;
-/** The maximum number of consecutive copies, if the source keeps compacting revisions that the target needs. */
+/**
+ * The copy is repeated if the source compacts revisions that the target still needs. The migration fails after this
+ * many attempts in a row.
+ */
 const copiesMax = 3;
 
 export class Move {
@@ -147,7 +150,8 @@ export class Move {
       const before = target.revision;
       const goal = await source.revision();
       if (goal < before) throw new Error(`--from: its revision has gone back from ${before} to ${goal}`);
-      // Wait for the poll interval even when caught up, to avoid querying the source after every write.
+      // Keep applying until `pollMs` has passed, even if the target has reached `goal`. Otherwise the source would be
+      // asked for its revision after every write.
       for (
         let heardAtMs = askedAtMs;
         target.revision < goal || (!this.#isFrozen && performance.now() < askedAtMs + pollMs);
@@ -227,7 +231,8 @@ export class Move {
     // Forces all TTLs to be fetched again: a lease may have been revoked and granted again with the same id.
     this.#leases.clear();
     await this.#copyLeases();
-    // Users are synced last: they can change even while writes are blocked, and the revision check would miss that.
+    // Sync users last, because they can change even on a frozen source. Such a change does not raise the revision, so
+    // the check below would miss it.
     await this.#copyAuth(async () => {
       using snapshot = await this.#snapshot();
       return snapshot.auth();

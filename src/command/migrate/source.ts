@@ -20,7 +20,10 @@ import {
 /** TTLs in seconds. */
 export type LeaseTtls = ReadonlyMap<LeaseId, bigint>;
 
-/** The TTL given on the target to a lease that is gone from the source. It must last until its keys' deletes arrive. */
+/**
+ * If a lease no longer exists on the source, the target grants it with this TTL. The lease must stay alive there until
+ * the migration has copied the deletions of its keys.
+ */
 const endedTtlSeconds = 60n;
 const downloadsMax = 3;
 
@@ -37,7 +40,7 @@ export async function takeSnapshot(
       : join(opened.use(workFolderIn(workDirectory)).path, "snapshot");
   for (let attempt = 1; ; attempt++) {
     try {
-      // A snapshot contains only applied entries, so make the member catch up first.
+      // A snapshot contains only applied entries. This read makes the source member catch up first.
       await source.revision();
       await download(source, path, progress);
       break;
@@ -80,8 +83,8 @@ async function download(source: Store, path: string, progress: Progress): Promis
 }
 
 /**
- * True if the source's users and roles certainly still match `known`. Rereading them needs a snapshot, the
- * only source of password hashes.
+ * True if the source's users and roles are certain to still match `known`. This check can save a snapshot download:
+ * only a snapshot contains the password hashes.
  */
 export async function hasSameAuth(source: Store, known: AuthContents | undefined): Promise<boolean> {
   if (known === undefined) {
@@ -102,8 +105,8 @@ export async function ttlsOf(source: Store, ids: Iterable<LeaseId>): Promise<Lea
 }
 
 /**
- * Returns the source's compacted revision if it is above `known`. A watch on a compacted revision reports it
- * without scanning the store.
+ * Returns the source's compacted revision if it is above `known`. To learn it without scanning the store, this starts a
+ * watch at `known`. The source cancels the watch and reports `compactRevision`.
  */
 export async function compactionAfter(source: Store, known: Revision): Promise<Revision | undefined> {
   const revision = BigInt(Math.max(1, known));
@@ -128,8 +131,8 @@ export async function compactionAfter(source: Store, known: Revision): Promise<R
       if (canceled) return Number(compactRevision) || undefined;
     }
   } catch {
-    // Ignore the error: compacting the target only saves space, and the final comparison does not rely on
-    // this.
+    // The error is harmless. The result is used to compact the target, which only saves space. The final comparison of
+    // source and target works without that compaction.
   }
   return undefined;
 }

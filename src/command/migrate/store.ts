@@ -27,7 +27,7 @@ const pageKeysMax = 10_000;
 /** The alarm that blocks writes to the source. Its member id, "keelson" in ASCII, sets it apart from real alarms. */
 const freezeAlarm = { memberID: 0x6b65656c736f6en, alarm: AlarmType.CORRUPT };
 
-/** A failed call. Its message says which side failed; its cause is the server's answer. */
+/** A failed call. The message says whether the source or the target failed. `cause` is the server's error. */
 export class CallFailed extends Error {
   override readonly name = "CallFailed";
 }
@@ -50,7 +50,10 @@ export function isPassing(error: unknown): boolean {
 export class Store {
   readonly client: GrpcClient;
   #hasAnswered = false;
-  /** The credentials; the first entry is used. A target switches to the second once the source's users are copied. */
+  /**
+   * The logins to try. The first is used until the cluster rejects it. A target may reject it once the source's users
+   * have been copied there.
+   */
   readonly #logins: Login[];
 
   constructor(
@@ -93,7 +96,7 @@ export class Store {
     }
   }
 
-  /** Like {@link call}, but undefined for a method that this server does not have. */
+  /** Like {@link call}, but resolves with undefined if the server does not implement the method. */
   async callIfKnown<Name extends MethodName>(
     name: Name,
     request: RequestOf<Name>,
@@ -126,8 +129,8 @@ export class Store {
     try {
       return Number((await this.call("range", { key: allKeys.key, countOnly: true })).header!.revision);
     } catch (error) {
-      // etcd may refuse reads under the CORRUPT alarm that `freeze` raised, so Status gives the revision instead. It is
-      // current, because `isFrozen` has just made a request through Raft.
+      // etcd may refuse reads under the CORRUPT alarm that `freeze` raised, so ask Status instead. The revision in
+      // Status is up to date, because `isFrozen` has just sent a request through Raft.
       if (!wasRefused(answerOf(error), "corrupt") || !(await this.isFrozen())) throw error;
       return Number((await this.call("status", {})).header!.revision);
     }

@@ -24,7 +24,7 @@ export interface BackupFlags extends OutputFlags {
   readonly series?: string;
 }
 
-/** Adds `list` and `fetch`, and the options with which `restore` reads a destination. */
+/** Adds the `list` and `fetch` commands. Also adds the options for restoring from a backup to `restore`. */
 export function addBackupCommands(program: Command, restoring: Command): void {
   const listing = withOutputFlags(program.command("list <destination>"))
     .description("show the backups in a folder or s3://bucket/prefix, and the moments that can be restored")
@@ -81,7 +81,8 @@ function parsed(flags: string, description: string, parse: (text: string) => num
 
 /** Whether the source of `restore` is a backup folder or bucket rather than a snapshot file. */
 export function isDestination(source: string, { backup, toRevision, toTime, series }: BackupFlags): boolean {
-  // An etcd data directory is left to the snapshot reader, whose error explains what to do.
+  // A folder that contains `member` is an etcd data directory. Treat it as a snapshot file, because the snapshot
+  // reader's error tells the user what to do.
   const mayHoldBackups = isFolder(source) && !isFolder(join(source, "member"));
   return isUrl(source) || mayHoldBackups || (backup ?? toRevision ?? toTime ?? series) !== undefined;
 }

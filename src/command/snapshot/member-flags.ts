@@ -1,4 +1,4 @@
-/** The flags that describe the member whose data directory a restore or a migration makes. */
+/** A restore or a migration creates the data directory of a member. These flags describe that member. */
 import { type Command, CommanderError, InvalidArgumentError } from "commander";
 import type { InitialMember } from "../../member/membership/bootstrap";
 import { parseEndpoints } from "../endpoint";

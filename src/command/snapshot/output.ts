@@ -26,7 +26,7 @@ export function withOutputFlags(command: Command, moreForms: readonly string[] =
     .option("--no-progress", "no progress bar");
 }
 
-/** Runs a command. Returns the exit code. An error is one line on standard error. */
+/** Runs a command and returns its exit code. Prints an error as one line on stderr. */
 export async function runProgram(program: Command, argv: readonly string[]): Promise<number> {
   try {
     await program.parseAsync([...argv], { from: "user" });
@@ -57,7 +57,10 @@ export function progressText(done: number, total: number, elapsedMs: number, uni
   return `${Math.floor((100 * done) / Math.max(1, total))} % | ${rate} | ${left} left`;
 }
 
-/** Shows the progress of some work: as a bar at a terminal, otherwise as a line now and then. Not with JSON. */
+/**
+ * Runs `work` and shows its progress: as a bar on a terminal, otherwise as periodic lines. Shows nothing if the output
+ * format is JSON.
+ */
 export async function withProgress<Result>(
   { progress, writeOut }: OutputFlags,
   work: (report: Progress) => Result | Promise<Result>,

@@ -18,7 +18,8 @@ import {
 import { logExists } from "../../storage/wal/open-log";
 
 /**
- * A data directory with only these entries counts as empty. The last two are left by a member or an aborted restore.
+ * A data directory counts as empty if it contains only these names. A member or an aborted restore may leave
+ * `lockFileName` and `unfinishedName` behind.
  */
 const harmlessNames = ["lost+found", lockFileName, unfinishedName];
 
@@ -26,10 +27,7 @@ const harmlessNames = ["lost+found", lockFileName, unfinishedName];
 export interface NewMember extends MemberPlaces {
   readonly name: string;
   readonly initialCluster: readonly InitialMember[];
-  /**
-   * If undefined, the token is derived from the data. So all members that are restored from one snapshot
-   * have the same.
-   */
+  /** If undefined, the token is derived from the data, so all members restored from one snapshot get the same token. */
   readonly clusterToken: string | undefined;
   readonly bumpRevision: number;
   readonly markCompacted: boolean;

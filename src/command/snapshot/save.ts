@@ -22,10 +22,10 @@ interface SaveOptions {
   /** URLs of servers, in the form that `fetchServer` takes. The first one that answers is used. */
   readonly endpoints: readonly string[];
   readonly file: string;
-  /** The Authorization header with which the servers are asked. */
+  /** The Authorization header to send with each request. */
   readonly authorization: string | undefined;
   readonly tls?: ClientTls;
-  /** The member that takes the snapshot. Undefined for the one that answers. */
+  /** The member that takes the snapshot. If undefined, the member that receives the request takes it. */
   readonly member: string | undefined;
   /** Whether the member keeps a copy in its data directory, which needs disk space there. */
   readonly keep: boolean;
@@ -72,7 +72,7 @@ export async function save(options: SaveOptions, progress: Progress): Promise<Sa
   if (job.result === undefined) throw new Error(`the snapshot could not be taken: ${job.error ?? job.state}`);
   const { name, member, bytes } = job.result;
   const partial = `${options.file}.part`;
-  // Deletes the partial file. Otherwise backups that regularly run into a timeout would fill the disk.
+  // Deletes the partial file on a signal. Otherwise a backup job that is often killed would fill the disk.
   const interrupted = (signal: NodeJS.Signals): never => {
     rmSync(partial, { force: true });
     process.exit(128 + constants.signals[signal]);
@@ -123,8 +123,8 @@ class Unreachable extends Error {
 }
 
 /**
- * Starts a snapshot. Release 0.1.0 always keeps a copy and refuses the field `keep`,
- * so it is asked again without it.
+ * Starts a snapshot job. A server of release 0.1.0 always keeps a copy and rejects the field `keep`. In that case the
+ * request is repeated without the field.
  */
 async function begin(rest: Rest, { member, keep }: SaveOptions): Promise<Job> {
   const wanted = member === undefined ? {} : { member };
@@ -196,7 +196,7 @@ class Rest {
   }
 }
 
-/** Downloads a file. Resumes where it broke off; gives up at the sixth failure in a row without progress. */
+/** Downloads a file, and resumes after a broken connection. Gives up after `retriesMax` retries without progress. */
 async function download(
   rest: Rest,
   path: string,

@@ -8,7 +8,7 @@ import { startDatabaseJobs } from "../../storage/jobs/jobs";
 import { saveImage } from "../../storage/jobs/test-support";
 import { openStateDatabase } from "../../storage/sqlite";
 
-/** Creates a snapshot of a store with one key in this folder, as the first release saved it. Returns its path. */
+/** Writes a snapshot with one key into `folder`, in the format of Keelson's first release. Returns the file's path. */
 export async function makeSnapshot(folder: string): Promise<string> {
   const path = join(folder, "state.db");
   const file = join(folder, "made.db");

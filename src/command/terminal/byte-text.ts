@@ -1,6 +1,6 @@
 /**
- * Text that can hold any bytes, because keys and values need not be UTF-8. A byte that is no part of a character becomes
- * the lone surrogate U+DC00 + byte, which valid UTF-8 never gives.
+ * Converts any bytes to a string and back, because keys and values need not be UTF-8. A byte that is invalid in UTF-8
+ * becomes the lone surrogate U+DC00 + byte. Valid UTF-8 never decodes to a lone surrogate.
  */
 const strayBase = 0xdc00;
 
@@ -44,7 +44,7 @@ export function hexEscaped(bytes: Uint8Array): string {
   return text;
 }
 
-/** Escapes control characters and invalid UTF-8, except newlines and tabs. */
+/** Escapes invalid UTF-8 and control characters. Newlines and tabs are kept. */
 export function harmless(text: string): string {
   return text.replace(/(?![\n\t]|\r\n)[\p{Cc}\udc80-\udcff\u202a-\u202e\u2066-\u2069]/gu, (found) =>
     hexEscaped(bytesOf(found)),

@@ -1,4 +1,4 @@
-/** Reads standard input: lines, all of it, and passwords. */
+/** Reads standard input, line by line or as a whole, and prompts for passwords. */
 import { read } from "node:fs";
 import { isatty } from "node:tty";
 import { promisify } from "node:util";
@@ -8,8 +8,8 @@ const chunk = Buffer.allocUnsafe(65_536);
 let unread = Buffer.alloc(0);
 
 /**
- * Reads more input; false at EOF. A stream is avoided, because it would read ahead and steal an editor's
- * keystrokes.
+ * Reads more input. Returns false at EOF. Does not use the stream `process.stdin`, which reads ahead and would steal
+ * keystrokes from an editor that runs as a child process.
  */
 async function readMore(): Promise<boolean> {
   for (;;) {
@@ -30,7 +30,7 @@ function take(bytes: number): Buffer {
   return taken;
 }
 
-/** The next line without its newline. Undefined when the input ends before one. */
+/** Reads the next line, without its newline. Returns undefined if the input ends before a newline. */
 export async function readLine(): Promise<Buffer | undefined> {
   while (!unread.includes("\n")) if (!(await readMore())) return undefined;
   return take(unread.indexOf("\n") + 1).subarray(0, -1);
@@ -48,7 +48,7 @@ export async function readRest(bytesMax = Infinity): Promise<Buffer> {
   return Buffer.concat(parts);
 }
 
-/** Asks on the terminal without showing what is typed. In a pipe, the password is the next line. */
+/** Prompts for a password without echoing it. If stdin is not a terminal, reads its next line instead. */
 export async function askPassword(prompt: string): Promise<string> {
   if (!isatty(0)) {
     const line = ((await readLine()) ?? (await readRest())).toString().replace(/\r$/, "");

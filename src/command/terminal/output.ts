@@ -1,7 +1,7 @@
 /**
- * Writes to standard output and error without `process.stdout`, whose streams take longer to load than a short command
- * runs. Writes block, so no output piles up for a slow reader. A pipe gets the exact bytes; for a terminal, control
- * characters are escaped.
+ * Writes to standard output and standard error. It avoids `process.stdout`, because loading the stream modules takes
+ * longer than running a short command. Writes are blocking, so no output piles up for a slow reader. A pipe gets the
+ * exact bytes. For a terminal, control characters are escaped.
  */
 import { bytesOf, harmless, textOf } from "./byte-text";
 
@@ -24,7 +24,10 @@ export function isTerminal(descriptor: 1 | 2): boolean {
   return (terminals[descriptor] ??= isTTY(descriptor));
 }
 
-/** Placeholder for ESC [ in our colour codes, so that `harmless` does not escape them. `textOf` never yields it. */
+/**
+ * Stands in for "ESC [" in our own colour codes, so that they survive when `harmless` escapes control characters. User
+ * data cannot imitate it, because `textOf` never produces this lone surrogate.
+ */
 const ownEscape = "\ud800[";
 const styles = { bold: 1, dim: 2, red: 31, green: 32, yellow: 33, cyan: 36 } as const;
 export type Style = keyof typeof styles;
@@ -66,7 +69,7 @@ export function print(text: string): void {
   write(1, text);
 }
 
-/** Writes bytes to standard output: unchanged to a pipe or file, and with control characters escaped to a terminal. */
+/** Writes bytes to standard output. If that is a terminal, control characters are escaped. */
 export function printBytes(bytes: Uint8Array): void {
   if (isTerminal(1)) print(textOf(bytes));
   else writeBytes(1, bytes);

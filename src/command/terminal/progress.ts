@@ -8,7 +8,8 @@ export async function withProgress<Result>(
 ): Promise<Result> {
   if (!isTerminal(2)) return work(() => {});
   const { SingleBar } = await import("cli-progress");
-  // `linewrap` keeps the bar from changing terminal modes, which would stay changed after a signal.
+  // Without `linewrap: true`, the bar turns off the terminal's line wrapping. It would stay off if a signal killed the
+  // process.
   const bar = new SingleBar({
     format: "{bar} {percentage} % | {eta_formatted} left",
     stream: process.stderr,

@@ -1,4 +1,4 @@
-/** Breaks a paragraph into lines at spaces. Only a single word can be wider than `width`. */
+/** Breaks a paragraph into lines at spaces. A word longer than `width` is not split, and gets its own line. */
 export function wrap(paragraph: string, width: number): string[] {
   const lines: string[] = [];
   for (const word of paragraph.split(" ")) {

@@ -22,7 +22,7 @@ function requireFlags({ line }: Printer, ...names: readonly string[]): void {
   if (missing.length > 0) throw new Error(`required flag(s) ${missing.map(quote).join(", ")} not set`);
 }
 
-/** Keelson's databases in a directory or, if there is none, etcd's. */
+/** Finds Keelson's database files in a data directory. If there are none, looks for etcd's database file. */
 function databasesIn(directory: string): { readonly ofEtcd: boolean; readonly paths: readonly string[] } {
   const names = existsSync(directory) ? readdirSync(directory) : [];
   const own = names
@@ -35,7 +35,7 @@ function databasesIn(directory: string): { readonly ofEtcd: boolean; readonly pa
   return { ofEtcd: true, paths: [path] };
 }
 
-/** Prints the result. When invoked as etcdutl it goes to standard error, as in the original. */
+/** Prints the result. If the program was invoked as `etcdutl`, prints to standard error, as the real etcdutl does. */
 function conclude(printer: Printer, sentence: string, json: object): void {
   if (printer.isLink) complain(sentence);
   else printer.tell([sentence], json);

@@ -1,4 +1,7 @@
-/** The program under the name etcdutl, and its commands under `keelson`. They work on files, without a server. */
+/**
+ * The commands of etcdutl, which work on files and need no server. They run when the executable is invoked as
+ * `etcdutl`, and are also subcommands of `keelson`.
+ */
 import { type Command, CommandLine, flag } from "../ctl/grammar";
 import { Printer } from "../ctl/printer";
 import { commonCommands, runProgram, writeOutFlag } from "../ctl/program";

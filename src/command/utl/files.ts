@@ -27,7 +27,7 @@ import { withProgress } from "../terminal/progress";
 
 const hashSliceRows = 10_000;
 
-/** Accepts a database without a trailing SHA-256, such as `member/snap/db`. If present, the hash must match. */
+/** Skips the hash check if the file has no trailing SHA-256, as is the case for `member/snap/db`. */
 function readOptionsOf(path: string): ReadOptions {
   const stats = statSync(path, { throwIfNoEntry: false });
   if (stats === undefined) throw new Error(`stat ${path}: no such file or directory`);

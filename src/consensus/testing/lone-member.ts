@@ -1,7 +1,4 @@
-/**
- * One consensus core without a network. What it sends is collected, and the test writes the messages of the
- * other members.
- */
+/** Runs one Raft node without a network and collects the messages it sends. The test plays the other members. */
 import type { LogIndex, MemberId, Term } from "../../ids";
 import { SeededRng } from "../../rng";
 import { decodeConfigurationChange } from "../configuration-change";

@@ -116,8 +116,8 @@ class RandomNetwork implements Surroundings {
     };
     const voters = range(1 + rng.below(5));
     const learners = range(rng.below(3)).map((id) => id + BigInt(voters.length));
-    // The first members may begin at index 1, as if from a snapshot. Then a member that joins later needs a
-    // snapshot.
+    // In half of the runs, the founding members start from a snapshot at index 1. Their logs then lack entry 1, so a
+    // member that joins later must be sent a snapshot.
     const start = rng.below(2) === 0 ? { index: 0, term: 0 } : { index: 1, term: 1 };
     this.#initial = { configuration: { voters, learners }, start };
     this.referee = new Referee(this.#members, start.index, start.index);
@@ -345,7 +345,10 @@ class RandomNetwork implements Surroundings {
     }
   }
 
-  /** Cuts off the leaders, perhaps with other members, and lets another member's election timeout pass. */
+  /**
+   * Partitions the leaders, and sometimes other members, from the rest. Then lets the challenger's election timeout
+   * expire.
+   */
   #overthrow(challenger: SimulatedMember): void {
     const leaders = this.#leaders();
     if (leaders.length === 0 || leaders.includes(challenger) || !challenger.running) return;
@@ -442,7 +445,7 @@ class RandomNetwork implements Surroundings {
         while (member.applyOne()) busy = true;
         member.receiveSnapshot(true);
         this.#watch(member);
-        // Some members cut their logs now as well, so that a member that is far behind needs a snapshot.
+        // Sometimes truncate the member's log, so that lagging members need snapshots in the healing phase too.
         if (this.#rng.below(8) === 0) member.checkpoint(member.state.applied);
       }
       if (!busy) return;

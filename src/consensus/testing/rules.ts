@@ -17,15 +17,15 @@ interface GoldenEntry {
 
 export class Referee {
   readonly #members: ReadonlyMap<MemberId, SimulatedMember>;
-  /** R1: which member leads each term, and in which of its process runs. */
+  /** R1: maps each term to its leader's id and incarnation. */
   readonly #leaders = new Map<Term, string>();
-  /** For log matching (R3): by "index/term", the entry's digest and the term of the entry before it. */
+  /** R3 (log matching): maps "index/term" to the entry's digest and the previous entry's term. */
   readonly #known = new Map<string, string>();
   /** R5: the committed entry at each index, which is the same on all members. */
   readonly #golden = new Map<LogIndex, GoldenEntry>();
   #goldenLast: LogIndex;
   readonly #digests = new Map<LogIndex, number>();
-  /** R13: per read, the highest index that was committed when it was asked for. */
+  /** R13: maps each read to the cluster's highest committed index at the time the read was requested. */
   readonly #reads = new Map<string, LogIndex>();
   readonly #before = new Map<MemberId, { status: Status; incarnation: number }>();
   readonly counts = {
@@ -49,7 +49,7 @@ export class Referee {
     return this.#goldenLast;
   }
 
-  /** Call this after every call into a member's core. */
+  /** Checks a member's current status. Call this after every call to `member.raft`. */
   observe(member: SimulatedMember): void {
     const status = member.raft.status();
     const last = this.#before.get(member.id);
@@ -82,8 +82,8 @@ export class Referee {
   }
 
   #termAt(member: SimulatedMember, status: Status, index: LogIndex): Term | undefined {
-    // Entries after the end of `mirror` were appended by this leader since its last Ready, so they have its
-    // term.
+    // `mirror` is the member's log as of its last Ready. The member appended any later entries as leader, so they have
+    // its current term.
     return index > member.mirror.lastIndex ? status.term : member.mirror.term(index);
   }
 

@@ -42,10 +42,7 @@ type Write =
 /** What a member needs from the test around it. */
 export interface Surroundings {
   send(message: Message): void;
-  /**
-   * Called with every Ready, after its entries were added to `mirror`, the log as it will be once all writes
-   * are on disk.
-   */
+  /** Called with every Ready, after its entries were added to `member.mirror`. */
   taken?(member: SimulatedMember, ready: Ready): void;
   applied?(member: SimulatedMember, entry: Entry): void;
   confirmed?(member: SimulatedMember, read: ConfirmedRead): void;
@@ -152,7 +149,7 @@ export class SimulatedMember {
     this.raft.snapshotAvailable({ index: applied, term: appliedTerm, configuration });
   }
 
-  /** The oldest write reaches the disk. */
+  /** Completes the oldest pending disk write. Returns false if there is none. */
   completeWrite(): boolean {
     const write = this.writes.shift();
     if (write === undefined) return false;

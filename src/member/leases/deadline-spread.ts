@@ -4,8 +4,8 @@
  */
 
 /**
- * The most deadlines in one second. The lessor revokes up to 1,000 leases per second, which leaves capacity for
- * leases that are granted or renewed later.
+ * At most this many deadlines are placed in one second. The lessor can revoke 1,000 leases per second. The difference
+ * is left for leases that are granted or renewed later.
  */
 const perSecond = 750;
 

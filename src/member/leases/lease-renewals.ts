@@ -25,15 +25,12 @@ interface LeaseRenewalsParts {
   readonly clock: Clock;
   /** The leader that this member knows, or `noMember`. */
   readonly leader: () => MemberId;
-  /**
-   * True if this is the only member of its cluster. Then no other can be the
-   * leader, or have applied more entries.
-   */
+  /** True if this is the cluster's only member. No other member can then be the leader or be ahead of this one. */
   readonly alone: () => boolean;
   readonly linearizable: () => Promise<void>;
   /**
-   * Proposes to clear the checkpoint of a lease. The proposal is only valid in this
-   * term. Resolves when it is applied.
+   * Proposes to clear a lease checkpoint (the lease's replicated remaining TTL). The proposal is only valid in
+   * `term`. Resolves when it is applied.
    */
   readonly clearCheckpoint: (id: LeaseId, term: Term) => Promise<unknown>;
   readonly requestTimeoutMs: number;
@@ -41,15 +38,16 @@ interface LeaseRenewalsParts {
 }
 
 /**
- * Peer calls that the leader answers: renew a batch of leases, renew one lease that must first wait for log
- * entries to be applied, and read a remaining TTL.
+ * The peer calls that the leader answers. `renewMany` renews a batch of leases. `renewOne` renews one lease, and
+ * may wait for log entries to be applied. `timeToLive` reads a lease's remaining TTL.
  */
 const renewMany = "renew-leases";
 const renewOne = "renew-lease";
 const timeToLive = "lease-time-to-live";
 /**
- * Stands for the TTL in the answer to `renewMany` if a lease cannot be renewed at once (it is unknown, expired
- * or checkpointed). The caller then uses `renewOne`, so that the batch is not delayed.
+ * In the answer to `renewMany`, this value replaces the TTL of a lease that cannot be renewed immediately. Such a
+ * lease is unknown, has expired, or has a lease checkpoint. The sender retries it with `renewOne`, so that it does
+ * not delay the batch.
  */
 const mustWait = -1n;
 
@@ -147,7 +145,8 @@ export class LeaseRenewals {
   }
 
   /**
-   * Rejects the renewals if another attempt cannot succeed, and returns true. Otherwise queues them again.
+   * Handles renewals that failed. If a retry may succeed, queues them again and returns false. Otherwise rejects
+   * them and returns true.
    */
   #rejectOrRetry(batch: readonly PendingRenewal[], error: unknown): boolean {
     if (this.#stopped || !isRetriable(error)) {
@@ -172,8 +171,8 @@ export class LeaseRenewals {
   }
 
   /**
-   * Runs on the leader. Renews a batch of leases with one confirmation of leadership. Answers `mustWait` for
-   * those that cannot be renewed at once.
+   * Runs on the leader. Renews a batch of leases, and confirms leadership once for the whole batch. Answers
+   * `mustWait` for each lease that cannot be renewed immediately.
    */
   async #answerMany(body: Uint8Array): Promise<Uint8Array> {
     const { lessor } = this.#parts;
@@ -221,8 +220,7 @@ export class LeaseRenewals {
       await linearizable();
       outcome = lessor.renew(id);
     }
-    // While one checkpoint is being cleared, another may have been proposed, so
-    // this may take several attempts.
+    // This is a loop because a new lease checkpoint may be proposed before the renewal is retried.
     while (outcome === "checkpointed") {
       lessor.clearingCheckpoint(id);
       await clearCheckpoint(id, term);
@@ -231,8 +229,8 @@ export class LeaseRenewals {
     if (lessor.term !== term || outcome === "notLeader") throw refuse("notLeader");
     if (outcome === "unknown") return 0;
     if (outcome === "expired") {
-      // TTL 0 may only be reported when the revoke is applied. Until then, a new leader could revive a lease
-      // that the client believes expired.
+      // Report TTL 0 only after the revoke has been applied. Before that, a new leader could still revive the
+      // lease, while the client would think that it has expired.
       if ((await lessor.whenRevoked(id)) === "notLeader") throw refuse("notLeader");
       return 0;
     }

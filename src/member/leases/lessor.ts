@@ -1,10 +1,12 @@
 /**
- * Expires leases on the leader, like etcd's lessor (`rules.md`). The leases are replicated, but their deadlines
- * are only in the leader's memory. A new leader restarts them.
+ * Expires leases on the leader, like etcd's lessor (`rules.md`). The leases are replicated, but their deadlines are
+ * only in the leader's memory. A new leader sets new deadlines.
  *
- * The heap of deadlines is updated lazily. A renewal only sets `Lease.deadlineMs`. When the lease's old heap
- * entry is due, the scan for expired leases replaces it with one for the new deadline. So a renewal costs only
- * a map lookup.
+ * In this file, a checkpoint is etcd's lease checkpoint: a log entry that stores the remaining TTL of a lease. A
+ * checkpoint with a TTL of 0 clears the stored value.
+ *
+ * The heap of deadlines is updated lazily. A renewal only sets `Lease.deadlineMs`. When the lease's old heap entry is
+ * due, the scan for expired leases replaces it with one for the new deadline. So a renewal costs only a map lookup.
  */
 import type { LeaseId, Term } from "../../ids";
 import { DeadlineHeap } from "./deadline-heap";
@@ -16,7 +18,7 @@ import type { CancelTimer, Clock } from "../../ports";
 const scanIntervalMs = 500;
 /** The most revokes that are proposed per second. */
 const revokesPerSecondMax = 1_000;
-/** The most revokes that are proposed at once. */
+/** The burst size of the rate limit on revokes. */
 const revokesBurstMax = 500;
 /** The most revokes that may be proposed and not yet applied. */
 const revokesInFlightMax = 16;
@@ -33,7 +35,7 @@ const checkpointIntervalMsDefault = 300_000;
 export interface LeaseTiming {
   readonly id: LeaseId;
   readonly ttlSeconds: number;
-  /** The remaining TTL at the last checkpoint. 0 or absent if there is none, and then the full TTL counts. */
+  /** The remaining TTL stored by the last lease checkpoint. If it is 0 or absent, the full TTL applies. */
   readonly remainingTtlSeconds?: number;
 }
 
@@ -58,22 +60,22 @@ export interface LessorOptions {
    */
   readonly electionTimeoutMs: number;
   /**
-   * Proposes to revoke these leases, with this term in `expired_in_term`. Called again every 3 s until
-   * {@link Lessor.revoked} is called.
+   * Proposes to revoke the leases `ids`, with `expired_in_term` set to `term`. The lessor repeats the call for a lease
+   * every 3 s, until {@link Lessor.revoked} is called for that lease.
    */
   readonly expired: (ids: readonly LeaseId[], term: Term) => void;
-  /** Proposes a LeaseCheckpoint that is only valid in this term. Absent if checkpoints are off. */
+  /** Proposes a LeaseCheckpoint that is valid only in `term`. Absent if lease checkpoints are disabled. */
   readonly checkpoint?: (checkpoints: readonly LeaseCheckpoint[], term: Term) => void;
   readonly checkpointIntervalMs?: number;
 }
 
 /**
- * The result of a renewal: the TTL in seconds, or why there is none.
+ * The result of a renewal: the TTL in seconds, or the reason why the lease was not renewed.
  * - "unknown": there is no such lease.
- * - "expired": its revoke has been proposed or soon will be. Wait with {@link Lessor.whenRevoked}, and answer
- *   TTL 0 for "revoked".
- * - "checkpointed": the checkpoint must be cleared first. Call {@link Lessor.clearingCheckpoint}, propose a
- *   checkpoint of 0 that is only valid in this term, wait until it is applied, and renew again.
+ * - "expired": the lease is about to be revoked. Await {@link Lessor.whenRevoked}. If the result is "revoked", answer
+ *   the client with TTL 0.
+ * - "checkpointed": the lease's checkpoint must be cleared first. Call {@link Lessor.clearingCheckpoint}, and propose a
+ *   checkpoint with TTL 0 that is valid only in the current term. Once it is applied, renew again.
  * - "notLeader": ask the leader.
  */
 export type Renewal = number | "unknown" | "expired" | "checkpointed" | "notLeader";
@@ -83,8 +85,8 @@ interface Lease {
   readonly ttlSeconds: number;
   deadlineMs: number;
   /**
-   * The time of this lease's valid entry in the deadline heap. Its entries with other times are stale and
-   * ignored.
+   * The time of this lease's current entry in the deadline heap. Entries of this lease with any other time are stale
+   * and are ignored.
    */
   entryAtMs: number;
   checkpointAtMs: number;
@@ -95,9 +97,8 @@ interface Lease {
    */
   checkpointed: boolean;
   /**
-   * The number of proposals to clear the checkpoint that are not applied yet. No new checkpoint may be proposed
-   * meanwhile, because applying the clear would reset `checkpointed` while the new checkpoint is still in
-   * flight.
+   * The number of unapplied proposals to clear this lease's checkpoint. While it is above 0, no new checkpoint may be
+   * proposed. Otherwise the clearing entry would reset `checkpointed` while the new checkpoint is still in flight.
    */
   pendingClears: number;
   /** The lease has expired and must be revoked. */
@@ -162,7 +163,7 @@ export class Lessor {
     return this.#term;
   }
 
-  /** The number of leases with a deadline. Below the total while a new leader is still loading them. */
+  /** The number of leases that have a deadline. Excludes leases that a new leader has not loaded yet. */
   get size(): number {
     return this.#leases.size;
   }
@@ -173,9 +174,9 @@ export class Lessor {
   }
 
   /**
-   * Called when the first entry of a term led by this member is applied. Each lease gets its full TTL, or the
-   * remaining TTL of its checkpoint, plus the election timeout, counted from now. Leases are loaded from
-   * `source` in background steps, or on demand when a request needs one.
+   * Starts expiring leases. Called when this member, as leader, has applied the first entry of its term. Each lease's
+   * deadline becomes now + TTL + election timeout. If the lease has a checkpoint, its remaining TTL is used instead of
+   * the full TTL. Leases are loaded from `source` in background steps, or earlier if a request needs one.
    */
   promote(term: Term, source: LeaseSource): void {
     this.demote();
@@ -265,22 +266,22 @@ export class Lessor {
     });
   }
 
-  /** Called when a checkpoint was applied. 0 means that it was cleared. */
+  /** Called when a lease checkpoint was applied. A `remainingTtlSeconds` of 0 clears the lease's checkpoint. */
   checkpointed(id: LeaseId, remainingTtlSeconds: number): void {
     const lease = this.#leases.get(id);
     if (lease === undefined) return;
     lease.checkpointed = remainingTtlSeconds > 0;
     if (lease.checkpointed) return;
     lease.pendingClears = Math.max(0, lease.pendingClears - 1);
-    // A renewal is waiting for this clear. The checkpoint interval restarts, so that a new checkpoint does not
-    // block that renewal again.
+    // The checkpoint was cleared for a renewal, which will now be retried. Postpone the next checkpoint, so that it
+    // does not block the retry.
     this.#scheduleCheckpoint(lease, this.#clock.monotonicMs());
   }
 
   /**
-   * Must be called before a checkpoint of 0 is proposed. Until that is applied, the lease gets no other
-   * checkpoint. If the proposal is lost, the lease gets no more checkpoints in this term. That is safe: a
-   * missing checkpoint only makes a later leader expire the lease later.
+   * Call this before proposing to clear a lease's checkpoint. The lease gets no new checkpoint until that proposal is
+   * applied. If the proposal is lost, the lease gets none for the rest of the term. That is safe: without a checkpoint,
+   * the next leader merely expires the lease later.
    */
   clearingCheckpoint(id: LeaseId): void {
     const lease = this.#leases.get(id);
@@ -389,7 +390,7 @@ export class Lessor {
     }
   }
 
-  /** Proposes revokes within the rate limit. Those that were proposed before and not applied come first. */
+  /** Proposes revokes within the rate limit. Retries of unapplied revokes go before new ones. */
   #proposeRevokes(nowMs: number): void {
     const term = this.#term;
     if (term === undefined) return;

@@ -33,9 +33,9 @@ export interface Founding {
 }
 
 /**
- * Returns the identity of a founder, and the first entries of its log: one configuration change for each
- * initial member, all committed in term 1. As in etcd, they are the same on every founder. Throws if `name`
- * is not one of the initial members.
+ * Returns the identity of the initial member `name`, and the first entries of its log. There is one configuration
+ * change for each initial member, committed in term 1. As in etcd, all initial members create the same entries. Throws
+ * if `name` is not in `initialCluster`.
  */
 export function foundCluster(
   name: string,
@@ -54,8 +54,8 @@ export function foundCluster(
 }
 
 /**
- * Like {@link foundCluster}, for members whose ids are already known. The first election is for a term after
- * `term`.
+ * Like {@link foundCluster}, for members whose ids are already known. The bootstrap entries get the term `term`, so the
+ * first leader has a higher term.
  */
 export function foundingOf(
   founders: Founding["members"],

@@ -1,4 +1,4 @@
-/** Logs each change of the leader and of the members in one line. */
+/** Writes one log line for each leader change and each membership change. */
 import { hexId, type MemberId, noMember, type Term } from "../../ids";
 import type { Member as MemberRecord } from "../../proto/gen/etcd/rpc_pb";
 import type { MemberEvents } from "../options";
@@ -26,7 +26,7 @@ export class ClusterChanges {
     else this.#log("warn", "nobody leads that this member hears", { former: hexId(former), term });
   }
 
-  /** Called with the current members. */
+  /** Logs how the member list has changed since the previous call. */
   members(members: readonly MemberRecord[]): void {
     const before = this.#members;
     const now = byId(members);

@@ -1,8 +1,7 @@
 /**
- * The join plan (`join.json`) holds the ids and peers that a new member got from the running cluster. It is
- * written before the log and the database. If the start is interrupted, the next one continues with the same
- * plan and needs no flags. Until the member's own state lists the members of the cluster, it knows them only
- * from the plan.
+ * The join plan (`join.json`) holds the ids and peer addresses that a new member got from the running cluster. The file
+ * is written before the log and the database are created. So an interrupted join resumes at the next start, even
+ * without flags. The member uses the plan to find its peers until it has received the replicated member list.
  */
 import { join } from "node:path";
 import { type ClusterId, hexId, type MemberId } from "../../ids";

@@ -22,12 +22,12 @@ interface PendingTransfer {
 }
 
 /**
- * How long to wait for a transfer, in election timeouts. Raft cancels a transfer after one. The extra half lets
- * an election finish that has already begun.
+ * How long to wait for a transfer, in election timeouts. Raft cancels a transfer after one election timeout. The extra
+ * half gives a running election time to finish.
  */
 const electionTimeouts = 1.5;
 
-/** Starts transfers and waits for their end. Proposals wait meanwhile. */
+/** Starts leadership transfers and waits for them to finish. Proposals are delayed during a transfer. */
 export class LeaderTransfer {
   readonly #parts: LeaderTransferParts;
   #pending: PendingTransfer[] = [];

@@ -1,6 +1,6 @@
 /**
- * Decides which membership changes are refused, in etcd's order and with etcd's errors (E16). The leader
- * decides, because it knows best which members are connected and how much of the log they have.
+ * Decides which membership changes are refused. The order of the checks and the errors match etcd (E16). The leader
+ * runs the checks, because it knows best which members are connected and how much of the log they have.
  */
 import type { ProgressStatus } from "../../consensus/raft";
 import type { RefusalName } from "../../errors";
@@ -69,7 +69,7 @@ function quorumOf(voters: number): number {
   return Math.floor(voters / 2) + 1;
 }
 
-/** The number of members that have been connected for at least the health interval, including this one. */
+/** Counts the `members` that have been connected for at least `healthIntervalMs`. This member counts as connected. */
 function connected(members: readonly MemberRecord[], view: MembershipView): number {
   return members.filter(({ ID }) => {
     const sinceMs = view.activeSinceMs(ID);
@@ -85,8 +85,8 @@ function additionRefusal(
   const voters = votersOf(view);
   if (strict) {
     const started = voters.filter(isStarted).length;
-    // A new voter raises the quorum before it has started, so the started voters alone must reach the new
-    // quorum. A cluster with one voter is exempt, or it could never grow.
+    // Adding a voter can raise the quorum while that voter is not running yet. So the voters that have started must
+    // form the new quorum by themselves. A cluster with one voter is exempt, or it could never grow.
     const lone = voters.length === 1 && started === 1;
     if (!isLearner && !lone && started < quorumOf(voters.length + 1)) return "memberNotEnoughStarted";
     if (voters.length > 1 && connected(voters, view) < quorumOf(voters.length + 1)) return "unhealthy";

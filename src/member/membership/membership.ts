@@ -1,4 +1,4 @@
-/** Membership changes. Any member can be asked. The leader checks and proposes them, one at a time. */
+/** Membership changes. Any member accepts requests for them. The leader checks and proposes one change at a time. */
 import { Type } from "@sinclair/typebox";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import type { Raft } from "../../consensus/raft";
@@ -55,7 +55,7 @@ const checkMethod = "judge-membership";
 const checkTimeoutMs = 1_000;
 /** Time between two attempts while there is no leader, or while another change is in progress. */
 const retryMs = 20;
-/** The most changes that may wait on the leader. */
+/** The maximum length of the leader's queue of membership changes. */
 const queuedMax = 64;
 
 /**
@@ -78,8 +78,8 @@ export class Membership {
   #last: Promise<unknown> = Promise.resolve();
   #queued = 0;
   /**
-   * Changes that were requested on this member. If the leader's answer is lost, the applied change shows
-   * that the request has succeeded.
+   * Pending changes that were requested through this member. A request succeeds as soon as its change is applied here,
+   * even if the leader's answer is lost.
    */
   readonly #requested = new Set<{ readonly change: MembershipChange; readonly seen: () => void }>();
 
@@ -101,8 +101,8 @@ export class Membership {
   }
 
   /**
-   * Called when this member was removed. Resolves its own pending requests for that removal. The leader's
-   * answer would never arrive, because nothing is sent to a removed member.
+   * Called when this member was removed. If the removal was requested through this member, resolves that request. The
+   * leader's answer would never arrive, because nothing is sent to a removed member.
    */
   removed(): void {
     const { self } = this.#parts;
@@ -136,13 +136,13 @@ export class Membership {
   }
 
   /**
-   * Makes a change, and resolves with the list of members after it. If the leader changes and the change
-   * certainly did not happen, it is requested again until the timeout.
+   * Makes a membership change and resolves with the new member list. If the request definitely failed because of a
+   * leader change, it is retried until the timeout.
    */
   async change(change: MembershipChange): Promise<readonly MemberRecord[]> {
     const { state } = this.#parts;
-    // The local state already looks as if the change were made, so it cannot show whether this request
-    // succeeds. Only the leader's answer can, which is usually an error.
+    // The local state already matches the change, so watching the state cannot tell whether this request succeeds. Rely
+    // on the leader's answer alone. It is usually an error.
     if (this.#isApplied(change)) return this.#requestFromLeader(change);
     const { promise, resolve: seen } = Promise.withResolvers<undefined>();
     const request = { change, seen: () => seen(undefined) };

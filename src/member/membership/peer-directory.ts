@@ -5,7 +5,7 @@ import type { JoinPlan } from "./join-plan";
 import type { PeerMessage } from "../requests/peer-message";
 import type { PeerAddress } from "../../ports";
 
-/** The most peers that may be connected although they are not in this member's configuration yet. */
+/** The maximum number of connected peers that are not in this member's configuration yet. */
 const unknownMax = 32;
 
 /** Messages that leaders and candidates send. Only these are accepted from peers outside the known configuration. */
@@ -22,14 +22,15 @@ const acceptedFromUnknown: ReadonlySet<PeerMessage["kind"]> = new Set([
 ]);
 
 /**
- * Lists the peers to connect to: the members of the applied configuration, and two other groups.
+ * Lists the peers to connect to. Normally these are the members of the applied configuration. In two cases there are
+ * more:
  *
- * A joining member replays old configurations first. Meanwhile it uses the member list that it got when it was
+ * A joining member replays old configurations first. Meanwhile it also connects to the members that existed when it was
  * added (`JoinPlan`).
  *
- * A member that was down for long may find that all others have been replaced. So while it knows no leader, it
- * accepts unknown peers that connect to it. They need only know the cluster id, so they are dropped as soon as
- * a known member leads.
+ * A member that was down for a long time may find that all others have been replaced. So while it knows no leader, it
+ * accepts connections from unknown peers. Anyone who knows the cluster id can connect this way, so unknown peers are
+ * dropped as soon as a known member leads.
  */
 export class PeerDirectory {
   readonly #self: MemberId;

@@ -7,7 +7,7 @@ import { etcdClusterVersion } from "../../version";
 import { foundingTerm } from "./bootstrap";
 import type { MemberOptions } from "../options";
 
-/** What publishing its name and client URLs needs from a member. */
+/** The parts of `Member` that are needed to publish its name and client URLs. */
 interface PublishingMember {
   readonly id: MemberId;
   readonly options: Pick<MemberOptions, "name" | "nameGiven" | "clientUrls">;
@@ -18,7 +18,7 @@ interface PublishingMember {
   pause(durationMs: number): Promise<void>;
 }
 
-/** A member that applies the entries of its log after a start. */
+/** The parts of `Member` that {@link replayed} needs. */
 interface ReplayingMember {
   readonly state: Pick<StateMachine, "appliedIndex">;
   readonly stopping: boolean;
@@ -27,15 +27,15 @@ interface ReplayingMember {
 
 /** Time between two attempts to publish. */
 const retryMs = 500;
-/** Time between two checks whether the log has been applied. */
+/** How often {@link replayed} checks the applied index. */
 const replayPollMs = 20;
 
 /**
- * Sets the cluster version if there is none, and publishes this member's name and client URLs. Retries until
- * that succeeds, and rejects only if the member stops.
+ * Sets the cluster version if there is none, and publishes this member's name and client URLs. Retries until that
+ * succeeds, and rejects only if the member stops.
  *
- * Waits for entries from a leader before it publishes. Peers take published URLs as proof that a member once
- * had such entries, and so detect a lost data directory (`member/connect.ts`).
+ * The member publishes only after it has received entries from a leader. So if a member has published URLs but no such
+ * entries, its peers know that it has lost its data directory (`member/connect.ts`).
  */
 export async function publishOnStart(
   member: PublishingMember,
@@ -62,8 +62,8 @@ export async function publishOnStart(
 }
 
 /**
- * Resolves when all entries up to `index` are applied, and rejects if the member stops. A member that starts
- * without a leader serves serializable reads. It must first apply its log up to the stored commit index (P6).
+ * Resolves when all entries up to `index` are applied, and rejects if the member stops. A starting member must apply
+ * its log up to the stored commit index before it serves even serializable reads (P6 in `test/check/promises.md`).
  */
 export async function replayed(member: ReplayingMember, index: LogIndex): Promise<void> {
   while (member.state.appliedIndex < index) {
@@ -85,7 +85,7 @@ export async function publish(member: PublishingMember, clientUrls: readonly str
   });
 }
 
-/** The member's name. If a restart does not set one, the member keeps the name that the cluster knows. */
+/** Returns the member's name. A member that is restarted without --name keeps its stored name. */
 export function ownName({ id, options, state }: Pick<PublishingMember, "id" | "options" | "state">): string {
   if (options.nameGiven ?? true) return options.name;
   return state.members().find(({ ID }) => ID === id)?.name || options.name;

@@ -1,4 +1,4 @@
-/** A client's address as log entries carry it. The port is left out: it differs for each connection. */
+/** Converts a client's address to the form stored in log entries. The port is omitted, as it varies by connection. */
 
 /** The IPv4 address in "192.0.2.1:33188" as a number; 0 for any other kind of address. Allocates nothing. */
 export function ipv4Of(remote: string): number {

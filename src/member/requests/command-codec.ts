@@ -6,10 +6,7 @@ import { type Command, CommandSchema } from "../../proto/gen/keelson/command_pb"
 import { toleranceMs } from "../log-clock";
 import { writeVarint } from "../../proto/wire";
 
-/**
- * The deepest nesting that is decoded. Requests may be nested 100 levels deep, and the
- * command around them adds some.
- */
+/** The nesting limit for decoding. A request may be 100 levels deep, and its `Command` wrapper adds a few more. */
 const commandDepthMax = 128;
 const encoder = new Encoder();
 

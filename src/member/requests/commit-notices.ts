@@ -1,7 +1,7 @@
 /**
- * Holds back appends without entries, which only tell a follower the new commit index. The
- * next append with entries contains the index too. If a single client writes, this halves the
- * number of messages between members.
+ * Delays empty appends, which only tell a follower the new commit index. If an append with entries follows soon, it
+ * carries the commit index too, and the empty append is dropped. With a single writing client, this halves the number
+ * of messages between members.
  */
 import type { Message } from "../../consensus/types";
 import type { MemberId } from "../../ids";
@@ -15,8 +15,8 @@ type Append = Extract<Message, { readonly kind: "append" }>;
  */
 const holdMs = 1;
 /**
- * A follower that forwarded a request within this time gets new commit indexes at once, because its clients
- * wait for them.
+ * For this long after a follower has forwarded a request, it gets new commit indexes without delay. Its clients may be
+ * waiting for a commit.
  */
 const recentRequestMs = 1_000;
 
@@ -68,7 +68,7 @@ export class CommitNotices {
     this.#held.clear();
   }
 
-  /** Cancels the timer when nothing is held. Left running, it would release the next held message too early. */
+  /** Called when no message is held back any more. A timer left running would send the next held message too early. */
   #cancelTimer(): void {
     this.#cancel?.();
     this.#cancel = undefined;
@@ -92,8 +92,8 @@ function isNotice(message: Message): boolean {
 }
 
 /**
- * Whether `message` contains everything that `held` tells the follower: the commit index,
- * and up to where the logs match.
+ * Whether `message` makes `held` redundant: it has the same term, and its previous index and commit index are at least
+ * as high.
  */
 function covers(message: Append, held: Append): boolean {
   return (

@@ -1,14 +1,15 @@
-/** Detects messages that were received before, with limited memory. Senders number their messages from 1. */
+/** Detects duplicate messages, using bounded memory. Each sender numbers its messages from 1. */
 import type { MemberId } from "../../ids";
 
 /**
- * The most skipped sequence numbers that are remembered, because their messages may still arrive.
- * Older ones count as duplicates.
+ * The maximum number of gaps to remember. A gap is a skipped sequence number whose message may still arrive. Once a
+ * gap is forgotten, its message is treated as a duplicate.
  */
 const gapsMax = 4_096;
 /**
- * The most process runs (incarnations) that are remembered for each sender. A duplicate could only be accepted
- * after this many restarts of its sender. The transport also drops messages of earlier runs.
+ * How many incarnations (process runs) are remembered per sender. A duplicate could only get through if its sender
+ * had restarted this many times since sending it. As a second guard, the transport drops messages from earlier
+ * incarnations.
  */
 const incarnationsMax = 64;
 

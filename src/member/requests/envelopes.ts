@@ -1,4 +1,4 @@
-/** Wraps operations in commands for the log, which contain who proposed them and when. */
+/** Wraps each operation in a `Command` for the Raft log. The command records who proposed it and when. */
 import { emptyBytes } from "../../bytes";
 import type { Idempotency } from "../../idempotency";
 import type { MemberId } from "../../ids";
@@ -16,7 +16,7 @@ export interface Author {
   readonly idempotency?: Idempotency | undefined;
 }
 
-/** Creates the commands of one process run of a member. Each has a unique request id. */
+/** Creates commands, each with a unique request id. There is one instance per incarnation of a member. */
 export class Envelopes {
   readonly #memberId: MemberId;
   readonly #incarnation: bigint;

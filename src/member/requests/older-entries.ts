@@ -1,7 +1,7 @@
 /**
- * Reads entries from the log that Raft no longer has in memory. Entries that must be applied are read at
- * once. Those for followers that are behind are read within a rate limit: otherwise one such follower would
- * slow down the disk and the event loop for everybody.
+ * Reads log entries from disk when Raft needs them but no longer has them in memory. Entries that this member must
+ * apply are read immediately. Reads for lagging followers are rate limited, so that one follower cannot monopolise
+ * the disk and the event loop.
  */
 import type { Raft } from "../../consensus/raft";
 import type { WantedRange } from "../../consensus/types";
@@ -11,10 +11,10 @@ import type { Clock } from "../../ports";
 
 type OlderEntriesReader = Pick<Raft, "supplyEntries" | "status">;
 
-/** The capacity of the token bucket, as milliseconds of reading at `catchUpBytesPerSecond`. */
+/** The size of the token bucket: it holds this many milliseconds' worth of `catchUpBytesPerSecond`. */
 const burstMs = 100;
 /**
- * If entries are pending and none was committed for this long, the quorum is assumed to need a lagging
+ * If uncommitted entries exist and nothing commits for this long, the quorum is probably waiting for a lagging
  * follower. The rate limit is then lifted.
  */
 const stalledMs = 100;
@@ -101,7 +101,7 @@ export class OlderEntries {
   }
 
   #read({ low, high, forApply }: WantedRange, bytesMax: number): number {
-    // The log may have been truncated while this range was waiting. The follower then needs a snapshot.
+    // The log may have been compacted while this read was queued. The follower then needs a snapshot.
     const gone = !forApply && low < this.#log.firstIndex;
     const entries = gone ? [] : this.#log.read(low, high, bytesMax);
     this.#raft.supplyEntries(low, entries);
@@ -115,8 +115,7 @@ export class OlderEntries {
     const earned = ((nowMs - this.#tokensAtMs) * catchUpBytesPerSecond) / 1_000;
     this.#tokensAtMs = nowMs;
     const burstBytes = (burstMs * catchUpBytesPerSecond) / 1_000;
-    // A debt of tokens is limited too, so that a large read does not stop the next
-    // ones for longer than `burstMs`.
+    // The token count has a lower bound too, so that one large read delays later reads by at most `burstMs`.
     this.#tokens = Math.max(-burstBytes, Math.min(this.#tokens + earned, burstBytes));
   }
 

@@ -10,7 +10,7 @@ import { DuplicateFilter } from "./duplicate-filter";
 
 /** The most calls that may wait for an answer. Further ones are refused. */
 const pendingMax = 4_096;
-/** The most calls of other members that this one handles at the same time. Further ones are refused. */
+/** The most incoming calls that this member handles concurrently. Further ones are refused. */
 const servingMax = 4_096;
 
 type CallRequest = Extract<MemberMessage, { kind: "call" }>;
@@ -70,9 +70,12 @@ export class PeerCalls {
   }
 
   /**
-   * Calls another member. Resolves with the body of its answer. Rejects with the error that it answered
-   * (`StoreError`), with `timeout` if there was no answer in time, with `stopped` if this member stops, or
-   * with a {@link PeerCallError}. A call to this member itself sends no message.
+   * Calls `method` on a member, and resolves with the response body. A call to this member itself sends no message. The
+   * promise rejects with one of these:
+   * - the `StoreError` that the other member returned
+   * - `timeout`, if no response arrived in time
+   * - `stopped`, if this member stops
+   * - a {@link PeerCallError}
    */
   call(to: MemberId, method: string, body: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
     const { self, incarnation, clock, send } = this.#parts;

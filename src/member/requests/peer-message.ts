@@ -10,14 +10,14 @@ interface Envelope {
   readonly to: MemberId;
 }
 
-/** Messages between members that are not part of Raft. */
+/** The non-Raft messages between members. */
 export type MemberMessage = Envelope &
   (
     | {
         /**
-         * Forwards encoded commands to the leader of `term`. The leader accepts them only while it leads in
-         * that term, and accepts each batch only once. So if the sender applies an entry of a later term before
-         * these commands, it knows that they are lost.
+         * Forwards encoded commands to the leader of `term`. The leader accepts each batch at most once, and only
+         * during that term. So once the sender applies an entry of a later term, it knows that any of these commands
+         * not yet applied are lost.
          */
         readonly kind: "propose";
         readonly term: Term;
@@ -27,7 +27,7 @@ export type MemberMessage = Envelope &
         readonly payloads: readonly Uint8Array[];
       }
     | {
-        /** No command of the batch is in the log, or will ever be. */
+        /** Refuses a forwarded batch. Its commands are not in the log and never will be. */
         readonly kind: "propose-refused";
         readonly term: Term;
         readonly incarnation: bigint;
@@ -59,7 +59,7 @@ export type MemberMessage = Envelope &
         readonly index: LogIndex | undefined;
       }
     | {
-        /** A call, see `peer-calls.ts`. Only the caller and the handler know the format of `body`. */
+        /** An RPC between members, see `peer-calls.ts`. Only the sender and the handler know the format of `body`. */
         readonly kind: "call";
         readonly incarnation: bigint;
         readonly id: number;

@@ -1,6 +1,4 @@
-/**
- * Passes the messages of other members to the right part: Raft, forwarded proposals, read indexes or calls.
- */
+/** Routes each message from a peer to its handler: Raft, forwarded proposals, read indexes or peer calls. */
 import type { Raft } from "../../consensus/raft";
 import type { ConfirmedRead, Message } from "../../consensus/types";
 import { readsWithTermLevel } from "../../feature-level";
@@ -32,8 +30,8 @@ interface PeerRouterParts {
 }
 
 /**
- * If the leader's disk is full, forwarded proposals wait for this many election timeouts. By then it has
- * transferred leadership, if that is possible.
+ * While the leader's disk is full, forwarded proposals wait up to this many election timeouts and are then refused.
+ * The wait gives the leader time to transfer leadership.
  */
 const stuckElectionTimeouts = 3;
 
@@ -68,7 +66,7 @@ export class PeerRouter {
     });
   }
 
-  /** Handles a message. Answers to requests from before a restart of this member are ignored. */
+  /** Handles a message. Ignores answers to requests that this member sent before its last restart. */
   receive(message: PeerMessage): void {
     const { incarnation, raft, proposals, reads, clock } = this.#parts;
     switch (message.kind) {

@@ -1,9 +1,9 @@
 /**
- * Tracks proposals until their entries are applied on this member. The leader appends them to its log. A
- * follower forwards them to the leader.
+ * Tracks proposals until their entries are applied on this member. The leader appends proposals to its log. A follower
+ * forwards them to the leader.
  *
- * A caller gets the result when the entry is applied. If it certainly never will be, the caller gets an error
- * that says so. If that cannot be known, the error leaves the outcome open.
+ * The caller gets the result when the entry is applied. Otherwise the caller gets one of two kinds of error: the
+ * proposal certainly had no effect, or its outcome is unknown.
  */
 import type { Raft } from "../../consensus/raft";
 import { refuse, type RefusalName } from "../../errors";
@@ -23,7 +23,7 @@ export interface Proposal {
   readonly command: Command | undefined;
   readonly submittedAtMs: number;
   readonly trace?: Trace | undefined;
-  /** The term of the leader that was given this proposal. Its log entry, if there is one, has this term. */
+  /** The term of the leader that received this proposal. If the proposal gets a log entry, the entry has this term. */
   term: Term;
   resolve(result: ApplyResult): void;
   reject(error: Error): void;
@@ -33,10 +33,7 @@ export interface Proposal {
 interface Queued extends Proposal {
   readonly command: Command;
   readonly payload: Uint8Array;
-  /**
-   * The proposal is only valid while this member leads in this term. Undefined
-   * if it is valid under any leader.
-   */
+  /** If set, the proposal is valid only while this member is the leader of the given term. */
   readonly onlyInTerm: Term | undefined;
   /** The batch in which the proposal was forwarded. */
   batch: Batch | undefined;
@@ -134,8 +131,9 @@ export class Proposals {
   }
 
   /**
-   * A proposal of an earlier term may still wait at this index, if another leader truncated its entry. Its outcome
-   * is unknown: a member that still has the entry could be elected and commit it.
+   * Registers `proposal` as waiting for the entry at `index`. An older proposal may still wait for the same index, if
+   * another leader truncated its entry. The older proposal then fails with an unknown outcome, because a member that
+   * still has its entry could be elected and commit it.
    */
   #track(index: LogIndex, proposal: Proposal): void {
     const displaced = proposal.term > this.#appliedTerm ? this.#appended.get(index) : undefined;
@@ -149,8 +147,8 @@ export class Proposals {
   }
 
   /**
-   * Proposes the queued proposals. The leader appends all of them. A follower forwards as many as its in-flight
-   * limits allow. Without a leader they stay in the queue.
+   * Proposes the queued proposals. The leader appends all of them. A follower forwards as many as its in-flight limits
+   * allow. While there is no leader, the proposals stay queued.
    */
   proposeQueued(raft: Raft, send: SendBatch): void {
     if (this.#anyBound) this.#refuseOutsideTerm(raft);
@@ -227,7 +225,7 @@ export class Proposals {
     this.#queuedBytes = 0;
   }
 
-  /** The leader reports that it has not appended anything of a batch, and never will. */
+  /** Called when the leader has rejected a forwarded batch. It has appended none of the proposals, and never will. */
   refused(from: MemberId, batchNumber: number, reason: "not-leader" | "overloaded"): void {
     const batch = this.#batches.get(batchNumber);
     if (batch === undefined || batch.leader !== from) return;
@@ -245,7 +243,9 @@ export class Proposals {
     if (batch !== undefined && --batch.pending === 0) this.#batches.delete(batch.number);
   }
 
-  /** Queues proposals again that certainly had no effect. They are tried until their timeout. */
+  /**
+   * Puts proposals back into the queue, to be retried until they time out. They must be known to have had no effect.
+   */
   #requeue(dead: Queued[]): void {
     if (dead.length === 0) return;
     this.#queued = [...dead, ...this.#queued];
@@ -285,8 +285,8 @@ export class Proposals {
   }
 
   /**
-   * Returns the proposal of this entry, if it was made on this member as the leader.
-   * Call {@link termApplied} first.
+   * Removes and returns the proposal that waits for the given entry, if this member appended the entry as leader. Call
+   * {@link termApplied} first.
    */
   take(index: LogIndex, term: Term): Proposal | undefined {
     const proposal = this.#appended.get(index);
@@ -300,7 +300,7 @@ export class Proposals {
     return this.#forwarded.size > 0;
   }
 
-  /** Returns the forwarded proposal with this request id. The id must be from this process run. */
+  /** Removes and returns the forwarded proposal with this request id. The id must have been issued by this process. */
   takeForwarded({ sequence }: RequestId): Proposal | undefined {
     const proposal = this.#forwarded.get(sequence);
     if (proposal !== undefined) this.#forget(proposal);
@@ -308,8 +308,8 @@ export class Proposals {
   }
 
   /**
-   * Called when a snapshot has replaced the state. `term` is the term of its last entry. It may include
-   * proposals of that term or earlier, so they fail with a timeout (outcome unknown).
+   * Called when a snapshot has replaced the state. `term` is the term of the snapshot's last entry. The snapshot may or
+   * may not include the pending proposals of that term or earlier, so they fail with a timeout (outcome unknown).
    */
   skipped(term: Term): void {
     const unknown: Proposal[] = [];

@@ -1,7 +1,4 @@
-/**
- * Answers the requests of followers for a read index. Raft confirms them
- * together with this member's own reads.
- */
+/** Answers followers' ReadIndex requests. They share Raft's leadership confirmation with the leader's own reads. */
 import type { Raft } from "../../consensus/raft";
 import type { LogIndex, MemberId } from "../../ids";
 import type { MemberMessage } from "./peer-message";
@@ -14,10 +11,7 @@ const pendingMax = 4_096;
 interface ReadIndexRequestsParts {
   readonly self: MemberId;
   readonly raft: Raft;
-  /**
-   * Returns a unique context (request id) for `Raft.readIndex`. The counter is shared with this member's own
-   * reads.
-   */
+  /** Returns a unique context (request id) for `Raft.readIndex`. This member's own reads use the same id sequence. */
   readonly nextContext: () => number;
   readonly send: (message: MemberMessage) => void;
 }
@@ -54,8 +48,8 @@ export class ReadIndexRequests {
   }
 
   /**
-   * Tells the follower that leadership was lost before its read was confirmed, so that it asks the next leader.
-   * Returns false if `context` is not a follower's.
+   * Tells a follower that this member lost leadership before confirming the read. The follower then asks the next
+   * leader. Returns false if `context` does not belong to a follower's request.
    */
   abandoned(context: number): boolean {
     return this.#finish(context, undefined);

@@ -10,7 +10,7 @@ import type { MemberCounters } from "../options";
 
 /** A request to the leader is sent again if there is no answer for this long, as in etcd. */
 const retryMs = 500;
-/** Time before the next request if the asked member refused the last one. */
+/** If a member refuses a read index request, it is asked again after this delay. */
 const refusedRetryMs = 100;
 
 interface Round {
@@ -96,10 +96,7 @@ export class Reads {
     return this.#collecting.promise;
   }
 
-  /**
-   * Requests a read index for the waiting reads. If one has been requested already and the message
-   * may be lost, requests it again.
-   */
+  /** Requests a read index for the waiting reads. If a request is already pending, only retries it when necessary. */
   requestIndex(raft: Raft, nowMs: number, send: SendReadIndex): void {
     if (this.#requested !== undefined) {
       this.#retry(this.#requested, raft, nowMs, send);
@@ -170,8 +167,8 @@ export class Reads {
   }
 
   /**
-   * Called when this member lost its leadership before the confirmation. The next leader
-   * is asked as soon as it is known.
+   * Called when this member lost leadership before Raft confirmed the read index. The request is repeated as soon as a
+   * new leader is known.
    */
   abandoned(context: number): void {
     const round = this.#roundOf(context);
@@ -179,8 +176,8 @@ export class Reads {
   }
 
   /**
-   * Called when the asked member does not lead. A new leader is asked at once, the
-   * same member again after a pause.
+   * Called when a member refused a read index request because it is not the leader. The request is repeated after
+   * `refusedRetryMs`, or as soon as a new leader is known.
    */
   refused(context: number, nowMs: number): void {
     const round = this.#roundOf(context);

@@ -1,6 +1,6 @@
 /**
- * Receives the proposals that followers forward to this leader. A batch is accepted only once, and only in
- * the term for which it was sent. It is refused only if none of its entries can be in the log.
+ * Receives the proposals that followers forward to this leader. A batch is accepted only once, and only in the term for
+ * which it was sent. The leader sends a refusal only if it is certain that no entry of the batch is in the log.
  */
 import type { Raft } from "../../consensus/raft";
 import { type MemberId, noMember, type Term } from "../../ids";
@@ -29,7 +29,7 @@ interface ReceivedProposalsParts {
 
 export class ReceivedProposals {
   readonly #parts: ReceivedProposalsParts;
-  /** The last term in which this process led, and the batches received in it. */
+  /** The last term in which this process was the leader. `#received` detects duplicate batches within that term. */
   #ledTerm: Term = 0;
   readonly #received = new DuplicateFilter();
   /** Batches that are not in the log yet. */
@@ -44,9 +44,9 @@ export class ReceivedProposals {
 
   receive(batch: ForwardedBatch): void {
     this.#noticeLeadership();
-    // A duplicate, or a batch for another term, may be in the log already. A refusal would make the sender
-    // propose it twice, so it gets no answer. The sender learns what happened when it applies an entry of a
-    // later term.
+    // Ignore duplicates and batches for another term. They may be in the log already, and a refusal would make the
+    // sender propose them again. The sender learns the outcome, at the latest, when it applies an entry of a later
+    // term.
     if (batch.term !== this.#ledTerm || !this.#received.accept(batch.from, batch.incarnation, batch.batch))
       return;
     if (!this.#leads()) return this.#refuse(batch, "not-leader");
@@ -71,8 +71,8 @@ export class ReceivedProposals {
   }
 
   /**
-   * Appends the received batches to the log. During a leader transfer they are held instead of refused, because
-   * this member stays the leader if the transfer fails.
+   * Appends the received batches to the log. During a leader transfer the batches stay queued. They are not refused,
+   * because this member remains the leader if the transfer fails.
    */
   propose(): void {
     if (this.#held.length === 0) return;
@@ -93,10 +93,7 @@ export class ReceivedProposals {
     }
   }
 
-  /**
-   * Called when the role or the term changed. If this member no longer leads, it refuses
-   * the batches that it still holds.
-   */
+  /** Called when the role or the term changed. Refuses the queued batches if this member is no longer the leader. */
   stateChanged(): void {
     if (this.#held.length > 0 && !this.#leads()) this.#refuseHeld("not-leader");
   }

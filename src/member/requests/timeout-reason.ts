@@ -14,11 +14,11 @@ export interface TimeoutFacts {
 }
 
 /**
- * Returns the likely reason of a timeout:
- * - The proposal was made within two election timeouts before this leader was known. It was probably lost
- *   with the former leader.
- * - The connection to the leader is younger than the proposal. It was probably lost with the old connection.
- *   On a leader, the connections to a quorum count.
+ * Returns the likely reason why a proposal timed out:
+ * - Leader failure, if the proposal was made up to two election timeouts before the current leader became known.
+ * - Lost connection, if this member has not been connected to the leader the whole time since the proposal.
+ *   A leader checks its connections to a quorum instead.
+ * - Otherwise, a plain timeout.
  */
 export function timeoutReason(submittedAtMs: number, facts: TimeoutFacts): TimeoutReason {
   const { self, leader, leaderSinceMs, electionTimeoutMs, voters, peers } = facts;

@@ -20,7 +20,7 @@ import type { Clock } from "../../ports";
 import type { Proposals } from "./proposals";
 import type { SpaceGuard } from "../space/space-guard";
 
-/** What this class needs from its member. */
+/** What `Writes` needs from the member. */
 interface WritesHost {
   readonly state: Pick<StateMachine, "featureLevel">;
   readonly space: Pick<SpaceGuard, "admit">;
@@ -39,7 +39,7 @@ interface WritesParts {
   readonly logClock: LogClock;
   readonly envelopes: Envelopes;
   readonly proposals: Proposals;
-  /** Committed entries that are not yet applied. */
+  /** Returns the number of committed entries that are not yet applied. */
   readonly backlog: () => number;
   readonly wake: () => void;
 }
@@ -52,7 +52,7 @@ export class Writes {
 
   constructor(parts: WritesParts) {
     this.#parts = parts;
-    // As for forwarded proposals, a timestamp far from the leader's clock is replaced. Otherwise a follower's
+    // `stampedAgain` replaces the command's timestamp if it is far from the leader's clock. Otherwise a follower's
     // wrong clock would shift the expiry times that all members compute from the log.
     parts.member.calls.answer(method, (_from, body) =>
       this.#writeForFollower(decodeCommand(stampedAgain(body, parts.logClock.nowMs()))),
@@ -101,7 +101,8 @@ export class Writes {
   }
 
   /**
-   * Runs on the leader, for a member that cannot apply entries. The write is only valid in the current term.
+   * Runs on the leader: proposes a write for a follower that cannot apply entries. The proposal is valid only in the
+   * current term.
    */
   async #writeForFollower(command: Command): Promise<Uint8Array> {
     const { member } = this.#parts;

@@ -1,9 +1,10 @@
 /**
- * Manages the folders `state-N` of a data directory. Each holds one generation of the state database, and one
- * of them is current. A received or restored snapshot is built in the folder with the next number.
+ * Manages the folders `state-N` of a data directory. Each holds one generation of the state database, and one of them
+ * is current. A received or restored snapshot is built in the folder with the next number.
  *
- * After a crash, a received generation is current if the log has the record of its snapshot. A restored
- * generation is current if the previous folder has been moved away.
+ * After a crash, a new generation counts as current only if its installation reached this point:
+ * - For a snapshot from the leader: the snapshot is noted in the Raft log.
+ * - For a restore: the folder of the previous generation has been moved away.
  */
 import type { Database } from "bun:sqlite";
 import { dirname, join } from "node:path";
@@ -22,7 +23,7 @@ const firstGeneration = 1;
 /** The folder in a data directory where a restore prepares the first generation. */
 export const unfinishedName = ".restoring";
 
-/** Bytes by which an unused file is shortened in one step. */
+/** `removeOpenGeneration` truncates the database file by this many bytes per step. */
 const shrinkBytes = 8 * 1024 ** 2;
 
 function folderOf(dataDirectory: string, generation: number): string {
@@ -54,12 +55,13 @@ function foldersIn(dataDirectory: string, disk: Disk): number[] {
   return numbers.sort((a, b) => a - b);
 }
 
-/** The log's start and its last snapshot record. The state database must have applied at least up to both. */
+/** Where the Raft log starts, and the last snapshot noted in it. The database's applied index must reach both. */
 export type LogFindings = Pick<RecoveredLog, "start" | "snapshot">;
 
 /**
- * Opens the current database: the oldest `state-N` whose applied index reaches the log's start and its last
- * snapshot record. Older folders were replaced by that snapshot. A newer one is an unfinished installation.
+ * Opens the current database. The Raft log requires a minimum applied index: the index at which it starts, or that of
+ * its last snapshot, whichever is higher. The oldest `state-N` that reaches this index is current. Older folders were
+ * replaced by a snapshot. A newer folder is an unfinished snapshot installation.
  */
 export function openGeneration(
   dataDirectory: string,
@@ -96,8 +98,8 @@ export function openGeneration(
 }
 
 /**
- * Removes all generations except one: those that a snapshot replaced, and those that
- * were never completely received.
+ * Removes all generations except the one at `keptPath`. The others were either replaced by a snapshot or never
+ * completely received.
  */
 export async function removeOtherGenerations(
   dataDirectory: string,
@@ -134,7 +136,7 @@ export async function loadInSlices(
   }
 }
 
-/** Removes what an earlier attempt has left of a generation, if anything. */
+/** Removes a generation's folder, if an earlier attempt to create the generation left one behind. */
 export async function discardGeneration(
   dataDirectory: string,
   generation: number,
@@ -161,9 +163,9 @@ export async function removeGeneration(dataDirectory: string, generation: number
 }
 
 /**
- * Removes a generation whose database is still open. `close` closes the database. The file is unlinked first,
- * so that SQLite writes nothing back to it when it closes. Then it is shortened step by step, because freeing
- * a large file at once would block the event loop.
+ * Removes a generation whose database is still open. `close` closes the database. The file is unlinked first, so that
+ * SQLite does not write to it on close. The file is then truncated in steps, because freeing a large file in one call
+ * would block the event loop.
  */
 export async function removeOpenGeneration(
   dataDirectory: string,

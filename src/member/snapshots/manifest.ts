@@ -1,6 +1,6 @@
 /**
- * The manifest of a snapshot (its position, size and hash), and the names by which followers request manifest
- * and data.
+ * A manifest gives a snapshot's index, term, size and hash. This file also defines the names under which followers
+ * download the manifest and the snapshot's data.
  */
 import { fromBinary } from "@bufbuild/protobuf";
 import { Type } from "@sinclair/typebox";
@@ -60,7 +60,7 @@ export function encodeManifest(
   });
 }
 
-/** Decodes a manifest. Throws if it is for another position or has a newer format. */
+/** Decodes a manifest. Throws if it does not match `position` or has an unknown format version. */
 export function decodeManifest(encoded: Uint8Array, position: SnapshotPosition): SnapshotManifest {
   if (encoded.length === 0) throw new Error("the sender does not offer it any more");
   const { version } = decodeJson(Type.Object({ version: Type.Integer() }), encoded);

@@ -1,4 +1,4 @@
-/** Snapshots for clients, in etcd's format. Each keeps compaction from removing rows until it is closed. */
+/** Makes snapshots for clients, in etcd's format. While a snapshot is open, compaction removes no database rows. */
 import { GrpcCode, refuse, StoreError } from "../../errors";
 import type { Clock, OnCancel } from "../../ports";
 import type { Pin } from "../../state/mvcc/pins";
@@ -44,7 +44,7 @@ export class PinnedSnapshots {
     return snapshot.ready;
   }
 
-  /** Calls `read` with the database's path, and keeps compaction from removing rows until it settles. */
+  /** Calls `read` with the database's path. Compaction removes no database rows until `read` has finished. */
   async during<Outcome>(read: (path: string) => Promise<Outcome>): Promise<Outcome> {
     while (this.#mustWait) await this.#pause();
     const pin = this.#commitAndPin();

@@ -1,7 +1,9 @@
 /**
- * Installs a snapshot on a follower. It downloads the snapshot into the next `state-N` folder, verifies it,
- * loads it, adds a record of it to the log, and then replaces the state with it. Until the record is on disk,
- * the old state and log are unchanged. After that a restart completes the rest (`generations.ts`).
+ * Installs a snapshot on a follower. The snapshot is downloaded into the next `state-N` folder, verified and loaded.
+ * Then a snapshot record is written to the Raft log, and the member switches to the new state.
+ *
+ * A crash before that record is on disk leaves the old state and log unchanged. After a later crash, the next start
+ * finishes the installation (`generations.ts`).
  */
 import type { Database } from "bun:sqlite";
 import { dirname } from "node:path";
@@ -68,19 +70,16 @@ export interface ReceivingStatus {
 
 /** Time between two attempts to reach the sender. */
 const retryMs = 250;
-/**
- * While the snapshot is verified and loaded, the sender is contacted this often,
- * so that it keeps the snapshot.
- */
+/** While it verifies and loads a snapshot, the follower polls the sender this often to keep the snapshot on offer. */
 const touchMs = 1_000;
 /**
- * The received file is synced after this many bytes. Smaller steps delay the log's own syncs less. With a
- * snapshot of 1 GB and 500 puts per second on one disk, the p99 of the puts grew by a factor of 2.1 to 2.9
- * with 4 MiB, 1.4 to 1.6 with 1 MiB, and 1.8 with 512 KiB.
+ * The download is synced each time this many bytes have arrived. Large syncs delay the syncs of the Raft log. Measured
+ * with a 1 GB snapshot and 500 puts per second on one disk, the p99 latency of puts grew 2.1 to 2.9 times at 4 MiB, 1.4
+ * to 1.6 times at 1 MiB, and 1.8 times at 512 KiB.
  */
 export const syncBytes = 1024 ** 2;
 
-/** Thrown when the member stops. The next start removes what was received. */
+/** Aborts an installation when the member stops. The next start removes the downloaded files. */
 class StoppedError extends Error {
   override readonly name = "StoppedError";
 }
@@ -122,12 +121,12 @@ export class SnapshotReceiver {
     return this.#status;
   }
 
-  /** Called when a member announces a snapshot. Raft decides whether it is needed. */
+  /** Remembers which member has announced a snapshot. Raft decides whether the snapshot is needed. */
   announced(from: MemberId, { index }: SnapshotPosition): void {
     if (this.#status === undefined) this.#announced = { from, index };
   }
 
-  /** Installs the snapshot at this position, which Raft needs. Begins when `after` is settled. */
+  /** Installs the snapshot that Raft has asked for. If `after` is given, waits for it to resolve first. */
   install(position: SnapshotPosition, after?: Promise<void>): void {
     const from = this.#announced?.index === position.index ? this.#announced.from : this.#parts.leader();
     this.#report(from, position, "fetching", 0, 0);
@@ -257,8 +256,8 @@ export class SnapshotReceiver {
   }
 
   /**
-   * Downloads one piece. If the connection breaks, tries again until the sender has been silent for too
-   * long or there is another leader.
+   * Downloads one piece of a file. Retries on failure. Gives up when the sender has been silent for too long, or when
+   * another member becomes leader.
    */
   async #fetch(from: MemberId, name: string, offset: number, bytesMax: number): Promise<Uint8Array> {
     const { clock, leader } = this.#parts;

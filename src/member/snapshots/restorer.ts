@@ -1,7 +1,7 @@
 /**
- * Applies the log entry that restores a snapshot into a running cluster. Builds the next state database from
- * this member's copy of the snapshot (`StagedFiles`), while later entries wait. The entry is already committed,
- * so failures are retried until it succeeds.
+ * Applies the log entry that restores a snapshot into a running cluster. The next state database is built from this
+ * member's copy of the snapshot (`StagedFiles`). Later entries wait meanwhile. A committed entry cannot be skipped, so
+ * a failed build is retried until it succeeds.
  */
 import { dirname } from "node:path";
 import type { Ports } from "../../ports";
@@ -16,11 +16,11 @@ interface RestorerParts {
   readonly dataDirectory: string;
   readonly files: StagedFiles;
   readonly databasePath: () => string;
-  /** Resolves when the synced database file has everything that is applied. */
+  /** Resolves when all applied entries are in the database file and the file is synced. */
   readonly checkpoint: () => Promise<void>;
   /** Switches the member to the database at `path`, and moves the old database's folder to `aside`. */
   readonly become: (loaded: LoadingState, path: string, aside: string) => Promise<void>;
-  /** Wakes the member's loop, which then tries to apply the entry again. */
+  /** Wakes the member's loop, which then tries again to apply the restore's log entry. */
   readonly wake: () => void;
   readonly report: (level: "info" | "warn", message: string, fields?: Record<string, unknown>) => void;
   readonly fatal: (error: unknown) => void;
@@ -49,8 +49,8 @@ export class Restorer {
     if (this.attempt !== undefined || this.#pausing) return;
     this.attempt = this.#try(entry)
       .catch((error: unknown) => {
-        // The switch of databases may be half done, so the process must end. The next start finds the current
-        // one.
+        // The switch to the new database may be half done, so the process must end. The next start works out which
+        // database to use.
         if (!this.#stop.signal.aborted) this.#parts.fatal(error);
       })
       .finally(() => {

@@ -69,7 +69,7 @@ const keepUnusedMs = 30_000;
 export class SnapshotSender {
   readonly #parts: SnapshotSenderParts;
   #offer: Offer | undefined;
-  /** True from Raft's request for a snapshot until one is announced. */
+  /** True if Raft has asked for a snapshot and none has been announced yet. */
   #wanted = false;
   /** Set while a snapshot is being prepared: the index after which the log must keep all entries. */
   #preparingFrom: LogIndex | undefined;
@@ -111,15 +111,12 @@ export class SnapshotSender {
     this.#backOff();
   }
 
-  /**
-   * The log must keep all entries after this one, because a follower that installs
-   * the snapshot continues with them.
-   */
+  /** The log must keep all entries after this index, because a follower needs them after installing the snapshot. */
   get keepFrom(): LogIndex | undefined {
     const keep = this.#preparingFrom ?? (this.#sending.size > 0 ? this.#offer?.position.index : undefined);
     if (keep === undefined) return undefined;
-    // When disk space is short, the log may be truncated past the snapshot. The follower then needs a new
-    // snapshot, but a full disk would stop all writes.
+    // When disk space is low, allow the log to be truncated past the snapshot. The follower will need a new snapshot,
+    // but that is better than a full disk, which stops all writes.
     return this.#diskIsTight ? undefined : keep;
   }
 
@@ -145,9 +142,9 @@ export class SnapshotSender {
   }
 
   /**
-   * Returns a piece of the manifest or the data, see `PeerHandler` in `ports.ts`. Waits as long as the
-   * follower's rate limit requires. The result is empty if the snapshot is no longer offered. The follower
-   * knows the size from the manifest, so it does not mistake that for the end of the file.
+   * Returns a piece of the snapshot's manifest or data file; see `PeerHandler` in `ports.ts`. May wait, to enforce the
+   * follower's rate limit. Returns no bytes if the snapshot is no longer offered. The follower can tell this from the
+   * end of the file, because the manifest gives the file's size.
    */
   async readPiece(from: MemberId, name: string, offset: number, bytesMax: number): Promise<Uint8Array> {
     const offer = this.#offer;
@@ -190,8 +187,8 @@ export class SnapshotSender {
   }
 
   /**
-   * Waits until a follower may receive more. Its token bucket counts bytes. It holds what may be sent in a
-   * tenth of a second, but at least one piece.
+   * Waits until the follower's rate limit allows `bytes` more bytes. Each follower has a token bucket. Its capacity is
+   * 100 ms worth of bytes, but at least `snapshotPieceBytes`.
    */
   async #takeTokens(from: MemberId, bytes: number): Promise<void> {
     const { clock } = this.#parts;
@@ -217,8 +214,8 @@ export class SnapshotSender {
   }
 
   /**
-   * Compares the downloads with Raft's list of followers that need a snapshot. A follower that has been
-   * silent for too long is reported to Raft as failed, and gets a new announcement when it answers again.
+   * Ends the transfers that Raft no longer waits for. Also reports a transfer to Raft as failed if the follower has
+   * been silent for too long. That follower is offered a snapshot again when it next responds.
    */
   #watchSendings(): void {
     const { raft, clock, wake } = this.#parts;
@@ -252,8 +249,8 @@ export class SnapshotSender {
   }
 
   /**
-   * If Raft wants a snapshot, announces the current one. Prepares a new one if there is none, or if the log no
-   * longer has the entries after it.
+   * If Raft wants a snapshot, announces the one in `#offer`. Prepares a new snapshot if there is no offer, or if the
+   * log has been compacted past the offer's index.
    */
   #serve(): void {
     const { clock, firstIndex } = this.#parts;
@@ -261,7 +258,7 @@ export class SnapshotSender {
     const offer = this.#offer;
     if (offer !== undefined && offer.position.index >= firstIndex() - 1) return this.#announce(offer);
     if (clock.monotonicMs() < this.#notBeforeMs) return;
-    // A download of the old snapshot fails here. Its follower is offered the new one later.
+    // Dropping the old snapshot aborts its downloads. Those followers are offered the new snapshot later.
     this.#dropOffer();
     this.#preparingFrom = firstIndex() - 1;
     this.#prepare().finally(() => {

@@ -115,7 +115,7 @@ export class Snapshots {
       clock,
       disk,
       dataDirectory,
-      // The snapshot may be older than the newest applied entry, because the follower continues with the log.
+      // `true` allows a snapshot that lacks the newest applied entries. The follower gets those from the log.
       hold: () => member.housekeeping.holdImage(true),
       // Raft may have dropped entries that the log on disk still contains, because the
       // log is truncated by whole files.
@@ -148,12 +148,12 @@ export class Snapshots {
     this.sender.start();
   }
 
-  /** Begins a snapshot in etcd's format, with everything that is applied. The caller must close it. */
+  /** Begins a snapshot in etcd's format that includes all applied entries. The caller must close the snapshot. */
   pin(onCancel?: OnCancel): Promise<PinnedSnapshot> {
     return this.#pinned.pin(onCancel);
   }
 
-  /** Begins a snapshot in etcd's format of the old database that the restore with this id has replaced. */
+  /** Like {@link pin}, but reads the old database that a restore has replaced. `restore` is the restore's id. */
   pinBefore(restore: string, onCancel: OnCancel): Promise<PinnedSnapshot> {
     const snapshot = beginSnapshot(join(this.staged.pathOf(restore, "before"), databaseName), () => {});
     onCancel(() => snapshot.close());
@@ -161,8 +161,8 @@ export class Snapshots {
   }
 
   /**
-   * Commits all applied entries, then calls `read` with the database's path, for use by another SQLite
-   * connection. Compaction removes no rows until `read` settles.
+   * Commits the open SQLite transaction, so that another connection sees all applied entries. Then calls `read` with
+   * the database's path. Compaction removes no rows until the promise from `read` settles.
    */
   whilePinned<Outcome>(read: (path: string) => Promise<Outcome>): Promise<Outcome> {
     return this.#pinned.during(read);
@@ -176,7 +176,7 @@ export class Snapshots {
     if (this.receiver.status === undefined) this.#restorer.apply(entry);
   }
 
-  /** Calls `listener` after a restore has replaced the store. The returned function removes it. */
+  /** Calls `listener` after a restore has replaced the store. Returns a function that removes the listener. */
   onReplaced(listener: () => void): () => void {
     this.#replacedListeners.add(listener);
     return () => this.#replacedListeners.delete(listener);
@@ -245,9 +245,10 @@ export class Snapshots {
   }
 
   /**
-   * Switches to the restored state. The old database's folder is moved away before log truncation resumes.
-   * Until that move, a restart would open the old database and need the restore entry again. Reads in progress
-   * on the old state fail.
+   * Switches to the restored state. Reads still running on the old state fail.
+   *
+   * The old database's folder must be renamed to `aside` before `#goOn` lets log truncation resume. Until the rename,
+   * a restart would open the old database and would have to replay the restore entry from the log.
    */
   async #becomeRestored(loaded: LoadingState, path: string, aside: string): Promise<void> {
     const { member, ports } = this.#parts;
@@ -284,9 +285,7 @@ export class Snapshots {
     loop.wake();
   }
 
-  /**
-   * Lets reads of the old state finish, but not for longer than `retiredStateMs`. Then removes its folder.
-   */
+  /** Waits up to `retiredStateMs` for reads of the old state to finish, then removes the old state's folder. */
   #retire(state: RetiredState, path: string): void {
     const { clock } = this.#parts.ports;
     const deadlineMs = clock.monotonicMs() + retiredStateMs;
@@ -312,7 +311,7 @@ export class Snapshots {
   async #remove(state: RetiredState, path: string): Promise<void> {
     const { member, ports, report } = this.#parts;
     const { disk } = ports;
-    // The remaining reads must fail before the file is shortened. Otherwise they would report a corrupt
+    // Make the remaining reads fail before the old database file is truncated. Otherwise they would report a corrupt
     // database.
     state.refuseReaders();
     try {

@@ -39,8 +39,8 @@ export class StagedFiles {
   }
 
   /**
-   * Reads part of a staged file for a peer. Undefined if `name` is not a staged file's; empty if the file is
-   * missing.
+   * Reads a piece of a staged file for a peer. Returns undefined if `name` does not refer to a staged file, and no
+   * bytes if this member does not have the file.
    */
   readPiece(name: string, offset: number, bytesMax: number): Uint8Array | undefined {
     const id = offerPattern.exec(name)?.[1];

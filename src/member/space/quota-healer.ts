@@ -18,9 +18,9 @@ import type { Housekeeping } from "../housekeeping";
 import type { MemberEvents, MemberOptions } from "../options";
 import type { SpaceGuard } from "./space-guard";
 
-/** From this share of the quota on, old history is compacted. */
+/** Old history is compacted when the database reaches this fraction of the quota. */
 const compactShare = 0.8;
-/** NOSPACE is disarmed below this share of the quota. Without the margin, the next write would raise it again. */
+/** NOSPACE is disarmed below this fraction of the quota. With 1, the next write would raise the alarm again. */
 const roomShare = 0.95;
 /** The pause between compactions is a tenth of the retention time, but at most this. */
 const pauseMsMax = 60_000;
@@ -39,7 +39,7 @@ interface HealerHost {
 
 interface HealerParts {
   readonly member: HealerHost;
-  /** The last entry of the log when the member started. */
+  /** The last index of the Raft log at the time when the member started. */
   readonly recoveredIndex: LogIndex;
   readonly logTimeMs: () => number;
   readonly isReachable: (id: MemberId) => boolean;
@@ -52,8 +52,8 @@ export class QuotaHealer {
   readonly #parts: HealerParts;
   readonly #start: { readonly revision: Revision; readonly atMs: number };
   /**
-   * Members whose NOSPACE alarm was raised by the quota. An alarm raised by hand to stop writes is not
-   * disarmed.
+   * Members whose NOSPACE alarm is attributed to the quota. Only these alarms are disarmed automatically. An alarm that
+   * an operator raised to stop writes stays active.
    */
   readonly #ofQuota = new Set<MemberId>();
   #isRecovering: boolean;
@@ -75,7 +75,8 @@ export class QuotaHealer {
   check(): void {
     const { options, space, leader, state } = this.#parts.member;
     const share = options.quotaBytes < 0 ? 0 : space.usedBytes / options.quotaBytes;
-    // New refusals count too, because a large write can exceed the quota while usage is below `compactShare`.
+    // Space is also tight if the quota has refused a write since the last attempt to make room. A large write can
+    // exceed the quota even while usage is below `compactShare`.
     const isTight = share >= compactShare || space.quotaRefusals > this.#refusalsAnswered;
     this.#noteAlarms(isTight);
     if (leader === noMember) return;
@@ -87,8 +88,8 @@ export class QuotaHealer {
   #noteAlarms(isTight: boolean): void {
     const { member, recoveredIndex } = this.#parts;
     const { state, space } = member;
-    // This member's alarm from before its restart has no known cause. It is treated as a quota alarm that may
-    // be disarmed, because operators usually restart with a larger quota.
+    // After a restart, this member no longer knows why its alarm was raised. It assumes the quota was the cause, so
+    // that the alarm can be disarmed: operators usually restart with a larger quota.
     const restarted = this.#isRecovering ? member.id : undefined;
     const isExplained = isTight || space.quotaRefusals > this.#refusalsExplained;
     if (state.appliedIndex >= recoveredIndex) this.#isRecovering = false;
@@ -162,15 +163,15 @@ export class QuotaHealer {
   /** The newest revision that is known to be at least `ageMs` old, or 0. */
   #revisionBefore(ageMs: number): Revision {
     const { member, logTimeMs } = this.#parts;
-    // Revisions imported from etcd have no timestamps. But all that existed at startup are at least as old as
-    // the uptime.
+    // Revisions imported from etcd have no timestamps. But a revision that existed when this process started is at
+    // least as old as the process.
     const byUptime = member.monotonicMs() - this.#start.atMs >= ageMs ? this.#start.revision : 0;
     return Math.max(byUptime, member.state.revisionAt(logTimeMs() - ageMs) ?? 0);
   }
 
   /**
-   * Disarms this member's NOSPACE alarm. The leader also does so for unreachable or removed members, whose
-   * alarms would block writes forever.
+   * Disarms this member's NOSPACE alarm. The leader also disarms the alarms of unreachable or removed members, which
+   * would otherwise block writes forever.
    */
   async #disarm(): Promise<void> {
     const { member, isReachable, report } = this.#parts;

@@ -1,8 +1,10 @@
 /**
- * Keeps the cluster writable when some members are short of disk space. Such a member reports to the leader
- * every second. One that does not report has enough space. While a majority has enough, writes continue, and
- * a leader that is short of space steps down. Otherwise the leader makes all members refuse writes until a
- * majority has space again. No alarm has to be disarmed for that.
+ * Keeps the cluster writable when some members are short of disk space. Such members report to the leader every
+ * second. The leader assumes that all other members have enough space.
+ *
+ * While a majority has enough space, writes continue, and a leader that is short of space steps down. Without such
+ * a majority, the leader tells all members to refuse writes. Writes resume automatically when a majority has space
+ * again: nobody has to disarm an alarm.
  */
 import { Type } from "@sinclair/typebox";
 import { create } from "@bufbuild/protobuf";
@@ -28,12 +30,15 @@ interface ShortageParts {
 /** The call by which a member tells the leader that it is short of space. */
 const shortMethod = "short-of-room";
 /**
- * The call by which the leader makes members refuse writes, with the ids of those that are short of space.
- * With an empty list they accept writes again.
+ * The call by which the leader tells members to refuse writes. Its body lists the members that are short of space.
+ * An empty list means that writes are allowed again.
  */
 const refuseMethod = "refuse-writes";
 const MemberIds = Type.Array(HexId);
-/** How long a message about low disk space stays valid. It is repeated every second, so two in a row may be lost. */
+/**
+ * How long a message about low disk space stays valid. One is sent every second, so losing two in a row is
+ * harmless.
+ */
 const reportValidMs = 3_500;
 const callTimeoutMs = 1_000;
 const nothing = new Uint8Array(0);

@@ -10,12 +10,9 @@ import type { Disk } from "../../ports";
 import type { Shortage } from "./shortage";
 import { isFromClient, operationCost } from "./write-cost";
 
-/**
- * A write takes its size three times: in the Raft log, in SQLite's WAL and, after the next
- * checkpoint, in the database file.
- */
+/** A write is stored three times: in the Raft log, in SQLite's WAL and, after a checkpoint, in the database file. */
 const copiesOfWrite = 3;
-/** The space that is kept free (`diskReserveBytes`) is capped at this share of the disk's size, for small disks. */
+/** On a small disk, only this fraction of its size is kept free, instead of the full `diskReserveBytes`. */
 const reserveShare = 1 / 8;
 
 interface SpaceGuardOptions {
@@ -29,8 +26,8 @@ interface SpaceGuardOptions {
   readonly quotaBytes: number;
   readonly memberId: MemberId;
   /**
-   * Says whether too few members have space for writes. `check` is called when this member becomes
-   * short of space or has enough again.
+   * `refusesWrites` is true if too few members have disk space. The guard calls `check` when this member runs short of
+   * space or has enough again.
    */
   readonly shortage: Pick<Shortage, "refusesWrites" | "check">;
   /** Proposes an alarm for this member. Never rejects. */
@@ -48,14 +45,11 @@ export class SpaceGuard {
   /** Counts the writes that the quota has refused. */
   quotaRefusals = 0;
   readonly #options: SpaceGuardOptions;
-  /** Free disk bytes at the last measurement, minus the reserve and minus what the next checkpoint needs. */
+  /** Free disk bytes as last measured, minus the reserve (see `#spareOf`) and minus `checkpointBytes`. */
   #spareBytes = Number.POSITIVE_INFINITY;
-  /**
-   * The estimated disk space for the writes accepted since the last measurement, in log, WAL and database
-   * together.
-   */
+  /** The estimated disk space needed by the writes accepted since the last measurement (see `copiesOfWrite`). */
   #writtenBytes = 0;
-  /** The size of the database at the last measurement, and of the writes accepted since then. */
+  /** `#usedBytes` is the database size as last measured. `#admittedBytes` counts the writes accepted since then. */
   #usedBytes = 0;
   #admittedBytes = 0;
   #isShort = false;
@@ -70,8 +64,8 @@ export class SpaceGuard {
   }
 
   /**
-   * Throws `noSpace` if there is no space for the write, or if this member could not tell the client its
-   * result because the log's disk is full.
+   * Throws `noSpace` if there is no space for the write. While the Raft log's disk is full, throws it for every client
+   * write, because this member could not apply the write and return its result.
    */
   admit(operation: Command["operation"]): void {
     if (this.#logIsFull && isFromClient(operation)) throw refuse("noSpace");
@@ -122,8 +116,8 @@ export class SpaceGuard {
   }
 
   /**
-   * Raises NOSPACE unless it is raised already. If it is disarmed while the quota is
-   * still exceeded, it is raised again.
+   * Raises the NOSPACE alarm unless it is already active. If an operator disarms the alarm, the next write that exceeds
+   * the quota raises it again.
    */
   #raise(): void {
     const { state, memberId, raiseAlarm } = this.#options;
@@ -141,8 +135,8 @@ export class SpaceGuard {
    * commit and not before each write.
    */
   measureDatabase(): void {
-    // The size of an empty database is subtracted. It is three times etcd's, and would use up a small quota
-    // such as 50 kB.
+    // The size of an empty database does not count. Keelson's empty database is three times as large as etcd's, and
+    // would alone exceed a small quota such as 50 kB.
     this.#usedBytes = this.#options.state.fileBytes - emptyStateBytes;
     this.#admittedBytes = 0;
   }
@@ -158,7 +152,7 @@ export class SpaceGuard {
     return this.#usedBytes;
   }
 
-  /** True if less than the reserve is free, or commits find no space. */
+  /** True if free disk space is below the reserve (see `#spareOf`), or SQLite cannot commit for lack of space. */
   get isShort(): boolean {
     return this.#isShort;
   }

@@ -2,7 +2,7 @@
 import { type DescField, type DescMessage, ScalarType } from "@bufbuild/protobuf";
 import { emptyBytes } from "../../bytes";
 
-/** Thrown by compiled codecs to fall back to the protobuf library. One shared instance keeps throwing cheap. */
+/** Compiled codecs throw this to fall back to the protobuf library. It is created once, so a throw costs little. */
 export const unusual = new Error("left to the protobuf library");
 
 interface Scalar {

@@ -1,4 +1,7 @@
-/** Reads protobuf values for the compiled decoders. Throws `unusual` at anything malformed or rare. */
+/**
+ * Reads protobuf values for the compiled decoders. On malformed or rare input it throws the error `unusual`, so that
+ * the protobuf library decodes the message instead.
+ */
 import { emptyBytes } from "../../bytes";
 import { unusual } from "./fields";
 
@@ -17,7 +20,7 @@ export class Reader {
     for (let shift = 7; shift < 28; shift += 7) {
       const byte = this.source[this.at++]!;
       value |= (byte & 0x7f) << shift;
-      // Past the end of the input `byte` is undefined, so the comparison is false.
+      // Past the end of the input, `byte` is undefined and this test fails. So truncated input throws below.
       if (byte < 0x80) return value;
     }
     throw unusual;

@@ -1,7 +1,8 @@
 /**
- * Writes protobuf values for the compiled encoders. It writes backwards, so the length of a nested message is
- * known when it is needed. Small messages share a buffer, because allocating one costs more than encoding.
- * Throws `unusual` at values that are out of range or rare.
+ * Writes protobuf values for the compiled encoders. The buffer is filled back to front, so a nested message is
+ * complete before its length prefix is written. Small messages share a buffer, because allocating one costs more
+ * than encoding. For a rare or out-of-range value, the writer throws `unusual`, and the protobuf library takes
+ * over.
  */
 import { unusual } from "./fields";
 

@@ -3,9 +3,7 @@ import { ConnectionError } from "./connection-error";
 import { errorCode, frameBytesDefault, frameHeaderBytes, preface } from "./protocol";
 
 export interface FrameSink {
-  /**
-   * Gets one complete frame in `bytes[at, end)`, including its header of nine bytes. False stops the reading.
-   */
+  /** Receives one complete frame in `bytes[at, end)`, including its 9-byte header. Return false to stop reading. */
   frame(bytes: Buffer, at: number, end: number): boolean;
 }
 
@@ -22,9 +20,7 @@ export class FrameCutter {
     this.#prefaceSeen = from === "client" ? 0 : prefaceBytes.length;
   }
 
-  /**
-   * Passes on every frame that ends in this chunk. Throws when the preface is wrong or a frame is too large.
-   */
+  /** Passes each frame that `chunk` completes to `sink`. Throws if the preface is wrong or a frame is too large. */
   read(chunk: Buffer, sink: FrameSink): void {
     let at = 0;
     while (this.#prefaceSeen < prefaceBytes.length) {
@@ -56,8 +52,8 @@ export class FrameCutter {
   }
 
   /**
-   * Completes the frame that began in an earlier chunk. Returns the position of the next
-   * frame, or -1 when there is nothing more to read.
+   * Continues the frame that began in an earlier chunk. Returns the offset in `chunk` after that frame. Returns -1 if
+   * the frame is still incomplete, or if `sink` asked to stop.
    */
   #complete(chunk: Buffer, start: number, sink: FrameSink): number {
     let at = start;
@@ -72,7 +68,7 @@ export class FrameCutter {
       if (at === chunk.length) return -1;
       const taken = Math.min(whole - have, chunk.length - at);
       if (have + taken > partial.length) {
-        // The buffer grows with the received bytes, so that the announced length alone reserves no memory.
+        // Grow the buffer only as bytes arrive. Otherwise a peer could use up memory just by announcing large frames.
         const grown = Buffer.allocUnsafeSlow(Math.min(whole, Math.max(64, 2 * (have + taken))));
         partial.copy(grown, 0, 0, have);
         this.#partial = partial = grown;

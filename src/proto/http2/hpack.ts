@@ -23,7 +23,7 @@ export interface HeaderSink {
 
 /** Bytes that HPACK adds to the lengths of name and value when it computes the size of a table entry. */
 export const entryOverheadBytes = 32;
-/** The size of the dynamic table, unless settings change it. The decoder below always keeps this size. */
+/** HTTP/2's default size limit for the dynamic table. `HpackDecoder` never allows a larger table. */
 export const tableBytesDefault = 4096;
 
 /** The static table of HPACK. The first space separates name and value. Indexes begin at 1. */
@@ -95,9 +95,7 @@ const nameShape = /^:?[!#$%&'*+\-.^_`|~0-9a-z]+$/;
 // oxlint-disable-next-line no-control-regex
 const forbiddenInValue = /[\0\r\n]/;
 
-/**
- * Evicted entries stay at the start of the array until there are this many. Then all are removed together.
- */
+/** Evicted entries are removed from the `#dynamic` array in bulk, once this many have accumulated. */
 const vacatedMax = 128;
 
 /** Decodes the header blocks of one connection. They have to be passed in the order of their arrival. */

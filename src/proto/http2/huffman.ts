@@ -1,6 +1,6 @@
 /**
- * The Huffman code of HPACK (RFC 7541, appendix B). All codes follow from
- * their lengths, so only the lengths are stored here.
+ * The Huffman code of HPACK (RFC 7541, appendix B). It is a canonical Huffman code: the bit patterns can be computed
+ * from the code lengths. So only the lengths are stored here.
  */
 
 /**
@@ -15,8 +15,8 @@ const lengths =
 const endOfString = 256;
 
 /**
- * A binary tree in an array, with two slots per node. A positive slot
- * refers to another node, a negative one is a symbol.
+ * The Huffman tree as an array. Each node has two slots, for the bits 0 and 1. A positive value is the index of a child
+ * node. A negative value is a leaf, stored as `-1 - symbol`.
  */
 let tree: readonly number[] = [];
 
@@ -56,7 +56,10 @@ function buildTree(): number[] {
  * computed yet; an entry whose real value is 0 is simply computed each time.
  */
 let steps: Int32Array | undefined;
-/** The tree nodes at which a valid string may end: those reached by its padding of up to seven 1 bits. */
+/**
+ * The tree nodes at which a valid string may end. A string is padded with up to seven one-bits, so these are the nodes
+ * that such padding leads to from the root.
+ */
 const mayEnd = new Set<number>();
 
 const noSymbol = 0x1ff;

@@ -1,4 +1,4 @@
-/** The numbers of HTTP/2 (RFC 9113) that both client and server need. */
+/** The HTTP/2 constants (RFC 9113) that both client and server need. */
 
 export const frameType = {
   data: 0,

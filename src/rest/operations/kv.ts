@@ -115,8 +115,8 @@ const metadataOnly = (key: Uint8Array): RequestOp =>
   });
 
 /**
- * Creates a transaction that runs `then` if the conditions hold. Both branches end by reading the key's
- * metadata. If-Match is an OR of its tags, but comparisons are ANDed, so each further tag needs a nested
+ * Creates a transaction that runs `then` if the conditions hold. Both branches end by reading the key's metadata.
+ * If-Match holds if any of its ETags matches, but a transaction has no OR. So each ETag after the first needs a nested
  * transaction.
  */
 function guarded(
@@ -152,8 +152,8 @@ function guarded(
 }
 
 /**
- * The result of a transaction of `guarded`: the responses of the branch that ran,
- * and the key's metadata after it.
+ * The result of a transaction built by `guarded`. `responses` come from the branch that ran. `after` is the key's
+ * metadata after the transaction.
  */
 interface Outcome {
   readonly succeeded: boolean;
@@ -256,8 +256,8 @@ async function put(
   };
   if (!conditional && !ignoreLease && !prev) {
     const { revision, version } = await kv.putVersion(message, request.call(KV.method.put));
-    // This put created the revision, so it is the key's mod revision. If this is the key's first version,
-    // it is the create revision too.
+    // `revision` is the revision of this put, and so the key's mod revision. For a new key, it is also the create
+    // revision.
     const headers: Record<string, string> = {
       ...jsonHeaders,
       etag: entityTag(BigInt(revision)),
@@ -299,7 +299,7 @@ async function remove(
   const message = create(DeleteRangeRequestSchema, { key, prevKv: prev });
   const op = create(RequestOpSchema, { request: { case: "requestDeleteRange", value: message } });
   const conditions = conditionsOf(request);
-  // `guarded` also reads the key. An unconditional delete avoids it, so that it needs no read permission.
+  // `guarded` reads the key, which needs read permission. So a delete without conditions does not use `guarded`.
   const isPlain = conditions.ifMatch === undefined && conditions.ifNoneMatch === undefined;
   const deletion = isPlain ? create(TxnRequestSchema, { success: [op] }) : guarded(key, conditions, [op]);
   const txn = decodeAnswer(TxnResponseSchema, await kv.txn(deletion, request.call(KV.method.txn)));

@@ -46,7 +46,7 @@ const LeaseShape = named("Lease", {
   keys: Type.Array(KeyName),
   moreKeys: Type.Boolean(),
 });
-/** The most keys of a lease that a response lists. */
+/** A response lists at most this many of a lease's keys. */
 const keysOfLeaseMax = 1_000;
 
 type AnyRequest = RestRequest<unknown, unknown, unknown>;
@@ -259,7 +259,7 @@ const lockName = {
   read: keyOfPath,
 } as const;
 
-/** The prefix of a lock's keys: its name and a slash. The id of the holder's lease follows. */
+/** A lock's keys have the form `<name>/<lease id>`. Returns the prefix `<name>/`. */
 const heldPrefix = (name: Uint8Array): Uint8Array => Buffer.concat([name, Buffer.from("/")]);
 
 const LockHolder = named("LockHolder", { lease: HexId, fencingRevision: Decimal });
@@ -432,8 +432,8 @@ async function acquire(request: RestRequest<unknown, unknown, LockBody>, service
   let late = false;
   let acquired = false;
   let timer: ReturnType<typeof setTimeout> | undefined;
-  // The timeout starts only once the lock is found to be held. So a slow server does not fail to take a free
-  // lock.
+  // The timeout starts only when the request queues behind another holder. So a request for a free lock does not hit
+  // this timeout, even on a slow server.
   const queued = (): void => {
     timer = setTimeout(() => {
       late = true;
@@ -463,7 +463,7 @@ async function acquire(request: RestRequest<unknown, unknown, LockBody>, service
       revision: place.header!.revision,
     });
   } catch (error) {
-    // If the lease was granted for this request, revoking it also removes the key from the queue.
+    // If this request granted its own lease, revoke the lease. That also deletes the request's lock key.
     const undone = own ? await endQuietly(services, held, request.call()) : !acquired;
     if (late && error instanceof StoreError && error.code === GrpcCode.canceled)
       throw new Problem("locked", "The lock was not free in time.");
@@ -473,7 +473,7 @@ async function acquire(request: RestRequest<unknown, unknown, LockBody>, service
   }
 }
 
-/** Revokes a lease that is no longer needed. Returns false if that fails, and the lease then expires. */
+/** Revokes a lease that is no longer needed. On failure, returns false and leaves the lease to expire. */
 async function endQuietly({ lease }: ApiServices, ID: bigint, call: Call): Promise<boolean> {
   try {
     await lease.leaseRevoke(create(LeaseRevokeRequestSchema, { ID }), call);

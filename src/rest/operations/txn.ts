@@ -31,8 +31,8 @@ import { rangeOf } from "../ranges";
 import { bytesProperties, Decimal, HexIdIn, Key, named, PreviousKey, strict } from "../schemas";
 
 /**
- * A large response is written in pieces of about this many characters. After `pieceMs`
- * of work other work gets a turn.
+ * A large response is written in pieces of about `pieceCharacters`. The writer yields to the event loop every
+ * `pieceMs`.
  */
 const pieceCharacters = 32 * 1024;
 const pieceMs = 4;
@@ -233,10 +233,7 @@ function operationOf(json: OperationJson, operationsMax: number): RequestOp {
   return op({ case: "requestTxn", value: txnOf(json.txn!, operationsMax) });
 }
 
-/**
- * Creates the request. Throws early if it has too many operations, because
- * creating thousands of them takes long.
- */
+/** Converts JSON to a TxnRequest. Checks the number of operations first, because converting thousands is slow. */
 function txnOf(json: TxnJson, operationsMax: number): TxnRequest {
   const { compare = [], then = [], else: otherwise = [] } = json;
   if (Math.max(compare.length, then.length, otherwise.length) > operationsMax) throw refuse("tooManyOps");
@@ -249,10 +246,7 @@ function txnOf(json: TxnJson, operationsMax: number): TxnRequest {
 
 const listed = (kvs: readonly KeyValue[]): unknown[] => kvs.map(keyValueJson);
 
-/**
- * Converts a response to JSON. The request is needed too, because only that says whether
- * previous values were asked for.
- */
+/** Converts a response to JSON. `request` tells whether the client asked for previous values. */
 function resultOf(response: TxnResponse, request: TxnRequest): Record<string, unknown> {
   const branch = response.succeeded ? request.success : request.failure;
   return {

@@ -32,7 +32,7 @@ import { rangeOf, rangeParameters } from "../ranges";
 import { changeProperties, Decimal, named, PreviousKey } from "../schemas";
 import type { ApiServices } from "../../service/services";
 
-/** A larger message is split into parts, between events. */
+/** A message longer than this is split into several. A single event is never split. */
 const partCharactersMax = 1024 * 1024;
 const heartbeatSecondsDefault = 15;
 
@@ -75,13 +75,14 @@ const WatchMessage = Type.Union([
 ]);
 
 /**
- * Where a watch starts. If that revision is split into several messages, the first `partsSeen` are skipped.
+ * A watch starts at `revision`. A large revision is sent as several messages. `partsSeen` is how many of those messages
+ * the client has already received.
  */
 interface Start {
   readonly revision: bigint;
   readonly partsSeen: number;
   /**
-   * The query hash in the id from which the client resumes. Only set if that id names a part of a revision.
+   * The query hash from the last message id that the client saw. Only ids of the form "revision.part.query" have one.
    */
   readonly query?: string;
 }
@@ -89,7 +90,7 @@ interface Start {
 function startOf(request: RestRequest<unknown, WatchQuery, unknown>): Start {
   const { revision, after } = request.query;
   const header = request.header("last-event-id");
-  // Last-Event-ID overrides the query, because a reconnecting browser adds it to the original URL.
+  // The header overrides the URL parameters: a browser reconnects with the original URL plus Last-Event-ID.
   const seen = header === undefined || header === "" ? after : header;
   if (seen === undefined) return { revision: revision ?? 0n, partsSeen: 0 };
   if (revision !== undefined && header === undefined)
@@ -177,9 +178,9 @@ class RevisionMessages {
 }
 
 /**
- * Converts the events of one revision to JSON, and splits them into parts of limited size. Clients resume by
- * part number, so the split must be repeatable. It ignores the size of previous values, which compaction may
- * remove.
+ * Converts the events of one revision to JSON, and splits them into parts of limited size. Clients resume by part
+ * number, so the split must be the same every time. Previous values therefore do not count towards the size, because
+ * compaction may remove them.
  */
 function partsOf(events: readonly Event[], withPrevious: boolean): string[][] {
   const parts: string[][] = [[]];
@@ -229,7 +230,7 @@ function requestOf(request: RestRequest<unknown, WatchQuery, unknown>, start: St
   });
 }
 
-/** Returns a hash of what determines the events in a part: the range and the filters. */
+/** Returns the query hash for message ids. It covers the watched range and the filters. */
 function queryName({ requestUnion }: WatchRequest): string {
   if (requestUnion.case !== "createRequest") return "";
   const { key, rangeEnd, filters } = requestUnion.value;
@@ -304,14 +305,13 @@ async function watch(
       const out = new MessageWriter(writer, lines);
       const messages = new RevisionMessages(out, start, withPrevious, query);
       const progress = new Heartbeats(out, stream, heartbeatMs);
-      // Gives the client a revision after which it can continue, even if its connection
-      // breaks before the first change.
+      // Send the current revision first, so that the client can resume even if it disconnects before the first change.
       const now = created!.header!.revision;
       if (start.revision === 0n) await out.message("progress", String(now), progressText(now));
       try {
         for (let next = second ?? (await stream.next()); next !== undefined; next = await stream.next()) {
           if (next.canceled) {
-            // The client has lost access. Just end the stream: it gets the HTTP error when it reconnects.
+            // If the client has lost access, just end the stream. The client gets the HTTP error when it reconnects.
             if (denialIn(next) !== undefined) return;
             await out.message(
               "compacted",
@@ -350,7 +350,8 @@ class Heartbeats {
     intervalMs: number,
   ) {
     this.#timer = setInterval(() => {
-      // The last request was not answered: the watch is behind, or waits for a future revision.
+      // If `#due` is still set, the previous progress request got no answer. The watch is then catching up, or waiting
+      // for a future revision.
       if (this.#due && !out.stalled) void out.message("heartbeat", undefined, '{"heartbeat":true}');
       this.#due = true;
       stream.ask(progressRequest);

@@ -1,4 +1,4 @@
-/** Which clients watch a key. */
+/** REST operations that list the clients watching a key. */
 import { Type } from "@sinclair/typebox";
 import { json } from "../../transport/http/answer";
 import { operation, type Operation } from "../operation";

@@ -136,7 +136,7 @@ export class AuditLog implements Audit {
   }
 }
 
-/** Truncates long text. The result is copied, because a slice would keep the whole string in memory. */
+/** Truncates long text. The result is copied, because `text.slice()` alone would keep the whole string in memory. */
 function short(text: string): string {
   return text.length <= charactersMax ? text : `${Buffer.from(text.slice(0, charactersMax)).toString()}…`;
 }

@@ -44,7 +44,7 @@ export class AuditReader {
     });
   }
 
-  /** A page of entries, newest first, and the names of the members whose entries are missing. */
+  /** Returns a page of entries, newest first. Also names the members whose entries could not be fetched. */
   async entries(question: AuditQuestion, call: Call) {
     const member = this.#member;
     checkRoot(member, call);
@@ -76,7 +76,10 @@ export class AuditReader {
   }
 }
 
-/** Returns the newest page. The page cursor is a timestamp, so entries with equal times stay on one page. */
+/**
+ * Returns the newest page of entries. The page cursor is a timestamp, so a page grows beyond `pageEntries` rather
+ * than split entries with the same time.
+ */
 function firstPage(entries: AuditEntry[]): AuditEntry[] {
   entries.sort((a, b) => (a.time < b.time ? 1 : a.time > b.time ? -1 : 0));
   const last = entries[pageEntries - 1]?.time ?? "";

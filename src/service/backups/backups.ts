@@ -126,9 +126,8 @@ export class Backups {
   }
 
   /**
-   * Stores the schedule given by the command-line flags, unless these flag values were applied before. So a
-   * restart does not undo a later edit through REST or the console. Retries until it succeeds, and never
-   * rejects.
+   * Stores the schedule from the command-line flags. Does nothing if the same flag values were applied before, so that
+   * a restart does not undo edits made through REST or the console. Retries until it succeeds, and never rejects.
    */
   async #applyFlags(): Promise<void> {
     const wanted = this.options.backupSchedule;
@@ -178,16 +177,16 @@ export class Backups {
   }
 
   /**
-   * Lists the backups at any destination, scheduled or not, so that a new cluster can find those of an old
-   * one.
+   * Lists the backups at a destination. The destination need not be in the schedule, so a new cluster can find an old
+   * cluster's backups.
    */
   list(destination: string, _call: Call): Promise<Listing> {
     return this.#using((destinations) => destinations.list(destination));
   }
 
   /**
-   * Looks up a restore point, after archiving the newest log entries. Returns its label and a function that
-   * writes it as a snapshot file. Throws if it cannot be restored.
+   * Archives the newest log entries and looks up a restore point. Returns a label and a function that writes the state
+   * at that point to a snapshot file. Throws if the point cannot be restored.
    */
   async find(destination: string, point: RestorePoint, _call: Call): Promise<FoundPoint> {
     const plan = await this.#using((destinations) => this.#plan(destinations, destination, point));
@@ -204,8 +203,9 @@ export class Backups {
   }
 
   /**
-   * What is archived can be restored even if archiving fails, for instance without a leader. But it must not
-   * pass for the newest state then, so the user has to name the point.
+   * Asks the leader to archive the newest writes, and then plans the restore. Archiving may fail, for example without a
+   * leader. A request for the newest state is then refused, because writes could be missing. The user can still restore
+   * an archived revision or time by naming it.
    */
   async #plan(destinations: Destinations, destination: string, point: RestorePoint): Promise<RestorePlan> {
     const { member } = this.parts;
@@ -228,7 +228,8 @@ export class Backups {
     const wantsNewest = point.revision === undefined && point.timeMs === undefined;
     const isOwn = plan.backup.series === storedProgress(member.state.records, destination)?.series;
     const end = endOf(plan);
-    // After a gap in the archive the leader reports no failure, although the backup that closes it still runs.
+    // Compare the revisions even if the leader reported no failure. After a gap in the log archive, a new backup is
+    // needed, and the leader answers without waiting for it.
     if (wantsNewest && isOwn && (failure !== undefined || end.revision < revision)) {
       throw new StoreError(
         GrpcCode.failedPrecondition,

@@ -20,7 +20,10 @@ import { type Activity, type Ask, askLeader } from "./leader-calls";
 
 const tickMs = 1_000;
 const askIntervalMs = 5_000;
-/** The most Raft log kept for a failing destination. Beyond it, entries are dropped and the archive has a gap. */
+/**
+ * A member retains unarchived Raft log entries only while its log is below this size. If a destination fails for
+ * longer, the entries are dropped and its archive gets a gap.
+ */
 const heldLogBytesMax = 1024 ** 3;
 
 export interface SchedulerParts {
@@ -179,8 +182,9 @@ export class Scheduler {
 }
 
 /**
- * If the limit of progress records is reached, deletes the oldest one of a destination that is no longer
- * scheduled. Records are kept until then, so that a destination that is added again can continue its backups.
+ * Each backup destination has a replicated progress record. The record stays when the destination leaves the schedule,
+ * so that its backups can continue if it is added again. When the number of records reaches its limit, this function
+ * deletes the oldest unused record.
  */
 async function forgetOldDestination(member: Member): Promise<void> {
   const { records } = member.state;

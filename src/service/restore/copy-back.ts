@@ -1,4 +1,4 @@
-/** Writes keys of a snapshot into the running store, as ordinary transactions of the caller. */
+/** Copies keys from a snapshot into the running store. Uses ordinary transactions, with the caller's permissions. */
 import { create, fromBinary, type MessageInitShape } from "@bufbuild/protobuf";
 import { decodeAnswer } from "../../api/call";
 import { fromBinaryString } from "../../bytes";
@@ -21,7 +21,7 @@ export interface CopyOrder {
   readonly kind: "key" | "prefix";
   /** The key or prefix to copy, as a binary string. */
   readonly name: string;
-  /** Whether keys that the snapshot does not have are deleted. */
+  /** Whether to delete keys that are in the store but not in the snapshot. */
   readonly deleteAdded: boolean;
   /**
    * The store revision at which the user compared snapshot and store. Keys written later are not overwritten.
@@ -32,10 +32,7 @@ export interface CopyOrder {
 export interface Copied {
   written: number;
   deleted: number;
-  /**
-   * The number of keys skipped because their lease is gone. A lock key without its lease would never be
-   * released.
-   */
+  /** The number of keys skipped because their lease is gone. Copied without a lease, a lock key would never expire. */
   expired: number;
   conflicts: number;
   readonly firstConflicts: string[];

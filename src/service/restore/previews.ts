@@ -32,7 +32,7 @@ export interface Preview {
   readonly source: string;
   /** The id of the job that opens the snapshot. */
   readonly job: string;
-  /** A summary of the snapshot's contents. Set once the snapshot is open. */
+  /** A summary of the snapshot's contents. Undefined until the snapshot is open. */
   readonly facts?: SnapshotFacts;
   /** Why the snapshot could not be opened. */
   readonly error?: string;
@@ -64,7 +64,7 @@ interface Held {
 const previewsMax = 3;
 const unusedMsMax = 30 * 60_000;
 const lookMs = 60_000;
-/** While a file is received, the free space is checked and the file is synced after this many bytes. */
+/** `#receive` syncs the file and checks the free disk space each time it has written this many bytes. */
 const receivedStepBytes = 4 * 1024 ** 2;
 const sourceLengthMax = 200;
 
@@ -122,7 +122,8 @@ export class Previews {
   }
 
   /**
-   * Opens the store as it was before the restore `id`, which members keep until that restore is confirmed.
+   * Opens a preview of the database that the restore `id` replaced. Members keep that database until the restore is
+   * confirmed.
    */
   async openBefore(id: string, call: Call): Promise<Preview> {
     const { restores, snapshots } = this.#parts;
@@ -157,7 +158,10 @@ export class Previews {
     }
   }
 
-  /** Writes a new file, and leaves room for the next checkpoint, without which writes are refused. */
+  /**
+   * Writes `pieces` to a new file. Throws if that would leave too little disk space for the next SQLite checkpoint,
+   * because the member would then refuse client writes.
+   */
   async #receive(pieces: AsyncIterable<Uint8Array> | Iterable<Uint8Array>, path: string): Promise<void> {
     await using file = await open(path, "wx", 0o600);
     let roomBytes = 0;
@@ -211,7 +215,7 @@ export class Previews {
     return this.#parts.member.snapshots.whilePinned((path) => snapshot.follow(path, progress));
   }
 
-  /** Lists keys of the snapshot, compared with what this member has applied. Needs no leader. */
+  /** Lists keys of the snapshot and compares them with this member's local state. Needs no leader. */
   level(id: string, query: LevelQuery, _call: Call): Promise<Level> {
     return this.#use(this.#ready(id), async (snapshot) => {
       await this.#follow(snapshot);
@@ -251,8 +255,8 @@ export class Previews {
         "this would delete in a protected prefix: copy without deleting, or lift the protection",
       );
     }
-    // Conflicts are detected by mod revisions above `seenRevision`. A full restore since then has brought
-    // back old mod revisions, so its changes would go unnoticed.
+    // A key counts as a conflict if its mod revision is above `seenRevision`. A full restore brings back old mod
+    // revisions. So if one ran after `seenRevision`, conflicts would go unnoticed.
     if (restores.list(call).some(({ done }) => done.revision > order.seenRevision)) {
       throw new StoreError(
         GrpcCode.failedPrecondition,
@@ -370,7 +374,10 @@ export class Previews {
   }
 }
 
-/** Wraps a job so that reported progress covers only one of `parts` equal phases. */
+/**
+ * Returns a context for phase number `part` of a job that has `parts` equal phases. For example, phase 1 of 2 reports
+ * its progress as 50 % to 100 % of the job.
+ */
 function partOf(job: JobContext, part: number, parts: number): JobContext {
   const scale = 1_000;
   return {

@@ -48,7 +48,7 @@ export class Restores {
     return all.filter(isDone).sort((a, b) => b.done.index - a.done.index);
   }
 
-  /** The store's current lease and auth summary, for comparison with a snapshot. */
+  /** Summarises the store's current leases and auth state, for comparison with a snapshot. */
   present(_call: Call): { leases: number; users: number; roles: number; authEnabled: boolean } {
     const { state } = this.#member;
     const leases = state.eachLease().reduce((count) => count + 1, 0);
@@ -61,8 +61,8 @@ export class Restores {
   }
 
   /**
-   * Starts a restore job. `prepare` must call `replace` with the path of the snapshot converted to a state
-   * database.
+   * Starts a restore job. `prepare` must convert the snapshot to a state database, then call `replace` with the path of
+   * that database.
    */
   start(
     call: Call,
@@ -144,8 +144,7 @@ export class Restores {
   }
 
   /**
-   * Proposes the restore's Raft entry, and waits until its outcome is known, even through a long loss of the
-   * leader.
+   * Proposes the restore's Raft entry and waits for the outcome. Keeps waiting even while the cluster has no leader.
    */
   async #commit(id: string, version: number, { caller }: JobContext): Promise<DoneRestore["done"]> {
     const member = this.#member;

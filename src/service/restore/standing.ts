@@ -8,9 +8,7 @@ import { storedRestore } from "../../state/restores";
 
 const method = "restore";
 const timeoutMs = 3_000;
-/**
- * A member that is asked to fetch (stage) the snapshot file answers when it has the file, or after this time.
- */
+/** How long a member waits for its download of the snapshot file to finish before it replies with its progress. */
 const stageWaitMs = 250;
 
 const QuestionShape = Type.Object({ id: Type.String({ pattern: "^[0-9a-f]{16}$" }), stage: Type.Boolean() });
@@ -39,8 +37,8 @@ export class Standings {
   }
 
   /**
-   * Asks member `to` for its progress in the restore `id`. With `stage`, that member also starts fetching the
-   * snapshot file. Undefined if it does not answer.
+   * Asks member `to` for its progress in the restore `id`. If `stage` is true, that member also starts fetching the
+   * snapshot file. Resolves with undefined if the member does not answer.
    */
   ask(to: MemberId, id: string, stage = false): Promise<Standing | undefined> {
     return this.#member

@@ -1,4 +1,4 @@
-/** Removes the files and records of restores when they are no longer needed. Polls only while some exist. */
+/** Removes the files and named records that restores leave behind. Polling stops when none are left. */
 import { readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { ownCall } from "../../api/plain-call";
@@ -31,8 +31,8 @@ export class Tidy {
     this.#running = true;
     const member = this.#member;
     for (;;) {
-      // List the files before reading the records. A record is created before its file, so no new file looks
-      // orphaned.
+      // List the files before reading the restores' records. Each record is created before its restore's files, so a
+      // new file is never mistaken for an orphan.
       const files = await readdir(member.snapshots.staged.folder).catch(() => []);
       if (member.stopping || files.length + member.state.records.count(restoreKind) === 0) break;
       // A cleanup round fails without a leader. The next one tries again.
@@ -50,7 +50,8 @@ export class Tidy {
       return restore === undefined || (ending === "before" ? restore.confirmed : restore.released) === true;
     };
     if (files.some(isSpare)) {
-      // Catch up first: after a restart, this member may not have applied a file's record yet.
+      // Catch up before deleting. After a restart, a file may look orphaned only because this member has not applied
+      // its restore's record yet.
       await member.linearizable();
       for (const file of files.filter(isSpare))
         await rm(join(member.snapshots.staged.folder, file), { recursive: true, force: true });
@@ -80,7 +81,7 @@ export class Tidy {
     if (member.snapshots.firstLoggedIndex <= index) return false;
     const asked = member.state.members().map(({ ID }) => ID);
     const standings = await Promise.all(asked.map((to) => this.#standings.ask(to, id)));
-    // The coordinator must be finished too, because it reads the outcome from the restore's record.
+    // The member that coordinates the restore must be finished too. It reads the outcome from the restore's record.
     if (!standings.every((standing) => standing?.coordinates === false && standing.firstLoggedIndex > index))
       return false;
     // A member that joined meanwhile was not asked, and may still have the restore's entry in its log.

@@ -1,6 +1,6 @@
 /**
- * Users, roles and permissions, by etcd's rules. They are stored as settings, so they need no tables of
- * their own.
+ * Users, roles and permissions, with etcd's semantics. They are stored as name-value pairs in the `SettingsTable`, so
+ * they need no SQLite tables of their own.
  */
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import { compareBytes } from "../../bytes";
@@ -50,7 +50,9 @@ interface Ranges {
   readonly write: PermittedRanges;
 }
 
-/** What a user may do: everything as a holder of the role root, otherwise the ranges of its roles. */
+/**
+ * What a user may access: "all" if the user has the root role, otherwise the key ranges that the user's roles grant.
+ */
 type Rights = "all" | Ranges;
 
 export class AuthTable {
@@ -310,7 +312,10 @@ export class AuthTable {
   }
 }
 
-/** Whether a permission may have this range: one key, or all keys from `key` to the end or a greater `rangeEnd`. */
+/**
+ * Whether a permission's range is valid. `key` must not be empty. `rangeEnd` must be empty (one key), "\0" (no upper
+ * bound), or greater than `key`.
+ */
 export function isPermissionRange(key: Uint8Array, rangeEnd: Uint8Array): boolean {
   if (key.length === 0) return false;
   const { low, high } = keyRange(key, rangeEnd);

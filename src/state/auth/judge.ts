@@ -15,8 +15,9 @@ interface JudgeContext {
 }
 
 /**
- * The reason for refusing an operation; undefined if it is permitted. Internal operations, such as lease expiry, always
- * pass. So do those that, as in etcd, are checked only before they are proposed, such as compaction.
+ * Returns why the caller may not run an operation, or undefined if it is permitted. Internal operations, such as lease
+ * expiry, are always permitted. Some others, such as compaction, are not checked here: as in etcd, they are checked
+ * only before they are proposed.
  */
 export function refusalOfOperation(
   context: JudgeContext,
@@ -58,7 +59,7 @@ export function refusalOfOperation(
   }
 }
 
-/** A lease can be used by whoever may access all keys that are attached to it. */
+/** Checks permissions for a lease. The caller needs `access` to every key attached to the lease. */
 export function refusalOfLease(
   { auth, leases }: JudgeContext,
   caller: Identity,
@@ -116,7 +117,7 @@ function refusalOfOp(
   }
 }
 
-/** Checks permissions for a put. Attaching a lease also needs write access to all keys of that lease. */
+/** Checks permissions for a put. If the put names a lease, the caller also needs write access to that lease's keys. */
 function refusalOfPut(
   context: JudgeContext,
   caller: Identity,

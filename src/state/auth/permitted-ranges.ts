@@ -1,7 +1,7 @@
 /** The union of the key ranges that permissions allow. */
 import type { KeyRange } from "../mvcc/key-range";
 
-/** The range from `low` up to `high`, exclusive. `high` undefined means to the end. */
+/** The key range [low, high). If `high` is undefined, the range has no upper bound. */
 type Bounds = Pick<KeyRange, "low" | "high">;
 
 export class PermittedRanges {

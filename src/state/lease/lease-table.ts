@@ -13,7 +13,7 @@ import { type RowSum, rowChecksum } from "../../row-sum";
 export interface LeaseInfo {
   readonly id: LeaseId;
   readonly grantedTtlSeconds: number;
-  /** The remaining TTL at the last checkpoint, or the granted TTL if there was none. */
+  /** The remaining TTL as of the last lease checkpoint. Without a lease checkpoint, this is the granted TTL. */
   readonly remainingTtlSeconds: number;
   /**
    * The attached keys as binary strings, in key order. They are sorted at each access, which takes 30 ms for
@@ -58,7 +58,10 @@ export class LeaseTable {
     this.#remove = journal.database.prepare("DELETE FROM leases WHERE id = ?1");
   }
 
-  /** Reads the stored leases in the order of their grants, and adds them to `sum`. Yields between pages. */
+  /**
+   * Loads the leases in the order of their grants, and adds their checksums to `sum`. Yields after every `loadPageRows`
+   * leases.
+   */
   *load(sum: RowSum): Generator<void, void> {
     const page = this.#journal.database.prepare(
       `SELECT rowid, * FROM leases WHERE rowid > ?1 ORDER BY rowid LIMIT ${loadPageRows}`,
@@ -93,7 +96,7 @@ export class LeaseTable {
     this.#write(lease);
   }
 
-  /** Grants a lease, or resets the TTL of an existing one, which keeps its keys. */
+  /** Grants a lease. If the lease already exists, its TTL is reset and its keys stay attached. */
   grantAgain(id: LeaseId, ttlSeconds: number): void {
     const lease = this.#leases.get(id);
     if (lease === undefined) return this.grant(id, ttlSeconds);

@@ -1,6 +1,6 @@
 /**
- * `etcdutl snapshot restore --bump-revision` leaves a record without a key, which etcd's HashKV counts from
- * then on. A store that came from such an etcd remembers the revisions of these records, to give the same hash.
+ * `etcdutl snapshot restore --bump-revision` writes a record without a key, and etcd includes that record in HashKV.
+ * When Keelson imports such data, it remembers the revisions of these records so that it computes the same hash.
  */
 import type { Revision } from "../../ids";
 

@@ -1,4 +1,4 @@
-/** The changes of revisions, as the store passes them to watchers and `history.ts` reads them again. */
+/** Types that describe what a revision changed. Watchers get these from the store, or later from `history.ts`. */
 import type { Revision } from "../../ids";
 
 /** One change of one key. Changes of a revision are ordered by `sub`. */

@@ -1,4 +1,4 @@
-/** Validates encoded mvccpb.KeyValue messages from outside, because the parser in `record.ts` assumes valid input. */
+/** Validates imported mvccpb.KeyValue messages, because the parser in `record.ts` assumes valid input. */
 
 /** Tags of key, create revision, mod revision, version, value and lease. */
 const tags = [0x0a, 0x10, 0x18, 0x20, 0x2a, 0x30];

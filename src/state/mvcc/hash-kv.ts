@@ -1,6 +1,6 @@
 /**
- * etcd's HashKV: a CRC-32C over stored keys. Members with the same history compute the same hash, however
- * many old rows each has removed.
+ * etcd's HashKV: a CRC-32C over the stored key versions. Members with the same history compute the same hash, no matter
+ * how far physical compaction has progressed on each.
  */
 import { emptyBytes } from "../../bytes";
 import { crc32c, joinCrc32c } from "../../checksum";
@@ -20,7 +20,7 @@ export interface HashAnswer {
   readonly revision: Revision;
 }
 
-/** A hash over the whole store, in slices. Call `next` until it returns the answer. */
+/** Hashes the whole store in short steps. Call `next` until it returns the answer. */
 export interface SlicedHash {
   next(rowsMax: number): HashAnswer | undefined;
   close(): void;
@@ -36,9 +36,9 @@ const pageRows = 256;
 export class HashRun implements SlicedHash {
   #compacted: Revision;
   readonly #revision: Revision;
-  /** Rows up to the compacted revision are hashed only if visible at this revision. Set by `#findSeenAt`. */
+  /** A key version at or below the compacted revision is hashed only if a read at revision `#seenAt` would see it. */
   #seenAt: Revision | undefined;
-  /** The key at which `#findSeenAt` resumes its search for a key that exists at the hashed revision. */
+  /** `#findSeenAt` resumes its search at this key. No earlier key exists at revision `upTo`. */
   #deadTo = "";
   readonly #hash = new RevisionHash(crc32c(bucketName));
   #row = 0;
@@ -59,7 +59,7 @@ export class HashRun implements SlicedHash {
     this.#compacted = trail?.before ?? store.compactedRevision;
     this.#revision = store.revision;
     this.#trail = trail;
-    // etcd treats the records of --bump-revision as versions of one key that is never deleted.
+    // etcd treats all --bump-revision records as versions of a single key, and that key is never deleted.
     const written = bumps.filter((bump) => bump <= upTo);
     this.#bumps = written.filter((bump) => bump > this.#compacted || bump === written.at(-1));
     if (written.length > 0) this.#seenAt = upTo;
@@ -71,8 +71,8 @@ export class HashRun implements SlicedHash {
   }
 
   /**
-   * Finds the revision at which a compacted version must be visible to be hashed. As in etcd, it is the hashed revision
-   * or, if no key exists there, the compacted revision. Undefined if `keysMax` keys were not enough to tell.
+   * Computes `#seenAt` as etcd does: `upTo` if any key exists at `upTo`, otherwise the compacted revision. Checks at
+   * most `keysMax` keys per call, and returns undefined if another call is needed.
    */
   #findSeenAt(keysMax: number): Revision | undefined {
     let found = false;
@@ -86,7 +86,8 @@ export class HashRun implements SlicedHash {
     if (found) return this.upTo;
     if (visited < keysMax) {
       if (this.#trail !== undefined && this.#trail.before > 0) {
-        // The hash from before the last compaction would need rows that are gone. Falls back to the current rows.
+        // The hash as it was before the last compaction would need key versions that are now deleted. So hash the store
+        // as it is after that compaction.
         this.#trail = undefined;
         this.#compacted = this.store.compactedRevision;
       }
@@ -119,10 +120,7 @@ export class HashRun implements SlicedHash {
     return undefined;
   }
 
-  /**
-   * Adds the hash of the rows that the compaction has already processed, and continues after them. Returns
-   * false when there is none to add.
-   */
+  /** Merges `#trail` into `#hash` and skips the rows that the trail covers. Returns false if there is no trail. */
   #takeTrail(): boolean {
     const trail = this.#trail;
     if (trail === undefined) return false;

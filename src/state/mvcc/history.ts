@@ -1,6 +1,4 @@
-/**
- * Reads old revisions for watchers: complete revisions, from rows in the order in which they were written.
- */
+/** Reads old revisions for watchers, by scanning the `revisions` table in write order. */
 import { refuse } from "../../errors";
 import type { Revision } from "../../ids";
 import type { Change, RevisionChanges } from "./changes";
@@ -13,9 +11,9 @@ export interface History {
   readonly revision: Revision;
   readonly compactedRevision: Revision;
   /**
-   * Changes of the revisions [from, to], oldest first. Only complete revisions are returned, about
-   * `revisionsMax` revisions or `bytesMax` bytes of records. `next` is the first revision that is not
-   * covered. Throws the `compacted` refusal when physical compaction may have removed rows of `from`.
+   * Returns the changes of the revisions [from, to], oldest first. Stops early once it has `revisionsMax` revisions or
+   * `bytesMax` bytes, but never splits a revision. `next` is the revision at which to continue. Throws the `compacted`
+   * refusal if physical compaction may have removed changes of revision `from`.
    */
   changes(
     from: Revision,
@@ -28,11 +26,14 @@ export interface History {
 }
 
 const pageRows = 256;
-/** The most entries in `#bookmarks`, which remembers where watchers have stopped reading. */
+/** Maximum size of `#bookmarks`, which remembers where watchers have stopped reading. */
 const bookmarksMax = 64;
 
 export class MvccHistory implements History {
-  /** Maps a revision to the sequence number just before its first row, so that a reader resumes without a search. */
+  /**
+   * Maps a revision to the sequence number just before the revision's first row. A watcher that continues at that
+   * revision then needs no search.
+   */
   readonly #bookmarks = new Map<Revision, number>();
 
   constructor(
@@ -90,7 +91,10 @@ export class MvccHistory implements History {
     return this.store.record(key, revision - 1);
   }
 
-  /** The sequence number just before the first row at or after revision `from`. Undefined if there is no such row. */
+  /**
+   * Finds the first row whose revision is at least `from`, and returns the sequence number just before that row.
+   * Undefined if there is no such row.
+   */
   #before(from: Revision): number | undefined {
     const marked = this.#bookmarks.get(from);
     if (marked !== undefined) {

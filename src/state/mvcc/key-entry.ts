@@ -1,4 +1,4 @@
-/** What the key index stores about one key: the row of each retained version. */
+/** What the key index stores about one key: which database row holds each of its versions. */
 import type { Revision } from "../../ids";
 import type { Lease } from "../lease/lease-table";
 
@@ -14,8 +14,9 @@ const firstPairAt = 3;
  */
 export class KeyEntry {
   /**
-   * The older versions: [start, bytes, olderBytes, main, sequence, main, sequence, …]. Pairs before index `start` were
-   * compacted. A key with one version stores just the number `bytes` here, which saves a 16-byte field.
+   * The older versions, as [start, bytes, olderBytes, main, sequence, main, sequence, …]. The (main, sequence) pairs
+   * before index `start` were compacted. If the key has only one version, this field is just the number `bytes`. A
+   * separate field for `bytes` would cost 16 bytes per key.
    */
   #older: number[] | number;
 
@@ -34,12 +35,12 @@ export class KeyEntry {
     this.#older = bytes;
   }
 
-  /** Bytes of the newest version's record. */
+  /** Size of the newest version's encoded KeyValue. */
   get bytes(): number {
     return typeof this.#older === "number" ? this.#older : this.#older[bytesAt]!;
   }
 
-  /** Bytes of the records of all older versions. */
+  /** Total size of the encoded KeyValues of all older versions. */
   get olderBytes(): number {
     return typeof this.#older === "number" ? 0 : this.#older[olderBytesAt]!;
   }
@@ -76,7 +77,9 @@ export class KeyEntry {
     this.lease = lease;
   }
 
-  /** The row of the version that a reader at `revision` sees; 0 when the key did not exist then. */
+  /**
+   * Returns the sequence number of the database row that a read at `revision` sees. 0 if the key did not exist then.
+   */
   sequenceAt(revision: Revision): number {
     if (this.main <= revision) return this.sequence > 0 ? this.sequence : 0;
     const older = this.#older;
@@ -98,10 +101,7 @@ export class KeyEntry {
     return sequence > 0 ? sequence : 0;
   }
 
-  /**
-   * Retained versions below a revision, newest first: main revision and row number, which is negative for a
-   * tombstone.
-   */
+  /** Yields the retained versions older than revision `before`, newest first. A tombstone's `sequence` is negative. */
   *below(before: Revision): Generator<readonly [main: Revision, sequence: number]> {
     if (this.main < before) yield [this.main, this.sequence];
     const older = this.#older;
@@ -111,12 +111,12 @@ export class KeyEntry {
     }
   }
 
-  /** Row number of the oldest retained version, negative for a tombstone. */
+  /** Sequence number of the oldest retained version's row; negated for a tombstone. */
   get oldestSequence(): number {
     return typeof this.#older === "number" ? this.sequence : this.#older[this.#older[0]! + 1]!;
   }
 
-  /** The revision of a retained version; 0 is the oldest one. */
+  /** The revision of a retained version. `version` is an index: 0 means the oldest retained version. */
   mainOf(version: number): Revision {
     const older = this.#older;
     if (typeof older === "number") return this.main;
@@ -144,7 +144,7 @@ export class KeyEntry {
     return this.sequenceAt(revision) === 0 && this.mainOf(upTo - 1) < revision ? upTo : upTo - 1;
   }
 
-  /** Removes the oldest version, whose record has this many bytes. There must be a newer one. */
+  /** Removes the oldest version, which must not be the only one. `bytes` is the size of its encoded KeyValue. */
   dropOldest(bytes = 0): void {
     const older = this.#older as number[];
     older[olderBytesAt]! -= bytes;

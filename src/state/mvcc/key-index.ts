@@ -1,7 +1,7 @@
 /**
- * All keys in order, with the rows of their versions. A two-level sorted list: leaves with up to 512 keys,
- * and one array of leaves. Counting skips whole leaves, so that counting a range takes microseconds even with
- * a million keys.
+ * The in-memory index of all keys. It maps each key to the database rows of its versions. It is a sorted array of
+ * leaves, each with up to 512 sorted keys. Each leaf's key count is known, so counting a range takes microseconds even
+ * with a million keys.
  */
 import type { KeyEntry } from "./key-entry";
 import { Usage } from "./usage";
@@ -27,15 +27,15 @@ export class KeyIndex {
   readonly #liveCounts: number[] = [0];
   #size = 0;
   #live = 0;
-  /** The position that `find` has found last. `insert`, `remove` and `adjustLive` work there. */
+  /** The cursor (leaf and slot) set by the last `find`. `insert`, `remove` and `adjustLive` act on the key there. */
   #leafAt = 0;
   #slotAt = 0;
 
-  /** Keys with at least one retained version, deleted ones included. */
+  /** Number of keys in the index, including deleted keys that compaction has not removed yet. */
   get size(): number {
     return this.#size;
   }
-  /** Keys whose newest version is not a tombstone. */
+  /** Number of keys whose newest version is not a tombstone. */
   get live(): number {
     return this.#live;
   }
@@ -69,7 +69,7 @@ export class KeyIndex {
     if (leaf.keys.length > leafKeysMax) this.#split(leaf);
   }
 
-  /** Removes the deleted key that `find` has just found. */
+  /** Removes the key that `find` has just found. The key's newest version must be a tombstone. */
   remove(): void {
     const leaf = this.#leaves[this.#leafAt]!;
     leaf.usage.count(leaf.entries[this.#slotAt]!, -1);
@@ -90,8 +90,8 @@ export class KeyIndex {
   }
 
   /**
-   * Updates the leaf's statistics. Call it with -1 before changing the entry that `find` returned, and with 1
-   * after.
+   * Subtracts (-1) or adds (1) an entry in its leaf's statistics. To change the entry that `find` returned, subtract
+   * it, change it, and add it again.
    */
   account(entry: KeyEntry, sign: 1 | -1): void {
     const leaf = this.#leaves[this.#leafAt]!;
@@ -116,7 +116,7 @@ export class KeyIndex {
     return newest;
   }
 
-  /** The space that the keys in [low, high) take. Visits only the keys of the first and the last leaf. */
+  /** The space used by the keys in [low, high). For leaves fully inside the range, it adds up stored totals. */
   usage(low: string, high: string | undefined): Usage {
     const total = new Usage();
     const first = this.#leafOf(low);
@@ -136,7 +136,7 @@ export class KeyIndex {
     return this.#count(low, high, true);
   }
 
-  /** Number of keys in [low, high), including deleted ones, which a walk visits too. */
+  /** Number of keys in [low, high), including deleted ones. This is how many keys {@link walk} would visit. */
   countEntries(low: string, high: string | undefined): number {
     return this.#count(low, high, false);
   }
@@ -166,9 +166,8 @@ export class KeyIndex {
   }
 
   /**
-   * Like {@link walk}, for readers that need only existing keys. Skips leaves where all keys are deleted, so
-   * that a large delete costs little until physical compaction has removed its keys. Deleted keys between
-   * existing ones are still visited.
+   * Like {@link walk}, but skips leaves that contain only deleted keys. This keeps reads fast after a large delete,
+   * whose keys stay in the index until physical compaction. `visit` still gets the deleted keys of other leaves.
    */
   walkLive(low: string, high: string | undefined, visit: (key: string, entry: KeyEntry) => boolean): void {
     const last = this.#lastLeafOf(low, high);

@@ -1,4 +1,4 @@
-/** A set of key ranges, made for adding ranges and looking up keys in any order. */
+/** A set of key ranges that stays fast when additions and lookups are interleaved. */
 
 /** Sorted, disjoint ranges [lows[i], highs[i]). */
 interface Run {

@@ -1,6 +1,6 @@
 /**
- * Lists keys without their values: one level of the tree that a delimiter defines, or all keys in order.
- * Works in slices at a pinned revision. Keys below a listed prefix are skipped.
+ * Lists keys without their values, in slices at a pinned revision. Without a delimiter, it lists all keys under a
+ * prefix in order. With a delimiter, it lists one level, like `ls`: subfolders appear, but not the keys in them.
  */
 import { fromBinaryString } from "../../bytes";
 import type { Revision } from "../../ids";
@@ -9,20 +9,26 @@ import { encodeRecord, parseRecord } from "./record";
 import type { MvccStore } from "./store";
 
 /**
- * How many keys may be visited to count those below one prefix at an old revision. For the newest revision
- * the index knows the count.
+ * Counting the keys under a prefix at an old revision stops after visiting this many keys. At the newest revision no
+ * visits are needed, because the key index knows the count.
  */
 const countVisitsMax = 4_000;
 const joinedLevelsMax = 8;
-/** One call of `next` stops after reading this many bytes of old versions, whose sizes the index does not have. */
+/**
+ * A call of `next` stops after reading this many bytes of values. Values are read only for old versions of keys,
+ * because the key index does not know their sizes.
+ */
 const sliceBytesMax = 4 * 1024 * 1024;
 
-/** What is listed. All strings are binary: one character a byte. */
+/** Says what to list. All strings are binary strings: each character stands for one byte. */
 export interface ListingQuery {
   readonly prefix: string;
-  /** Groups keys into folders, like S3's delimiter: one row for each distinct next level. Undefined lists all keys. */
+  /**
+   * Groups keys into folders, as in S3: with "/", the keys "a/1" and "a/2" are listed as one item "a/". Without a
+   * delimiter, every key is listed.
+   */
   readonly delimiter?: string | undefined;
-  /** Whether a prefix whose only child is another prefix is collapsed into it: "a/b/" instead of "a/". */
+  /** Whether to merge nested folders: if all keys under "a/" are under "a/b/", list "a/b/" instead of "a/". */
   readonly joins?: boolean;
   /** The key at which the page starts, inclusive. */
   readonly from?: string | undefined;
@@ -40,7 +46,7 @@ export interface ListedKey {
   readonly valueBytes: number;
 }
 
-/** A group of keys with a common longer prefix. */
+/** A subfolder in a listing. It stands for all keys that start with `prefix`. */
 export interface ListedPrefix {
   readonly kind: "prefix";
   readonly prefix: string;
@@ -81,7 +87,7 @@ export function prefixEndOf(prefix: string): string | undefined {
   return undefined;
 }
 
-/** Reads one page of a listing. The caller must pin revision `at`, so that compaction keeps its rows. */
+/** Reads one page of a listing. The caller must pin revision `at` to protect it from compaction. */
 export class ListingRun {
   readonly #high: string | undefined;
   #from: string;
@@ -128,7 +134,8 @@ export class ListingRun {
     if (!this.#ended && this.#high !== undefined && this.#from >= this.#high) this.#ended = true;
     if (!this.#ended && this.#left === 0) {
       const rest = this.#seek(visitsMax);
-      // The page is full. If the look-ahead gave up before finding a key, `next` is set, but may lead to an empty page.
+      // The page is full, and `#seek` has looked for the next page's first key. If it gave up after `visitsMax` keys,
+      // `next` is where it stopped, and the next page may turn out empty.
       if (rest.key === undefined && this.#ended) return { rows, done: true, next: undefined, visited };
       return { rows, done: true, next: rest.key ?? this.#from, visited: visited + rest.visited };
     }
@@ -161,7 +168,7 @@ export class ListingRun {
     return { visited };
   }
 
-  /** The longer prefix under which a key is grouped. Undefined when the key is listed itself. */
+  /** The subfolder of `prefix` that contains `key`: "a/b/" for prefix "a/" and key "a/b/c". Undefined if none. */
   #childOf(key: string, prefix = this.query.prefix): string | undefined {
     const { delimiter } = this.query;
     if (delimiter === undefined) return undefined;
@@ -204,7 +211,7 @@ interface Counted {
   readonly visited: number;
 }
 
-/** A key as it was at a revision at which it existed. */
+/** Returns the key's metadata at revision `at`. The key must have existed at that revision. */
 export function listedKey({ rows }: MvccStore, key: string, entry: KeyEntry, at: Revision): ListedKey {
   const sequence = entry.sequenceAt(at);
   if (entry.main > at) {

@@ -20,7 +20,7 @@ export class Pins {
     return this.#held.size;
   }
 
-  /** The oldest revision that is held; Infinity when none is. */
+  /** The oldest pinned revision, or Infinity if there are no pins. */
   get oldest(): Revision {
     let oldest = Infinity;
     for (const pin of this.#held) oldest = Math.min(oldest, pin.revision);

@@ -1,4 +1,4 @@
-/** Range requests with all their options, answered at once or in slices at a pinned revision (E8). */
+/** Executes range requests with all their options, either in one step or in slices at a pinned revision (E8). */
 import { emptyBytes, fromBinaryString } from "../../bytes";
 import { refuse } from "../../errors";
 import type { Revision } from "../../ids";
@@ -35,19 +35,19 @@ interface RangeSlice {
 }
 
 /**
- * A range read in slices, all at one pinned revision. Some slices only count or sort, and have no records.
- * Close it when it is done, when its deadline has passed, or when the client has left. Until then compaction
- * keeps its rows.
+ * Reads a range in slices, all at one pinned revision. Some slices only count or sort, and return no records. Call
+ * `close` when the read is done, the deadline has passed, or the client has left. Until then, compaction cannot
+ * remove the rows of the pinned revision.
  */
 export interface SlicedRange {
-  /** For the header: the store's revision when the read began. */
+  /** The store's revision when the read began. It goes into the response header. */
   readonly revision: Revision;
   /** Works through about `keysMax` keys or `bytesMax` bytes of records, whichever comes first. */
   next(keysMax: number, bytesMax: number): RangeSlice;
   close(): void;
 }
 
-/** The most keys whose records are read from the table at once. Many rows then cost only one SQL statement. */
+/** Records are read from the database in batches of up to this many keys, to save SQL statements. */
 const batchKeys = 128;
 
 /** The options of a range request, prepared for reading. */
@@ -68,11 +68,14 @@ interface RangePlan {
   readonly maxMod: Revision;
   readonly minCreate: Revision;
   readonly maxCreate: Revision;
-  /** The most matching keys to collect. As in etcd, without sort order and filters the limit applies before sorting. */
+  /**
+   * How many matching keys to collect before sorting. It is finite only if the request has a limit, but neither a
+   * sort order nor filters. In that case etcd, too, applies the limit before it sorts.
+   */
   readonly gatherMax: number;
 }
 
-/** A revision filter of the request as a number. 0 turns the filter off. */
+/** Converts a filter such as `min_mod_revision` to a number. Returns `off` for 0, which means no filter. */
 function bound(value: bigint, off: number): number {
   return value === 0n ? off : Number(value);
 }
@@ -103,7 +106,7 @@ function planOf(request: RangeRequest): RangePlan {
   };
 }
 
-/** The revision that a plain range reads at. Throws `futureRev` or `compacted`. */
+/** Returns the revision to read at, for a range outside a transaction. Throws `futureRev` or `compacted`. */
 export function readRevision(store: MvccStore, asked: bigint, newest: Revision): Revision {
   if (asked > BigInt(newest)) throw refuse("futureRev");
   const revision = asked <= 0n ? newest : Number(asked);
@@ -118,7 +121,7 @@ export function readRevision(store: MvccStore, asked: bigint, newest: Revision):
 export class RangeRun implements SlicedRange {
   readonly #plan: RangePlan;
   #phase: "gather" | "emit" | "count" | "done";
-  /** The key at which the next walk begins. */
+  /** The key at which the next `#walk` over the key index starts. */
   #from: string;
   #count = 0;
   #countKnown = false;
@@ -127,9 +130,9 @@ export class RangeRun implements SlicedRange {
   #more = false;
   #gathered = 0;
   readonly #runs: SortedRuns;
-  /** Row numbers already taken from `#runs`, but left for the next slice because of its byte limit. */
+  /** Database row numbers that were taken from `#runs` but did not fit into the last slice. They are read next. */
   #unread: readonly number[] = [];
-  /** True when the whole range is read at once. Such ranges are small, and their records are cached. */
+  /** True when `all` reads the range without slices. Such ranges are small, so their records are added to the cache. */
   #atOnce = false;
 
   constructor(
@@ -146,7 +149,7 @@ export class RangeRun implements SlicedRange {
     this.#left = plan.limit === 0 ? Infinity : plan.limit;
     this.#runs = new SortedRuns(plan.descending);
     if (at >= store.writingRevision) {
-      // The reader sees the newest version of every key, so the index knows the count at once.
+      // At the newest revision, the key index can count the keys without visiting them.
       this.#count = store.index.countLive(plan.range.low, plan.range.high);
       this.#countKnown = true;
     }
@@ -215,8 +218,8 @@ export class RangeRun implements SlicedRange {
   }
 
   /**
-   * Visits the keys of the range from where the last walk has stopped. At the newest revision most deleted
-   * keys are skipped.
+   * Visits the range's keys in the key index, starting at `#from`. `visit` may also get deleted keys, although most
+   * of them are skipped when the newest revision is read.
    */
   #walk(visit: (key: string, entry: KeyEntry) => boolean): void {
     const { index, writingRevision } = this.store;
@@ -226,8 +229,8 @@ export class RangeRun implements SlicedRange {
   }
 
   /**
-   * The next records in key order: at most `want` records, from at most `visitsMax` keys, with about
-   * `bytesMax` bytes.
+   * Returns the next records in key order. Stops after `want` records, `visitsMax` visited keys or about `bytesMax`
+   * bytes, whichever comes first.
    */
   #walkOn(
     want: number,
@@ -236,9 +239,9 @@ export class RangeRun implements SlicedRange {
   ): { records: Uint8Array[]; visited: number; ended: boolean } {
     const { keysOnly } = this.#plan;
     const sequences: number[] = [];
-    /** The keys that belong to `sequences`. */
+    /** `keys[i]` is the key stored in database row `sequences[i]`. */
     const keys: string[] = [];
-    /** For keys-only ranges: records built from the index without reading a row, by their position in the result. */
+    /** Keys-only records that were built from the key index alone. The map key is the record's index in the result. */
     const made = new Map<number, Uint8Array>();
     let visited = 0;
     let last = "";
@@ -281,7 +284,7 @@ export class RangeRun implements SlicedRange {
       }
     }
     if (unread === undefined) return { records, visited, ended };
-    // The remaining records do not fit into this slice. The next walk begins there.
+    // The remaining records do not fit into this slice. The next `#walk` starts at the first unread key.
     this.#from = unread;
     return { records, visited: records.length, ended: false };
   }
@@ -332,14 +335,12 @@ export class RangeRun implements SlicedRange {
     }
   }
 
-  /**
-   * Collects matching keys from at most `keysMax` keys. Returns the bytes of the records that it had to read.
-   */
+  /** Visits up to `keysMax` keys and collects those that match. Returns how many bytes of records it read. */
   #gatherSome(keysMax: number): number {
     const plan = this.#plan;
     const filtersCreate = plan.minCreate !== -Infinity || plan.maxCreate !== Infinity;
     const filtersMod = plan.minMod !== -Infinity || plan.maxMod !== Infinity;
-    /** Candidates whose row must be read: the index has neither values nor the metadata of older versions. */
+    /** Candidates that need a database read, because the key index has no values and no metadata of old versions. */
     const old: { readonly candidate: Candidate; readonly newest: boolean }[] = [];
     const run: Candidate[] = [];
     let visited = 0;

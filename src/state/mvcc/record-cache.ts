@@ -1,6 +1,7 @@
 /**
- * Recently read records by sequence number. Each number has one fixed slot, and a newly read record replaces
- * the one there. The cache takes at most 64 MiB. A read from it takes 20 ns, a read of the row 600 ns.
+ * A direct-mapped cache of recently read key versions (records). A record's sequence number determines its slot,
+ * and a new record evicts the slot's old one. The cache uses at most 64 MiB. A hit takes 20 ns; a read from SQLite
+ * takes 600 ns.
  */
 
 const slots = 32_768;

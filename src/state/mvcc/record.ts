@@ -1,6 +1,7 @@
 /**
- * Records: mvccpb.KeyValue messages encoded exactly as etcd encodes them (fields in order, zero fields left out),
- * by hand because every put encodes one and every start decodes all.
+ * Encodes and decodes records. A record is an mvccpb.KeyValue with exactly etcd's encoding: fields are in order, and
+ * zero fields are left out. The code is hand-written for speed: every put encodes a record, and every start decodes
+ * all records.
  */
 import { assert } from "../../assert";
 import { emptyBytes } from "../../bytes";
@@ -62,7 +63,7 @@ export function encodeInt64(value: bigint): Uint8Array {
   }
 }
 
-/** Encodes a stored version of a key. `lease` is the lease's {@link encodeInt64}, or undefined for none. */
+/** Encodes one version of a key. `lease` is the lease id as encoded by {@link encodeInt64}, or undefined. */
 export function encodeRecord(
   key: Uint8Array,
   create: number,

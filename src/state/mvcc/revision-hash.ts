@@ -1,4 +1,4 @@
-/** Hashes revisions as etcd's HashKV does: each row as etcd stores it, in order. */
+/** Computes etcd's HashKV. Key versions are hashed in revision order, in etcd's storage format. */
 import { crc32c } from "../../checksum";
 import type { Revision } from "../../ids";
 import { storedTombstone } from "./record";
@@ -6,7 +6,7 @@ import { storedTombstone } from "./record";
 export class RevisionHash {
   /** Number of bytes hashed so far. */
   bytes = 0;
-  /** etcd's revision key: main and sub, big-endian, and a mark on tombstones. */
+  /** A buffer for etcd's revision key: main revision, "_", sub revision (both big-endian), and "t" for a tombstone. */
   readonly #key = Buffer.alloc(18, "_");
 
   /** `crc` is the CRC-32C to continue from. */
@@ -31,8 +31,8 @@ export class RevisionHash {
 }
 
 /**
- * The hash of the revisions between the previous compaction and the latest one, computed as their rows are compacted.
- * HashKV at the compacted revision must include these rows after they are gone. etcd also hashes while it compacts.
+ * The hash of the revisions between the previous compaction and the latest one. HashKV at the compacted revision must
+ * cover these revisions, but compaction removes their rows. So the rows are hashed during compaction, as in etcd.
  */
 export class CompactionTrail {
   readonly hash = new RevisionHash();
@@ -45,9 +45,7 @@ export class CompactionTrail {
     readonly revision: Revision,
   ) {}
 
-  /**
-   * Adds a row that physical compaction processes. Rows come in order, and one that comes again is ignored.
-   */
+  /** Hashes a row that physical compaction visits. Rows must come in sequence order. A repeated row is ignored. */
   see(sequence: number, main: Revision, sub: number, record: Uint8Array, dead: boolean): void {
     if (main <= this.before || main > this.revision || sequence <= this.sequence) return;
     this.sequence = sequence;

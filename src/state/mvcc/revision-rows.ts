@@ -9,7 +9,7 @@ import type { Journal } from "../position";
 import { rowChecksum } from "../../row-sum";
 import { RecordCache } from "./record-cache";
 
-/** A stored version. The record of a tombstone has only key and mod revision. */
+/** One stored version of a key. For a tombstone, `record` contains only the key and the mod revision. */
 export interface RevisionRow {
   readonly sequence: number;
   readonly main: Revision;
@@ -18,7 +18,7 @@ export interface RevisionRow {
 }
 
 const columns = "sequence, main, sub, checksum, record";
-/** Number of rows that one statement looks up together, which is cheaper than one statement for each. */
+/** Number of rows fetched by one multi-row query. Such a query is cheaper than one query per row. */
 const batchRows = 32;
 /** Byte limit for one page of rows. A row count alone is not enough, because a row can have a megabyte. */
 const pageBytesMax = 1024 ** 2;
@@ -44,7 +44,7 @@ export class RevisionRows {
     this.#page = database.prepare(
       `SELECT ${columns} FROM revisions WHERE sequence > ?1 ORDER BY sequence LIMIT ?2`,
     );
-    // SQLite takes the length from the row's header, without reading the record.
+    // This query is cheap: SQLite gets `length(record)` from the row header, without reading the record.
     this.#pageBytes = database.prepare(
       "SELECT total(bytes) FROM (SELECT length(record) AS bytes FROM revisions WHERE sequence > ?1 ORDER BY sequence LIMIT ?2)",
     );
@@ -60,8 +60,8 @@ export class RevisionRows {
   }
 
   /**
-   * Stores a record and returns its sequence number. New records are not cached: few are read soon, and once evicted
-   * they would stay in memory until a full garbage collection.
+   * Stores a record and returns its sequence number. New records are not cached, because few are read soon. Caching
+   * them would also waste memory: only a full garbage collection frees records evicted from the cache.
    */
   append(main: Revision, sub: number, record: Uint8Array): number {
     const sealed = seal(record);
@@ -104,8 +104,8 @@ export class RevisionRows {
   }
 
   /**
-   * Reads the records of existing rows in the given order, until `bytesMax` is reached, but at least one. Uses batch
-   * reads only if all rows are sure to fit. The returned bytes must not be changed.
+   * Reads the records of existing rows in the given order, and stops when their total size reaches `bytesMax`. It reads
+   * at least one record. The returned bytes must not be changed.
    */
   readSome(sequences: readonly number[], bytesMax: number): Uint8Array[] {
     const fitting = this.#longestBytes === 0 ? sequences.length : Math.floor(bytesMax / this.#longestBytes);
@@ -122,8 +122,8 @@ export class RevisionRows {
   }
 
   /**
-   * Reads the records of existing rows in the given order. The returned bytes must not be changed. `keep` caches the
-   * rows read in batches. Large ranges pass false, so that they do not evict frequently read records.
+   * Reads the records of existing rows in the given order. The returned bytes must not be changed. If `keep` is false,
+   * records fetched by multi-row queries are not cached. This keeps large ranges from evicting hot records.
    */
   readMany(sequences: readonly number[], keep: boolean): Uint8Array[] {
     const records: Uint8Array[] = [];
@@ -135,8 +135,8 @@ export class RevisionRows {
     }
     let at = 0;
     if (missing.length >= batchRows) this.#journal.read();
-    // While the writes of a failed commit are being repeated, rows may be missing in the table. Then they are
-    // read one by one.
+    // After a failed commit, the table lacks some rows until they are rewritten. Only single-row reads can get those
+    // rows from memory, so do not batch during that time.
     const batched = this.#journal.lost === undefined ? missing.length : 0;
     for (; at + batchRows <= batched; at += batchRows) {
       const places = missing.slice(at, at + batchRows);
@@ -152,7 +152,10 @@ export class RevisionRows {
     return records;
   }
 
-  /** Up to `rowsMax` rows after `sequence`, in order. Large rows shorten the page; only an empty page means the end. */
+  /**
+   * Returns up to `rowsMax` rows after `sequence`, in order. It returns fewer if the rows are large, so only an empty
+   * result marks the end of the table.
+   */
   page(sequence: number, rowsMax: number): RevisionRow[] {
     this.#journal.read();
     const found = this.#pageValues(sequence, rowsMax);
@@ -168,8 +171,8 @@ export class RevisionRows {
   }
 
   /**
-   * Reads and verifies all rows in order, to rebuild the index. Each record begins at offset `start` of `record`,
-   * because creating a subarray per row would cost a fifth of the startup time.
+   * Reads and verifies all rows in order, to rebuild the key index. The caller must skip the first `start` bytes of
+   * each `record`, its seal header. Cutting them off with a subarray would cost a fifth of the startup time.
    */
   *all(): Generator<RevisionRow & { readonly start: number; readonly checksum: number }> {
     for (let last = 0; ;) {
@@ -207,7 +210,7 @@ export class RevisionRows {
     return found?.[0] ?? this.#journal.lost?.firstFrom(main);
   }
 
-  /** The main revisions of the first `rowsMax` rows of the revisions [from, to). */
+  /** Returns the main revision of each row with `from <= main < to`, in order. Stops after `rowsMax` rows. */
   revisionsIn(from: Revision, to: Revision, rowsMax: number): Revision[] {
     const first = this.firstFrom(from);
     if (first === undefined) return [];
@@ -227,7 +230,10 @@ export class RevisionRows {
     return row[1] - sealOverheadBytes;
   }
 
-  /** A method of its own, so that {@link remove} does not create a closure for every row. */
+  /**
+   * Remembers a removal, to redo it after a failed commit. If this code were inside {@link remove}, every call there
+   * would allocate for the closure.
+   */
   #keepRemoval(sequence: number): void {
     this.#journal.kept?.removed(() => this.#remove.values(sequence));
   }
@@ -237,7 +243,7 @@ function fromValues(row: RowValues): RevisionRow {
   return { sequence: row[0], main: row[1], sub: row[2], record: checked(row, row[0]) };
 }
 
-/** The record of a row, after checking the row's number and checksum. */
+/** Verifies a row's sequence number and checksum, and returns its record. */
 function checked(row: RowValues | undefined, expected: number): Uint8Array {
   if (row === undefined) throw new DamagedStateError(`row ${expected} is missing`);
   verify(row, expected);

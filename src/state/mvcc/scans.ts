@@ -1,6 +1,6 @@
 /**
- * Incremental scans of a key range: a search, a diff of two revisions, or the events between them. A scan
- * remembers only keys and revisions, so it need not block compaction between steps.
+ * Scans of a key range that run in steps. A scan searches keys, compares two revisions, or lists the events between two
+ * revisions. Between steps it remembers only keys and revisions, so it need not block compaction.
  */
 import type { Revision } from "../../ids";
 import type { KeyEntry } from "./key-entry";
@@ -9,8 +9,8 @@ import { parseRecord, recordValue } from "./record";
 import type { MvccStore } from "./store";
 
 /**
- * Index entries visited per step, about a millisecond of work. Reading a database row counts as several
- * visits.
+ * The work budget of one step, counted in visited index entries. It takes about a millisecond. Reading a database row
+ * costs `rowVisits`, plus one visit per `bytesPerVisit` bytes.
  */
 const stepVisits = 6_000;
 const rowVisits = 40;
@@ -36,7 +36,7 @@ export abstract class Scan {
     readonly bounds: Bounds,
     /** The oldest revision that the scan reads. The caller must stop the scan if compaction passes this revision. */
     readonly oldest: Revision,
-    /** Keys that were not written after this revision are passed over. */
+    /** The scan skips keys that have not changed since this revision. */
     readonly since: Revision,
   ) {
     this.#next = bounds.low;
@@ -78,7 +78,7 @@ export interface Position {
 const order = (a: Position, b: Position): number =>
   a.rank - b.rank || (a.key < b.key ? -1 : a.key > b.key ? 1 : 0);
 
-/** Collects one page: the first items at or after a position, and the position of the next page. */
+/** Collects one page of results: the first `itemsMax` items in sort order, starting at `from`. */
 class FirstItems<Item extends Position> {
   readonly #items: Item[] = [];
   #limit: Position | undefined;
@@ -219,7 +219,7 @@ export class Events extends Scan {
   }
 }
 
-/** Finds the last change of a range up to a revision, and the first one after it. */
+/** Finds the nearest revisions that changed a key range: `last` is at or before revision `at`, `next` is after it. */
 export class Neighbours extends Scan {
   last = 0;
   next = Infinity;

@@ -2,7 +2,7 @@
 
 export interface Candidate {
   readonly sequence: number;
-  /** Position in key order, which decides between equal ranks. */
+  /** The candidate's index in key order. It breaks ties between equal ranks. */
   readonly position: number;
   /** What the candidates are sorted by. It has the same type for all of them. */
   readonly rank: number | string | Uint8Array;
@@ -20,12 +20,12 @@ export class SortedRuns {
 
   constructor(readonly descending: boolean) {}
 
-  /** Numbers candidates in the order in which they are found. */
+  /** Returns the `position` for the next candidate: 0, 1, 2 and so on. */
   nextPosition(): number {
     return this.#position++;
   }
 
-  /** Adds candidates in any order. Takes the array over and sorts it in place. */
+  /** Adds unsorted candidates. Takes ownership of the array and sorts it in place. */
   add(candidates: Candidate[]): void {
     if (candidates.length === 0) return;
     candidates.sort((a, b) => this.#compare(a, b));
@@ -33,7 +33,7 @@ export class SortedRuns {
     this.#up(this.#heap.length - 1);
   }
 
-  /** The row numbers of the next candidates in order; fewer at the end. */
+  /** Removes up to `max` candidates in sort order, and returns their `sequence` numbers. */
   take(max: number): number[] {
     const sequences: number[] = [];
     while (sequences.length < max && this.#heap.length > 0) {

@@ -17,9 +17,9 @@ import { CompactionTrail } from "./revision-hash";
 import { encodeRecord, encodeTombstone, parseRecord, RecordFields } from "./record";
 import { RevisionRows } from "./revision-rows";
 
-/** When the index is rebuilt, a slice ends after this many rows. */
+/** Rebuilding the key index yields after this many rows of the `revisions` table. */
 const loadSliceRows = 500;
-/** Rebuilding the index also yields after this many bytes of records, which take about two milliseconds. */
+/** Rebuilding the key index also yields after this many bytes. Loading them takes about two milliseconds. */
 const loadSliceBytes = 1024 ** 2;
 
 /** The metadata of one version of a key, for comparisons and filters. */
@@ -36,8 +36,8 @@ export class MvccStore {
   readonly rows: RevisionRows;
   readonly pins = new Pins();
   /**
-   * Hash of the rows that the last compaction has processed, which HashKV needs after they are removed.
-   * Undefined if no compaction was applied since the store was opened.
+   * The hash of the revisions that the last compaction has processed. HashKV must still cover them after they are
+   * deleted. Undefined if no compaction was applied since the store was opened.
    */
   trail: CompactionTrail | undefined;
   /** The changes of the write that is under way. Readers do not see them yet. */
@@ -73,7 +73,7 @@ export class MvccStore {
     return this.#changes.length;
   }
 
-  /** Rebuilds the index from the rows and checks each one. Yields about every 2 ms. */
+  /** Rebuilds the key index from the `revisions` table, and validates each row. Yields about every 2 ms. */
   *load(sum: RowSum): Generator<void, void> {
     const { position } = this.journal;
     const fields = new RecordFields();
@@ -114,8 +114,8 @@ export class MvccStore {
   }
 
   /**
-   * Adds a version to the index, at the position that `find` has just found, and attaches the key to its
-   * lease.
+   * Adds a key version to the index, and attaches the key to its lease. Must directly follow `index.find(key)`, which
+   * remembers where to insert a new key.
    */
   #place(
     entry: KeyEntry | undefined,
@@ -142,7 +142,7 @@ export class MvccStore {
     lease?.keys.add(key);
   }
 
-  /** The version of a key that a reader at `revision` sees. Undefined when the key does not exist there. */
+  /** The version of a key that a reader at `revision` sees. Undefined if the key does not exist at that revision. */
   view(entry: KeyEntry | undefined, revision: Revision): VersionView | undefined {
     const sequence = entry === undefined ? 0 : entry.sequenceAt(revision);
     if (entry === undefined || sequence === 0) return undefined;
@@ -154,7 +154,7 @@ export class MvccStore {
     return { sequence, create, mod, version, lease };
   }
 
-  /** The record of a key for a reader at `revision`. */
+  /** Returns the encoded KeyValue of `key` as of `revision`. */
   record(key: string, revision: Revision): Uint8Array | undefined {
     const entry = this.index.find(key);
     const sequence = entry?.sequenceAt(revision) ?? 0;
@@ -162,7 +162,7 @@ export class MvccStore {
     return sequence === entry?.sequence ? this.rows.read(sequence) : this.rows.readOnce(sequence);
   }
 
-  /** Up to `keysMax` existing keys of a range, in order, from `from` on. */
+  /** Returns up to `keysMax` existing keys of `range` in key order, starting at `from`. */
   liveKeys(range: KeyRange, from: string, keysMax: number): { keys: string[]; entries: KeyEntry[] } {
     const keys: string[] = [];
     const entries: KeyEntry[] = [];
@@ -204,7 +204,7 @@ export class MvccStore {
     this.#changes.push({ type: "delete", key, revision: main, sub, created: false, record });
   }
 
-  /** Adds a version imported from another store. It keeps its original revision, which must be above this store's. */
+  /** Adds a key version imported from another store. It keeps its mod revision, which must be above `this.revision`. */
   adopt(
     record: Uint8Array,
     { keyStart, keyEnd, create, mod, version, lease }: RecordFields,

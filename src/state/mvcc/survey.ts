@@ -1,8 +1,8 @@
 /**
- * Analyses the space used below a prefix, in one incremental walk over the key index, without reading rows. The result
- * is not a consistent snapshot: each key is counted as it is when the walk reaches it.
+ * Analyses the space used below a prefix. Walks the in-memory key index in steps, and does not read the database. The
+ * result is not a consistent snapshot: keys may change during the walk.
  *
- * The index stores only the total size of a key's older versions, so each is assumed to have the average size.
+ * The index stores only the total size of a key's older versions, so each version is assumed to have the average size.
  */
 import type { Revision } from "../../ids";
 import type { KeyEntry } from "./key-entry";
@@ -12,7 +12,7 @@ import { Usage } from "./usage";
 
 const groupsMax = 30;
 const keysMax = 10;
-/** The most levels ("/"-separated segments) by which a prefix is extended, as when looking for the cause of growth. */
+/** The survey descends at most this many path segments ("/"-separated) below a prefix. */
 const levelsMax = 6;
 
 type Index = Pick<KeyIndex, "walk" | "countEntries">;
@@ -28,7 +28,7 @@ export interface SurveyQuery {
 
 /** The space used by all keys with a common prefix. */
 export class Group extends Usage {
-  /** Bytes of recent versions that are still stored. */
+  /** The size of the stored versions that were written after `SurveyQuery.since`. */
   recentBytes = 0;
 
   constructor(public prefix: string) {
@@ -49,13 +49,16 @@ export interface RankedKey {
 export interface Cause {
   readonly prefix: string;
   bytes: number;
-  /** The part of `bytes` in the current versions of newly created keys. The rest comes from updates and deletes. */
+  /** How many of `bytes` belong to the current versions of new keys. The rest comes from updates and deletes. */
   newKeyBytes: number;
 }
 
 export interface Findings {
   readonly total: Group;
-  /** The prefixes that use the most space, at the first "/" level where the keys branch. */
+  /**
+   * The prefixes that use the most space. Keys are grouped by the first path segment in which they differ: "/app/a/1"
+   * and "/app/b/1" are in the groups "/app/a/" and "/app/b/".
+   */
   readonly groups: readonly Group[];
   /** The total of all keys that are in none of `groups`. */
   readonly rest: Group;
@@ -100,8 +103,9 @@ export class Survey {
   readonly #largest = new Best<RankedKey>(keysMax);
   readonly #mostChanged = new Best<RankedKey>(keysMax);
   /**
-   * Both are indexed by depth, and count bytes written after `query.since`. `#path` has the prefixes of the last key
-   * counted. `#heaviest` has the prefix with the highest count so far.
+   * `#path` and `#heaviest` count recently written bytes per prefix, and are indexed by the prefix's depth. `#path`
+   * holds the prefixes of the last key counted: "", "a/" and "a/b/" for "a/b/c". `#heaviest` holds, for each depth, the
+   * prefix with the most bytes so far.
    */
   readonly #path: Cause[];
   readonly #heaviest: Cause[] = [];
@@ -117,7 +121,7 @@ export class Survey {
     this.#path = [{ prefix: query.prefix, bytes: 0, newKeyBytes: 0 }];
   }
 
-  /** Visits up to `visitsMax` keys. Returns the findings after the last one. */
+  /** Visits up to `visitsMax` more keys. Returns the findings, or undefined if keys remain to be visited. */
   next(visitsMax: number): Findings | undefined {
     let left = visitsMax;
     this.#index.walk(this.#from, this.#high, (key, entry) => {
@@ -216,7 +220,7 @@ export class Survey {
   }
 }
 
-/** The prefix of a key that is one level longer than `prefix`. */
+/** Extends `prefix` by the key's next path segment: "a/" and "a/b/c" give "a/b/". Undefined if no "/" follows. */
 function childOf(prefix: string, key: string): string | undefined {
   const at = key.indexOf("/", prefix.length);
   return at === -1 ? undefined : key.slice(0, at + 1);

@@ -13,7 +13,7 @@ import type { MvccStore } from "./store";
 const pageRows = 128;
 /** One step stops after processing this many bytes of rows. */
 const stepBytesMax = 2 * 1024 ** 2;
-/** Fixed cost of saving a version for a named moment, counted as bytes towards `stepBytesMax`. */
+/** Copying a key version for a named moment has a fixed overhead. It counts as this many bytes of `stepBytesMax`. */
 const keptRowBytes = 16 * 1024;
 
 export interface SweepStep {
@@ -26,12 +26,13 @@ export interface SweepStep {
 }
 
 /**
- * Of each key, keeps all versions above the compacted revision and the newest one at or below it. That one is
- * removed too if it is a tombstone from before the compacted revision.
+ * Removes compacted versions. Each key keeps:
+ * - all versions above the compacted revision;
+ * - its newest version at or below the compacted revision, unless that is a tombstone strictly below it.
  */
 export class Sweep {
   readonly #fields = new RecordFields();
-  /** Below this revision rows may already be removed. */
+  /** Versions that a read below this revision needs may already be gone. */
   #reached: Revision;
   /** Counters of the current step. */
   #removed = 0;
@@ -42,7 +43,7 @@ export class Sweep {
     readonly moments: Pick<Moments, "keep">,
     readonly writers: Pick<Writers, "removed">,
   ) {
-    // Before the restart, rows up to the compacted revision may already have been removed.
+    // An earlier run of the process may already have removed versions up to the compacted revision.
     this.#reached = store.compactedRevision;
   }
 
@@ -55,7 +56,7 @@ export class Sweep {
     return position.sweptRevision < position.compactedRevision;
   }
 
-  /** Goes through up to `rowsMax` rows and removes the versions that they replace. */
+  /** Visits up to `rowsMax` stored key versions. For each one, removes the older versions of the same key. */
   step(rowsMax: number): SweepStep {
     const { journal, rows, pins } = this.store;
     const { position } = journal;
@@ -80,7 +81,8 @@ export class Sweep {
         if (this.#bytes >= stepBytesMax) break;
       }
       if (ended) {
-        // Tombstones at exactly `target` were kept. Rewinds to that revision, so that the next compaction removes them.
+        // This sweep kept the tombstones at revision `target`. Move the cursor back to the start of that revision, so
+        // that the next sweep visits and removes them.
         const again = rows.firstFrom(target);
         if (again !== undefined) position.sweptSequence = again - 1;
         position.sweptRevision = target;
@@ -108,7 +110,7 @@ export class Sweep {
     if (version === 0 && main < target) this.#removeOldest(entry);
   }
 
-  /** Removes the oldest version of the key that the index has just found. Returns its bytes. */
+  /** Removes a key's oldest version and returns its size in bytes. `entry` must come from the latest `index.find`. */
   #removeOldest(entry: KeyEntry): number {
     const { index, rows } = this.store;
     const bytes = rows.remove(Math.abs(entry.oldestSequence));

@@ -1,4 +1,4 @@
-/** How much space some keys take. Bytes are those of the stored records: key, value and revisions. */
+/** The space used by a set of keys. Sizes count the whole encoded mvccpb.KeyValue: key, value and revisions. */
 import type { KeyEntry } from "./key-entry";
 
 export class Usage {

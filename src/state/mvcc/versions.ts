@@ -5,13 +5,13 @@ import type { MvccStore } from "./store";
 export interface KeyVersions {
   /** Encoded mvccpb.KeyValue messages; a deletion has only key and mod revision. */
   readonly records: readonly Uint8Array[];
-  /** True when older versions are retained as well. */
+  /** True if the store has further versions that are older than those in `records`. */
   readonly more: boolean;
 }
 
 /**
- * The versions of a key that readers may still ask for, down to the one that exists at the compacted
- * revision.
+ * Returns the versions of `key` that are older than revision `before`, newest first. The history ends with the version
+ * that was current at the compacted revision.
  */
 export function versionsOf(
   store: MvccStore,

@@ -38,7 +38,10 @@ export function boltChecksum(source: Buckets): number {
   return sum;
 }
 
-/** Appends a bucket to a scratch file, because the writer reads it out of order and it may not fit into memory. */
+/**
+ * Appends a bucket's entries to the scratch file `spool`. The bbolt writer needs random access to the entries, and they
+ * may not fit into memory.
+ */
 function spooled(name: string, entries: Iterable<BoltEntry>, spool: number): BucketSource {
   const offsets = [fstatSync(spool).size];
   const keySizes: number[] = [];
@@ -81,7 +84,7 @@ export function rewriteBoltFile(
     return opened.adopt(openSync(file, "wx+", 0o600), closeSync);
   };
   const source = change(read(path));
-  // If a crash leaves these temporary files behind, etcd removes them at its next start, because of their names.
+  // etcd recognizes temporary files by these names. If a crash leaves them behind, etcd removes them when it starts.
   const copyPath = `${path}.tmp.copy`;
   const spool = create(`${path}.tmp.spool`);
   const copy = create(copyPath);

@@ -20,7 +20,10 @@ import {
   pageOffsets,
 } from "./bolt-layout";
 
-/** A key and its value, as views of their page. They stay valid, but keep the whole page in memory. */
+/**
+ * A key and its value. Both point into their page's buffer, which is never reused. So keeping an entry is safe, but
+ * keeps the whole page in memory.
+ */
 export interface BoltEntry {
   readonly key: Buffer;
   readonly value: Buffer;
@@ -81,7 +84,7 @@ export class BoltReader {
     return this.#walk(root === 0 ? value.subarray(bucketHeaderBytes) : this.#page(root));
   }
 
-  /** The value of a key. Reads the bucket up to that key, so it is for small buckets and early keys. */
+  /** Returns the value of a key. This is a linear scan, so use it only for small buckets or keys that sort early. */
   get(bucket: string, key: string | Uint8Array): Buffer | undefined {
     const wanted = typeof key === "string" ? Buffer.from(key) : key;
     const found = this.entries(bucket).find((entry) => entry.key.compare(wanted) >= 0);
@@ -156,8 +159,7 @@ export class BoltReader {
     if (root.length < pageHeaderBytes) throw this.damaged("an inline bucket is cut");
     /** Stack of the page numbers still to visit. */
     const waiting: number[] = [];
-    // Bounds the walk in a damaged file: with a cycle or overlapping pages it would visit more pages than
-    // exist.
+    // Limit the walk to the file's size. A damaged file may have cycles or overlapping pages.
     let pagesLeft = this.#pages;
     let bytesLeft = this.bytes;
     let previous: Buffer = Buffer.alloc(0);

@@ -1,6 +1,6 @@
 /**
- * Writes a bbolt file without having it in memory or on disk. A first pass over the sizes of all elements
- * divides the file into parts. After that each part can be made by itself, in any order and more than once.
+ * Generates a bbolt file in parts, so that the whole file never has to be in memory or on disk. A first pass measures
+ * all elements and lays out the parts. Then each part can be built on its own, in any order and more than once.
  *
  *     metas, freelist │ leaves, their branch │ leaves, their branch │ upper branches │ … next bucket … │ root
  */
@@ -19,9 +19,12 @@ import {
 
 const pageBytes = 4096;
 const freelistPage = 2;
-/** Target size of a `FilePart` in pages. A part grows beyond it until it has at least two leaves. */
+/** Target size of a `FilePart` in pages. A part may be larger, because it is not ended before it has two leaves. */
 const partPages = 256;
-/** A leaf gets an overflow page if ending it would leave more than this fraction of it unused. */
+/**
+ * When an element does not fit into a leaf, a new leaf is started. But if more than this fraction of the current leaf
+ * is still empty, the current leaf is extended with overflow pages instead.
+ */
 const emptyShareMax = 1 / 8;
 
 /** Neighbouring elements of a bucket, in key order. */
@@ -34,15 +37,15 @@ export interface Elements {
 }
 
 /**
- * The content of a bucket, which must not change. Elements are addressed by "place", a number that rises in
- * key order.
+ * The content of a bucket. It must not change while the file is being written. Each element has a number, called its
+ * `place`. These numbers increase in key order.
  */
 export interface BucketSource {
   readonly name: string;
   readonly keyBytesMax: number;
-  /** Calls `take` for each element in key order, with the size that {@link Elements.sizes} has for it. */
+  /** Calls `take` for each element in key order. `size` is the same value as in {@link Elements.sizes}. */
   measure(take: (place: number, size: number) => void): void;
-  /** Reads the elements whose positions, as reported by `measure`, are in [from, to]. */
+  /** Reads the elements whose `place`, as reported by `measure`, is in [from, to]. */
   read(from: number, to: number): Elements;
 }
 
@@ -52,10 +55,7 @@ export type Entry = readonly [key: Uint8Array, value: Uint8Array];
 export interface FilePart {
   readonly offset: number;
   readonly bytes: number;
-  /**
-   * Builds the pages. Reuses the buffer `room` if it is large enough, because allocating costs more than
-   * filling.
-   */
+  /** Builds the pages. To avoid a costly allocation, it writes them into `room` if that buffer is large enough. */
   make(room?: Buffer): Buffer;
 }
 
@@ -104,7 +104,7 @@ class Plan {
   readonly parts: FilePart[] = [];
   pages = 0;
 
-  /** Appends pages that `fill` writes into zeroed memory. Returns the number of the first. */
+  /** Reserves `pages` pages and returns the first page number. `fill` later writes them into a zeroed buffer. */
   add(pages: number, fill: (target: Buffer, page: number) => void): number {
     const page = this.pages;
     const bytes = pages * pageBytes;
@@ -129,15 +129,20 @@ interface Run {
   pages: number;
 }
 
-/** A child of a branch page. `key` must be exactly the child's first key, by which bbolt finds it in its parent. */
+/**
+ * A child of a branch page. `key` must be exactly the child's first key, because bbolt uses that key to find the
+ * child's slot in the parent.
+ */
 interface Child {
   readonly page: number;
   key(): Uint8Array;
 }
 
 /**
- * Plans a bucket's B+tree and returns its root page. A branch page with a single child makes etcd panic at a later
- * delete. So every branch has one spare slot, for a last child that would otherwise get a branch of its own.
+ * Plans a bucket's B+tree and returns its root page.
+ *
+ * No branch page may have only one child, or etcd panics at a later delete. So each branch page has one spare slot. If
+ * a single child is left over at the end of a level, it goes into the spare slot of the last branch page.
  */
 function planTree(plan: Plan, bucket: BucketSource): number {
   const childBytes = elementBytes + bucket.keyBytesMax;
@@ -189,7 +194,7 @@ function measureRuns(bucket: BucketSource, fanOut: number): Run[] {
   return runs;
 }
 
-/** Whether an element of this size begins the next leaf. */
+/** Whether to end the current leaf, so that the next element (of `size` bytes) starts a new one. */
 function endsLeaf(usedBytes: number, size: number): boolean {
   const leafBytes = pagesOf(usedBytes) * pageBytes;
   const emptyBytes = leafBytes - usedBytes;

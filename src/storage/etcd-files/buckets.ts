@@ -23,7 +23,7 @@ export const metaKeys = {
 
 export const authKeys = { enabled: "authEnabled", revision: "authRevision" } as const;
 
-/** A key of the bucket `key` is the main revision (u64), "_" and the sub revision (u64). */
+/** Length of a revision key in the bucket named "key": main revision (u64), "_", sub revision (u64). */
 export const revisionKeyBytes = 17;
 /** etcd marks a delete by appending this byte, "t", to its revision key. */
 export const tombstoneMark = 0x74;

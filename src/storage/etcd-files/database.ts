@@ -20,7 +20,10 @@ const modRevisionTag = 0x18;
 export interface EtcdRow {
   readonly main: Revision;
   readonly sub: number;
-  /** The encoded mvccpb.KeyValue in Keelson's form. Empty for the keyless record that `--bump-revision` leaves. */
+  /**
+   * The encoded mvccpb.KeyValue. Unlike in etcd, a tombstone includes its mod revision. Empty for the placeholder
+   * without a key that a restore with `--bump-revision` writes.
+   */
   readonly record: Buffer;
   /** The key's version; 0 for a delete. */
   readonly version: number;
@@ -78,7 +81,7 @@ export class EtcdDatabase {
     return Math.max(this.#number(buckets.meta, metaKeys.scheduledCompaction) ?? -1, this.sweptRevision);
   }
 
-  /** The last compaction whose rows were all removed. */
+  /** The revision of the last finished physical compaction, or -1 if there was none. */
   get sweptRevision(): Revision {
     return this.#number(buckets.meta, metaKeys.finishedCompaction) ?? -1;
   }

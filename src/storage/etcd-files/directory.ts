@@ -1,4 +1,4 @@
-/** The data directory of a stopped etcd: its database, its log, and who its cluster's members are. Only reads. */
+/** Reads the database, log and membership from the data directory of a stopped etcd. Never writes there. */
 import { closeSync, existsSync, openSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fromBinary } from "@bufbuild/protobuf";
@@ -30,7 +30,7 @@ interface Membership {
 export class EtcdDirectory {
   readonly database: EtcdDatabase;
   readonly log: EtcdLog;
-  /** The entries that the database lacks. */
+  /** The log entries that etcd has not applied to its database. */
   readonly unapplied: readonly EtcdEntry[];
   /** The last membership known to be committed, followed by one for each later membership change in the log. */
   readonly memberships: readonly Membership[];
@@ -65,8 +65,8 @@ export class EtcdDirectory {
     }
     const readFrom = ({ index }: Membership): EtcdLog => {
       const first = segments.findLastIndex(({ firstIndex }) => firstIndex <= index + 1);
-      // A snapshot at the last entry of a segment is recorded in that segment, so reading may start one
-      // earlier.
+      // If the snapshot's index is the last entry of the previous segment, etcd may have recorded the snapshot there.
+      // Reading then starts with the previous segment.
       const start = first > 0 && segments[first]!.firstIndex > index ? first - 1 : Math.max(0, first);
       return readLog(segments.slice(start), this.database.appliedIndex);
     };
@@ -97,7 +97,7 @@ export class EtcdDirectory {
     this.#opened.dispose();
   }
 
-  /** All members, including those whose addition or removal may not be committed. */
+  /** All members. Includes those that are added or removed by a log entry not known to be committed. */
   get members(): EtcdMember[] {
     const ids = new Set(this.memberships.flatMap(({ voters, learners }) => [...voters, ...learners]));
     return Array.from(ids, (id) => this.#members.get(id) ?? { id, name: "", peerUrls: [] });
@@ -110,8 +110,8 @@ export class EtcdDirectory {
   }
 
   /**
-   * Replays the log's membership changes on top of `base`. The database's member list supplies only names and URLs,
-   * because after a restore it may still list the old cluster's members.
+   * Replays the log's membership changes on top of `base`. Takes only names and URLs from the database's member list,
+   * because after a restore that list may still have the old cluster's members.
    */
   #changed(base: Membership, commit: LogIndex): Membership[] {
     let memberships = [base];
@@ -140,8 +140,8 @@ export class EtcdDirectory {
 }
 
 /**
- * Picks the directory with the most up-to-date log. If the directories come from a majority of the cluster,
- * Raft's election rule guarantees that it has every acknowledged write.
+ * Picks the directory with the most up-to-date log. If the directories come from a majority of the cluster, that log
+ * has every acknowledged write, by Raft's election rule.
  */
 export function newestOf(directories: readonly EtcdDirectory[]): {
   readonly newest: EtcdDirectory;

@@ -14,7 +14,10 @@ import { authKeys, buckets, metaKeys } from "./buckets";
 import { KeyBucket, revisionKey } from "./key-bucket";
 import { ownBucket, type OwnFacts, type ResultRow } from "./own-bucket";
 
-/** All tables except `revisions` and `position`. Members and alarms are counted in checks, but not exported. */
+/**
+ * All tables except `revisions` and `position`. The tables `members` and `alarms` are not exported, but are needed to
+ * verify the database's total row count and checksum.
+ */
 export const otherTables = ["alarms", "kept_results", "leases", "members", "settings", "time_marks"] as const;
 const timePageRows = 5_000;
 
@@ -29,9 +32,10 @@ type LeaseRow = [id: Uint8Array, granted: number, remaining: number, checksum: n
 type SettingRow = [name: string, value: string, checksum: number];
 
 /**
- * Plans a bbolt file of the committed state. The caller must hold off physical compaction until all parts are built.
- * `step` is called regularly, outside of transactions, and may pause or throw to cancel.
- * @throws {DamagedStateError} when rows are missing or altered. Building a part may throw it too.
+ * Computes the layout of a bbolt file of the committed state. The file's bytes are built later, one `FilePart` at a
+ * time. The caller must prevent physical compaction until all parts are built.
+ * `step` is called regularly, outside of transactions. It may block to slow the export down, or throw to cancel it.
+ * @throws {DamagedStateError} when rows are missing or altered. Building a part may throw this error too.
  */
 export function planExport(
   database: Database,
@@ -103,7 +107,10 @@ function checkedSetting([name, value, checksum]: SettingRow): [string, string] {
   throw new DamagedStateError(`the row of the setting ${name} does not match its checksum`);
 }
 
-/** A compaction whose rows are not all removed yet is written as unfinished. etcd finishes it at its start. */
+/**
+ * Builds etcd's `meta` bucket from the compaction revisions. `finished` is below `scheduled` if physical compaction was
+ * still running. etcd then resumes the compaction when it starts.
+ */
 function metaBucket(scheduled: Revision, finished: Revision): BucketSource {
   const known = Object.entries({
     [metaKeys.scheduledCompaction]: scheduled,
@@ -115,7 +122,7 @@ function metaBucket(scheduled: Revision, finished: Revision): BucketSource {
   );
 }
 
-/** A leasepb.Lease has three numbers: id, TTL, and the remaining TTL if there was a checkpoint. */
+/** Encodes a row as a leasepb.Lease: the id, the TTL and, after a lease checkpoint, the remaining TTL. */
 function leaseEntry([id, granted, remaining, checksum]: LeaseRow): Entry {
   if (rowChecksum(id, granted, remaining) !== checksum) {
     throw new DamagedStateError(`the row of lease ${id.toHex()} does not match its checksum`);
@@ -147,7 +154,10 @@ function takeAuth(settings: Map<string, string>): BucketSource[] {
   ];
 }
 
-/** Reads the time marks in pages, because there is one for each second with writes. */
+/**
+ * Yields the time marks, which tell when revisions were written. The table has one row for each second with writes, so
+ * it is read in pages.
+ */
 function* timesUpTo(database: Database, revision: Revision, step: () => void): Generator<[Revision, number]> {
   const page = database.query(
     `SELECT * FROM time_marks WHERE revision > ?1 AND revision <= ?2 ORDER BY revision LIMIT ${timePageRows}`,

@@ -28,7 +28,7 @@ export interface Contents {
 
 const progressBytes = 1024 ** 2;
 
-/** Reads and checks everything. `take` gets each row. */
+/** Reads and validates an etcd database, and returns a summary. Calls `take` for each stored key version. */
 export function describeEtcdDatabase(
   source: EtcdDatabase,
   progress: Progress,
@@ -36,7 +36,7 @@ export function describeEtcdDatabase(
 ): Contents {
   const { bolt, compactedRevision } = source;
   const keys = new KeyCount(compactedRevision, source.sweptRevision);
-  // After a compaction the rows of the newest revisions may be gone.
+  // The store's revision is at least the compacted revision, even if compaction left no key version that recent.
   let revision = Math.max(1, compactedRevision);
   let written = 0;
   let reportedBytes = 0;
@@ -51,8 +51,8 @@ export function describeEtcdDatabase(
   }
   progress(bolt.bytes, bolt.bytes);
   const { users, roles, enabled } = source.auth();
-  // Keelson's snapshots store applied index and members in the bucket "keelson". etcd's own applied index is 0 in them
-  // until etcdutl restores the file.
+  // In a snapshot written by Keelson, etcd's applied index is 0 until etcdutl restores the file. The real applied index
+  // and the members are in the bucket "keelson".
   const own = source.appliedIndex === 0 ? ownFacts(bolt, written) : undefined;
   return {
     revision,
@@ -105,8 +105,8 @@ export function importEtcdDatabase(
 }
 
 /**
- * Counts the keys that exist after the last row, from the rows' version numbers. It needs a set of keys only for rows
- * that an unfinished compaction has left behind.
+ * Counts the live keys in a history, mostly without remembering them: version 1 adds a key, and a tombstone removes
+ * one. If etcd's last compaction was unfinished, the keys up to the compacted revision are tracked in a set instead.
  */
 class KeyCount {
   #count = 0;

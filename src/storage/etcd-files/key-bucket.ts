@@ -21,7 +21,7 @@ const extraBytes = revisionKeyBytes - sealOverheadBytes;
 const measuredRows = 4_096;
 const noRecord = Uint8Array.of(plainKeyId);
 
-/** How etcd writes a revision, in keys and in the bucket "meta". */
+/** Encodes a revision in the format that etcd uses in its bbolt buckets "key" and "meta". */
 export function revisionKey(main: Revision): Buffer {
   const key = Buffer.alloc(revisionKeyBytes);
   writeRevision(key, 0, main, 0);
@@ -36,19 +36,25 @@ function writeRevision(target: Buffer, at: number, main: Revision, sub: number):
   target.writeUInt32BE(sub, at + 13);
 }
 
-/** etcd's bucket "key". Each row's sequence number serves as its position ("place") in the {@link BucketSource}. */
+/** etcd's bucket "key". {@link BucketSource} identifies elements by a `place`, here the row's sequence number. */
 export class KeyBucket implements BucketSource {
   readonly name = buckets.key;
   readonly keyBytesMax = revisionKeyBytes + 1;
-  /** The number of measured rows, and the sum of their checksums modulo 2^32. */
+  /** The number of rows that `measure` has seen, and the sum of their checksums modulo 2^32. */
   readonly found = { count: 0, sum: 0 };
   readonly #journal: Journal;
   readonly #step: () => void;
   readonly #read: Statement;
-  /** Keyless records that only raise etcd's revision. Their sequence numbers are fractions, to sort between rows. */
+  /**
+   * Keyless records whose only purpose is to raise etcd's revision. They get fractional sequence numbers, such as 7.5,
+   * so that they sort between the real rows.
+   */
   readonly #bumps: readonly RowValues[];
 
-  /** Covers the rows committed when `journal` was created. `measure` calls `step` between its SQL statements. */
+  /**
+   * The bucket contains the rows that were committed when `journal` was created. `step` is a callback that `measure`
+   * runs between its SQL statements.
+   */
   constructor(journal: Journal, bumps: readonly Revision[], step: () => void) {
     this.#journal = journal;
     this.#step = step;
@@ -58,8 +64,8 @@ export class KeyBucket implements BucketSource {
     const rows = new RevisionRows(journal);
     const { nextSequence, revision, compactedRevision } = journal.position;
     const firstFrom = (main: Revision) => Math.min(rows.firstFrom(main) ?? nextSequence, nextSequence);
-    // etcd derives its current revision from the newest record and the compacted revision. If that would be too low, a
-    // keyless record is added at the current revision.
+    // etcd computes its current revision as the maximum of the newest record's revision and the compacted revision. If
+    // both are below `revision`, add a keyless record at `revision`.
     const isImplied =
       revision <= Math.max(1, compactedRevision, ...bumps) || firstFrom(revision) < nextSequence;
     this.#bumps = (isImplied ? bumps : [...bumps, revision]).map((main, at, all) => {
@@ -131,8 +137,8 @@ class RowElements implements Elements {
     const row = this.rows[at]!;
     const tombstoneEnd = this.#tombstoneEnds[at]!;
     const sealed = tombstoneEnd === 0 ? row[4] : row[4].slice(0, tombstoneEnd);
-    // Copies the row including its one-byte seal header, to avoid a subarray. The revision key then overwrites that
-    // byte.
+    // The stored record begins with a one-byte seal header. Cutting it off would allocate a subarray. Instead, the
+    // header is copied too, into the last byte of the key's space, and writing the key then overwrites it.
     const start = offset + this.keyBytes(at) - sealOverheadBytes;
     target.set(sealed, start);
     writeRevision(target, offset, row[1], row[2]);

@@ -17,7 +17,7 @@ const sectorBytes = 512;
 /** etcd gives a new segment this size. */
 const segmentBytes = 64_000_000;
 
-/** Advice in errors about a log that only etcd itself can interpret. */
+/** Advice for error messages about an etcd WAL that Keelson cannot read. */
 export const askEtcd =
   "start etcd on it once more and copy that (keelson migrate --from), or restore a snapshot";
 
@@ -44,7 +44,8 @@ export function segmentsIn(directory: string): Segment[] {
 }
 
 /**
- * The records of consecutive segments. A record that a crash has torn ends the log: it was never acknowledged.
+ * Yields the WAL records of consecutive segments. Stops without an error at a torn write left by a crash, because such
+ * a write was never acknowledged.
  * @throws {BadSnapshot} for any other damage.
  */
 export function* recordsOf(segments: readonly Segment[]): Generator<LogRecord, void> {
@@ -54,7 +55,8 @@ export function* recordsOf(segments: readonly Segment[]): Generator<LogRecord, v
       throw new BadSnapshot(`the segment before ${path} is missing`);
     const bytes = readFileSync(path);
     const damaged = (at: number) => new BadSnapshot(`${path} is damaged at byte ${at}; ${askEtcd}`);
-    // etcd preallocates segments with zeros. A last segment that is smaller and does not end in zeros was truncated.
+    // etcd preallocates each segment as `segmentBytes` of zeros. If the last segment is shorter than that and does not
+    // end in zeros, the file was truncated.
     if (
       position === segments.length - 1 &&
       bytes.length < segmentBytes &&
@@ -95,8 +97,10 @@ function decode(bytes: Uint8Array): LogRecord | undefined {
 }
 
 /**
- * Whether an invalid record is a torn write: only zeros follow it, and one of its sectors was never written. `length`
- * is trusted only if the record's protobuf fields agree, because a corrupt length could span valid records.
+ * Whether an invalid WAL record is a torn write: one of its sectors was never written, and only zeros follow it.
+ *
+ * A corrupt `length` could make valid records look like part of this one. So `length` decides where the zeros must
+ * begin only if it matches the data length stored inside the record.
  */
 function isTorn(bytes: Buffer, start: number, length: number): boolean {
   const end = start + length;

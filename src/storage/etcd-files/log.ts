@@ -74,7 +74,7 @@ export function readLog(segments: readonly Segment[], appliedIndex: LogIndex): E
   };
 }
 
-/** Raft's comparison of two logs by their last entries. */
+/** Whether the log that ends at `a` is less up-to-date, in Raft's sense, than the log that ends at `b`. */
 export function isBehind(a: LogPosition, b: LogPosition): boolean {
   return a.term < b.term || (a.term === b.term && a.index < b.index);
 }

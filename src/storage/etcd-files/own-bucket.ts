@@ -1,5 +1,5 @@
 /**
- * The bucket "keelson" of a snapshot, written and read. It has what only Keelson knows, and etcd ignores it.
+ * Writes and reads the bucket "keelson" of a snapshot. The bucket holds Keelson's own data, and etcd ignores it.
  * All values are JSON.
  *
  *     facts        {format, appliedIndex, appliedTerm, revision, compactedRevision, members: [name], versions}
@@ -18,10 +18,11 @@ import { bucketOf, type BucketSource, type Entry } from "./bolt-writer";
 const bucketName = "keelson";
 const factsKey = Buffer.from("facts");
 /**
- * The bucket's format version. Readers skip unknown keys, so raise it only for data that they must not skip.
+ * The bucket's format version. Readers skip unknown keys. Raise the version only for new data that older readers must
+ * not skip.
  */
 const format = 1;
-/** Rows are split over several values. A new value begins once the current one exceeds this length. */
+/** A long list is split over several keys, such as `times/N`. The next key begins once a value exceeds this length. */
 const valueLengthMax = 256 * 1024;
 
 export interface OwnFacts {
@@ -30,7 +31,7 @@ export interface OwnFacts {
   readonly revision: Revision;
   readonly compactedRevision: Revision;
   readonly members: readonly string[];
-  /** The number of key versions in the file, without the keyless records of `--bump-revision`. */
+  /** The number of key versions in the file. `--bump-revision` adds records that have no key; they are not counted. */
   readonly versions?: number;
 }
 
@@ -82,8 +83,9 @@ function entriesOf<Row>(kind: string, rows: Iterable<Row>, jsonOf: (row: Row) =>
 }
 
 /**
- * Reads the metadata in the bucket "keelson". Undefined if there is none, or if etcd has since written keys to the
- * file: etcd never updates the bucket, so it is then stale. `written` is the revision of the file's last key change.
+ * Reads the metadata in the bucket "keelson". Returns undefined if the metadata is missing or stale. It is stale once
+ * etcd has written keys to the file, because etcd never updates this bucket.
+ * `written` is the revision of the file's last key change.
  * @throws {BadSnapshot} for a newer format.
  */
 export function ownFacts(reader: BoltReader, written: Revision): OwnFacts | undefined {
@@ -111,8 +113,9 @@ export function restoreOwnBucket(
   position.appliedTerm = facts.appliedTerm;
   const times = new TimeMarks(journal);
   const addResult = database.query("INSERT INTO kept_results VALUES (?1, ?2, ?3, ?4, ?5)");
-  // Named moments are dropped if etcd has compacted the file, because it does not save the versions they need. If etcd
-  // only finished a compaction that Keelson began, only the row count shows that.
+  // If etcd has compacted the file, named moments are dropped, because etcd does not keep the key versions they need.
+  // Usually a changed compacted revision reveals such a compaction. But etcd may just have finished a compaction that
+  // Keelson began. Then the only sign is that the file has fewer key versions than `facts.versions`.
   const lacksRows = position.nextSequence - 1 < (facts.versions ?? 0);
   const hasMoments = position.compactedRevision === facts.compactedRevision && !lacksRows;
   let [revision, timeMs] = [0, 0];
@@ -143,7 +146,7 @@ export function restoreOwnBucket(
 
 const momentSetting = /^(?:~?moment:|record:\["moment",)/;
 
-/** Parses rows whose cells must have the types of `example`. */
+/** Parses `value` as a JSON array of rows. Each cell must have the same type as the matching cell of `example`. */
 function rowsOf<Row extends unknown[]>(reader: BoltReader, value: Buffer, ...example: Row): Row[] {
   const rows = parse(reader, value);
   const fits = (row: unknown) =>

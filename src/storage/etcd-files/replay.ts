@@ -35,11 +35,15 @@ const fieldsWithoutEffect = new Set([3, 1012, 1013, 1102, 1106, 1107, 1202, 1300
 const leaseTtlSecondsMin = 2n;
 const bcryptCost = 10;
 
-/** Builds a state database at `to` from etcd's database and WAL. The caller syncs it, or removes it after an error. */
+/**
+ * Builds a state database at `to` from etcd's database and WAL. The caller must sync the new database, or remove it
+ * after an error.
+ */
 export function directoryToDatabase(directory: EtcdDirectory, to: string, progress: Progress): Contents {
   using database = openUnfinishedDatabase(to);
   const isComplete = directory.unapplied.length === 0;
-  // Skips Keelson's own settings if entries must be replayed: a protected prefix could refuse what etcd accepted.
+  // If entries must be replayed, Keelson's own settings are not imported. A setting such as a protected prefix could
+  // make the replay refuse a write that etcd accepted.
   const contents = importEtcdDatabase(directory.database, database, progress, { withOwnBucket: isComplete });
   if (isComplete) return contents;
   const state = StateMachine.open(database);
@@ -61,7 +65,7 @@ export class Replay {
   constructor(
     readonly state: StateMachine,
     readonly path: string,
-    /** Whether the database may already have the leases, alarms and users of later entries. */
+    /** Whether etcd's database may already contain lease, alarm and user changes from beyond its applied index. */
     readonly appliedIndexLags: boolean,
   ) {
     this.#firstAuthRevision = state.auth.revision;
@@ -87,10 +91,11 @@ export class Replay {
   #dependsOnRelease(command: Command, { result, changes }: Finished): boolean {
     const { operation, authRevision } = command;
     const { auth } = this.state;
-    // etcd's auth revision has diverged from ours, so it may have accepted or refused different tokens.
+    // etcd's auth revision is ahead of ours, so we cannot tell which tokens etcd accepted.
     if (auth.enabled && authRevision > auth.revision) return true;
     if (result.kind !== "refused") {
-      // Older etcd releases refuse to revoke a lease with keys under a stale auth revision, even for root.
+      // Older etcd releases refuse a LeaseRevoke if the lease has keys and the request's auth revision is stale. They
+      // refuse it even for root.
       return (
         auth.enabled &&
         operation.case === "leaseRevoke" &&
@@ -112,8 +117,8 @@ export class Replay {
   }
 
   /**
-   * Whether this result shows that the database already had effects of later entries, so replay may have
-   * erred.
+   * Whether the result shows that etcd's database was ahead of its stored applied index. If so, earlier entries were
+   * replayed on a state that was too new, and their results may be wrong.
    */
   #databaseWasAhead({ operation }: Command, { result }: Finished): boolean {
     if (!this.appliedIndexLags) return false;
@@ -127,7 +132,10 @@ export class Replay {
   }
 }
 
-/** Reduces a transaction to what older etcd releases check: no nested transactions, no lease or `prev_kv` in puts. */
+/**
+ * Strips a transaction of what older etcd releases do not check: nested transactions, and the `lease` and `prev_kv`
+ * fields of puts.
+ */
 function asOlderReleasesCheck(txn: TxnRequest): TxnRequest {
   const checked = (op: RequestOp): RequestOp[] => {
     const { request } = op;
@@ -147,7 +155,7 @@ function commandOf(operation: Operation, header?: LoggedRequest["header"]): Comm
   });
 }
 
-/** Applies a command as the next entry, with all of its slices. */
+/** Applies a command as the next log entry. Runs it to completion, even if it takes several slices. */
 export function applyWhole(state: StateMachine, command: Command): Finished {
   let applied = state.apply(state.appliedIndex + 1, 1, command);
   while (applied.pending) applied = state.resume();

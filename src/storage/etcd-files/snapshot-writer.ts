@@ -1,4 +1,4 @@
-/** A snapshot in etcd's format: a bbolt file and then its SHA-256. Its bytes are made when they are read. */
+/** Produces a snapshot in etcd's format: a bbolt file followed by its SHA-256. The bytes are generated on demand. */
 import type { Database } from "bun:sqlite";
 import { closeSync, fdatasyncSync, fsyncSync, openSync, rmSync, writeFileSync } from "node:fs";
 import type { ReportProgress } from "../../ports";
@@ -6,16 +6,16 @@ import type { FilePart } from "./bolt-writer";
 import { type ExportFacts, planExport } from "./export";
 
 const digestBytes = 32;
-/** Size of the buffer that is reused to build each part of the file. Only parts with megabyte values exceed it. */
+/** Size of the buffer in which each `FilePart` is built. A part is larger only if it has values of megabyte size. */
 const roomBytes = 2 * 1024 ** 2;
 /**
- * A file is synced each time that this many bytes are written. A single sync at the end would delay the syncs
- * of the log for seconds.
+ * `writeFile` syncs each time it has written this many bytes. One large sync at the end would stall the syncs of the
+ * Raft log for seconds.
  */
 const syncBytes = 4 * 1024 ** 2;
 
 export interface WrittenFacts extends ExportFacts {
-  /** The size of the whole file, with its SHA-256. */
+  /** The size of the whole file, including the trailing SHA-256. */
   readonly bytes: number;
 }
 
@@ -24,7 +24,10 @@ export class SnapshotWriter {
   readonly #parts: readonly FilePart[];
   readonly #step: () => void;
   readonly #hasher = new Bun.CryptoHasher("sha256");
-  /** Number of file parts hashed so far. Parts are hashed as they are read, so a sequential read builds each once. */
+  /**
+   * The number of file parts hashed so far. Parts are hashed as they are read, so after a sequential read `digest` need
+   * not build them again.
+   */
   #hashedParts = 0;
   readonly #room = Buffer.allocUnsafeSlow(roomBytes);
   #digest: Uint8Array | undefined;
@@ -69,7 +72,7 @@ export class SnapshotWriter {
 
   #make(at: number): Buffer {
     if (this.#last?.at !== at) {
-      // Forgets the cached part first: building the next one overwrites its buffer, even on failure.
+      // Clear the cache first. All parts share `#room`, so even a failed `make` may overwrite the cached bytes.
       this.#last = undefined;
       this.#last = { at, bytes: this.#parts[at]!.make(this.#room) };
       this.#step();
@@ -96,7 +99,7 @@ export class SnapshotWriter {
     return this.#hasher.copy().update(digest).digest("hex");
   }
 
-  /** Writes and syncs a new file that only its owner can read. Leaves none after a failure. */
+  /** Writes the snapshot to a new file with mode 0600, and syncs it. Removes the file if that fails. */
   writeFile(path: string, progress?: ReportProgress): Uint8Array {
     const { bytes } = this.facts;
     const piece = Buffer.allocUnsafeSlow(Math.min(bytes, syncBytes));

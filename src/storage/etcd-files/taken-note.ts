@@ -1,7 +1,7 @@
 /**
- * A file in the data directory that identifies the etcd database that was imported. etcd's files remain, so
- * somebody may run etcd on them again or restore a snapshot over them. The next start detects that with this
- * file.
+ * After an import from etcd, a file in the data directory stores the path and checksum of etcd's database. Somebody may
+ * later run etcd on that database again, or restore a snapshot over it. Keelson detects this at its next start by
+ * comparing the checksum.
  */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join, relative, resolve } from "node:path";

@@ -12,8 +12,8 @@ import { answerJobs, NoRoomError } from "./job-thread";
 /** The jobs of this Worker. */
 export type CheckpointJob =
   /**
-   * The first job. Opens all files that checkpoints need, so that later ones work even when the process has
-   * too many open files. Returns the descriptor of the live file; see {@link HeldFile.source}.
+   * The first job. Opens all needed files in advance, so that checkpoints work even if the process runs out of file
+   * descriptors. Returns the descriptor of the database file; see {@link HeldFile.source}.
    */
   | { readonly kind: "open"; readonly path: string }
   | {
@@ -39,20 +39,19 @@ export interface CheckpointOutcome {
   readonly salt: string;
 }
 
-/** What is needed to read a database file as it was at one moment. */
+/** What is needed to read an image: the database file as it was at one checkpoint. */
 export interface HeldFile {
   readonly facts: DatabaseFacts;
-  /**
-   * Descriptor of the live file. It must stay open as long as the database: closing it would drop SQLite's
-   * locks.
-   */
+  /** Descriptor of the live database file. Closing it while the database is open would drop SQLite's locks. */
   readonly source: number;
   /** Descriptor of the scratch file in which old pages are saved before a checkpoint overwrites them. */
   readonly aside: number;
   /**
-   * Maps a page number to the page's slot in `aside` (both from 1), or to 0 if it is unchanged in the live
-   * file. The slot is set before the page is overwritten, so a read of the live file is valid if the slot is
-   * still 0 afterwards. `places[0]` is 1 if saving a page failed, which invalidates the image.
+   * `places[n]` is the slot in `aside` where page n was saved, or 0 if the page is unchanged in the live file. Pages
+   * and slots count from 1. The slot is set before the page is overwritten. So a page read from the live file is valid
+   * if `places[n]` is still 0 after the read.
+   *
+   * `places[0]` is a flag: 1 means that saving a page failed, and the image is invalid.
    */
   readonly places: Int32Array;
 }
@@ -71,7 +70,7 @@ const frameHeaderBytes = 24;
 
 let path = "";
 let database: Database | undefined;
-/** Descriptor of SQLite's WAL. Unlike that of the database file it is safe to close: SQLite does not lock the WAL. */
+/** File descriptor of SQLite's WAL. Unlike `source`, it is safe to close, because SQLite holds no locks on the WAL. */
 let wal = -1;
 let source = -1;
 const images = new Map<number, Image>();
@@ -84,8 +83,8 @@ function open(): number {
     opened.run("PRAGMA wal_autocheckpoint = 0");
     opened.run("PRAGMA synchronous = FULL");
     wal = openSync(`${path}-wal`, "r");
-    // Opened last, so that no later failure has to close it: closing a descriptor of the live database file
-    // drops SQLite's locks.
+    // `source` is opened last, so that the `catch` below never has to close it. Closing any descriptor of the database
+    // file would drop SQLite's locks.
     source = openSync(path, "r");
     database = opened;
     return source;
@@ -106,8 +105,9 @@ function checkpoint({
   const salt = saltOfWal();
   try {
     database.run(`PRAGMA busy_timeout = ${busyTimeoutMs}`);
-    // A commit made after `saveOldPages` must stay out of this checkpoint, or it would overwrite unsaved pages. A read
-    // transaction ensures that, because SQLite does not checkpoint past one. RESTART needs none: writes are paused.
+    // This checkpoint must not copy commits made after `saveOldPages`: they would overwrite pages that were not saved.
+    // An open read transaction prevents that, because SQLite does not checkpoint commits newer than an active reader.
+    // In mode RESTART writes are paused, so no read transaction is needed.
     if (reader !== undefined && mode === "PASSIVE") {
       reader.run("BEGIN");
       reader.query("SELECT id FROM position").values();
@@ -117,10 +117,10 @@ function checkpoint({
     return { busy: row[0] !== 0, logPages: row[1]!, checkpointedPages: row[2]!, salt };
   } catch (error) {
     const { code = "" } = error as { code?: string };
-    // A lock of another connection is not a failure.
+    // Another connection holds a lock. That is reported as `busy`, not as an error.
     if (code.startsWith("SQLITE_BUSY")) return { busy: true, logPages: 0, checkpointedPages: 0, salt };
-    // SQLite does not say why a write failed, so this tests for a full disk. Retrying is safe in that case:
-    // SQLite marks pages as checkpointed only after a sync.
+    // SQLite does not say why a write failed, so check whether the disk is full. If it is, the checkpoint can safely be
+    // retried: SQLite marks pages as checkpointed only after a sync.
     if (/^SQLITE_IOERR_(?:WRITE|FSYNC|TRUNCATE)$/.test(code) && isDiskFull(systemDisk(), scratchPath()))
       throw new NoRoomError(String(error));
     throw error;
@@ -131,7 +131,7 @@ function checkpoint({
 
 const scratchPath = (): string => `${path}.scratch`;
 
-/** Opens a file beside the database that disappears when it is closed. */
+/** Opens a temporary file in the database's folder. The file disappears when it is closed. */
 function openScratch(): number {
   const name = scratchPath();
   const file = openSync(name, "w+", 0o600);
@@ -158,7 +158,8 @@ function hold({ id, after }: CheckpointJob & { kind: "hold" }): HeldFile {
 }
 
 /**
- * Reads the position and the members from the database file alone. With `immutable` SQLite ignores the WAL.
+ * Reads the applied index and term, the revision and the members from the database file alone. The option `immutable`
+ * makes SQLite ignore the WAL.
  */
 function factsOf(): Omit<DatabaseFacts, "bytes"> {
   const url = `file:${path.split("/").map(encodeURIComponent).join("/")}?immutable=1`;
@@ -190,8 +191,8 @@ function saltOfWal(): string {
 }
 
 /**
- * Saves the image's pages that the next checkpoint overwrites or truncates. If they do not fit on disk, the image is
- * invalidated, because delaying the checkpoint would let SQLite's WAL grow without limit.
+ * Copies to the scratch file those pages of the image that the next checkpoint will overwrite or truncate. If they do
+ * not fit on disk, the image is invalidated. Delaying the checkpoint instead would let SQLite's WAL grow without limit.
  */
 function saveOldPages(image: Image, roomBytes: number): void {
   const { places, facts, source, aside } = image;
@@ -218,10 +219,9 @@ function saveOldPages(image: Image, roomBytes: number): void {
 }
 
 /**
- * Calls `changed` for each page in the frames of SQLite's WAL
- * (https://www.sqlite.org/fileformat2.html#walformat) that were not searched yet. These may be more pages
- * than the next checkpoint copies, which does no harm. Returns the lowest number of pages that the database
- * had after any of these transactions.
+ * Scans the new frames of SQLite's WAL (https://www.sqlite.org/fileformat2.html#walformat), and calls `changed` with
+ * the page number of each. The next checkpoint may not copy all of these pages, which does no harm.
+ * Returns the smallest size, in pages, that the database had after any commit in the scanned frames.
  */
 function changedPages(image: Image, changed: (page: number) => void): number {
   const header = Buffer.alloc(frameHeaderBytes);
@@ -231,13 +231,13 @@ function changedPages(image: Image, changed: (page: number) => void): number {
   for (let frame = image.frames; ; frame++) {
     const at = walHeaderBytes + frame * (frameHeaderBytes + pageBytes);
     const read = readSync(wal, header, 0, frameHeaderBytes, at);
-    // The WAL ends here. Frames with another salt are left over from before its last restart.
+    // A short read or a different salt marks the end of the WAL. Frames with an old salt predate the last WAL restart.
     if (read < frameHeaderBytes || header.toString("hex", 8, 16) !== salt) return fewest;
     changed(header.readUInt32BE(0));
     const pages = header.readUInt32BE(4);
     if (pages === 0) continue;
-    // This frame ends a transaction. Later frames may be rolled back and overwritten, so they are searched
-    // again next time.
+    // This frame commits a transaction, so the next scan can start after it. Uncommitted frames must be scanned again,
+    // because SQLite may roll them back and overwrite them.
     image.frames = frame + 1;
     fewest = Math.min(fewest, pages);
   }

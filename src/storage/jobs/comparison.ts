@@ -1,7 +1,7 @@
 /**
- * Compares a snapshot with the running store, in a scratch database sorted by key. Both are read in row
- * order; later updates read only the running store's new rows. Values are compared by a 64-bit hash. Keys are
- * binary strings.
+ * Compares a snapshot with the running store. The keys of both go into a scratch database, sorted by key, with a 64-bit
+ * hash of each value. Both sources are read in the order in which they were written. So refreshing the comparison reads
+ * only the running store's new writes. Keys are binary strings.
  */
 import { Database } from "bun:sqlite";
 import { fromBinaryString, toBinaryString } from "../../bytes";
@@ -13,7 +13,7 @@ import { parseRecord, RecordFields } from "../../state/mvcc/record";
 import { RevisionRows } from "../../state/mvcc/revision-rows";
 import { Journal } from "../../state/position";
 
-/** Numbers of keys, by how the running store differs from the snapshot. */
+/** Counts how many keys are the same, changed, deleted or added in the running store, relative to the snapshot. */
 export interface Counts {
   readonly same: number;
   readonly changed: number;
@@ -25,7 +25,7 @@ export interface Counts {
 
 export interface LevelQuery {
   readonly prefix: string;
-  /** Groups keys into folders, like S3's delimiter: one row for each distinct next level. Empty lists all keys. */
+  /** Works like S3's delimiter: with "/", "a/1" and "a/2" are listed as one folder "a/". "" turns grouping off. */
   readonly delimiter: string;
   readonly from: string;
   readonly onlyDiffering: boolean;
@@ -49,7 +49,7 @@ export interface Level {
 
 export interface Difference {
   readonly key: string;
-  /** The key's record in the snapshot, if it is there. */
+  /** The key's encoded `KeyValue` from the snapshot. Undefined if the snapshot lacks the key. */
   readonly record: Uint8Array | undefined;
   readonly existsNow: boolean;
   /** The revision at which the running store last wrote or deleted the key; 0 if unknown. */
@@ -80,8 +80,9 @@ export class Comparison {
     this.#rows = new RevisionRows(this.#snapshot);
     this.#step = step;
     this.#keys = new Database(scratchPath);
-    // `old_*` describes the snapshot and `new_*` the running store. A hash is null if the key does not exist there.
-    // `old_at` is a row's sequence number, and `new_at` a revision.
+    // The `old_*` columns describe a key in the snapshot, and `new_*` the key in the running store. A null hash means
+    // that the key does not exist on that side. `old_at` is the sequence number of the key's row in the snapshot.
+    // `new_at` is the revision of the key's last change.
     this.#keys.run(`PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; PRAGMA cache_size = -32768;
       CREATE TABLE keys (key BLOB PRIMARY KEY, old_hash, old_at, new_hash, new_at) WITHOUT ROWID`);
   }
@@ -90,7 +91,10 @@ export class Comparison {
     this.#read("old", this.#snapshot, 0, progress);
   }
 
-  /** Reads the new rows of the running store's database at `path`. The caller must hold off physical compaction. */
+  /**
+   * Updates the comparison with what the running store has written since the last call. `path` is the store's database.
+   * The caller must keep compaction from removing rows meanwhile.
+   */
   follow(path: string, progress: ReportProgress): void {
     using database = new Database(path, { create: false, readwrite: true });
     database.run("PRAGMA busy_timeout = 5000; PRAGMA query_only = ON");
@@ -186,7 +190,7 @@ export class Comparison {
     return { revision: this.#seen.revision, counts: this.#count({ low: prefix, high }), rows, next };
   }
 
-  /** The record of a key in the snapshot. */
+  /** Returns the key's encoded `KeyValue` from the snapshot. */
   record(key: string): Uint8Array | undefined {
     const [row] = this.#select<[number]>(
       "old_at",
@@ -196,7 +200,7 @@ export class Comparison {
     return row && this.#rows.read(row[0]);
   }
 
-  /** The first keys that differ: as many as fit into the limits, but at least one. */
+  /** Lists the keys that differ, in key order, up to `keysMax` and `bytesMax`. The first key may exceed `bytesMax`. */
   differences(bounds: Bounds, keysMax: number, bytesMax: number): Difference[] {
     const rows = this.#select<[Uint8Array, number | null, number, number]>(
       "key, iif(old_hash IS NULL, NULL, old_at), new_hash IS NOT NULL, coalesce(new_at, 0)",

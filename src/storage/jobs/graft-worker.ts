@@ -1,6 +1,6 @@
 /**
- * The Worker that builds the new state database for a restore. It is not throttled, because writes wait for
- * it.
+ * The Worker that builds the new state database for a restore. It runs at full speed, because client writes have to
+ * wait until it is done.
  */
 import { Database } from "bun:sqlite";
 import { closeSync, fdatasyncSync, openSync, writeFileSync } from "node:fs";

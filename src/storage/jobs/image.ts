@@ -1,6 +1,4 @@
-/**
- * A database as it was at one moment. It is read in pieces while the database changes, without making a copy.
- */
+/** A copy-on-write view of the database file at one checkpoint. It can be read while the database keeps changing. */
 import type { DatabaseImage, ReportProgress } from "../../ports";
 import type { HeldFile } from "./checkpoint-worker";
 import { DatabaseJobError, type JobThread } from "./job-thread";

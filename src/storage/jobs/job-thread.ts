@@ -1,7 +1,7 @@
 /** Runs jobs in a Worker, one after another. This file has both sides: the caller's and the Worker's. */
 import type { ReportProgress } from "../../ports";
 
-/** A job has failed. After a failed checkpoint it is unknown what is on disk, and the process must end. */
+/** A job has failed. If the job was a SQLite checkpoint, the state on disk is unknown and the process must end. */
 export class DatabaseJobError extends Error {
   override readonly name = "DatabaseJobError";
 }
@@ -70,14 +70,14 @@ export class JobThread<Job> {
     const request: JobRequest<Job> = { sequence, job, unwanted: this.#unwanted };
     return new Promise<Outcome>((resolve, reject) => {
       this.#waiting.set(sequence, { resolve: resolve as Waiting["resolve"], reject, progress });
-      // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a Worker's has no target
+      // oxlint-disable-next-line unicorn/require-post-message-target-origin -- Workers have no target origin
       this.#worker.postMessage(request);
     });
   }
 
   /**
-   * Rejects all waiting jobs at once. The Worker ends when its current job has cleaned up. If it were ended
-   * during a job, its files would stay open and keep their disk space.
+   * Rejects all waiting jobs immediately. The Worker is terminated only after its current job has cleaned up. Otherwise
+   * the job's files would stay open and keep their disk space.
    */
   close(reason: string): void {
     if (this.#closed !== undefined) return;
@@ -109,13 +109,10 @@ export class JobThread<Job> {
 
 declare const self: Worker;
 
-/**
- * Error codes of the runtime and of SQLite that mean that there is no disk space now, or too many files are
- * open.
- */
+/** Runtime and SQLite error codes for a full disk or too many open files. */
 const noRoomCodes = /^(?:ENOSPC|EDQUOT|EMFILE|ENFILE|SQLITE_FULL|SQLITE_CANTOPEN.*|SQLITE_IOERR_SHM.*)$/;
 
-/** Wraps a job's result so that its buffer is transferred instead of copied. The Worker cannot use it afterwards. */
+/** Wraps a job's result so that its buffer is transferred, not copied. The Worker then loses access to the buffer. */
 export class Moved {
   constructor(readonly bytes: Uint8Array<ArrayBuffer>) {}
 }
@@ -152,6 +149,6 @@ export function answerJobs<Job>(
 }
 
 function answer(message: JobAnswer, transfer: ArrayBuffer[] = []): void {
-  // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a Worker's has no target
+  // oxlint-disable-next-line unicorn/require-post-message-target-origin -- Workers have no target origin
   self.postMessage(message, transfer);
 }

@@ -20,18 +20,18 @@ export { DatabaseFullError, DatabaseJobError };
 /** The page size with which `storage/sqlite.ts` creates databases. */
 const pageBytes = 4096;
 /**
- * When SQLite's WAL has more bytes than this, it is restarted. No entry can be applied during the restart,
- * which takes some milliseconds.
+ * When SQLite's WAL grows beyond this size, a RESTART checkpoint makes SQLite reuse the file from the beginning. That
+ * takes some milliseconds, during which no entry can be applied.
  */
 const walBytesMax = 32 * 1024 ** 2;
 /** How long a RESTART checkpoint waits for readers at most. */
 const restartTimeoutMs = 20;
-/** How long `holdImage` retries for a complete checkpoint, which readers or a partly applied entry can prevent. */
+/** How long `holdImage` keeps trying to checkpoint the whole WAL. Readers or a partly applied entry can delay that. */
 const completeTimeoutMs = 10_000;
 
 /**
- * Starts the Worker for the database file at `path`, to which `state` writes. Images leave `reserveBytes` of
- * the disk free.
+ * Starts the checkpoint Worker for the database of `state`, whose file is at `path`. `reserveBytes` is the disk space
+ * that should stay free when old pages are saved for images.
  */
 export function startDatabaseJobs(
   path: string,
@@ -53,10 +53,7 @@ class WorkerJobs implements DatabaseJobs {
   #covered: LogIndex = 0;
   #holding = false;
   #closedBecause: string | undefined;
-  /**
-   * The error of the first failed checkpoint, after which none is tried again. A lack of disk space does not
-   * count.
-   */
+  /** The error of a failed checkpoint. Once it is set, no more checkpoints run. A full disk does not set it. */
   #broken: unknown = undefined;
   /** The last checkpoint queued. They run one at a time. */
   #last: Promise<unknown> = Promise.resolve();
@@ -132,8 +129,8 @@ class WorkerJobs implements DatabaseJobs {
   }
 
   /**
-   * Repeats checkpoints until the whole WAL is in the database file. Unless `behindAllowed`, that must include every
-   * entry applied before the call.
+   * Repeats checkpoints until all of SQLite's WAL is in the database file. If `behindAllowed` is false, also repeats
+   * until the file contains every entry that was applied before this call.
    */
   async #completePass(behindAllowed: boolean): Promise<CheckpointOutcome> {
     const wanted = behindAllowed ? 0 : this.state.appliedIndex;
@@ -228,8 +225,8 @@ class WorkerJobs implements DatabaseJobs {
   }
 
   /**
-   * Commits, and copies pages from the WAL into the database file while other work goes on. `complete` is
-   * false when readers have kept some pages back.
+   * Commits the open SQLite transaction and runs a PASSIVE checkpoint, which does not block writes. `complete` is false
+   * if readers prevented some WAL pages from being copied to the database file.
    */
   async #pass(): Promise<CheckpointOutcome & { readonly complete: boolean }> {
     if (!this.state.pending) this.state.flush();
@@ -241,8 +238,8 @@ class WorkerJobs implements DatabaseJobs {
   }
 
   /**
-   * Runs a checkpoint. After a failed one none is tried again, unless only disk space was missing: a sync can
-   * succeed after a failure although the data were not written.
+   * Runs a checkpoint. Once a checkpoint has failed, all later calls throw the same error, because a retried fsync can
+   * report success although data was lost. Only a failure for lack of disk space may be retried.
    */
   async #runCheckpoint(mode: "PASSIVE" | "RESTART"): Promise<CheckpointOutcome> {
     if (this.#broken !== undefined) throw this.#broken;
@@ -265,16 +262,16 @@ class WorkerJobs implements DatabaseJobs {
       const freeBytes = this.#disk.freeBytes(dirname(this.path));
       return Math.max(freeBytes - this.reserveBytes, freeBytes / 16);
     } catch {
-      // The free space is unknown. Allowing none may invalidate the open images, but lets the checkpoint proceed.
+      // The free space is unknown. A limit of 0 may invalidate the open images, but lets the checkpoint proceed.
       return 0;
     }
   }
 }
 
 /**
- * Closes a descriptor of a live database file only after the database. Closing any descriptor of a file drops
- * all locks that the process has on it, including SQLite's. Another program that opens the database would
- * then take it for unused and remove its WAL (https://www.sqlite.org/howtocorrupt.html, 2.2).
+ * Makes `database.close()` also close `descriptor`, which refers to the same file and must not be closed earlier.
+ * Closing any descriptor of a file drops all of the process's locks on that file, including SQLite's. Another program
+ * could then consider the database unused and remove its WAL (https://www.sqlite.org/howtocorrupt.html, 2.2).
  */
 function closeWith(database: Database, descriptor: number): void {
   const close = database.close.bind(database);

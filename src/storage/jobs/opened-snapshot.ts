@@ -1,4 +1,7 @@
-/** The main thread's interface to `preview-worker.ts`. `comparison.ts` describes the queries. */
+/**
+ * The main thread's handle to a snapshot that is open in `preview-worker.ts`. `comparison.ts` describes the queries
+ * that it supports.
+ */
 import type { ReportProgress } from "../../ports";
 import type { SnapshotFacts } from "../snapshot-file";
 import type { Bounds, Difference, Level, LevelQuery } from "./comparison";

@@ -3,15 +3,16 @@ import { getPriority } from "node:os";
 import { scheduleThread } from "../thread-schedule";
 
 /**
- * The longest pause. After a slow sync the Worker pauses as long as the sync took, so that the disk is free
- * half of the time, but never longer than this.
+ * The upper limit for a pause. After a slow sync, the Worker pauses for as long as the sync took, up to this limit.
+ * This leaves the disk free half of the time.
  */
 const restMsMax = 100;
-/** A job pauses after this much work, for as long as it has worked, so that other threads get the CPU soon. */
+/** A job works for about this long and then pauses equally long, so that other threads get the CPU soon. */
 const burstMs = 1;
 /**
- * The Worker's scheduler time slice, the longest that Linux allows. A waking thread with a shorter slice preempts the
- * Worker at once. With a lower priority alone, that thread could wait up to 4 ms. The CPU share is unaffected.
+ * The time slice that the Worker requests from the Linux scheduler; this is the maximum. When a thread with a shorter
+ * time slice wakes up, it preempts the Worker immediately. If the Worker only had a lower priority, the other thread
+ * could wait up to 4 ms. The time slice does not change the Worker's share of the CPU.
  */
 const sliceNs = 100_000_000;
 
@@ -31,7 +32,7 @@ export class Pace {
 
   constructor(
     readonly unwanted: Int32Array,
-    /** Whether there is other work to pause for. */
+    /** The job pauses only while this returns true, which means that the server has other work. */
     readonly isBusy: () => boolean = () => true,
   ) {}
 

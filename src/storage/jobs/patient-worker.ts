@@ -29,12 +29,12 @@ const chunkBytes = 256 * 1024;
 /** `unwanted[0]` is 1 once the current job is cancelled. */
 let unwanted: Int32Array = new Int32Array(1);
 
-/** Offsets in SQLite's file header that say whether the database uses a WAL: 1 means no, 2 means yes. */
+/** Offsets of two bytes in SQLite's file header. Both bytes are 2 in WAL mode, and 1 otherwise. */
 const journalOffsets = [18, 19] as const;
 
 /**
- * Reads an image into `target`, from `offset` on, which must be the start of a page. {@link HeldFile.places}
- * explains the order of the steps.
+ * Fills `target` with the bytes of a database image at `offset`, which must be page-aligned. Reads the live file first,
+ * then replaces pages that have changed with their saved copies. {@link HeldFile.places} explains this order.
  */
 function readPages({ source, aside, places }: HeldFile, offset: number, target: Uint8Array): void {
   const first = offset / pageBytes + 1;
@@ -149,7 +149,7 @@ function checkRows(path: string): readonly string[] {
   }
 }
 
-/** Verifies each row's checksum, and compares the row count and checksum totals with those in `position`. */
+/** Verifies each row's checksum. Compares the row count and checksum totals with those in the table `position`. */
 class RowCheck {
   readonly found = new RowSum();
   #last = 0;
@@ -184,11 +184,11 @@ class RowCheck {
   }
 
   /**
-   * Returns the damage found, after all rows were read. `whole` says that no row was removed since the first
-   * one was read.
+   * Returns the damage found. Call it after `read` has finished. Pass `whole` = false if rows were removed during the
+   * check: the totals cannot be compared then.
    */
   judge(whole: boolean): readonly string[] {
-    // Adds the remaining tables. `read` has counted `revisions`, and `position` is not part of the totals.
+    // Adds the other tables to the totals. `read` has added table `revisions`. Table `position` stores the totals.
     const others = this.database
       .query("SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT IN ('revisions', 'position')")
       .values() as [string][];

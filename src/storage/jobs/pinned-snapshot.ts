@@ -9,11 +9,11 @@ const pieceBytes = 1024 ** 2;
 const pieceCount = 4;
 
 export interface PinnedSnapshot extends WrittenFacts {
-  /** Reads up to `length` bytes from any offset. There are fewer only at the end. */
+  /** Reads `length` bytes at `offset`. Returns fewer only at the end of the file. */
   read(offset: number, length: number): Promise<Uint8Array>;
   /** Streams the file up to offset `end`. Buffers are reused: each piece is valid only until the next is requested. */
   pieces(end: number): AsyncIterable<Uint8Array>;
-  /** The SHA-256 with which the file ends. */
+  /** The SHA-256 checksum that is stored in the file's last 32 bytes. */
   digest(progress?: ReportProgress): Promise<Uint8Array>;
   /** The SHA-256 of the whole file, in hexadecimal. */
   fileSha256(): Promise<string>;
@@ -24,8 +24,8 @@ export interface PinnedSnapshot extends WrittenFacts {
 }
 
 /**
- * Begins a snapshot of what is committed to the database at `path`. No row of `revisions` may be removed
- * until `closed` is called. `close` also works before the snapshot is `ready`.
+ * Begins a snapshot of the committed data in the database at `path`. Compaction must not remove rows from the table
+ * `revisions` until the callback `closed` has run. The returned `close` may be called before `ready` resolves.
  */
 export function beginSnapshot(
   path: string,

@@ -1,4 +1,4 @@
-/** The Worker that has one snapshot open, so that it can be read, compared and restored. */
+/** A Worker that keeps one snapshot open, so that the snapshot can be read, compared and restored. */
 import { Database } from "bun:sqlite";
 import { rmSync, statSync } from "node:fs";
 import { dirname } from "node:path";
@@ -30,8 +30,8 @@ export type PreviewJob =
   | { readonly kind: "close" };
 
 /**
- * The highest revision accepted in a snapshot. Numbers are exact up to 2^53, which leaves room for new
- * revisions.
+ * The highest revision accepted in a snapshot. JavaScript integers are exact up to 2^53, so this limit leaves room
+ * for new revisions.
  */
 const revisionMax = 2 ** 52;
 
@@ -89,7 +89,7 @@ function perform(job: PreviewJob, tell: ReportProgress): unknown {
       return comparison!.differences(job.bounds, job.keysMax, job.bytesMax);
     case "prove": {
       const file = prove(snapshot!.filename);
-      // `prove` has built a whole key index. Frees it now, before the restore builds another in the main thread.
+      // `prove` built a whole key index. Free that memory before the restore builds its own index in the main thread.
       Bun.gc(true);
       return file;
     }

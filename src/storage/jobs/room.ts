@@ -1,4 +1,4 @@
-/** Keeps copies of the database from taking the disk space that commits and the log need. */
+/** Checks free disk space before the database is copied, so that enough remains for SQLite and the Raft log. */
 import { diskReserveBytes } from "../../limits";
 import { systemDisk } from "../disk";
 import { DatabaseFullError } from "./job-thread";

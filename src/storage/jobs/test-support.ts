@@ -2,7 +2,7 @@
 import { writeFileSync } from "node:fs";
 import type { DatabaseJobs, SnapshotFile } from "../../ports";
 
-/** Writes an image to a file, as a member does that receives it. */
+/** Saves an image of the database to a file, like a follower that receives a snapshot. */
 export async function saveImage(jobs: DatabaseJobs, path: string): Promise<SnapshotFile> {
   const image = await jobs.holdImage();
   try {

@@ -30,8 +30,8 @@ export class EntryIndex {
   }
 
   /**
-   * The term of the entry at this index. It is also known for the last entry before the log begins, and undefined for any
-   * other index outside of the log.
+   * Returns the term of the entry at `index`, or undefined if `index` is outside the log. Also works for
+   * `start.index`, the entry just before the log's first one.
    */
   term(index: LogIndex): Term | undefined {
     if (index === this.#start.index) return this.#start.term;
@@ -47,14 +47,17 @@ export class EntryIndex {
   }
 
   /**
-   * Whether a snapshot leaves the entries in place: when they all come after it, or the log has the same
-   * entry at its index (Raft paper, section 7).
+   * Whether the log keeps its entries when a snapshot at `index` and `term` is installed. It does if all entries
+   * come after the snapshot, or if the entry at `index` has the snapshot's term (Raft paper, section 7).
    */
   keepsEntries(index: LogIndex, term: Term): boolean {
     return index <= this.#start.index || this.term(index) === term;
   }
 
-  /** Removes all entries. The log continues after a snapshot whose record is in `segment`. */
+  /**
+   * Removes all entries, so that the log continues after the snapshot at `index`. `segment` is the segment in which
+   * the snapshot was logged.
+   */
   reset(segment: Segment, index: LogIndex, term: Term): void {
     segment.lowestIndex = Math.min(segment.lowestIndex, index + 1);
     for (const segment of this.segments) segment.offsets = [];
@@ -78,8 +81,9 @@ export class EntryIndex {
   }
 
   /**
-   * Returns a function that rolls this index back to its current state, in case the next write fails to sync. Unless
-   * `appendsOnly`, no segment may be removed while the function might still be called.
+   * Returns a function that restores the current state of this `EntryIndex`, for use if the next write fails to
+   * sync. `appendsOnly` says that the write only appends entries. If it is false, do not remove any segment while
+   * the function might still be called.
    */
   undo(appendsOnly: boolean): () => void {
     const { lastIndex } = this;
@@ -123,8 +127,9 @@ export class EntryIndex {
   }
 
   /**
-   * How many of the oldest segments can be removed when entries up to `index` are no longer needed. No remaining
-   * segment may contain an overwrite of an entry before the log's new start, because recovery could not replay it.
+   * Returns how many of the oldest segments can be removed if the entries up to `index` are no longer needed. A
+   * segment can overwrite entries of older segments. Those older segments must stay as long as it does, because
+   * recovery cannot replay an overwrite that begins before the log's start.
    */
   removable(index: LogIndex): number {
     let lowestAfter = Number.POSITIVE_INFINITY;

@@ -1,9 +1,8 @@
-/** The errors of the log, one for each way in which the member must react. */
+/** The errors of the Raft log. Each class calls for a different reaction from the member. */
 
 /**
- * Data that was on disk is missing or changed, or the log ends before an entry that it must contain. The
- * member refuses to start. With fewer entries than it has acknowledged, it could vote for a leader that does
- * not have them.
+ * Data on disk was lost or changed, or the log ends too early. The member refuses to start: if it has lost entries
+ * that it acknowledged, it could help to elect a leader that lacks them too.
  */
 export class LogDamagedError extends Error {
   override readonly name = "LogDamagedError";
@@ -26,7 +25,7 @@ const replaceAdvice =
   "In a cluster, remove this member and add it again with an empty data directory; " +
   "a single member is restored from its latest snapshot";
 
-/** The log was written by a newer format than this build reads. */
+/** The log's format is too new for this build to read. */
 export class LogVersionError extends Error {
   override readonly name = "LogVersionError";
 }
@@ -56,7 +55,7 @@ export class LogClosedError extends Error {
 const fullCodes: ReadonlySet<unknown> = new Set(["ENOSPC", "EDQUOT"]);
 /** Error codes for too many open files, in this process or in the system. */
 const descriptorCodes: ReadonlySet<unknown> = new Set(["EMFILE", "ENFILE"]);
-/** System calls that change nothing when they fail, for example because the directory was moved. */
+/** System calls whose failure leaves the log unchanged. They fail, for example, if the directory was moved. */
 const harmlessCalls: ReadonlySet<unknown> = new Set(["open", "scandir", "unlink"]);
 
 /** Whether an error only means that the operation cannot be done now but may succeed later. */

@@ -1,6 +1,6 @@
 /**
- * The file format of segments. A file is a sequence of frames. Each frame is one write and contains records.
- * `README.md` draws them. All numbers are little-endian.
+ * The file format of the Raft log's segments. A segment is a sequence of frames. Each frame holds records and is
+ * written with a single write. `README.md` has diagrams. All numbers are little-endian.
  */
 import { assert } from "../../assert";
 import type { Entry, EntryKind, HardState } from "../../consensus/types";
@@ -53,9 +53,9 @@ function getCounter(view: DataView, offset: number): number {
 /**
  * The header fields that a frame's writer supplies.
  *
- * A frame's "chain" is the hash of its header, which includes its position, its body's checksum and the previous
- * frame's chain. So a stale, misplaced or foreign frame never continues the chain. The previous chain is hashed as
- * data, because the runtime's xxHash3 uses only 32 bits of a seed.
+ * Frames form a hash chain. A frame's `chain` is the hash of its header. The header includes the frame's byte position,
+ * the checksum of the body, and `previousChain`. So a frame that is stale, misplaced or from another log breaks the
+ * chain. `previousChain` is not passed as the hash's seed, because the runtime's xxHash3 uses only 32 bits of a seed.
  */
 export interface FrameFields {
   readonly type: FrameType;
@@ -135,7 +135,7 @@ interface LogRecord {
   readonly length: number;
 }
 
-/** A growing buffer in which one frame after the other is built. */
+/** Builds frames, one at a time, in a reused buffer that grows as needed. */
 export class FrameBuilder {
   #bytes: Uint8Array<ArrayBuffer>;
   #view: DataView;
@@ -226,7 +226,10 @@ export class FrameBuilder {
     );
   }
 
-  /** Writes the fixed part of a segment's first frame. The caller then adds the hard state and any snapshot record. */
+  /**
+   * Writes the {@link SegmentStart} with which a segment's first frame begins. The caller then appends the hard state
+   * and, if there is one, the snapshot record.
+   */
   start(segment: SegmentStart): void {
     assert(this.isEmpty, "a segment's description is not first in its frame");
     this.#reserve(segmentStartBytes);
@@ -241,7 +244,7 @@ export class FrameBuilder {
     this.length += segmentStartBytes;
   }
 
-  /** A part of the unfinished frame, to read entries that are not written yet. */
+  /** Copies bytes out of the frame that is being built. Used to read entries that are not on disk yet. */
   bytes(offset: number, length: number): Uint8Array {
     return this.#bytes.slice(offset, Math.min(offset + length, this.length));
   }
@@ -262,7 +265,7 @@ interface SegmentStart {
   /** Index and term of the last entry before this segment. */
   readonly baseIndex: number;
   readonly baseTerm: number;
-  /** Size of the file before anything was written to it, in bytes. A smaller file is damaged. */
+  /** The size to which the segment file was preallocated. If the file is now smaller, it is damaged. */
   readonly allocatedBytes: number;
 }
 

@@ -52,7 +52,7 @@ export function logExists(directory: string, disk: Disk): boolean {
 }
 
 /**
- * Creates a log. Resolves once it is durable. When the process ends earlier, there is no log.
+ * Creates a log, and resolves once it is durable. Creation is atomic: a crash never leaves a partial log.
  *
  * @throws when the directory already has a log; LogFullError when the disk has no space.
  */
@@ -184,8 +184,8 @@ function leftoversOf({ index, garbageBytes, spare }: Scan): RecoveredLog["repair
 }
 
 /**
- * Refuses a log that begins after the next entry to apply, or ends before an entry that was applied or
- * committed.
+ * Throws if the log ends before the last applied or committed entry. Also throws if the log starts after
+ * `appliedIndex + 1`, unless a snapshot covers the gap.
  */
 export function checkReach({ index, hardState, snapshot }: Scan, appliedIndex: LogIndex): void {
   const segment = index.segments.at(-1)!;

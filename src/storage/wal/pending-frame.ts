@@ -10,17 +10,18 @@ import type { LogBatch } from "./types";
 export interface PendingFrame {
   readonly done: PromiseWithResolvers<void>;
   /**
-   * Index of the first entry in `offsets` and `terms`. The offsets are counted in bytes from the start of the
-   * frame.
+   * `offsets[i]` and `terms[i]` describe the entry with log index `firstIndex + i`. Offsets are in bytes from the
+   * start of the frame.
    */
   firstIndex: LogIndex;
   readonly offsets: number[];
   readonly terms: Term[];
   /**
-   * The lowest entry index in the frame. It includes entries overwritten within the frame, which recovery replays too.
+   * The lowest index of any entry in the frame. An entry counts even if a later batch in the frame overwrites it,
+   * because recovery still replays it.
    */
   lowestIndex: LogIndex;
-  /** The position of a snapshot that replaces everything before it, if there is one. */
+  /** Set if the frame records a snapshot that replaces the log: the snapshot's last index and term. */
   base: { readonly index: LogIndex; readonly term: Term } | undefined;
   hardState: HardState | undefined;
   snapshot: LogBatch["snapshot"];

@@ -1,6 +1,6 @@
 /**
- * Reads the log after a restart. Truncates a tail that was never synced, and refuses a damaged log. Each
- * frame records how far the log was synced, so invalid data below such a position is damage.
+ * Reads the log after a restart. Each frame records how far the log was synced when the frame was written. Invalid data
+ * in the synced part is damage, and the log is refused. Invalid data after that part is a torn write, and is dropped.
  */
 import type { HardState } from "../../consensus/types";
 import type { LogIndex, Term } from "../../ids";
@@ -30,7 +30,7 @@ import type { LogBatch, LogIdentity } from "./types";
 
 /** A position between two frames of the newest segment, and the state of the log there. */
 export interface Boundary {
-  /** The position counted over all segments, and the offset in the segment's file, in bytes. */
+  /** `position` is the byte offset in the whole log. `offset` is the byte offset in the segment's file. */
   readonly position: number;
   readonly offset: number;
   readonly chain: bigint;
@@ -47,18 +47,18 @@ export interface Scan {
   readonly index: EntryIndex;
   readonly hardState: HardState;
   readonly snapshot: LogBatch["snapshot"];
-  /** The chained hash of the last intact frame, and how many times the log had been opened when it was written. */
+  /** Both are from the last intact frame: its chained hash, and its count of how often the log has been opened. */
   readonly chain: bigint;
   readonly openings: number;
-  /** End of the last intact frame, counted in bytes over all segments. */
+  /** The end of the last intact frame, as a byte offset in the whole log. */
   readonly end: number;
   /**
-   * `certain` is the last position known to be synced. `uncertain` has the end of each intact frame after it. Those
-   * frames may exist only in the page cache.
+   * `certain` is the last frame boundary known to be synced. `uncertain` lists the end of each later intact frame.
+   * Those later frames may exist only in the page cache.
    */
   readonly certain: Boundary;
   readonly uncertain: readonly Boundary[];
-  /** The chained hash of the newest segment's first frame. The frame at `Segment.slotAt` links to it. */
+  /** The chained hash of the newest segment's first frame. The frame at `Segment.slotAt` has it as `previousChain`. */
   readonly startChain: bigint;
   /** Bytes after the last intact frame, up to the last byte that is not zero. */
   readonly garbageBytes: number;
@@ -71,7 +71,7 @@ export interface Scan {
 const windowBytes = 1024 ** 2;
 const zeros = new Uint8Array(windowBytes);
 
-/** Reads a file in large pieces. So small frames need no read each, and large files take little memory. */
+/** Reads a file through a 1 MiB buffer. This avoids both one read per frame and loading the whole file. */
 class WindowReader {
   #window = new Uint8Array(0);
   #view = viewOf(this.#window);
@@ -148,8 +148,8 @@ function searchLeftovers(reader: WindowReader, from: number, segmentPosition: nu
 }
 
 /**
- * Thrown when the scan finds an entry at or before the log's start. That happens if a crash interrupted the removal of
- * old segments. `scanLog` then retries without the oldest one.
+ * Thrown when the scan finds an entry whose index is below the log's first index. That happens if a crash interrupted
+ * the removal of old segments. `scanLog` then retries without the oldest segment.
  */
 class NotFirstSignal extends Error {
   override readonly name = "NotFirstSignal";
@@ -198,7 +198,8 @@ class Scanner {
           throw new LogDamagedError(reader.path, 0, "its first frame is not what was written");
         }
         this.#begin(reader, sequence, start.header, start.body);
-        // Reads only up to where the next segment begins: an earlier recovery may have copied the rest into that one.
+        // Stops at the log offset where the next segment begins. An earlier recovery may have copied the frames after
+        // that offset into the next segment.
         this.#walk(reader, files[i + 1]?.start?.header.position ?? Number.POSITIVE_INFINITY);
       }
       const last = files.at(-1)!.reader;
@@ -288,7 +289,7 @@ class Scanner {
     };
   }
 
-  /** Adds the boundary after a frame, and drops older ones that are now known to be synced. */
+  /** Adds the end of `frame` to `#tail`. Drops all boundaries before the last one that is known to be synced. */
   #advance(frame: NonNullable<Boundary["frame"]>): void {
     const { lastIndex, lastTerm, segments } = this.#index!;
     this.#tail.push(
@@ -308,7 +309,10 @@ class Scanner {
     this.#synced = Math.max(this.#synced, header.synced);
   }
 
-  /** Reads the hard state and snapshot record. Each segment's first frame repeats them, so older segments can go. */
+  /**
+   * Reads the hard state and the snapshot reference from a segment's first frame. Every segment starts with a copy of
+   * both, so that older segments can be deleted.
+   */
   #readState(body: Uint8Array): void {
     const view = viewOf(body);
     for (let at = segmentStartBytes; ;) {
@@ -367,7 +371,7 @@ class Scanner {
     }
   }
 
-  /** Decides whether the bytes after the last valid frame are an unsynced end or damage. */
+  /** Decides whether the bytes after the last valid frame are a torn write (never synced) or damage to synced data. */
   #finish(last: WindowReader, spare: WindowReader | undefined): Scan {
     const index = this.#index!;
     const segment = index.segments.at(-1)!;

@@ -9,13 +9,13 @@ import type { LogBatch } from "./types";
 
 /** Bytes that are cleared at a time. */
 const rewriteChunkBytes = 1024 ** 2;
-/**
- * Name of a segment's file while it is being written. The segment is part of the log once the file is
- * renamed.
- */
+/** The temporary file name of a segment that is being built. Renaming the file makes the segment part of the log. */
 export const unfinishedName = "unfinished";
 
-/** Truncates the log at `boundary` by zeroing the rest, which may hold only sync markers and incomplete frames. */
+/**
+ * Truncates the log by overwriting everything after `boundary` with zeros. The overwritten bytes must contain nothing
+ * but sync markers and incomplete frames.
+ */
 export async function clearFrom(
   boundary: Boundary,
   scan: Scan,
@@ -35,7 +35,7 @@ export async function clearFrom(
 }
 
 /**
- * Makes frames that may not be on disk durable, by copying them into a new segment. Syncing the old segment is not
+ * Copies the possibly unsynced frames into a new segment, to make them durable. Syncing the old segment is not
  * enough: after a failed fsync, the kernel may treat unwritten pages as clean. Rewriting in place is unsafe: a power
  * cut could tear the only copy of an acknowledged write.
  *
@@ -100,8 +100,7 @@ export async function moveUncertain(
 }
 
 /**
- * Allocates the first of `sizes` for which the disk has space. Throws when there is none even for the last
- * one.
+ * Tries to allocate each of `sizes` in order, and returns the first size that fits on the disk. Throws if none fits.
  */
 function allocateMost(file: DiskFile, sizes: readonly number[]): number {
   for (const bytes of sizes.slice(0, -1)) {
@@ -117,7 +116,7 @@ function allocateMost(file: DiskFile, sizes: readonly number[]): number {
   return least;
 }
 
-/** An upper bound for the bytes that a segment needs before its first batch. */
+/** An upper bound for the size of what precedes the first batch in a segment. */
 function segmentStartRoomBytes(snapshot: LogBatch["snapshot"]): number {
   const ids =
     snapshot === undefined

@@ -11,14 +11,11 @@ export interface Segment {
   /** Index and term of the last entry before this segment. */
   readonly baseIndex: LogIndex;
   readonly baseTerm: Term;
-  /**
-   * The lowest index written to this segment. Entries with this or a higher index in older segments are
-   * replaced.
-   */
+  /** The lowest index written to this segment. In older segments, all entries from this index on are obsolete. */
   lowestIndex: LogIndex;
   /**
-   * Offset of the slot, right after the first frame. The slot says up to where the log is synced, and is
-   * rewritten in place.
+   * File offset of the slot, a fixed place right after the segment's first frame. The slot stores how much of the log
+   * has been synced, and is overwritten in place.
    */
   readonly slotAt: number;
   /** Number of bytes in use. */

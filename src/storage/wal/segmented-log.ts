@@ -1,4 +1,4 @@
-/** The log in use. It writes batches as frames, syncs them, begins new segments and removes old ones. */
+/** The open Raft log. It writes batches as frames, syncs them, begins new segment files and removes old ones. */
 import { assert } from "../../assert";
 import type { Entry, HardState } from "../../consensus/types";
 import type { LogIndex, Term } from "../../ids";
@@ -35,9 +35,12 @@ const readChunkBytes = 256 * 1024;
 /** Bytes kept free at a segment's end for two sync markers: one after its last batch, and one after a restart. */
 const markerRoomBytes = 2 * frameHeaderBytes;
 
-/** How much of a segment's reserve (`startRoomBytes`) one restart may use. It then lasts for over 100 restarts. */
+/**
+ * Each segment reserves space (`startRoomBytes`) so that a member can restart on a full disk. One restart may use this
+ * much of the reserve, so a full-size reserve lasts for over 100 restarts.
+ */
 const bytesPerStartMax = 4096;
-/** One restart may use at most an eighth of the reserve. This limit matters only for small segments. */
+/** The restart reserve must last for at least this many restarts. This limit matters only for small segments. */
 const startsWithRoom = 8;
 
 /** What the log needs from its owner. */
@@ -69,7 +72,7 @@ export class SegmentedLog implements DurableLog {
   readonly #directory: string;
   readonly #segmentBytes: number;
   readonly #startRoomBytes: number;
-  /** Writes up to this position, the first ones after opening the log, may use the reserve (`startRoomBytes`). */
+  /** Only the first writes after a restart may use the reserved `startRoomBytes`. They must end by this log offset. */
   readonly #startEnd: number;
   readonly #observer: LogObserver;
   readonly #identity: LogIdentity;
@@ -79,17 +82,14 @@ export class SegmentedLog implements DurableLog {
   #snapshot: LogBatch["snapshot"];
   #chain: bigint;
   #startChain: bigint;
-  /**
-   * Where the next frame begins, and up to where everything is on disk. Both are counted in bytes over all
-   * segments.
-   */
+  /** The next frame begins at `#end`. The log is synced up to `#synced`. Both are byte offsets in the whole log. */
   #end: number;
   #synced: number;
   /** The chained hash of the frame that ends at `#synced`. */
   #syncedChain: bigint;
   /**
-   * True after a sync that found no disk space. What was written since the previous sync may be missing on
-   * disk, and later syncs may skip it. So the log continues in a new segment, which begins at `#synced`.
+   * True after a sync failed on a full disk. Data written since the last successful sync may be lost, and the kernel
+   * may not write it on a later sync either. So the log continues in a new segment, which begins at `#synced`.
    */
   #spoiled = false;
 
@@ -171,8 +171,8 @@ export class SegmentedLog implements DurableLog {
   }
 
   /**
-   * Checks that a batch continues the log. A gap is a bug, unless the batch before was refused because the
-   * disk is full. Then this one is refused as well.
+   * Asserts that a batch leaves no gap in the log. One gap is expected: an earlier batch may have been refused on a
+   * full disk. In that case, returns the same error for this batch.
    */
   #misfit({ entries, hardState, snapshot }: LogBatch): LogFullError | undefined {
     const start = Math.max(snapshot?.index ?? 0, this.firstIndex - 1);
@@ -220,7 +220,7 @@ export class SegmentedLog implements DurableLog {
     pending.terms.push(entry.term);
   }
 
-  /** Writes and syncs one frame after the other until none waits. Runs at most once at a time. */
+  /** Writes and syncs frames until none is pending. Never runs concurrently with itself. */
   async #pump(): Promise<void> {
     // Batches that are appended in the same turn of the event loop share the first write.
     await undefined;
@@ -335,10 +335,7 @@ export class SegmentedLog implements DurableLog {
     this.#active.used = this.#end - this.#active.position;
   }
 
-  /**
-   * There was no disk space for the frame being synced. It counts as not written, and the log continues in a
-   * new segment.
-   */
+  /** Handles a sync that failed on a full disk. The frame counts as not written. The log continues in a new segment. */
   #refuseSyncing(error: LogFullError): void {
     const syncing = this.#syncing;
     this.#syncing = undefined;
@@ -347,7 +344,7 @@ export class SegmentedLog implements DurableLog {
     syncing?.undo?.();
     this.#cutUnsynced();
     this.#spoiled = true;
-    // Overwrites the failed frame with a sync marker, so that recovery does not bring it back.
+    // Overwrites the failed frame with a sync marker, so that recovery does not find the refused entries.
     if (this.#active.used > 0) this.#writeMarker();
     // No part of this segment was synced, so it is dropped. The next segment reuses its file name.
     else this.#index.segments.pop()!.file.close();
@@ -355,8 +352,8 @@ export class SegmentedLog implements DurableLog {
   }
 
   /**
-   * Appends a sync marker: an empty frame which records that everything before it is synced. Recovery needs that to
-   * tell damage from a torn write. Under load, the next batch's header serves this purpose.
+   * Appends a sync marker: an empty frame which records that all earlier frames are synced. Recovery uses this to tell
+   * damage from a torn write. Under load no marker is needed, because the next batch's header records the same.
    */
   #writeMarker(): void {
     const segment = this.#active;
@@ -370,7 +367,7 @@ export class SegmentedLog implements DurableLog {
       if (!isFull(error)) this.#fail(error);
       return;
     }
-    // After a failed sync the log continues in a new segment from `#synced`, so its end must not advance here.
+    // After a failed sync, the next segment must begin at `#synced`. So the marker must not advance `#end`.
     if (this.#spoiled) return;
     segment.used += frame.length;
     this.#end += frame.length;
@@ -381,8 +378,8 @@ export class SegmentedLog implements DurableLog {
   async #roll(): Promise<void> {
     if (this.#spare === undefined) await this.#prepare();
     if (this.#synced !== this.#end) {
-      // Only a sync marker can be unsynced here. On a full disk it is dropped, because the new segment
-      // records the same position.
+      // Only a sync marker can be unsynced here. If the disk is full, the marker is dropped. That is safe, because the
+      // new segment's first frame also records how far the log is synced.
       if ((await this.#sync()) !== undefined) this.#cutUnsynced();
       if (this.#failed !== undefined) throw this.#failed;
     }
@@ -560,7 +557,7 @@ export class SegmentedLog implements DurableLog {
     while (first >= this.firstIndex + 1) {
       const segment = this.#index.segmentOf(first - 1);
       const at = first - 1 - segment.firstIndex;
-      // The distance to the next record, or to the end of the used part, is at least the size of the entry.
+      // An upper bound for the entry's size: the distance to the next entry, or to the end of the segment's data.
       total += (segment.offsets[at + 1] ?? segment.used) - segment.offsets[at]!;
       if (total > bytesMax) break;
       first--;
@@ -572,11 +569,12 @@ export class SegmentedLog implements DurableLog {
     if (this.#failed !== undefined) throw this.#failed;
     assert(index <= this.lastIndex, () => `the log ends at ${this.lastIndex} and cannot be cut at ${index}`);
     if (this.#snapshot !== undefined && this.#snapshot.index <= index) this.#snapshot = undefined;
-    // The frame being synced overwrites entries, which must be restored if the sync fails. So their segments must stay,
-    // and removal is left to the next call.
+    // If the frame being synced overwrites older entries, a failed sync must restore those entries. So no segment may
+    // be removed now. The next `cut` catches up.
     if (this.#syncing?.replaces === true) return;
     const count = this.#index.removable(index);
-    // The first remaining segment begins with a copy of the hard state. It must be synced before older segments go.
+    // Old segments may be deleted only after the next segment's first frame is synced. That frame has a copy of the
+    // hard state.
     if (count === 0 || this.#index.segments[count]!.position >= this.#synced) return this.#removeOutdated();
     const removed = this.#index.removeOldest(count);
     for (const { file } of removed) file.close();
@@ -602,8 +600,8 @@ export class SegmentedLog implements DurableLog {
   }
 
   /**
-   * Syncs the log, and records the synced position in the slot, a fixed place near the segment's start. Recovery can
-   * then detect a lost tail.
+   * Syncs the log, and records how far it is synced in the slot, a fixed frame near the segment's start. If the end of
+   * the file is lost later, recovery can tell from the slot.
    */
   async claimSynced(): Promise<void> {
     if (this.#spoiled) return;

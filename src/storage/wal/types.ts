@@ -8,11 +8,14 @@ export interface LogIdentity {
   readonly memberId: MemberId;
 }
 
-/** Changes that become durable atomically. The entries extend the log, or overwrite it from their first index on. */
+/** Changes that become durable atomically. `entries` replace all existing entries from `entries[0].index` on. */
 export interface LogBatch {
   readonly entries: readonly Entry[];
   readonly hardState?: HardState | undefined;
-  /** A received snapshot that is verified and synced. It counts as installed once this record is on disk. */
+  /**
+   * Refers to a received snapshot, already verified and synced. Once this batch is durable, the snapshot counts as
+   * installed.
+   */
   readonly snapshot?: (SnapshotPosition & { readonly digest: Uint8Array }) | undefined;
 }
 
@@ -25,19 +28,19 @@ export interface RecoveredLog {
   /** The newest entries, as many as fit into `tailBytesMax`. Older ones can be read with `read`. */
   readonly tail: readonly Entry[];
   readonly lastIndex: LogIndex;
-  /** The record of the last snapshot received from a leader, unless log compaction (`cut`) has dropped it. */
+  /** Identifies the last snapshot received from a leader. Undefined once `cut` has removed that part of the log. */
   readonly snapshot: LogBatch["snapshot"];
-  /** The unsynced end that was cut off, if there was one, so that the member can report it. */
+  /** Set if recovery has truncated unsynced data at the log's end. The member reports this. */
   readonly repaired: { readonly file: string; readonly offset: number; readonly bytes: number } | undefined;
 }
 
 export interface DurableLog {
   /** Resolves when the batch is on disk. Batches become durable in order; those that wait share one sync. */
   append(batch: LogBatch): Promise<void>;
-  /** Entries in [low, high), at least one when any exists, cut at about `bytesMax`. Reads from disk. */
+  /** Reads the entries in [low, high) from disk. Stops at about `bytesMax`, but returns at least one if any exists. */
   read(low: LogIndex, high: LogIndex, bytesMax: number): Entry[];
   term(index: LogIndex): Term | undefined;
-  /** Removes entries up to and including `index`, in whole segments. */
+  /** Removes the segments that hold only entries up to and including `index`. */
   cut(index: LogIndex): Promise<void>;
   readonly firstIndex: LogIndex;
   readonly lastIndex: LogIndex;
@@ -49,7 +52,7 @@ export interface DurableLog {
 
 /** Observations for metrics; all optional. */
 export interface LogObserver {
-  /** A monotonic clock in milliseconds, for the durations; without it they are 0. */
+  /** The clock that measures `durationMs` below. If it is absent, all durations are 0. */
   monotonicMs?(): number;
   synced?(durationMs: number, bytes: number): void;
   /** A frame was written to the system's cache, but is not synced yet. */

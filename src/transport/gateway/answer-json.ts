@@ -1,6 +1,6 @@
 /**
- * Converts answers to JSON text. Small answers are converted at once. Large ones are divided at their
- * repeated and nested messages, so that other work can run between the pieces.
+ * Converts responses to JSON text. A small response is converted in one step. A large one is converted in pieces, so
+ * that other work can run in between. It is split at list items and nested messages.
  */
 import { fromBinary, toJson, type DescField, type DescMessage, type Message } from "@bufbuild/protobuf";
 import { BinaryReader, WireType } from "@bufbuild/protobuf/wire";
@@ -10,9 +10,9 @@ import { type Answer } from "../../api/call";
 import { EncodedMessage } from "../../proto/encoded-message";
 import { KeyValueJson } from "./key-value-json";
 
-/** Answers up to this size are converted at once, which takes a few hundred microseconds. */
+/** Responses up to this size are converted without yielding, which takes a few hundred microseconds. */
 const onePieceBytes = 32 * 1024;
-/** An answer is converted at once if its lists have no more items than this. */
+/** A response is converted without yielding if none of its lists has more items than this. */
 const onePieceItems = 200;
 /** While joining the chunks of a large response, yield after this many bytes so that other work can run. */
 const copyBytesPerPiece = 256 * 1024;
@@ -98,8 +98,8 @@ function* shapePieces(desc: DescMessage, message: Message): Generator<string, vo
 }
 
 /**
- * The JSON text of one item of a list of numbers, strings or bytes. The library only converts whole messages,
- * so the item is put into one and its text is taken out.
+ * Converts one item of a repeated scalar field to JSON text. The protobuf library only converts whole messages, so the
+ * item is wrapped in a temporary message.
  */
 function scalarText(desc: DescMessage, field: DescField, item: unknown): string {
   const message = { $typeName: desc.typeName, [field.localName]: [item] };
@@ -146,7 +146,7 @@ function* indexOf(desc: DescMessage, chunks: readonly Uint8Array[]): Generator<s
   }
   const rest: Uint8Array[] = [];
   let fields = 0;
-  /** How many bytes at the start of the next chunk belong to the value before. */
+  /** How many bytes at the start of the next chunk belong to a value that began in an earlier chunk. */
   let taken = 0;
   for (let at = 0; at < chunks.length; at++) {
     const bytes = chunks[at]!;

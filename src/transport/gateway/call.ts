@@ -31,7 +31,7 @@ export interface GatewayCore {
   readonly onFatal: (error: Error) => void;
   readonly deadlines: Deadlines;
   readonly calls: Set<GatewayCall>;
-  /** Ends streams with the header `hasleader` when there is no leader. */
+  /** When there is no leader, this cancels the streams that were opened with the `hasleader` header. */
   readonly leaderWatch: LeaderWatch;
   /**
    * Bytes of received requests that are incomplete or wait for their handler. Limited by `bufferedBytesMax`.
@@ -143,7 +143,10 @@ export abstract class GatewayCall extends Cancelable implements Call, ClientMeta
     return tokenIn((name) => this.metadata(name));
   }
 
-  /** Calls `begin`, usually at once. A token just issued by another member must first be applied on this one. */
+  /**
+   * Calls `begin`, usually synchronously. If this member has not yet applied the log entry that issued the call's auth
+   * token, it catches up first.
+   */
   protected settled(begin: () => void): void {
     const settled = this.core.admission.settle(this);
     if (settled === undefined) return begin();
@@ -284,7 +287,7 @@ export abstract class GatewayCall extends Cancelable implements Call, ClientMeta
     this.cancel();
   }
 
-  /** An error in a cancel listener is treated like one in a handler: it is logged, or ends the process. */
+  /** Logs an unexpected error of a cancel listener. As in a handler, an `InvariantError` also ends the process. */
   protected override listenerFailed(error: unknown): void {
     this.statusOf(error);
   }

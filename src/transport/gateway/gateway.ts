@@ -12,14 +12,9 @@ import { bodyBytesMax, type GatewayCore, writeError } from "./call";
 import { StreamGatewayCall } from "./stream";
 import { UnaryGatewayCall } from "./unary";
 
-/**
- * Default limit for the bytes of requests that are incomplete or wait for their handler, over all clients.
- */
+/** Default for {@link GatewayOptions.bufferedBytesMax}. */
 const bufferedBytesMaxDefault = 128 * 1024 * 1024;
-/**
- * Default limit for the bytes of large answers that are being
- * written, over all clients. It is half of gRPC's limit.
- */
+/** Default for {@link GatewayOptions.answerBytesMax}: half of the gRPC server's limit. */
 const answerBytesMaxDefault = Math.floor(unreadRangeBytesMax / 2);
 
 export interface GatewayOptions {
@@ -31,14 +26,11 @@ export interface GatewayOptions {
   readonly electionTimeoutMs?: number;
   /** etcd's --max-request-bytes. Applies to the encoded message, not to its JSON text. Default 1.5 MiB. */
   readonly requestBytesMax?: number;
-  /**
-   * Limit for the bytes of requests that are incomplete or wait for
-   * their handler, over all clients. Default 128 MiB.
-   */
+  /** Limits the total size of all requests that are still arriving or waiting for a handler. Default 128 MiB. */
   readonly bufferedBytesMax?: number;
   /**
-   * Limit for the bytes of large answers that are being written, over all clients. Above it, further large
-   * ranges are refused. Default 1 GiB, less on small machines.
+   * Limits the total size of all large responses that are being sent. Above the limit, further large range requests are
+   * refused. Default 1 GiB, less on small machines.
    */
   readonly answerBytesMax?: number;
   readonly observer?: GrpcObserver;
@@ -49,7 +41,7 @@ export interface GatewayOptions {
 export interface Gateway {
   /** Answers one request. `path` has no query and begins with /v3/ or /v3beta/. */
   handle(request: IncomingMessage, response: ServerResponse, path: string): void;
-  /** The largest JSON text of a message. A longer one is refused. */
+  /** The maximum size of a request message as JSON text. Larger messages are refused. */
   readonly bodyBytesMax: number;
   /** Whether the body of a request to this path is a stream, which may stay open without limit. */
   takesStream(path: string): boolean;
@@ -73,10 +65,7 @@ export function createGateway(options: GatewayOptions): Gateway {
   for (const bound of new Set(options.methods.values())) {
     for (const path of bound.method.gatewayPaths) byPath.set(path, bound);
   }
-  /**
-   * Paths in the method table for which this server has no handler. They are answered
-   * with Unimplemented, unknown paths with Not Found.
-   */
+  /** Paths of known RPCs that have no handler on this server. They get Unimplemented; unknown paths get Not Found. */
   const unbound = new Set(
     methods.flatMap((method) => method.gatewayPaths).filter((path) => !byPath.has(path)),
   );

@@ -40,7 +40,7 @@ function printable(value: string | readonly string[] | undefined): string | unde
   return /^[\x20-\x7e]*$/.test(text) ? text : undefined;
 }
 
-/** The metadata with this name (in lower case) from the headers of an HTTP/1.1 request. */
+/** Looks up gRPC metadata in the headers of an HTTP/1.1 request. `name` must be in lower case. */
 export function metadataOf(headers: IncomingHttpHeaders, name: string): string | undefined {
   if (name.startsWith(gatewayPrefix)) {
     const header = name.slice(gatewayPrefix.length);

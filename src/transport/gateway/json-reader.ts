@@ -1,8 +1,8 @@
 /**
- * Reads one JSON value into a protobuf message, by the rules of proto3 JSON. `JSON.parse` would round
- * integers above 2^53 and use the last of two equal names. In both cases, the server would do something that
- * the client did not ask for. This reader takes integers exactly and refuses equal names. Its errors have the
- * positions and texts of etcd's gateway. It expects valid JSON, which `json-scanner.ts` has checked.
+ * Reads one JSON value into a protobuf message, by the rules of proto3 JSON. `JSON.parse` could silently change a
+ * request: it rounds integers above 2^53, and keeps only the last of duplicate fields. This reader parses integers
+ * exactly and refuses duplicate fields. Its error messages match those of etcd's gateway, including line and column.
+ * The input must be valid JSON; `json-scanner.ts` checks that first.
  */
 import { isUtf8 } from "node:buffer";
 import { create, ScalarType, type DescEnum, type DescField, type DescMessage } from "@bufbuild/protobuf";
@@ -32,9 +32,9 @@ const integerLimits: Readonly<Partial<Record<ScalarType, readonly [bigint, bigin
   [ScalarType.UINT64]: [0n, 2n ** 64n - 1n],
 };
 
-/** No integer type has more digits than this, including the zeros that an exponent adds. */
+/** No integer type has more decimal digits than this. An exponent is expanded first: `1e3` has four digits. */
 const integerDigitsMax = 20;
-/** Longer texts are not accepted as integers, even if they consist mostly of zeros. */
+/** Maximum length of an integer's text. It also applies to a small value with many zeros, such as `1.000…`. */
 const integerTextMax = 1024;
 
 /**
@@ -66,8 +66,8 @@ const base64Standard = /^[A-Za-z0-9+/]*$/;
 const base64Url = /^[A-Za-z0-9_-]*$/;
 
 /**
- * Decodes standard or URL-safe base64. Undefined when the text is neither. Padding is only allowed when the
- * length of the text is a multiple of four. Line ends count for that length and are otherwise ignored.
+ * Decodes standard or URL-safe base64. Undefined when the text is neither. Padding is allowed only if `text.length`,
+ * including line breaks, is a multiple of four. Line breaks are otherwise ignored.
  */
 export function decodeBase64(text: string): Uint8Array | undefined {
   const padded = text.length % 4 === 0;
@@ -79,8 +79,8 @@ export function decodeBase64(text: string): Uint8Array | undefined {
   }
   if (body.length % 4 === 1) return undefined;
   if (!base64Standard.test(body) && !base64Url.test(body)) return undefined;
-  // The bytes get memory of their own. `Buffer.from` could put them into a shared pool, and as long as they
-  // are stored, the whole pool would stay in memory.
+  // Allocate a separate buffer. `Buffer.from(body)` could return a slice of Node's shared pool, and keeping that slice
+  // would keep the whole pool in memory.
   const bytes = new Uint8Array(Math.floor((body.length * 3) / 4));
   Buffer.from(bytes.buffer).write(body, "base64");
   return bytes;
@@ -114,8 +114,8 @@ class Reader {
   constructor(
     private readonly text: string,
     /**
-     * Set when the bytes are not valid UTF-8. Each character of `text` then stands for
-     * one byte, and every string is checked by itself.
+     * True if the input is not valid UTF-8. `text` then has one character per input byte, and each JSON string is
+     * checked for invalid UTF-8 when it is read.
      */
     private readonly suspect: boolean,
   ) {}
@@ -181,7 +181,7 @@ class Reader {
     return value;
   }
 
-  /** Skips a value of any kind, without recursion. Its strings are checked all the same. */
+  /** Skips a value of any kind, without recursion. Strings inside the value are still validated. */
   #skip(): void {
     let open = 0;
     do {

@@ -1,6 +1,6 @@
 /**
- * Finds where each JSON value of a body ends, while the body arrives. The body of a stream is a sequence of
- * values, with nothing but optional white space between them. The errors have the texts of etcd's gateway.
+ * Finds where each JSON value ends in a request body that is still arriving. The body of a streaming RPC is a sequence
+ * of values, optionally separated by white space. Error messages match those of etcd's gateway.
  */
 
 /** The body is not valid JSON, or it is nested too deeply. */
@@ -8,7 +8,7 @@ export class JsonSyntaxError extends Error {
   override readonly name = "JsonSyntaxError";
 }
 
-/** Limit for nested values, also in fields that the message does not have. */
+/** The maximum nesting depth of JSON. It also applies inside unknown fields. */
 export const jsonDepthMax = 10_000;
 
 /** What the scanner expects next. */
@@ -96,7 +96,7 @@ export class JsonScanner {
   #literal = "";
   #literalAt = 0;
   #hexLeft = 0;
-  /** Set when a whole value of the body has ended. */
+  /** Set when a top-level JSON value has ended. */
   #complete = false;
 
   /** Adds a chunk. Call {@link next} until it returns undefined before adding another one. */
@@ -140,8 +140,8 @@ export class JsonScanner {
   }
 
   /**
-   * Called at the end of the body. Returns the last value if it is a number, because only the end shows that
-   * a number is complete. Throws when a value is incomplete.
+   * Call at the end of the body. If the body ends in a top-level number, returns that number's bytes: until now, more
+   * digits could have followed. Throws when a value is incomplete.
    */
   end(): Uint8Array | undefined {
     if (!this.#inValue) return undefined;

@@ -18,10 +18,7 @@ export class KeyValueJson {
     this.#reader = new BinaryReader(bytes);
   }
 
-  /**
-   * The JSON text of the key-value from `start` to `end`.
-   * Undefined when it has a field that is not listed above.
-   */
+  /** Converts the key-value between offsets `start` and `end` to JSON. Undefined if it has a field not in `tags`. */
   text(start: number, end: number): string | undefined {
     const reader = this.#reader;
     let key = "";
@@ -74,7 +71,7 @@ export class KeyValueJson {
   }
 }
 
-/** Leaves out a field that has its default value. Base64 text and numbers need no escapes. */
+/** Returns `,"name":"text"`, or "" for a default value. `text` is base64 or a number, so it needs no escaping. */
 function field(name: string, text: string): string {
   return text === "" || text === "0" ? "" : `,"${name}":"${text}"`;
 }

@@ -13,12 +13,12 @@ import { JsonScanner } from "./json-scanner";
 import { checkSize } from "./unary";
 import { whenWritable, writePieces } from "../http/write";
 
-/** The body is not read while more requests than this, or more bytes of their text, wait for the handler. */
+/** Limits on the requests queued for the handler. When either is reached, reading of the HTTP body pauses. */
 const waitingRequestsMax = 32;
 const waitingBytesMax = 256 * 1024;
 /**
- * When the body becomes invalid, the handler has this much time to
- * answer the earlier requests. Then the stream ends.
+ * After an invalid request in the body, the handler has this long to answer the earlier requests. Then the stream
+ * ends.
  */
 const unreadableGraceMs = 250;
 
@@ -186,8 +186,7 @@ export class StreamGatewayCall extends GatewayCall implements ServerStream<DescM
         this.#refuse(error);
       }
     });
-    // If the client may send several requests, the handler starts at
-    // once, because it may answer before the first one.
+    // With client streaming, start the handler now: it may send an answer before any request has arrived.
     if (!single) this.#begin();
   }
 

@@ -16,8 +16,8 @@ import { JsonScanner } from "./json-scanner";
 import { writePieces } from "../http/write";
 
 /**
- * Refuses a request whose encoded message is larger than gRPC allows. The message is only encoded when its
- * JSON text is larger, because JSON is hardly ever the shorter form.
+ * Refuses a request whose protobuf encoding exceeds the gRPC size limit. Skips the check if the JSON text is within the
+ * limit, because protobuf is almost always smaller than JSON.
  */
 export function checkSize(core: GatewayCore, desc: DescMessage, message: Message, jsonBytes: number): void {
   const bytesMax = core.requestBytesMax + grpcOverheadBytes;
@@ -67,7 +67,7 @@ export class UnaryGatewayCall extends GatewayCall {
         this.fail(error);
       }
     };
-    // Everything after the first value is ignored, as in etcd.
+    // The body is ignored after its first JSON value, as in etcd.
     const take = (value: Uint8Array | undefined): void => {
       if (value === undefined) return;
       found = true;
@@ -137,8 +137,8 @@ export class UnaryGatewayCall extends GatewayCall {
   }
 
   /**
-   * Refuses a Range if its response would push the bytes being written over `answerBytesMax`. Other methods are never
-   * refused this late, because they may already have changed the store.
+   * Refuses a Range if its response would bring the total size of responses in flight above `answerBytesMax`. Other
+   * methods are never refused after their handler ran, because they may have changed the store.
    */
   #refuseBeside(bytes: number): void {
     const { answerBytes, answerBytesMax } = this.core;
@@ -163,7 +163,7 @@ export class UnaryGatewayCall extends GatewayCall {
   }
 
   protected override writeFailure(status: StoreError): void {
-    // Closes the connection, so that the client does not take a part of the answer for the whole.
+    // If the response has begun, close the connection, so that the client can tell that the body is incomplete.
     if (this.response.headersSent) this.response.destroy();
     else writeError(this.response, status);
   }

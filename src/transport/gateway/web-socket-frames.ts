@@ -15,7 +15,7 @@ interface Frame {
   readonly payload: Buffer;
 }
 
-/** The client has sent an invalid frame. `closeCode` tells it what is wrong. */
+/** The client has sent an invalid frame. `closeCode` is the WebSocket close code to send back. */
 export class FrameError extends Error {
   override readonly name = "FrameError";
 
@@ -38,8 +38,8 @@ interface OpenFrame {
 }
 
 /**
- * Divides the bytes from a client into frames. The payload of a message is passed on as it arrives, and the
- * receiver decides how much of it may wait. Only incomplete headers and control frames are kept here.
+ * Parses a client's bytes into frames. The payload of a data frame is yielded piece by piece as it arrives, so the
+ * caller must limit how much it buffers. This class buffers only incomplete headers and incomplete control frames.
  */
 export class FrameReader {
   #held: Buffer = Buffer.alloc(0);
@@ -51,12 +51,12 @@ export class FrameReader {
 
   constructor(readonly payloadBytesMax: number) {}
 
-  /** Bytes that are kept until more come. */
+  /** The number of received bytes that are buffered and not yet parsed. */
   get heldBytes(): number {
     return this.#held.length;
   }
 
-  /** Adds a chunk and yields everything that can be passed on. Throws a FrameError. */
+  /** Adds received bytes, and yields the frames and partial data frames now available. May throw `FrameError`. */
   *push(chunk: Buffer): Generator<Frame> {
     this.#held = this.#held.length === 0 ? chunk : Buffer.concat([this.#held, chunk]);
     for (;;) {
@@ -129,7 +129,7 @@ export class FrameReader {
   }
 }
 
-/** The status code in a close frame. Undefined when it has none. Throws a FrameError. */
+/** Returns the status code of a close frame, or undefined if it has none. Throws `FrameError` if it is invalid. */
 export function closeCodeOf(payload: Buffer): number | undefined {
   if (payload.length === 0) return undefined;
   const code = payload.length === 1 ? 0 : payload.readUInt16BE(0);

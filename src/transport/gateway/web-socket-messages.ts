@@ -23,8 +23,8 @@ export class MessageBody extends PassThrough {
 }
 
 /**
- * The gateway's answer. Each line is sent as one message. A long line is sent in fragments as its pieces
- * arrive. The latest piece is held back, because the last fragment of a message has to be marked as such.
+ * Sends each line of the gateway's response as one WebSocket message. A line that arrives in several chunks is sent as
+ * several frames. The newest chunk waits in `#held`, because the last frame of a message must carry the FIN bit.
  */
 export class LineMessages extends Writable {
   statusCode = 200;

@@ -1,6 +1,6 @@
 /**
- * Streams of the gateway over WebSockets, as in etcd's proxy. Each text message of the client is one JSON
- * message of the request's body. Each line of the answer is sent as one text message.
+ * Serves the gateway's streaming calls over WebSockets, as etcd's proxy does. Each text message from the client is one
+ * JSON request. Each line of the response is sent as one text message.
  */
 import { createHash } from "node:crypto";
 import { type IncomingHttpHeaders, type IncomingMessage, type ServerResponse, STATUS_CODES } from "node:http";
@@ -14,7 +14,7 @@ import { closeCodeOf, encodeFrame, FrameError, FrameReader, Opcode } from "./web
 import { closeWith, LineMessages, MessageBody } from "./web-socket-messages";
 
 const acceptSuffix = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
-/** How long a refused client has to read the answer. */
+/** After a refused handshake, the client gets this much time to read the error response. */
 const decliningMs = 1_000;
 const newline = Buffer.from("\n");
 
@@ -142,13 +142,12 @@ function serve(
     answer.destroy();
   });
   answer.on("error", () => socket.destroy());
-  // If the answer is incomplete, the connection is cut, so
-  // that the client does not take a part for the whole.
+  // Abort the connection if the response was cut short, so that the client does not mistake it for a complete one.
   answer.on("close", () => {
     if (!answer.writableFinished) socket.destroy();
   });
   body.on("error", () => {});
   if (head.length > 0) receive(head);
-  // The casts are safe: `body` and `answer` implement every request and response member that the gateway uses.
+  // The casts are safe: `body` and `answer` have all the properties and methods that the gateway uses.
   gateway.handle(body as unknown as IncomingMessage, answer as unknown as ServerResponse, path);
 }

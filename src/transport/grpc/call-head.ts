@@ -8,7 +8,7 @@ import { unimplemented } from "../../api/methods";
 import { grpcContentType, isUtf8Header, parseTimeoutMs } from "./metadata";
 
 export class CallHead implements Credentials {
-  /** The error with which the call is answered at once. Undefined when the headers are valid. */
+  /** If the headers are invalid, the call fails with this error and no handler runs. Otherwise undefined. */
   refusal:
     { readonly status: StoreError; readonly httpStatus: number; readonly headers?: HeaderList } | undefined;
   contentType = "application/grpc";
@@ -22,8 +22,8 @@ export class CallHead implements Credentials {
   /** Whether the client may compress its messages with gzip. */
   gzip = false;
   /**
-   * Whether responses are compressed. As in grpc-go they are if the requests are, unless `grpc-accept-encoding` leaves
-   * out gzip.
+   * Whether responses are compressed with gzip. As in grpc-go, compressed requests get compressed responses, unless the
+   * client sends a `grpc-accept-encoding` without gzip.
    */
   compressesAnswers = false;
 

@@ -44,7 +44,7 @@ export function encodeAnswer(schema: DescMessage, answer: Answer<DescMessage>): 
   return { chunks: [bytes], bytes: bytes.length };
 }
 
-/** Decodes a request. Throws the status for the client when the message is invalid. */
+/** Decodes a request. If the message is invalid, throws a StoreError with the gRPC status to send. */
 export function decodeRequest(
   schema: DescMessage,
   bytes: Uint8Array,
@@ -74,7 +74,7 @@ export interface CallConnection {
   bufferedBytes: number;
   /** Called after headers, data or trailers were written. */
   wrote(): void;
-  /** Called when a call has ended, with the time by `performance.now()`. */
+  /** Called when a call has ended. `atMs` is a `performance.now()` timestamp. */
   callClosed(atMs: number): void;
 }
 
@@ -86,8 +86,8 @@ export abstract class GrpcCall extends Cancelable implements Call, StreamReceive
   protected over = false;
   protected reader: FrameReader | undefined;
   /**
-   * When the answer began to wait for a slow client. The measured duration of the call ends
-   * here, because the rest is not the server's time.
+   * The time at which the response was queued for a slow client. Metrics use it as the end of the call, so that waiting
+   * for the client does not count as server latency.
    */
   protected answeredAtMs: number | undefined;
   #deadlineTicket = 0;
@@ -207,8 +207,8 @@ export abstract class GrpcCall extends Cancelable implements Call, StreamReceive
   }
 
   /**
-   * Refuses a large range while clients leave too many answer bytes unread. If no
-   * other answer is unread, the range may have any size.
+   * Refuses a Range response if it would bring the server's unread response bytes above `answerBytesMax`. If no other
+   * response is unread, any size is allowed.
    */
   protected refuseBesideUnread(bytes: number): void {
     const unread = this.core.unreadAnswerBytes();
@@ -227,7 +227,7 @@ export abstract class GrpcCall extends Cancelable implements Call, StreamReceive
     } else this.stream.respond(contentType);
   }
 
-  /** Compresses a message. Meanwhile, its bytes count as an answer that the client has not read. */
+  /** Compresses a response message. During compression, its bytes count towards the limits on unread responses. */
   protected async compress({ chunks, bytes }: Encoded): Promise<Encoded> {
     const { session } = this.connection;
     session.queuedBytes += bytes;
@@ -255,10 +255,7 @@ export abstract class GrpcCall extends Cancelable implements Call, StreamReceive
     }
   }
 
-  /**
-   * Ends the call with the status for an error that its handler threw. A broken invariant
-   * is reported even when the call has already ended.
-   */
+  /** Ends the call after its handler threw `error`. An InvariantError is fatal even if the call has already ended. */
   protected failWith(error: unknown): void {
     if (error instanceof StoreError) {
       const { member } = this.core.settings.admission;

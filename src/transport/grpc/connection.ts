@@ -72,15 +72,15 @@ export class Connection implements CallConnection, SessionHandler, ConnectionFac
     return calls;
   }
 
-  /** Called after each write. As in grpc-go, a write exempts the client's next ping from the ping rate limit. */
+  /** Called when the server sends response data. As in grpc-go, the client's next ping is then not rate-limited. */
   wrote(): void {
     this.#pings.wrote();
   }
 
   callClosed(atMs: number): void {
     this.activeCalls--;
-    // `atMs` excludes the time that a slow client took to read the response. So also consider when its last frame
-    // arrived, or the connection would count as idle too early.
+    // A slow client may have gone on reading the response after `atMs`. So also consider when the client last sent
+    // data. Otherwise the connection would count as idle too early.
     this.lastCallMs = Math.max(atMs, this.session.chunkAtMs);
     if (this.#goingAway && this.activeCalls === 0) setImmediate(() => this.#closeIfIdle());
   }

@@ -9,7 +9,7 @@ export class ServerCore {
   readonly deadlines = new Deadlines();
   readonly budget: OutputBudget;
   readonly gzip = new Gzip();
-  /** Ends streams with the header `hasleader` when there is no leader. */
+  /** When there is no leader, ends the streams whose clients require one (header `hasleader`). */
   readonly leaderWatch: LeaderWatch;
   /** Bytes of received requests that are incomplete or not handled yet, over all connections. */
   bufferedBytes = 0;

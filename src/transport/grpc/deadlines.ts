@@ -7,7 +7,7 @@ interface Expiring {
 }
 
 const tickMs = 5;
-/** The longest sleep of the timer, in ticks. It bounds the search for the next deadline. */
+/** The timer sleeps for at most this many ticks. This limits how many ticks are searched for the next deadline. */
 const sleepTicksMax = 200;
 
 export class Deadlines {
@@ -29,8 +29,8 @@ export class Deadlines {
   }
 
   /**
-   * Sets a deadline. Returns the ticket with which {@link disarm}
-   * removes it. It fires up to one tick late, never early.
+   * Sets a deadline for `call`, and returns a ticket to pass to {@link disarm}. The deadline fires up to one tick late,
+   * never early.
    */
   arm(call: Expiring, deadlineAtMs: number): number {
     if (this.#wakeTick === Infinity) this.#lastTick = Math.floor(this.#nowMs() / tickMs);

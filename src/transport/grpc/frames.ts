@@ -10,9 +10,7 @@ export const prefixBytes = 5;
 /** The flag of a compressed message. */
 export const compressedFlag = 1;
 
-/**
- * Throws when the prefix of a message is invalid. The texts are those of grpc-go, which etcd's clients know.
- */
+/** Throws if a message's prefix is invalid. The error texts match grpc-go's, which etcd's clients know. */
 function checkPrefix(flag: number, length: number, messageBytesMax: number, gzip: boolean): void {
   if (flag === compressedFlag && !gzip) {
     // The client has not announced gzip. Other encodings are already refused when the headers arrive.
@@ -48,8 +46,8 @@ export function messageEnd(
 }
 
 /**
- * Collects messages that arrive in pieces. Its buffer grows with the received bytes, so
- * that the announced length alone reserves no memory.
+ * Reassembles messages that arrive in pieces. The buffer grows only as bytes arrive, so a client cannot reserve memory
+ * just by announcing a large message.
  */
 export class FrameReader {
   readonly #messageBytesMax: number;
@@ -94,7 +92,7 @@ export class FrameReader {
 
   #grow(bytes: number): void {
     const held = this.heldBytes;
-    // Double the buffer, but not beyond the message's announced size if that is enough.
+    // Allocate twice the bytes needed. Cap this at the current message's full size, unless more than that is needed.
     const wanted = held >= prefixBytes ? prefixBytes + readUint32(this.#buffer, this.#start + 1) : 0;
     const doubled = 2 * bytes;
     const grown = Buffer.allocUnsafeSlow(wanted >= bytes && wanted < doubled ? wanted : doubled);

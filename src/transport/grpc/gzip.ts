@@ -1,6 +1,6 @@
 /**
- * Compresses and decompresses messages with gzip, the only encoding that every gRPC library has. Large messages go to
- * the thread pool, one at a time, because that pool also fsyncs the Raft log.
+ * Compresses and decompresses messages with gzip, the only encoding that every gRPC library has. Large messages are
+ * processed in the thread pool. The pool also fsyncs the Raft log, so it gets only one message at a time.
  */
 import { constants, createGzip, gunzip, gunzipSync, gzipSync } from "node:zlib";
 import { pipeline } from "node:stream/promises";
@@ -20,10 +20,7 @@ const gunzipElsewhere = promisify<Uint8Array, { maxOutputLength: number }, Buffe
 export class Gzip {
   readonly #large = new Gate(1);
 
-  /**
-   * Decompresses a message. Throws the call's error status when the
-   * message is not gzip or becomes larger than `bytesMax`.
-   */
+  /** Decompresses a message. Throws a StoreError if it is not valid gzip, or if the result exceeds `bytesMax`. */
   async decompress(message: Uint8Array, bytesMax: number, call: Call): Promise<Uint8Array> {
     if (message.length <= compressedAtOnceMax) {
       try {

@@ -33,23 +33,15 @@ export interface GrpcServerOptions {
    * this time, the connection is closed. Default 20 s.
    */
   readonly keepaliveTimeoutMs?: number;
-  /** Limit for the headers of a request, which is announced to clients. Default 64 KiB. */
+  /** Maximum size of a request's headers. The server announces this limit to clients. Default 64 KiB. */
   readonly headerListBytesMax?: number;
-  /**
-   * Limit for the bytes of requests of one connection that are incomplete or not handled yet. Default 64 MiB.
-   */
+  /** How many bytes one connection may buffer for incomplete or unhandled requests. Default 64 MiB. */
   readonly connectionBufferedBytesMax?: number;
-  /**
-   * Limit for the bytes of requests that are incomplete or not
-   * handled yet, over all connections. Default 256 MiB.
-   */
+  /** Like `connectionBufferedBytesMax`, but for all connections together. Default 256 MiB. */
   readonly bufferedBytesMax?: number;
-  /**
-   * If a client leaves more bytes of answers unread than this, its
-   * connection gets no further calls. Default 1 GiB.
-   */
+  /** While a connection has more unread response bytes than this, its new calls are refused. Default 1 GiB. */
   readonly connectionAnswerBytesMax?: number;
-  /** If all clients together leave more bytes of answers unread than this, large ranges are refused. */
+  /** While all connections together have more unread response bytes than this, large Range requests are refused. */
   readonly answerBytesMax?: number;
   /** If a client reads nothing of a waiting answer for this long, the call is ended. Default 2 min. */
   readonly unreadAnswerMs?: number;

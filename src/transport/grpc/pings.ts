@@ -3,7 +3,7 @@
  * sets the interval with --grpc-keepalive-min-time.
  */
 
-/** How many pings may come too early. The next one closes the connection. */
+/** A client may ping too early this many times. One more early ping closes the connection. */
 const strikesMax = 2;
 /** The minimum time between pings of a client that has no open calls. */
 const idleMinTimeMs = 2 * 3_600_000;

@@ -52,10 +52,7 @@ export class GrpcServer {
     });
   }
 
-  /**
-   * Takes over a connection: plain TCP, or TLS for which ALPN has
-   * chosen HTTP/2. Nothing may have been read from it yet.
-   */
+  /** Takes over a connection: plain TCP, or TLS with HTTP/2 chosen by ALPN. All its bytes must still be unread. */
   accept(socket: Duplex): void {
     if (this.#core.stopping) {
       socket.destroy();
@@ -69,9 +66,7 @@ export class GrpcServer {
     connection.start();
   }
 
-  /**
-   * Closes the oldest connection that had no call for at least this long. Returns false when there is none.
-   */
+  /** Closes the oldest connection that has been idle for at least `idleMs`. Returns false if there is none. */
   closeIdle(idleMs: number): boolean {
     const sinceMs = performance.now() - idleMs;
     for (const { activeCalls, lastCallMs, session } of this.#connections) {
@@ -102,8 +97,8 @@ export class GrpcServer {
   }
 
   /**
-   * Stops the server. All clients get GOAWAY. Streams end with Unavailable "etcdserver: server stopped",
-   * unary calls may finish. What is left after `graceMs` is closed. Resolves when no connection is open.
+   * Stops the server. All clients get GOAWAY. Streams end with Unavailable "etcdserver: server stopped". Unary calls
+   * get `graceMs` to finish, and then all connections are closed. Resolves when no connection is open.
    */
   stop(graceMs: number): Promise<void> {
     this.#core.stopping = true;

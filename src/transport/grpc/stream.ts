@@ -6,7 +6,7 @@ import type { Answer, ServerStream, StreamHandler } from "../../api/call";
 import { decodeRequest, encodeAnswer, type Encoded, GrpcCall } from "./call";
 import { FrameReader, messageEnd, compressedFlag, prefixBytes } from "./frames";
 
-/** If more requests than this wait for the handler, the stream is not read. */
+/** Reading from the client pauses when the handler's request queue exceeds one of these limits. */
 const queuedMessagesMax = 128;
 const queuedBytesMax = 256 * 1024;
 
@@ -17,7 +17,10 @@ const ended: Done = { done: true, value: undefined };
 
 export class StreamCall extends GrpcCall implements ServerStream<DescMessage, DescMessage> {
   #started = false;
-  /** Set if the log entry that issued the auth token is not applied here yet. The handler starts after it resolves. */
+  /**
+   * Set if this member has not yet applied the login that issued the call's auth token. The handler starts after this
+   * promise resolves.
+   */
   #settled: Promise<void> | undefined;
   /**
    * Set while the stream is not read, because the handler is slow or a message is
@@ -200,7 +203,7 @@ export class StreamCall extends GrpcCall implements ServerStream<DescMessage, De
       const message = bytes.subarray(at + prefixBytes, last);
       if (bytes[at] === compressedFlag) this.#decompress(message);
       else this.#receive(message);
-      // The handler may end the call or stop reading while it gets a message.
+      // While it handled this message, the handler may have ended the call or stopped reading.
       if (this.over || this.#inputEnded) return end;
       at = last;
     }
@@ -301,14 +304,11 @@ export class StreamCall extends GrpcCall implements ServerStream<DescMessage, De
     const waiting = this.#waiting;
     this.#waiting = undefined;
     waiting?.resolve(ended);
-    // Nobody needs further requests, so the stream is read and its data discarded.
+    // The handler wants no more requests. Reading resumes so that the remaining input is discarded.
     if (this.#paused) this.#resume();
   }
 
-  /**
-   * The client has sent an invalid message. The call ends with
-   * this status, and the handler gets the error too.
-   */
+  /** Handles an invalid message from the client: ends the call with `error`, and passes `error` to the handler. */
   #failInput(error: unknown): void {
     if (!(error instanceof StoreError)) {
       this.failWith(error);

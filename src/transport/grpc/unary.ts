@@ -1,6 +1,6 @@
 /**
- * A unary call. It is answered as soon as its first message is complete. If the handler returns no promise,
- * none is created here either, which is faster.
+ * A unary call. The handler runs as soon as the first request message is complete. For speed, no promise is created if
+ * the handler is synchronous.
  */
 import type { DescMessage, Message } from "@bufbuild/protobuf";
 import { GrpcCode, StoreError } from "../../errors";
@@ -10,7 +10,7 @@ import { deadlineExceeded, decodeRequest, encodeAnswer, type Encoded, GrpcCall }
 import { FrameReader, messageEnd, compressedFlag, prefixBytes } from "./frames";
 import type { HandledCall } from "../../api/observer";
 
-/** Ranges with larger answers may be refused while clients leave too many answers unread. */
+/** A Range response of at least this size may be refused if clients have left too many response bytes unread. */
 const largeAnswerBytes = 1024 ** 2;
 
 export class UnaryCall extends GrpcCall implements HandledCall {
@@ -92,8 +92,7 @@ export class UnaryCall extends GrpcCall implements HandledCall {
   #handle(request: Message): void {
     if (this.over) return;
     this.admit((request as { serializable?: unknown }).serializable === true);
-    // The handler does not run when the deadline has already passed. So
-    // nothing is written for a client that no longer waits.
+    // Skip the handler if the deadline has passed, so that the store is not changed for a client that has given up.
     if (this.deadlineAtMs !== undefined && performance.now() >= this.deadlineAtMs) throw deadlineExceeded();
     const handle = this.bound.handle as UnaryHandler<DescMessage, DescMessage>;
     const answer = handle(request, this);

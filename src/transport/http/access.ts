@@ -103,9 +103,10 @@ export class BrowserAccess {
   }
 
   /**
-   * Refuses a request that may come from a web page of another site. Returns undefined when the request is
-   * allowed. `anyHost` accepts any Host name, if there is no Origin header and --host-whitelist is not set.
-   * It is meant for pages without secrets, and for requests that browsers always send with an Origin header.
+   * Refuses a request that may come from a web page of another site. Returns undefined if the request is allowed.
+   *
+   * `anyHost` skips the Host check, unless the request has an Origin header or --host-whitelist is set. Use `anyHost`
+   * only for pages without secrets, or for requests that browsers always send with an Origin header.
    */
   denial(
     method: string,
@@ -116,7 +117,7 @@ export class BrowserAccess {
     const host = headers.host ?? "";
     const { origin } = headers;
     const isExempt = anyHost && origin === undefined && this.#hosts === undefined;
-    // With TLS, the browser checks the name against the certificate, so no check is needed here.
+    // TLS requests need no Host check, because the browser has verified the host name against the certificate.
     if (!encrypted && !isExempt && !this.#knowsHost(host)) {
       return { status: 421, text: misdirectedText(hostName(host) ?? host) };
     }

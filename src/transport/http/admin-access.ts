@@ -65,15 +65,12 @@ function noUser(detail: string, cause?: StoreError): Problem {
   });
 }
 
-/**
- * How the request shows that it came through a proxy, in words for
- * the error message. Undefined when it shows nothing.
- */
+/** Describes the evidence that the request came through a proxy, for an error message. Undefined if there is none. */
 function proxySign({ httpVersion, headers }: Visitor): string | undefined {
   const header = forwardingHeaders.find((name) => headers[name] !== undefined);
   if (header !== undefined) return `it has a ${header} header`;
-  // By default, nginx before 1.29.7 sends HTTP/1.0 together with
-  // "Connection: close". Old clients send only one of the two.
+  // By default, nginx before 1.29.7 proxies with HTTP/1.0 and "Connection: close". Direct clients may use one of these,
+  // but do not combine them.
   const closes = /(?:^|,)\s*close\s*(?:,|$)/i.test(headers.connection ?? "");
   return httpVersion === "1.0" && closes
     ? "it is HTTP/1.0 with Connection: close, as nginx sends it"

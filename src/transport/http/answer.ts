@@ -15,7 +15,7 @@ export interface BodyWriter {
 export interface Answer {
   readonly status: number;
   readonly headers: Readonly<Record<string, string>>;
-  /** Absent: the answer has no body. A function writes the body; if it rejects, the connection is reset. */
+  /** Absent if there is no body. A streamed body is a function; if the function rejects, the connection is reset. */
   readonly body?: string | Uint8Array | ((writer: BodyWriter) => Promise<void>);
 }
 

@@ -12,8 +12,8 @@ export function requestEvent({ method, target }: PlainRequest, problem?: Problem
 }
 
 /**
- * Whether a Problem is an authentication or permission failure. Wrong passwords are audited where they are
- * checked.
+ * Whether a Problem is an authentication or permission failure. A wrong password does not count, because the
+ * password check writes its own audit event.
  */
 export function deniesAccess({ kind, details: { cause } }: Problem): boolean {
   if (cause !== undefined) return isDenial(cause);

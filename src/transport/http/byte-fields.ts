@@ -33,7 +33,7 @@ export function kindOf(value: unknown): string {
   return value !== null && typeof value === "object" ? "an object" : String(value);
 }
 
-/** Advice for a number or a boolean in place of text, which spreadsheets and templates often produce. */
+/** The hint shown when a number or boolean is given instead of text. Spreadsheets and templates often cause this. */
 export const quotesFix = 'Write it in quotes: "10", "true".';
 
 /**

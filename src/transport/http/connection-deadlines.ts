@@ -28,8 +28,8 @@ interface Watched {
 }
 
 /**
- * Closes each connection at its deadline. One timer checks
- * all connections, twice within the shortest timeout.
+ * Closes each connection at its deadline. One timer checks all connections. Its interval is half of the shortest
+ * timeout, but between 10 ms and 1 s.
  */
 export class ConnectionDeadlines {
   readonly timeouts: ConnectionTimeouts;
@@ -49,8 +49,8 @@ export class ConnectionDeadlines {
   }
 
   /**
-   * Closes the connection in `afterMs`, unless a new deadline is set. Infinity
-   * means no deadline, while a request is being answered.
+   * Closes the connection after `afterMs`, unless a new deadline is set first. Pass Infinity for no deadline, for
+   * example while a request is being answered.
    */
   set(socket: Duplex, afterMs: number): void {
     const watched = this.#of(socket);
@@ -129,8 +129,8 @@ export function watchConnections(
   return (request, response) => {
     const { socket } = request;
     if (!deadlines.has(socket)) return;
-    // Set no body timeout if there is no body. The "end" event that clears the timeout fires only if the handler reads
-    // the body.
+    // A request without a body gets no body timeout, because nothing might clear it: the "end" event fires only if
+    // the handler reads the body.
     deadlines.set(socket, !hasBody(request) || bodyIsStream(request) ? Infinity : timeouts.bodyMs);
     let answered = false;
     request.on("end", () => {

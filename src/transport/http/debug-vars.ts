@@ -14,7 +14,7 @@ export function shownCommandLine(words: readonly string[]): string[] {
   });
 }
 
-/** The JSON of the page. It has those of etcd's memory figures that this runtime can report. */
+/** The JSON of the page. `memstats` has only the fields that Bun can report. */
 export function debugVars(): string {
   const { heapUsed, heapTotal, rss } = process.memoryUsage();
   return JSON.stringify({

@@ -47,8 +47,8 @@ export interface RunningDoor {
   readonly metrics: Metrics;
   readonly gateway: Gateway;
   /**
-   * Sends the bytes unchanged. Resolves with everything received when the
-   * server closes the connection or `enough` has arrived.
+   * Sends the bytes unchanged, and waits until the server closes the connection or has sent the text `enough`. Resolves
+   * with everything received.
    */
   raw(bytes: string | Uint8Array, enough?: string): Promise<string>;
   /** Opens a connection on which the test reads and writes by itself. */

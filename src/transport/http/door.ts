@@ -26,13 +26,13 @@ export interface HttpDoorOptions {
   readonly health: HealthSource;
   readonly metrics: Metrics;
   readonly log: Logger;
-  /** Serves /v3/*. Absent when the gateway is switched off, and on listeners for metrics only. */
+  /** Serves /v3/*. Absent if the gateway is disabled or `metricsOnly` is set. */
   readonly gateway?: Gateway;
-  /** Serves the REST API and its explorer; absent on listeners for metrics only. */
+  /** Serves the REST API and its explorer. Absent if `metricsOnly` is set. */
   readonly rest?: RestHandler;
-  /** Answers simple REST requests for single keys without Node's HTTP server, which is faster. */
+  /** A fast path for simple REST requests on single keys. It bypasses Node's HTTP server. */
   readonly keys?: LaneHandler;
-  /** Serves the pages below /ui; absent on listeners for metrics only. */
+  /** Serves the pages below /ui. Absent if `metricsOnly` is set. */
   readonly console?: RestHandler;
   /** True for --listen-metrics-urls: health and metrics only. Default false. */
   readonly metricsOnly?: boolean;
@@ -51,20 +51,18 @@ export interface HttpDoorOptions {
   readonly healthTimeoutMs?: number;
   /** Default: 10 s for the first headers, 2 min for a body, 5 min between requests. */
   readonly timeouts?: Partial<ConnectionTimeouts>;
-  /** Counts response bytes that clients have not read yet. Share it with the `rest` handler. Default: a new one. */
+  /** Counts response bytes that clients have not read yet. Pass the same counter to `rest`. Default: a new counter. */
   readonly waiting?: WaitingAnswers;
 }
 
-/**
- * Serves some of the paths, such as REST or the console. Gets the request target as received, not decoded.
- */
+/** Handles a group of paths, such as the REST API or the console. `target` is the request's raw path and query. */
 export interface RestHandler {
   /** Whether this handler serves the request target. */
   owns(target: string): boolean;
   handle(request: IncomingMessage, response: ServerResponse): Promise<void>;
-  /** The methods that the path of a target allows. Absent: not known. */
+  /** Returns the HTTP methods that are allowed for the target's path. */
   methodsOf?(target: string): Promise<readonly string[]>;
-  /** Answers a refused request in this handler's own format. Absent: the answer is plain text. */
+  /** Answers a refused request in this handler's error format. Without this method, the answer is plain text. */
   turnAway?(request: IncomingMessage, response: ServerResponse, denial: Denial): Promise<void>;
 }
 
@@ -153,8 +151,8 @@ export function createHttpDoor(options: HttpDoorOptions): HttpDoor {
   };
 
   /**
-   * Refuses reads whose answer may be large while clients leave too many answers
-   * unread. This is decided by method and path alone.
+   * When clients have too many unread responses, refuses requests whose response may be large. Only the method and the
+   * path decide which requests those are.
    */
   const overload = ({ method, url = "" }: IncomingMessage, path: string | undefined): Denial | undefined => {
     const mayBeLarge =
@@ -279,7 +277,7 @@ export function createHttpDoor(options: HttpDoorOptions): HttpDoor {
       }
     },
   );
-  // With --cors=* every response needs CORS headers. The `KeyLane` fast path does not set them, so it is skipped.
+  // With --cors=* every response needs CORS headers. `KeyLane` does not set them, so this fast path is not used then.
   const first =
     options.keys === undefined || access.allowedOrigin(undefined) !== undefined
       ? server

@@ -84,7 +84,7 @@ export class HealthChecks {
     return textReply(503, body);
   }
 
-  /** Answers `/livez` or `/readyz`: with all checks, or only with the one that `only` names. */
+  /** Answers `/livez` or `/readyz`. If `only` is set, just the check with that name runs. */
   async run(type: CheckType, only: string | undefined, query: URLSearchParams): Promise<Reply> {
     const names: readonly CheckName[] = checksOf[type];
     const excluded = new Set(query.getAll("exclude").filter((name) => name !== ""));

@@ -1,6 +1,6 @@
 /**
- * A `node:http` server that does not listen itself. It closes connections at their deadlines, handles
- * pipelined requests one after the other, and sends a complete answer in a single write.
+ * A `node:http` server that is handed accepted sockets instead of listening on a port. It closes connections that time
+ * out, handles pipelined requests one after the other, and sends a complete response in a single write.
  */
 import { createServer, type IncomingMessage, type Server, ServerResponse } from "node:http";
 import type { Duplex } from "node:stream";
@@ -75,7 +75,7 @@ export function createHttpServer(
     {
       ServerResponse: wholeResponses(options),
       maxHeaderSize: headerBytesMax,
-      // The server's own timeouts are off. `watchConnections` covers all sockets, whoever accepted them.
+      // Disable the timeouts of `node:http`. `watchConnections` enforces ours, also on sockets accepted elsewhere.
       requestTimeout: 0,
       headersTimeout: 0,
       keepAliveTimeout: 0,
@@ -112,7 +112,7 @@ export function createHttpServer(
   return server;
 }
 
-/** Answers bytes that are not a valid HTTP request. */
+/** Sends an error response and closes the connection when a request cannot be parsed. */
 function refuse(socket: Duplex, code: string | undefined): void {
   if (!socket.writable) {
     socket.destroy();

@@ -20,7 +20,7 @@ export function keyValueJson(kv: Omit<KeyValue, "$typeName" | "$unknown">): Reco
   return { ...metadataJson(kv), ...byteField("value", kv.value) };
 }
 
-/** Headers with the metadata of a key, and the store's revision when it was read. */
+/** HTTP headers with a key's metadata and the store revision at which the key was read. */
 export function keyHeaders(
   revision: bigint,
   kv: {

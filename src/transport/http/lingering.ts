@@ -1,7 +1,7 @@
 /**
- * Delays the end of a connection whose client is still sending when its answer is complete, such as a client
- * whose body is too large. Closing at once would reset the connection, and the client could not read the
- * answer. So the client gets time to finish.
+ * Delays closing a connection if the response is complete but the client is still sending. This happens, for example,
+ * when the request body is too large. Closing immediately would reset the connection before the client could read the
+ * response.
  */
 import type { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";

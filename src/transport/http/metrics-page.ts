@@ -1,7 +1,4 @@
-/**
- * The page /metrics in the text format of Prometheus. For
- * clients that accept gzip it is compressed to a tenth.
- */
+/** Serves /metrics in the Prometheus text format. If the client accepts gzip, the page shrinks to about a tenth. */
 import { promisify } from "node:util";
 import { gzip } from "node:zlib";
 import type { Metrics } from "../../metrics/metrics";
@@ -11,7 +8,7 @@ import type { Reply } from "./health-checks";
 const compress = promisify(gzip);
 
 export class MetricsPage {
-  /** The rendering of the page that is in progress. Concurrent scrapes share it, so they cost as much as one. */
+  /** Set while the page is being rendered. Concurrent scrapes share this promise, so the page is rendered only once. */
   #text: Promise<string> | undefined;
   #compressed: Promise<Buffer> | undefined;
 

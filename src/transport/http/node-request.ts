@@ -93,7 +93,7 @@ export class NodeRequest implements PlainRequest {
   async *pieces(): AsyncIterable<Uint8Array> {
     const { message } = this;
     try {
-      // Keep the connection open if the handler stops reading early, so that it can still respond.
+      // Keep the connection open if the handler stops reading early, so that the handler can still respond.
       for await (const piece of message.iterator({ destroyOnReturn: false })) {
         if (!message.complete) message.socket.emit(bodyGoesOn);
         yield piece as Buffer;
@@ -111,8 +111,8 @@ export class NodeRequest implements PlainRequest {
 }
 
 /**
- * Sends an answer. If writing the body fails midway, the connection is reset, so
- * that the client does not take a part for the whole.
+ * Sends a response. If writing the body fails midway, the connection is reset, so that the client does not mistake the
+ * truncated body for a complete one.
  */
 export async function send(
   message: IncomingMessage,
@@ -130,7 +130,7 @@ export async function send(
     const { socket } = response;
     socket?.cork();
     process.nextTick(() => socket?.uncork());
-    // The answer to HEAD has the length of the body that GET would return. For a stream that is unknown.
+    // A HEAD response states the content-length that GET would return. It is omitted for a stream of unknown length.
     if (status !== 204 && status !== 304 && (bytes !== undefined || message.method !== "HEAD")) {
       response.writeHead(status, { ...headers, "content-length": bytes?.length ?? 0 });
     } else response.writeHead(status, headers);

@@ -1,7 +1,10 @@
 /**
- * Adds backpressure to Bun's HTTP parser. The parser starts all pipelined requests in a socket chunk without a pause,
- * possibly thousands at 50 µs each, so chunks are split. It also keeps reading a request body that no handler consumes,
- * so the socket is paused then.
+ * Adds backpressure to Bun's HTTP parser, which lacks it in two places.
+ *
+ * The parser starts all pipelined requests in a socket chunk without yielding. There may be thousands, at 50 µs each.
+ * So `paceReading` splits the chunks.
+ *
+ * The parser also keeps reading a request body that no handler consumes. So `paceBody` pauses the socket.
  */
 import type { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
@@ -50,8 +53,8 @@ export function paceReading(socket: Duplex): void {
 }
 
 /**
- * Pauses the socket while nobody reads the body of this request, so that the rest stays
- * with the client. Reading the body resumes the socket.
+ * Pauses the socket when the request's body buffer is full, so that the client has to stop sending. The socket resumes
+ * when a handler reads the body.
  */
 export function paceBody(request: IncomingMessage): void {
   const { push, socket } = request;

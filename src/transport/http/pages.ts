@@ -13,14 +13,14 @@ interface PageParts {
   readonly log: Logger;
   /** How long a health check waits for its read. */
   readonly healthTimeoutMs: number;
-  /** True for --listen-metrics-urls: no pages about versions and the process. */
+  /** True for --listen-metrics-urls, where /version and /debug/vars are not served. */
   readonly metricsOnly: boolean;
 }
 
 interface Page {
   /**
-   * Whether the page is served under any Host name. Probes and scrapers use
-   * whatever name their network has for the machine.
+   * Whether the check of the Host header is skipped. Health probes and metrics scrapers need this, because they may
+   * reach the machine under any name.
    */
   readonly anyHost: boolean;
   readonly answer: (query: URLSearchParams, headers: IncomingHttpHeaders) => Promise<Reply>;
@@ -46,8 +46,8 @@ export function createPages(parts: PageParts): ReadonlyMap<string, Page> {
     const { etcdserver, etcdcluster, storage } = health.versions();
     return json(JSON.stringify({ etcdserver, etcdcluster, storage }));
   });
-  // The page shows the command line of the process, which pages of other
-  // sites must not read. So the Host name is checked.
+  // This page shows the process's command line. The Host header is checked, so that a foreign website cannot read
+  // the page through DNS rebinding.
   add("/debug/vars", async () => json(debugVars(), "application/json; charset=utf-8"), false);
   return pages;
 }

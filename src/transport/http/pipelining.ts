@@ -1,11 +1,11 @@
 /**
- * Handles the pipelined requests of a connection one after the other, so that a read behind a write sees that
- * write (RFC 9112, section 9.3.2). A client that sends too many requests ahead has to wait.
+ * Handles the pipelined requests of a connection one at a time, so that a read sent after a write sees that write
+ * (RFC 9112, section 9.3.2). A connection with too many queued requests is paused.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type Duplex, Readable } from "node:stream";
 
-/** How many requests of a connection may wait. When there are more, the connection is not read. */
+/** When this many requests of a connection are queued, the server stops reading from the connection. */
 const queuedMax = 16;
 
 interface PipelinedRequest {

@@ -154,7 +154,7 @@ export class Problem extends Error {
     return problemKinds[this.kind].status;
   }
 
-  /** False when a write may have been applied although it failed. */
+  /** True if the request certainly had no effect. False if a write may have been applied despite the error. */
   get definite(): boolean {
     return this.details.cause?.definite ?? this.kind !== "internal";
   }
@@ -181,7 +181,7 @@ export function problemDocument(
   };
 }
 
-/** Problem kinds for store errors whose gRPC code (see `kindByCode`) would give a wrong or too general kind. */
+/** Overrides `kindByCode` for store errors whose gRPC code would map to a wrong or too general problem kind. */
 const kindOfRefusal: Partial<Record<RefusalName, ProblemKind>> = {
   emptyKey: "empty-key",
   compacted: "compacted",
@@ -201,7 +201,7 @@ const kindOfRefusal: Partial<Record<RefusalName, ProblemKind>> = {
   corrupt: "corrupt",
   userEmpty: "unauthorized",
   authOldRevision: "unauthorized",
-  // The Lock and Election services report the next two errors with gRPC code Unknown.
+  // The next two are listed because the Lock and Election services report them with gRPC code Unknown.
   permissionDenied: "permission-denied",
   invalidAuthToken: "unauthorized",
   idempotencyKeyReused: "idempotency-key-reused",

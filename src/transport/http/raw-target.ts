@@ -28,8 +28,9 @@ function hexDigit(code: number): number {
 }
 
 /**
- * Decodes percent escapes to bytes, once. With `plusIsSpace`, a plus becomes a space, as most clients write
- * it in queries. Undefined when an escape is invalid or a character is not allowed in a request target.
+ * Decodes percent escapes to bytes, in a single pass: "%2541" becomes "%41". With `plusIsSpace`, "+" becomes a space,
+ * as is usual in queries. Returns undefined for an invalid escape, or a character that a request target may not
+ * contain.
  */
 export function percentDecode(text: string, plusIsSpace: boolean): Uint8Array | undefined {
   const bytes = Buffer.allocUnsafe(text.length);

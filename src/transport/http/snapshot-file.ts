@@ -1,7 +1,4 @@
-/**
- * Answers with a snapshot file, whole or in part so that a
- * download can be resumed. Used by REST and the console.
- */
+/** Serves a snapshot file for REST and the console. Supports range requests, so that a download can be resumed. */
 import type { SnapshotInfo } from "../../service/snapshots";
 import type { Call } from "../../api/call";
 import type { Answer } from "./answer";
@@ -31,8 +28,8 @@ function rangeOf(header: string | undefined, bytes: number): { start: number; en
 }
 
 /**
- * The answer with the snapshot file, which any member may hold. Checks the conditions of the request in the
- * order of RFC 9110, section 13.2.2. `header` returns a request header by name. Throws a Problem.
+ * Builds the response that sends a snapshot file. The file may be on another member. Conditional headers are evaluated
+ * in the order of RFC 9110, section 13.2.2. `header` returns a request header by name. Throws a {@link Problem}.
  */
 export function snapshotFile(
   { snapshots }: Pick<ApiServices, "snapshots">,

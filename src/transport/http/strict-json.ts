@@ -55,7 +55,8 @@ export function readJson(bytes: Uint8Array): unknown {
 
 function textOf(bytes: Uint8Array): string {
   const [first = 0x20, second = 0x20] = bytes;
-  // UTF-8 JSON starts with an ASCII byte and has no NUL after it. Otherwise `savedText` detects the encoding.
+  // In plain UTF-8 JSON, the first byte is ASCII and neither of the first two is NUL. For any other input, `savedText`
+  // detects the encoding.
   const plain = first !== 0 && first < 0x80 && second !== 0;
   return (plain ? utf8Text(bytes) : undefined) ?? savedText(bytes);
 }
@@ -113,9 +114,7 @@ function checkNames(text: string): void {
   }
 }
 
-/**
- * The position after the string that begins at `start`. The end of the text when the string is not closed.
- */
+/** The offset just after the JSON string that begins at `start`. Returns `text.length` if the string is not closed. */
 function endOfString(text: string, start: number): number {
   for (let at = text.indexOf('"', start + 1); at !== -1; at = text.indexOf('"', at + 1)) {
     let escapes = 0;

@@ -1,11 +1,11 @@
 /**
- * Counts the answers that are in memory because clients do not read them. When
- * there are too many bytes, further reads are refused.
+ * Counts the response bytes that stay in memory because clients are slow to receive them. Above a limit, further read
+ * requests are refused.
  */
 import type { Duplex } from "node:stream";
 import { unreadRangeBytesMax } from "../../limits";
 
-/** The message for a client whose read is refused. */
+/** The error message for a read request that is refused because too many response bytes are unread. */
 export const tooManyWaiting = [
   "Too many answers wait for clients that do not take them.",
   "Read answers as they come, close connections that are not needed, and ask again in a second.",
@@ -13,11 +13,11 @@ export const tooManyWaiting = [
 /** Answers up to this size are always sent, however many others are unread. */
 export const smallAnswerBytesMax = 64 * 1024;
 /**
- * Limit for the unread answers of all clients: 256 MiB, less on a small machine. Normal clients read their
- * answers at once, so only slow ones count.
+ * Limit for the unread response bytes of all clients together: 256 MiB, or less on a small machine. In practice only
+ * slow clients contribute to the total.
  */
 const bytesMaxDefault = Math.floor(unreadRangeBytesMax / 8);
-/** When clients leave too many bytes unread, connections that have waited this long are closed. */
+/** While unread bytes exceed the limit, a connection is closed if its response has been unread for this long. */
 const patienceMs = 10_000;
 
 interface Waiting {
@@ -59,8 +59,8 @@ export class WaitingAnswers {
   }
 
   /**
-   * Whether unread answers leave no memory for another large one.
-   * First closes connections that have waited too long.
+   * Whether the unread response bytes exceed `bytesMax`. First tries to get within the limit by closing connections
+   * whose response has been unread for `patienceMs`.
    */
   isFull(): boolean {
     if (this.#bytes <= this.bytesMax) return false;

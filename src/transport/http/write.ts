@@ -6,15 +6,12 @@ import type { ServerResponse } from "node:http";
 import { sliceBudgetMs } from "../../limits";
 
 const chunkCharacters = 64 * 1024;
-/**
- * If a client reads nothing of a large answer for this long, its
- * connection is closed, because the answer takes memory.
- */
+/** A client that stops reading a large response is disconnected after this long, to free the response's memory. */
 const stalledMs = 120_000;
 
 /**
- * Resolves when the response accepts more data or is closed. Always yields to the event loop: a sender that looped on
- * settled promises would never see the client disconnect.
+ * Resolves when the response can take more data or is closed. Always yields to the event loop first. Otherwise a write
+ * loop could starve the event loop and never notice that the client has disconnected.
  */
 export function whenWritable(response: ServerResponse): Promise<void> {
   return new Promise((resolve) => {

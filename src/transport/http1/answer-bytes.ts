@@ -1,4 +1,4 @@
-/** Encodes HTTP/1.1 answers, headers and body in one buffer. */
+/** Encodes an HTTP/1.1 response into a single buffer that holds both headers and body. */
 import { STATUS_CODES } from "node:http";
 import { assert } from "../../assert";
 

@@ -1,7 +1,7 @@
 /**
- * A faster code path for HTTP/1.1 requests of single keys. It reads simple requests directly from the socket
- * and answers them. At the first request that is not simple, it passes the connection with all unanswered
- * bytes to Node's HTTP server, which then keeps it.
+ * A fast path for HTTP/1.1 requests on single keys. It reads simple GET, PUT and DELETE requests directly from the
+ * socket and answers them. At the first other request, it permanently hands the connection and its unprocessed bytes
+ * over to Node's HTTP server.
  */
 import type { IncomingHttpHeaders, Server } from "node:http";
 import type { Duplex } from "node:stream";
@@ -15,13 +15,13 @@ import { remoteAddress as addressOf } from "../remote-address";
 /** Requests with a larger body are left to Node's HTTP server. */
 const bodyBytesMax = 64 * 1024;
 /**
- * A request head that is still incomplete after this many chunks goes to Node's HTTP server, which parses
- * incrementally. This fast path parses the head again from its start for each chunk.
+ * If a request head is still incomplete after this many chunks, Node's HTTP server takes over. Node parses
+ * incrementally, whereas this fast path parses the whole head again for each chunk.
  */
 const headPiecesMax = 4;
 /**
- * Limit for the received bytes of unanswered requests, over all connections. Above it, requests go to Node's
- * HTTP server, which limits the memory for bodies.
+ * Limit on buffered request bytes, summed over all connections. Above the limit, requests go to Node's HTTP server,
+ * which has its own memory limit for bodies.
  */
 const pendingBytesMaxDefault = 32 * 1024 * 1024;
 
@@ -57,10 +57,7 @@ interface KeyLaneOptions {
    * Whether a request with these headers is allowed. If not, Node's HTTP server answers it with the reason.
    */
   readonly letsIn: (method: string, headers: IncomingHttpHeaders, encrypted: boolean) => boolean;
-  /**
-   * The deadlines of the connections. Node's HTTP server has to use
-   * the same object, because connections may go to it.
-   */
+  /** The connections' deadlines. Must be shared with Node's HTTP server, because connections are handed over to it. */
   readonly deadlines: ConnectionDeadlines;
   /** Counts the answers that clients have not read yet. Node's HTTP server has to use the same object. */
   readonly waiting: WaitingAnswers;
@@ -71,7 +68,9 @@ interface KeyLaneOptions {
 
 type Emitter = Pick<Server, "emit">;
 
-/** Receives connections from the listener. Passes those with requests that are not simple to `server`. */
+/**
+ * Serves connections from the listener. Hands a connection over to `server` if the fast path cannot serve a request.
+ */
 export class KeyLane {
   readonly deadlines: ConnectionDeadlines;
   pendingBytes = 0;
@@ -182,7 +181,7 @@ class LaneConnection {
   #takes({ method, target, block }: RequestHead): boolean {
     const { handler, letsIn, waiting } = this.lane.options;
     if (block.contentLength > bodyBytesMax || !handler.takes(target)) return false;
-    // Hand the GET to Node's HTTP server if clients have too many responses unread. It answers with status 429.
+    // If clients have left too many responses unread, Node's HTTP server takes the GET and answers with status 429.
     if (method === "GET" && waiting.isFull()) return false;
     return block === this.#admittedBlock || letsIn(method, block.headers, this.#encrypted);
   }
@@ -252,12 +251,12 @@ class LaneConnection {
   #goOn(): void {
     if (this.#pending.length > 0) this.#next();
     if (this.#closed || !this.socket.isPaused()) return;
-    // If no request is being answered, the pending bytes are the start of a body. It may be longer than
-    // `headBytesMax`, so reading has to continue.
+    // If no request is being answered, `#pending` holds an incomplete request. Its body may be longer than
+    // `headBytesMax`, so keep reading.
     if (!this.#busy || this.#pending.length <= headBytesMax) this.socket.resume();
   }
 
-  /** Passes the connection to Node's HTTP server, which keeps it. */
+  /** Hands the connection over to Node's HTTP server permanently. */
   #handOver(): void {
     const { lane, socket } = this;
     const pending = this.#pending;

@@ -51,8 +51,8 @@ const unusual: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * The text between two positions, without tabs and spaces around it. A regular expression would need
- * quadratic time for a long row of spaces.
+ * Returns `text.slice(start, end)` without leading and trailing tabs and spaces. A regular expression would take
+ * quadratic time on a long run of spaces.
  */
 function trimmed(text: string, start: number, end: number): string {
   while (start < end && (text[start] === " " || text[start] === "\t")) start++;
@@ -81,7 +81,7 @@ export function readFields(text: string): HeaderBlock | undefined {
   return { text, headers, contentLength: Number(length ?? 0), close: connection === "close" };
 }
 
-/** Whether these bytes can be the start of a simple request. */
+/** Whether this incomplete head can still become a request that `readHead` accepts. */
 function isBeginning(bytes: Buffer): boolean {
   if (bytes.length > headBytesMax) return false;
   const text = bytes.toString("latin1");

@@ -51,14 +51,16 @@ const tableIsZero = Buffer.of(0x20);
 const commonFrameBytesMax = 64;
 
 /**
- * Writes the headers and trailers of one connection's answers. They have to be written in the order of
- * sending, because a later block may refer to what an earlier one has added to the client's table.
+ * Writes the response headers and trailers of one connection. Header blocks must be sent in the order in which they are
+ * encoded, because a block may refer to entries that an earlier block added to the client's dynamic table.
  */
 export class AnswerHeaders {
   readonly #output: Output;
   /**
-   * What the client's table contains. 0: nothing. 1: the content
-   * type. 2: also the OK status, as the newest entry.
+   * What the client's HPACK dynamic table contains:
+   * 0: nothing.
+   * 1: `content-type`.
+   * 2: `content-type` and, as the newest entry, `grpc-status: 0`.
    */
   #entered = 0;
   #mayEnter = true;
@@ -108,7 +110,7 @@ export class AnswerHeaders {
     }
   }
 
-  /** Writes any other headers in full, in frames small enough for every client. */
+  /** Writes arbitrary headers without using the dynamic table. Splits them into frames that every client accepts. */
   written(id: number, fields: readonly (readonly [name: string, value: string])[], endStream: boolean): void {
     const parts = fields.map(([name, value]) =>
       name === ":status" && value === "200"

@@ -1,7 +1,7 @@
 /**
  * The client side of an HTTP/2 connection between members (RFC 9113), built for a few busy, long-lived streams and a
- * few simple requests. All frames of one event-loop turn are written together. No input from the server can make it
- * throw or use unbounded memory.
+ * few simple requests. All frames of one event-loop turn are written together. Whatever the server sends, the session
+ * never throws or uses unbounded memory.
  */
 import type { Duplex } from "node:stream";
 import { ClientStream, type ClientReceiver, type SentHeaders } from "./client-stream";
@@ -138,7 +138,7 @@ export class Http2ClientSession extends Http2Connection<ClientStream> {
 
   // Methods that `ClientStream` calls.
 
-  /** How many of these bytes the stream may send now, by the flow-control windows and the output buffer. */
+  /** How many bytes the stream may send now, at most `bytes`. Flow control and the output buffer limit the amount. */
   roomFor(stream: ClientStream, bytes: number): number {
     if (this.output.blocked || !this.output.hasRoom()) return 0;
     return Math.min(bytes, stream.sendWindow, this.sendWindow, sentFrameBytesMax);

@@ -28,7 +28,7 @@ interface ClientStreamSession {
   readonly output: Output;
   /** Adds the stream to the connection's queue of streams with data to send. */
   listStream(stream: ClientStream): void;
-  /** How many of these bytes may be sent now, by the flow-control windows and the output buffer. */
+  /** How many of `bytes` fit into the flow-control windows and the output buffer now. */
   roomFor(stream: ClientStream, bytes: number): number;
   /** Counts bytes of DATA that were written to the output. */
   sent(bytes: number): void;

@@ -225,7 +225,7 @@ export abstract class Http2Connection<Stream extends ConnectedStream> implements
     if (this.recent === stream) this.recent = undefined;
   }
 
-  /** `length` is the length of the payload with its padding, which counts for flow control. */
+  /** `length` includes the frame's padding, because padding counts for flow control. */
   #receiveData(
     bytes: Uint8Array,
     flags: number,

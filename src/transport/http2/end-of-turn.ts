@@ -3,7 +3,7 @@
  */
 export interface TurnEnded {
   /**
-   * If true, this object's `turnEnded` runs after those without the flag. Outgoing peer connections set it, so that
+   * If true, this object is called after all objects without the flag. Outgoing peer connections set the flag, so that
    * responses to clients are written first.
    */
   readonly last?: boolean;

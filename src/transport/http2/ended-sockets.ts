@@ -10,7 +10,7 @@ const closesPerTurn = 100;
 const waiting: (() => void)[] = [];
 let closedInTurn = 0;
 
-/** Calls `close` when the client has ended the socket: at once, unless many others were closed in this turn. */
+/** Calls `close` when the client ends the socket. Calls beyond `closesPerTurn` wait for a later event-loop turn. */
 export function closeWhenEnded(socket: Duplex, close: () => void): void {
   socket.on("end", () => {
     if (closedInTurn < closesPerTurn) return closeNow(close);

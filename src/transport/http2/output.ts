@@ -16,7 +16,7 @@ const none: Buffer = Buffer.alloc(0);
 /** Writes to a TLS socket up to this size are copied, so that the output buffer can be reused. */
 const copiedBytesMax = 4 * 1024;
 
-/** How much one connection may have in its buffer, and may send per turn, while clients read fast enough. */
+/** How many bytes one connection may buffer, and how many it may send per event-loop turn. */
 const highWaterBytes = 256 * 1024;
 /** Replaces `highWaterBytes` while the `OutputBudget` is used up, so that each connection buffers less. */
 const highWaterBytesWhenShort = 16 * 1024;
@@ -45,7 +45,7 @@ export class Output {
   blocked = false;
   /** Bytes of DATA written in this turn. */
   turnBytes = 0;
-  /** The stream of the last DATA frame in the buffer, as long as that frame may be extended. 0 means none. */
+  /** The stream id of the last DATA frame in the buffer. 0 if there is no frame that can still be extended. */
   #dataId = 0;
   #dataAt = 0;
   #dataBytes = 0;
@@ -165,7 +165,7 @@ export class Output {
     if (this.#ended || socket.destroyed) return;
     const more = socket.write(bytes);
     const waiting = socket.writableLength;
-    // The socket still needs the bytes in this buffer, so the next frames get another one.
+    // The socket still references this buffer, so later frames must use a different buffer.
     if (waiting > 0 && !isCopied) this.buffer = none;
     // If `write` has returned false, "drain" will follow, unless everything has been sent already.
     if (waiting > 0 && !more) {

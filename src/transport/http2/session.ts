@@ -1,7 +1,7 @@
 /**
  * The server side of one HTTP/2 connection (RFC 9113) over any socket, built for many short calls. Frames are parsed in
- * place and requests are dispatched during parsing. Responses are collected in one buffer. No input from a client can
- * make it throw or use unbounded memory.
+ * place and requests are dispatched during parsing. Responses are collected in one buffer. Whatever the client sends,
+ * the session never throws or uses unbounded memory.
  */
 import type { Duplex } from "node:stream";
 import { AnswerHeaders } from "./answer-headers";
@@ -23,11 +23,11 @@ export interface SessionHandler {
    * If there is no body, `stream.remoteClosed` is set.
    */
   request(stream: Http2Stream, headers: RequestHeaders): void;
-  /** A ping has arrived. False means that there were too many and the connection was ended. */
+  /** A ping has arrived. Returns false if the handler has ended the connection because of too many pings. */
   ping(): boolean;
   /** Called after a stream's queued DATA was written to the output. */
   wrote(): void;
-  /** The connection is closed, and all open streams were abandoned before. */
+  /** Called when the connection has closed, after all its open streams were aborted. */
   closed(): void;
 }
 
@@ -35,8 +35,8 @@ interface SessionOptions {
   /** Limit of open streams. Further ones are refused. 4294967295 means no limit. */
   readonly maxConcurrentStreams: number;
   /**
-   * Limit for the headers of a request (RFC 9113, section 6.5.2). A request above it fails. If even the
-   * encoded headers are much larger, the connection ends.
+   * Size limit for the decoded headers of a request (RFC 9113, section 6.5.2). A request that exceeds it fails. If the
+   * headers far exceed the limit even before decoding, the whole connection is closed.
    */
   readonly headerListBytesMax: number;
   readonly budget: OutputBudget;
@@ -48,16 +48,16 @@ interface SessionOptions {
 /** The default flow-control window for receiving on each stream. */
 const streamWindowBytesDefault = 1024 ** 2;
 /**
- * How many open streams may be reset in one period. A reset stream costs
- * the server more than the client (CVE-2023-44487).
+ * How many open streams a client may reset per `periodMs`. A reset is cheap for the client but wastes the server's work
+ * (the Rapid Reset attack, CVE-2023-44487).
  */
 const resetsMax = 20_000;
 /**
- * Flood limit: how many no-op frames the client may send per `periodMs`. It is high because normal clients may send one
- * per call, by ending a stream that the server has just closed.
+ * Flood limit: how many no-op frames the client may send per `periodMs`. The limit is high because a normal client may
+ * send one such frame per call: an END_STREAM for a stream that the server has just closed.
  */
 const idleFramesMax = 200_000;
-/** How many ids of streams reset by the server are remembered, to tolerate frames that were already in flight. */
+/** The server remembers this many streams that it has reset, so that it can ignore frames still in flight for them. */
 const resetIdsMax = 64;
 /** How long a closing connection stays open, so that the client can read the GOAWAY frame. */
 const lingerMs = 1_000;
@@ -78,8 +78,9 @@ export class Http2Session extends Http2Connection<Http2Stream> implements Stream
   #lastTakenUp = 0;
   #refusing = false;
   /**
-   * Streams whose response is complete but whose client has not sent END_STREAM, from this event-loop turn and the
-   * previous one. Those still open after the second turn are reset.
+   * Streams whose response is complete, but whose client has not sent END_STREAM yet. `#answered` has the streams of
+   * this event-loop turn, and `#answeredBefore` those of the previous turn. When a turn ends, the streams in
+   * `#answeredBefore` are reset if they are still open.
    */
   #answered: Http2Stream[] = [];
   #answeredBefore: Http2Stream[] = [];
@@ -116,7 +117,7 @@ export class Http2Session extends Http2Connection<Http2Stream> implements Stream
     return this.byId.values();
   }
 
-  /** Tells the client to begin no further streams. Those that it still begins are refused. */
+  /** Sends GOAWAY, which tells the client to open no more streams. New streams are refused from now on. */
   goAway(): void {
     if (this.#refusing || this.closing) return;
     this.#refusing = true;
@@ -135,8 +136,7 @@ export class Http2Session extends Http2Connection<Http2Stream> implements Stream
   /** Closes the connection when everything has been sent. */
   close(): void {
     if (this.closing) return;
-    // Answered streams are reset with NO_ERROR if their client
-    // has not ended its side, so that they end properly.
+    // Some streams have a complete response but no END_STREAM from the client. End them cleanly with NO_ERROR.
     for (const stream of [...this.#answeredBefore, ...this.#answered]) {
       if (!stream.closed) this.resetStream(stream, errorCode.noError);
     }
@@ -380,8 +380,8 @@ export class Http2Session extends Http2Connection<Http2Stream> implements Stream
   }
 
   /**
-   * Stops reading while the client does not read its answers.
-   * Reading continues when the socket has sent everything.
+   * Applies backpressure: pauses the socket if the client is not reading its responses. The socket is resumed when the
+   * output has drained.
    */
   #holdBack(): void {
     if (this.closing || this.#readingPaused || !this.output.blocked || this.output.hasRoom()) return;

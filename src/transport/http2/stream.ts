@@ -50,12 +50,12 @@ export interface StreamSession {
 const messagePrefixBytes = 5;
 /** Frames are not larger than this, even if the client allows it, so that other streams get their turn. */
 const frameBytesMax = 32 * 1024;
-/** Sent chunks are removed from the queue when there are this many. */
+/** Sent chunks stay in the queue until this many have accumulated. Then they are removed together. */
 const sentChunksMax = 1024;
 
 export class Http2Stream {
   receiver: StreamReceiver | undefined;
-  /** How many bytes the client allows to be sent. Negative if it has reduced its window. */
+  /** How many more bytes flow control allows the server to send. Can go negative if the client shrinks its window. */
   sendWindow: number;
   /** Bytes received since the last WINDOW_UPDATE was sent for this stream. */
   receivedBytes = 0;
@@ -74,7 +74,7 @@ export class Http2Stream {
   #first = 0;
   #offset = 0;
   #queuedBytes = 0;
-  /** Unsent bytes of the message of which a part has been sent. */
+  /** The remaining bytes of a partly sent message. */
   #begunBytes = 0;
   /** What ends the answer when the queue is empty: OK trailers, other trailers, or the last DATA frame. */
   #ending: "ok" | "data" | HeaderList | undefined;
@@ -124,7 +124,7 @@ export class Http2Stream {
     return false;
   }
 
-  /** Sends a whole answer that is not gRPC. `body` must not change until it is sent. */
+  /** Sends a complete plain HTTP (non-gRPC) response. `body` must not change until it is sent. */
   answer(headers: HeaderList, body: Uint8Array): void {
     if (this.closed || this.headersSent) return;
     this.headersSent = true;
@@ -158,9 +158,8 @@ export class Http2Stream {
   }
 
   /**
-   * Ends the answer with these trailers instead of status OK. Waiting messages are dropped,
-   * except the rest of a message that is partly sent. A client that gets only half a
-   * message would report that instead of the status.
+   * Ends the response with these trailers instead of status OK. Queued messages are dropped, but a partly sent message
+   * is completed first. Otherwise the client would report a truncated message instead of the status.
    */
   finish(trailers: HeaderList): void {
     if (this.closed || this.localClosed) return;
@@ -201,8 +200,8 @@ export class Http2Stream {
   }
 
   /**
-   * Sends one frame of the waiting data. If nothing is left, also sends the end of the answer. Returns true
-   * when the stream can send more at once.
+   * Sends one frame of queued data. If that empties the queue of a finished response, also ends the stream. Returns
+   * true if the stream can send another frame without waiting.
    */
   pump(windowBytes: number, peerFrameBytes: number): boolean {
     if (this.closed || this.localClosed) return false;
@@ -299,7 +298,7 @@ export class Http2Stream {
     this.session.sent(bytes);
   }
 
-  /** Drops the messages of which nothing has been sent yet. */
+  /** Drops all queued messages, except one that is already partly sent. */
   #dropUnbegun(): void {
     if (this.#begunBytes === 0) {
       this.#dropQueue();

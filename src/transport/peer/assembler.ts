@@ -5,13 +5,13 @@ import { Malformed } from "./bytes";
 import { decodeMessage, messageLength, prefixBytes, refersToBytes } from "./codec";
 
 /**
- * An incomplete message gets a buffer of this size at first, so that the
- * announced length alone does not reserve much memory.
+ * The initial buffer size for an incomplete message. The buffer grows as bytes arrive, so a peer cannot take up much
+ * memory just by announcing a long message.
  */
 const firstBufferBytes = 64 * 1024;
 
 export class MessageAssembler {
-  /** The received part of an incomplete message, including its prefix. */
+  /** The bytes of an incomplete message that have arrived so far, including its prefix (length and checksum). */
   #partial: Buffer | undefined;
   #partialBytes = 0;
 
@@ -28,8 +28,8 @@ export class MessageAssembler {
   }
 
   /**
-   * Passes on every message that ends in `bytes[start, end)`. Throws {@link Malformed} when one is invalid.
-   * Nothing more of this stream can be read then.
+   * Reads the chunk `bytes[start, end)`, and calls `sink` for each complete message. Throws {@link Malformed} for an
+   * invalid message. The rest of the stream is then unreadable.
    */
   read(bytes: Buffer, start: number, end: number): void {
     let at = start;
@@ -62,8 +62,8 @@ export class MessageAssembler {
   }
 
   /**
-   * Completes the message that began earlier. Returns the position of
-   * the next one, or -1 when it is still incomplete.
+   * Appends bytes to the incomplete message in `#partial`. Returns the offset in `bytes` at which that message ends, or
+   * -1 if more bytes are needed.
    */
   #complete(bytes: Buffer, start: number, end: number): number {
     let at = start;

@@ -3,12 +3,12 @@
  * Numbers are varints, 64-bit ids have a fixed size.
  */
 
-/** The received bytes do not follow the protocol. Their stream is ended. */
+/** Thrown when received bytes violate the protocol. The stream that carried them is then closed. */
 export class Malformed extends Error {
   override readonly name = "Malformed";
 }
 
-/** Appends to a buffer that grows. Set `end` back to remove what was written. */
+/** Appends to a growing buffer. To undo writes, reset `end` to an earlier value. */
 export class ByteWriter {
   bytes: Buffer;
   end = 0;
@@ -64,10 +64,7 @@ export class ByteWriter {
   }
 }
 
-/**
- * Reads one message in `bytes[at, end)`. The methods throw {@link
- * Malformed} for anything that `ByteWriter` does not write.
- */
+/** Reads one message in `bytes[at, end)`. Throws {@link Malformed} for input that `ByteWriter` cannot produce. */
 export class ByteReader {
   constructor(
     readonly bytes: Buffer,

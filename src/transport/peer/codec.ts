@@ -14,9 +14,9 @@ import type { PeerMessage } from "../../member/requests/peer-message";
 import { ByteReader, ByteWriter, Malformed } from "./bytes";
 
 export const codecVersion = 1;
-/** Size of the length and the checksum in front of each message. */
+/** Each message is preceded by its length and its checksum, four bytes each. */
 export const prefixBytes = 8;
-/** Size of the version and the kind, with which each message begins. */
+/** Each message begins with one byte for the version and one for the kind. */
 const headBytes = 2;
 const methodBytesMax = 256;
 
@@ -64,7 +64,7 @@ const referring: ReadonlySet<number> = new Set(
   (["append", "propose", "call", "call-answer"] as const).map((kind) => kindNumbers.get(kind)!),
 );
 
-/** Whether the message at `start` will hold views of `bytes` after decoding. Its second byte, the kind, decides. */
+/** Whether decoding the message at `start` yields views into `bytes`. This depends on its kind (the second byte). */
 export function refersToBytes(bytes: Uint8Array, start: number): boolean {
   return referring.has(bytes[start + 1]!);
 }
@@ -86,7 +86,7 @@ export function encodeMessage(writer: ByteWriter, message: PeerMessage): void {
   bytes.writeUInt32BE(Bun.hash.crc32(bytes.subarray(start + prefixBytes, end)), start + 4);
 }
 
-/** Decodes the message in `bytes[start, end)`, without length and checksum. Throws {@link Malformed}. */
+/** Decodes the message in `bytes[start, end)`, which excludes the length and checksum. Throws {@link Malformed}. */
 export function decodeMessage(
   bytes: Buffer,
   start: number,
@@ -108,7 +108,7 @@ export function decodeMessage(
   return message as PeerMessage;
 }
 
-/** The length of a message, from its first four bytes. Throws when no message can have this length. */
+/** Reads a message's four-byte length prefix. Throws if the length is out of bounds. */
 export function messageLength(bytes: Buffer, at: number, bytesMax: number): number {
   const length = bytes.readUInt32BE(at);
   if (length < headBytes) throw new Malformed("message too short");
@@ -205,8 +205,8 @@ function writeConsensus(writer: ByteWriter, message: Message): void {
 }
 
 /**
- * The index of an entry follows from the one before, so it is
- * not written. A term is only written when it changes.
+ * Writes the entries of an append message. Indexes are omitted, because they are consecutive. A term is written only if
+ * it differs from the previous entry's term.
  */
 function writeEntries(writer: ByteWriter, { previousIndex, previousTerm, entries }: Of<"append">): void {
   let index = previousIndex;

@@ -15,7 +15,7 @@ export interface PeerContext {
   /** How often connections are checked and pings are sent. */
   readonly checkMs: number;
   readonly dialTimeoutMs: number;
-  /** Counts the bytes buffered in sockets to slow members. The send queue of each `Lane` is limited separately. */
+  /** Counts the unsent bytes in the sockets to other members. Each send queue (class `Lane`) also has its own limit. */
   readonly budget: OutputBudget;
 }
 
@@ -60,8 +60,8 @@ export class Silence {
   }
 
   /**
-   * Returns how long nothing was received. `heard` says whether something was received since the last call.
-   * `lateMs` says how much later than planned this call comes.
+   * Returns the length of the silence so far. `heard` is true if data has arrived since the last call. `lateMs` is how
+   * late the caller's timer fired. That delay does not count as silence.
    */
   check(nowMs: number, heard: boolean, lateMs: number): number {
     if (heard) this.#lastHeardMs = nowMs;

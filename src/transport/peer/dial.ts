@@ -25,7 +25,7 @@ interface PeerTarget {
   readonly authority: string;
 }
 
-/** Parses `http://host:port` or `unix://file`, or the same with TLS. Returns a text with the reason when the URL cannot be used. */
+/** Parses an http, https, unix or unixs URL. Returns an error message if the URL cannot be used. */
 export function targetOf(peerUrl: string): PeerTarget | string {
   const problem = socketProblemOf(peerUrl);
   if (problem !== undefined) return problem;

@@ -1,7 +1,6 @@
 /**
- * Log lines with etcd's texts, for start scripts that wait for them. The script of
- * Bitnami's chart even deletes a member's data after some of them. So each line is
- * only logged in the situation in which etcd logs it.
+ * Log messages copied from etcd, because start scripts look for them. The script in Bitnami's Helm chart even deletes a
+ * member's data when it sees certain messages. So log each message only where etcd would log it.
  */
 export const etcdLines = {
   connected: "established TCP streaming connection with remote peer",

@@ -1,4 +1,4 @@
-/** Fetches pieces of files from one member. The connection for this is closed when it is not used. */
+/** Fetches pieces of files from one member, over a separate connection that is closed when idle. */
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { hexId, type MemberId } from "../../ids";
@@ -39,10 +39,7 @@ export class FileClient {
     this.#urls = urls;
   }
 
-  /**
-   * Rejects when the member cannot be reached, refuses the
-   * request, or sends something else than it has announced.
-   */
+  /** Rejects if the member is unreachable or refuses the request, or if the piece has the wrong length or checksum. */
   async fetch(wanted: PieceRequest): Promise<Uint8Array> {
     const session = await this.#connection();
     if (!session.usable) throw new Error(`member ${hexId(this.from)}: the connection was closed`);
@@ -119,7 +116,7 @@ export class FileClient {
       closed: () => {
         if (this.#session !== session) return;
         this.#session = undefined;
-        // The expected member never answered on this connection, so try its next URL.
+        // If the expected member never answered on this connection, use the member's next URL from now on.
         if (!this.#isThere) this.#urlAt++;
       },
       pinged: () => {},
@@ -137,14 +134,11 @@ export class FileClient {
 interface PieceEvents {
   resolve(piece: Uint8Array): void;
   reject(error: Error): void;
-  /**
-   * Called for each answer, before it is passed on. `isThere`
-   * says whether it came from the member that was asked.
-   */
+  /** Called for each response, before `resolve` or `reject`. `isThere` is true if the expected member sent it. */
   judged(isThere: boolean): void;
 }
 
-/** Receives the answer to one request for a piece. */
+/** Receives the response to one request for a piece of a file. */
 class PieceReceiver implements ClientReceiver {
   stream: ClientStream | undefined;
   readonly #chunks: Uint8Array[] = [];

@@ -6,7 +6,7 @@ import { fileNameBytesMax, pieceBytesMax } from "./limits";
 import { messageOf } from "../../errors";
 
 export const checksumHeader = "keelson-crc32";
-/** The reason of the refusal when a member does not have the file. */
+/** The `reason` in the error response when the requested piece cannot be read, for example if the file is missing. */
 export const noPiece = "no-piece";
 
 export interface PieceRequest {
@@ -36,9 +36,7 @@ function readCounter(text: string | null): number | undefined {
   return Number.isSafeInteger(value) ? value : undefined;
 }
 
-/**
- * Reads the piece from the member and returns the answer. Never rejects: a failure becomes an error answer.
- */
+/** Builds the response to a peer's request for a piece of a local file. Never rejects: a failure becomes a 404. */
 export async function pieceAnswer(
   handler: PeerHandler,
   from: MemberId,

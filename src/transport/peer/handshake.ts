@@ -38,7 +38,7 @@ const peerUrlBytesMax = 2_048;
 /** The form of a peer URL that fits into a header: ASCII characters only. */
 const peerUrlForm = /^(?:http|unix)s?:\/\/[\x21-\x7e]+$/;
 
-/** The reasons for refusing a connection: the HTTP status, whether trying again may help, and what to do. */
+/** The reasons for refusing a peer connection. `retry` says whether trying again may help. */
 export const refusals = {
   "malformed-hello": { status: 400, retry: false, text: "this is no member's introduction" },
   "incompatible-protocol": {
@@ -156,7 +156,7 @@ export function refusalBody(reason: RefusalReason): Buffer {
   return Buffer.from(JSON.stringify({ reason, message: text, retry }));
 }
 
-/** How many characters of a refusal's text are used. */
+/** The `reason` and `message` of a peer's refusal are truncated to this many characters. */
 const shownTextMax = 200;
 
 /** Parses the JSON body of a refused peer request. Any other body gives the reason "not-a-member". */

@@ -53,7 +53,7 @@ export class IncomingConnection implements SessionHandler {
   #answered = false;
   #silence: Silence | undefined;
   #lane: MessageStream | undefined;
-  /** Whether a ping was answered since the last check. */
+  /** Whether the peer has sent a ping since the last call of `check`. */
   #wasPinged = false;
   #pieces = 0;
   #foreignRequests = 0;
@@ -87,7 +87,8 @@ export class IncomingConnection implements SessionHandler {
   }
 
   /**
-   * Closes the connection if its handshake is overdue or it is silent. `lateMs` is how late the check's timer fired.
+   * Closes the connection if the handshake is overdue or the peer has been silent for too long. `lateMs` is how
+   * late the timer for this check fired.
    */
   check(nowMs: number, lateMs: number): void {
     const session = this.#session;
@@ -102,8 +103,8 @@ export class IncomingConnection implements SessionHandler {
     }
     const heard = session.heard;
     session.heard = false;
-    // On a slow connection, the peer's ping may be queued behind its own long message. Ping the peer, so that
-    // it knows that this member is alive.
+    // The peer sent data but no ping. On a slow connection, its ping may be stuck behind a large message, so it
+    // gets no reply. Ping the peer to show that this member is alive.
     if (heard && !this.#wasPinged && this.#lane !== undefined) session.sendPing();
     this.#wasPinged = false;
     if (this.#silence.check(nowMs, heard, lateMs) <= context.deadMs) return;
@@ -248,7 +249,7 @@ class MessageStream implements StreamReceiver, IncomingLane {
   ) {
     const { handler, options, identity } = context;
     this.#assembler = new MessageAssembler(hello.from, identity.memberId, messageBytesMax, (message) => {
-      // The connection was replaced or ended, but the current chunk still contains messages.
+      // Drop messages that are still being parsed after the connection was replaced or closed.
       if (this.#gone) return;
       try {
         handler.receive(message);

@@ -1,6 +1,6 @@
 /**
- * Sends messages to one member, through a queue and a connection. Each member has two lanes, so that small
- * urgent messages never wait behind appends. When a connection fails, the messages in its queue are lost.
+ * A lane is a queue and a connection that carry messages to one other member. There are two lanes to each member, so
+ * that small urgent messages never wait behind appends. When a connection fails, the queued messages are lost.
  */
 import type { Duplex } from "node:stream";
 import { hexId, type MemberId } from "../../ids";
@@ -37,9 +37,9 @@ import {
 import { etcdLines } from "./etcd-log-lines";
 
 /**
- * The likely cause when a TLS connection closes before any response. With TLS 1.3 the client's handshake completes
- * before the server checks the client certificate, and a member that rejects it just closes the connection. The text in
- * parentheses is etcd's, which scripts search for.
+ * The error text for a TLS connection that closes before any response. The likely cause is a rejected client
+ * certificate. In TLS 1.3 the server checks it after the client has finished its handshake, and a member then just
+ * closes the connection. The words in parentheses are copied from etcd, because scripts search for them.
  */
 const certificateRefused =
   "closed without an answer, as by a member that refuses this certificate (remote error: tls: bad certificate)";
@@ -56,7 +56,7 @@ export interface LaneEvents {
   roundTrip(ms: number): void;
   /** Takes an unused reverse connection that the other member has opened (see `offers.ts`), if there is one. */
   spare(): Duplex | undefined;
-  /** Whether this incarnation (process run) of the member has been replaced by a newer one that is connected. */
+  /** Whether `incarnation` is an old process of the other member, and a newer process of it is connected. */
   isSuperseded(incarnation: bigint): boolean;
 }
 
@@ -79,17 +79,17 @@ export class Lane implements ClientReceiver {
   #stream: ClientStream | undefined;
   #silence: Silence | undefined;
   #pingSentAtMs: number | undefined;
-  /** The id of the peer's process run, from the handshake response. Undefined if its release does not send one. */
+  /** The id of the peer's process run, from the handshake response. Undefined if the peer's release sends no id. */
   #incarnation: bigint | undefined;
   #status = 0;
   #answer: ReadonlyMap<string, string> = new Map();
   #answerBody = "";
-  /** The encoded messages. Those before `#sentTo` have been sent, the last one perhaps only in part. */
+  /** The encoded messages. The bytes before offset `#sentTo` have been sent. That offset may be inside a message. */
   #queue = new ByteWriter();
   #sentTo = 0;
   /**
-   * Where each queued message ends. The positions also count the
-   * `#shifted` bytes that were removed from the queue's start.
+   * The end offset of each queued message. To get an offset into `#queue`, subtract `#shifted`, the number of bytes
+   * removed from the front of the queue.
    */
   #ends: number[] = [];
   #firstEnd = 0;
@@ -116,7 +116,7 @@ export class Lane implements ClientReceiver {
     return this.#state === "open";
   }
 
-  /** The URL at which the member is connected. Undefined when there is none. */
+  /** The peer URL of the open connection. Undefined if the lane is down, or if the other member dialed. */
   get url(): string | undefined {
     return this.open && !this.#bySpare ? this.#urls[this.#urlAt % this.#urls.length] : undefined;
   }
@@ -147,9 +147,9 @@ export class Lane implements ClientReceiver {
   }
 
   /**
-   * Queues a message, to be sent at the end of this turn. False when it was not queued, because the queue is
-   * full or there is no connection. Proposals are only queued on an open connection: if connecting failed,
-   * they would be lost. Their sender keeps them until there is a connection.
+   * Queues a message, to be sent at the end of this event-loop turn. Returns false if the queue is full or there is no
+   * connection. While the lane is still connecting, it accepts all messages except proposals. Those would be lost if
+   * connecting failed, so the caller keeps them until the lane is open.
    */
   send(message: PeerMessage): boolean {
     if (this.#state === "waiting" || this.#state === "closed") {
@@ -161,8 +161,7 @@ export class Lane implements ClientReceiver {
     encodeMessage(this.#queue, message);
     const bytesMax = this.#state === "open" ? queueBytesMax[this.#name] : dialingQueueBytesMax;
     const tooLong = this.#queue.end - start > messageBytesMax;
-    // If nothing else waits, a message may be larger than the
-    // queue's limit. Otherwise it could never be replicated.
+    // An empty queue accepts even a message larger than `bytesMax`. Otherwise such a message could never be sent.
     const isFull = this.#sentTo < start && this.queuedBytes > bytesMax;
     if (tooLong || isFull || this.queuedMessages >= queueMessagesMax[this.#name]) {
       this.#refuseMessage(start, message.kind, tooLong);
@@ -175,21 +174,21 @@ export class Lane implements ClientReceiver {
     return true;
   }
 
-  /** Sends what is queued now, as far as the connection takes it. */
+  /** Sends the queued messages now, as far as flow control and the socket allow. */
   flush(): void {
     if (this.#roomWanted) this.#session?.flush();
   }
 
   /**
-   * Called when the other member has connected to this one. Reconnects if the lane is down, or if it still leads to an
-   * earlier process of that member.
+   * Called when the other member has connected to this one. Reconnects if the lane is down, or if it is still connected
+   * to a process from before that member's restart.
    */
   greeted(incarnation: bigint): void {
     if (this.#state !== "open" || (this.#incarnation ?? incarnation) === incarnation) this.kick();
     else this.#session?.destroy("a later process of the member introduced itself");
   }
 
-  /** Cuts the reconnect backoff short, because the member has just connected to this one or its URLs have changed. */
+  /** Shortens the wait before the next reconnect. Called when the peer has connected to us, or its URLs changed. */
   kick(): void {
     if (this.#state !== "waiting") return;
     const { clock } = this.#context.options;
@@ -199,7 +198,10 @@ export class Lane implements ClientReceiver {
     else this.#cancel = clock.after(waitMs, () => this.#attempt());
   }
 
-  /** If the lane is not connected, tries a reverse connection (see `offers.ts`). Returns whether there was one. */
+  /**
+   * If the lane is down, tries to use a connection that the other member dialed (see `offers.ts`). Returns true if it
+   * took such a connection.
+   */
   useSpare(): boolean {
     if (this.#state !== "waiting" && this.#state !== "dialing") return false;
     const socket = this.#events.spare();
@@ -227,7 +229,7 @@ export class Lane implements ClientReceiver {
     session.ping();
   }
 
-  /** Sends the queued messages that flow control allows, then closes the connection. Resolves when it is closed. */
+  /** Sends as much of the queue as flow control allows, then closes the connection. Resolves once it is closed. */
   close(): Promise<void> {
     if (this.#state === "closed") return Promise.resolve();
     this.#state = "closed";
@@ -331,7 +333,7 @@ export class Lane implements ClientReceiver {
   }
 
   onData(bytes: Uint8Array, start: number, end: number): void {
-    // The answer to an accepted stream has no body. So this is the text of a refusal.
+    // The peer sends a response body only if it refuses the stream. The body gives the reason.
     if (this.#answerBody.length > refusalBytesMax || this.#state !== "greeting") return;
     this.#answerBody += Buffer.from(bytes.subarray(start, end)).toString("utf8");
   }
@@ -346,8 +348,8 @@ export class Lane implements ClientReceiver {
   }
 
   /**
-   * Called after `wantRoom`, at the end of this event-loop turn or once
-   * flow control and the socket allow sending again.
+   * Writes queued bytes to the stream. `wantRoom` requests this call. It comes at the end of the event-loop turn, or
+   * later if flow control or the socket blocks sending.
    */
   onRoom(stream: ClientStream): void {
     this.#roomWanted = false;
@@ -391,7 +393,7 @@ export class Lane implements ClientReceiver {
     }
     if (lasted >= settledMs) {
       this.#failures = 0;
-      // The connection was stable, so retry the same URL. This offsets the increment in `#failed`.
+      // The connection was stable, so retry the same URL. Step back by one, because `#failed` advances `#urlAt`.
       this.#urlAt += this.#urls.length - 1;
     }
     this.#failed(reason);
@@ -407,7 +409,7 @@ export class Lane implements ClientReceiver {
     session?.destroy("refused");
   }
 
-  /** Drops everything in the queue and tries again after a pause. */
+  /** Drops all queued messages, and schedules the next connection attempt. */
   #failed(reason: string, pauseMs?: number, refusal?: string): void {
     const { options } = this.#context;
     this.#cancel?.();
@@ -467,10 +469,7 @@ export class Lane implements ClientReceiver {
     if (this.#ends.length > 0) this.#ends = [];
   }
 
-  /**
-   * Removes the ends of sent messages from `#ends`. Also removes their
-   * bytes, when these are the larger part of the queue.
-   */
+  /** Drops sent messages from `#ends`. Also drops their bytes from `#queue`, once they make up at least half of it. */
   #forgetSent(): void {
     const sent = this.#sentTo + this.#shifted;
     while (this.#firstEnd < this.#ends.length && this.#ends[this.#firstEnd]! <= sent) this.#firstEnd++;

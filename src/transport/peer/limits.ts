@@ -1,16 +1,13 @@
 /** The limits of the peer transport. */
 
-/**
- * Limits for the encoded messages that wait for one member. If
- * it reads too slowly, further messages are dropped.
- */
+/** Limits for the send queues to one peer. If the peer reads too slowly and a queue fills up, messages are dropped. */
 export const queueBytesMax = { urgent: 4 * 1024 ** 2, bulk: 64 * 1024 ** 2 } as const;
 export const queueMessagesMax = { urgent: 16_384, bulk: 65_536 } as const;
 /** The limit for the bytes in a queue while there is no connection yet. */
 export const dialingQueueBytesMax = 4 * 1024 ** 2;
 /** When a queue is empty and its buffer is larger than this, the buffer is released. */
 export const queueBytesKept = 4 * 1024 ** 2;
-/** Larger `call` and `call-answer` messages use the bulk connection, so that they cannot delay heartbeats. */
+/** `call` and `call-answer` messages above this size use the bulk connection, so that they cannot delay heartbeats. */
 export const urgentMessageBytesMax = 16 * 1024;
 /**
  * Limit for one message: the largest request that `--max-request-bytes` can allow, and a little more for the
@@ -20,7 +17,7 @@ export const urgentMessageBytesMax = 16 * 1024;
 export const messageBytesMax = 1024 ** 3 + 16 * 1024 ** 2;
 /** The HTTP/2 flow-control window for receiving on each stream from another member. */
 export const streamWindowBytes = 8 * 1024 ** 2;
-/** If more bytes than this wait in sockets for slow members, each connection gets a much smaller buffer. */
+/** Peer connections share a budget of this many unsent bytes. While it is used up, each one buffers much less. */
 export const answerBytesInFlightMax = 64 * 1024 ** 2;
 
 /** Limits for file downloads between members: the size of one piece, and the length of a file name. */
@@ -45,20 +42,21 @@ export const foreignRequestsMax = 100;
 export const pageHeadBytesMax = 16 * 1024;
 export const pageTimeoutMs = 5_000;
 /**
- * After an answer over HTTP/1.1, up to this many bytes are still read and discarded, for at most this time.
+ * After an HTTP/1.1 response, further input is read and discarded, up to these limits. Closing a socket with unread
+ * input would cause a TCP reset, which can lose the response.
  */
 export const pageLingerBytesMax = 1024 ** 2;
 export const pageLingerMs = 1_000;
-/** How many unused reverse connections (see `offers.ts`) are kept from each other member. */
+/** How many idle reverse connections (see `offers.ts`) this member keeps per peer. */
 export const sparesMax = 3;
 /** How many reverse connections (see `offers.ts`) from this member to one other member may be in use. */
 export const offersUsedMax = 4;
 /** How many pings a connection may send in 10 s. */
 export const pingsMax = 2_000;
 
-/** A silent connection is considered broken after the election timeout, but never earlier than this. */
+/** A connection counts as broken after being silent for the election timeout or this time, whichever is longer. */
 export const deadMsMin = 500;
-/** How many liveness checks run per `deadMs`, the silence after which a connection counts as broken. */
+/** A connection counts as broken after `deadMs` of silence. It is checked this many times in that period. */
 export const checksPerDeadTime = 2;
 /** The shortest timeout for connecting, and for the handshake. */
 export const dialTimeoutMsMin = 1_000;

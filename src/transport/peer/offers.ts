@@ -11,8 +11,8 @@ import { helloHeaders, offerPath } from "./handshake";
 import { offersUsedMax, pageHeadBytesMax, retryRefusedMs } from "./limits";
 
 /**
- * A reverse connection is opened once this many checks in a row find that the other member has not connected here.
- * Until then, it may still be dialing.
+ * A reverse connection is opened after this many consecutive calls of `check` find no connection from the other member.
+ * The delay gives that member time to finish dialing.
  */
 const missedChecksMax = 2;
 
@@ -35,8 +35,9 @@ export class Offers {
   }
 
   /**
-   * Opens a reverse connection if the other member needs one. `url` is the URL at which this member is connected to it,
-   * if any. `isHeard` is true if the other member already has connections for sending to this one.
+   * Opens a reverse connection if the other member needs one.
+   * `url` is the other member's URL, or undefined if this member is not connected to it.
+   * `isHeard` is true if the other member already has connections on which it can send to this member.
    */
   check(url: string | undefined, isHeard: boolean): void {
     this.#url = url;

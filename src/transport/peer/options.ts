@@ -5,7 +5,7 @@ import type { Metrics } from "../../metrics/metrics";
 import type { SecurityOptions } from "../listener";
 import type { OutgoingTls } from "./dial";
 
-/** A member in the answer to `GET /members` on the peer port, which etcd has too. */
+/** One member in the response to `GET /members` on the peer port. etcd serves the same endpoint. */
 export interface MemberPage {
   readonly id: bigint;
   readonly peerUrls: readonly string[];
@@ -17,21 +17,27 @@ export interface MemberPage {
 /** The data behind the peer port's informational pages, such as /members and /version. */
 export interface PeerPages {
   readonly clusterId: bigint;
-  /** Undefined while the list may be incomplete. Missing members would look as if they had been removed. */
+  /**
+   * Returns undefined while the list may be incomplete, because a reader would think that the missing members were
+   * removed.
+   */
   members(): readonly MemberPage[] | undefined;
   versions(): { readonly etcdserver: string; readonly etcdcluster: string; readonly storage: string };
-  /** The URLs for clients. They are told to clients that use the peer port by mistake. */
+  /** The client URLs to suggest to a client that connects to the peer port by mistake. */
   clientUrls(): readonly string[];
 }
 
 export interface PeerTransportOptions {
-  /** `http://host:port` or https; port 0 picks a free one. Empty: no member can connect to this one. */
+  /**
+   * The http or https URLs to listen on. Port 0 picks a free port. If the list is empty, no member can dial this
+   * one.
+   */
   readonly listenUrls: readonly string[];
   /** How https URLs are served. */
   readonly security?: SecurityOptions;
   /** TLS settings for dialing https peer URLs. Default: the system's CAs, and no client certificate. */
   readonly outgoingTls?: OutgoingTls;
-  /** The address of this machine from which members are dialed. Absent: the system picks one. */
+  /** The source address for connections to other members. If absent, the operating system picks one. */
   readonly localAddress?: string;
   readonly clock: Clock;
   readonly rng: Rng;
@@ -52,14 +58,14 @@ export interface PeerTransportOptions {
 /** The peer transport of a running server. */
 export interface PeerTransport extends Peers {
   /**
-   * Binds the peer port. Has to be called before `start`. Connections that arrive in between are refused, and
-   * tried again by the other member. Resolves with the URLs and their actual ports. If an address cannot be
-   * bound, rejects and leaves no port open.
+   * Binds the peer port, and resolves with the URLs and their actual ports. Call it before `start`. Until `start`
+   * is called, incoming connections are refused, and the peers retry. If any address cannot be bound, the promise
+   * rejects and no port stays open.
    */
   listen(): Promise<readonly string[]>;
   /** The last measured round trip to a member. Undefined when it is not connected. */
   roundTripMs(id: bigint): number | undefined;
-  /** Whether another member has connected to this one at the peer URLs that the cluster knows. */
+  /** Whether another member has successfully dialed one of this member's advertised peer URLs. */
   readonly isDialed: boolean;
   /** Whether a peer URL leads to this process. */
   leadsHere(url: string): Promise<boolean>;

@@ -21,7 +21,7 @@ export class PeerPageServer {
     return `this is the peer port of an etcd-compatible member${where}`;
   }
 
-  /** The answer to a request for a page, for every HTTP version. */
+  /** Builds the response to a page request. Used for both HTTP/1.1 and HTTP/2. */
   answer(method: string, path: string): PageAnswer {
     if (path !== "/members" && path !== "/version") {
       if (path.startsWith("/v3")) return text(404, `404 page not found: ${this.mistakenText()}`);
@@ -60,8 +60,8 @@ function isEtcdPath(path: string): boolean {
 }
 
 /**
- * Formats the list as etcd does. Ids are 64-bit numbers, which
- * JSON.stringify cannot write, and empty fields are left out.
+ * Formats the member list as etcd does, without empty fields. The JSON is built by hand, because JSON.stringify cannot
+ * write 64-bit ids.
  */
 function membersJson(members: readonly MemberPage[]): string {
   const shown = members.map(({ id, peerUrls, isLearner, name, clientUrls }) => {

@@ -36,8 +36,9 @@ interface Peer {
   readonly bulk: Lane;
   readonly files: FileClient;
   /**
-   * Reverse connections (see `offers.ts`). `offers` opens them for the other member to send on. `spares` are unused
-   * ones that the other member has opened for this member to send on.
+   * Reverse connections, which the receiver opens instead of the sender (see `offers.ts`). `offers` opens the
+   * connections on which the peer can send to us. `spares` are unused connections that the peer has opened so that we
+   * can send to it.
    */
   readonly offers: Offers;
   readonly spares: Duplex[];
@@ -287,8 +288,8 @@ class HttpPeers implements PeerTransport, PortHost {
   }
 
   /**
-   * Checks all connections at a fixed interval. If a check comes late, this process was stopped, and the time
-   * does not count as silence of the other members.
+   * Checks all connections at a fixed interval. A late check means that this process was paused. That delay is not
+   * counted as time in which the other members were silent.
    */
   #scheduleCheck(checkMs: number): void {
     const { clock } = this.#options;
@@ -310,8 +311,8 @@ class HttpPeers implements PeerTransport, PortHost {
 }
 
 /**
- * Whether a message is sent in the bulk lane. That is for appends and proposals, which may be long and have
- * to stay in order, and for long calls. Everything else is urgent.
+ * Whether a message is sent on `Peer.bulk` instead of `Peer.urgent`. Appends and proposals are always bulk, because
+ * they may be large and must stay in order. Peer calls and their answers are bulk only if they are large.
  */
 function isBulk(message: PeerMessage): boolean {
   switch (message.kind) {

@@ -22,11 +22,11 @@ export interface PortHost {
   readonly pages: PeerPageServer;
   isMember(id: MemberId): boolean;
   /**
-   * Called after another member's handshake was accepted, a sign that dialing it may now succeed. `isOffered` is true
-   * on a reverse connection, which this member dialed (see `offers.ts`).
+   * Called after the handshake of member `id` was accepted. That member is up, so dialing it may now succeed.
+   * `isOffered` is true on a reverse connection: this member dialed, but the other one sends (see `offers.ts`).
    */
   greeted(id: MemberId, incarnation: bigint, isOffered: boolean): void;
-  /** Called when member `id` has opened a reverse connection, on which this member can send to it. */
+  /** Called when member `id` has opened a reverse connection. This member can use `socket` to send to that member. */
   spared(id: MemberId, socket: Duplex): void;
   received(id: MemberId, bytes: number): void;
   receiveFailed(id: MemberId): void;
@@ -41,7 +41,10 @@ export class PeerPort {
     readonly logging: Parameters<typeof warnSeldom>[0],
   ) {}
 
-  /** Serves an HTTP/2 connection. `isOffered` is true for a reverse connection, which this member dialed. */
+  /**
+   * Serves an HTTP/2 connection. `isOffered` is true for a reverse connection: this member dialed, but the other one is
+   * the HTTP/2 client (see `offers.ts`).
+   */
   accept(socket: Duplex, isOffered = false): void {
     const closed = () => void this.#connections.delete(connection);
     const connection = new IncomingConnection(this, socket, closed, isOffered);
@@ -120,7 +123,7 @@ export class PeerPort {
     // Do not warn when this process has dialed itself to test a peer URL (see `self-check.ts`).
     const own = this.host.context?.identity;
     if (hello !== undefined && hello.from === own?.memberId && hello.incarnation === own.incarnation) return;
-    // Rate-limit warnings about non-members by address, because they can claim any member id.
+    // A non-member can claim any member id, so its warnings are rate-limited by address instead of by id.
     const known = hello !== undefined && this.host.isMember(hello.from);
     const who = known ? hexId(hello.from) : address.replace(/:\d+$/, "");
     let message: string = "the peer port refused a connection";

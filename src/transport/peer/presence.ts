@@ -1,4 +1,4 @@
-/** Knows which members are connected to this one, with which of their processes, and since when. */
+/** Tracks which members are connected to this one, since when, and each member's incarnation (process run). */
 import { hexId, type MemberId } from "../../ids";
 import type { Hello, LaneName } from "./handshake";
 
@@ -12,14 +12,14 @@ export interface IncomingLane {
 
 interface Connected {
   incarnation: bigint;
-  /** The newest feature level that this process supports. */
+  /** The newest feature level that the connected member supports. */
   newestLevel: number;
   readonly lanes: Map<LaneName, IncomingLane>;
   sinceMs: number | undefined;
 }
 
 interface PresenceEvents {
-  /** Called when a member's urgent and bulk connections are both up, and again when either is lost. */
+  /** Called when both of a member's connections ("urgent" and "bulk") are up, and again when either is lost. */
   activeChanged(id: MemberId, active: boolean): void;
 }
 
@@ -33,7 +33,7 @@ export class Presence {
     private readonly events: PresenceEvents,
   ) {}
 
-  /** Since when the member's urgent and bulk connections have both been up. Undefined if either is down. */
+  /** The time since which both of the member's connections ("urgent" and "bulk") have been up. Otherwise undefined. */
   activeSinceMs(id: MemberId): number | undefined {
     return this.#members.get(id)?.sinceMs;
   }
@@ -52,8 +52,8 @@ export class Presence {
   }
 
   /**
-   * Registers a connection. Ends the one that it replaces, and all
-   * connections of an earlier process of the member.
+   * Registers a connection and closes the previous one of the same `lane`. If the member has restarted, also closes all
+   * connections from its old process.
    */
   arrived(
     { from: id, incarnation, levels }: Pick<Hello, "from" | "incarnation" | "levels">,

@@ -1,4 +1,4 @@
-/** Checks whether a peer URL reaches this process. The registered address may now belong to another machine. */
+/** Checks whether a peer URL reaches this process. A member's registered URL may now point to another machine. */
 import type { ClientReceiver } from "../http2/client-stream";
 import { Http2ClientSession } from "../http2/client-session";
 import type { PeerContext } from "./context";
@@ -24,8 +24,8 @@ export function leadsHere(context: PeerContext, url: string): Promise<boolean> {
       const end = (): void => session.destroy("answered");
       const cancelTimer = options.clock.after(dialTimeoutMs, end);
       const receiver: ClientReceiver = {
-        // The request is refused, because it names this member as its sender. The response headers still identify the
-        // process that answered.
+        // The receiver refuses this request, because it claims to come from this very member. That does not matter: the
+        // response headers still identify the process that answered.
         onHeaders(_status, headers) {
           const [from, incarnation] = ["keelson-from", "keelson-incarnation"].map((name) =>
             headers.get(name),

@@ -14,10 +14,7 @@ export interface PageRequest {
   readonly path: string;
   readonly address: string;
   header(name: string): string | undefined;
-  /**
-   * Accepts the switch to another protocol and returns the
-   * connection. The request needs no other answer then.
-   */
+  /** Accepts a protocol upgrade and returns the socket. The handler then needs to return no `PageAnswer`. */
   takeOver(): Duplex;
 }
 

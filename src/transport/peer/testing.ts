@@ -41,14 +41,14 @@ export interface TestMemberOptions extends StubMemberOptions {
   readonly localAddress?: string;
 }
 
-/** A member that only has a connection to the others. It records what it receives. */
+/** A fake member that has only a peer transport. It records the messages that it receives. */
 export abstract class StubMember implements PeerHandler {
   abstract readonly transport: Peers;
   readonly received: PeerMessage[] = [];
   readonly removedBy: bigint[] = [];
   readonly strangers: PeerAddress[] = [];
   readonly removedIds = new Set<bigint>();
-  /** Members that are known to have had data. */
+  /** The ids for which `hasLived` returns true: members that are known to have had data before. */
   readonly livedIds = new Set<bigint>();
   readonly lostDataBy: bigint[] = [];
   levels: FeatureLevels = { oldest: 1, newest: 1 };

@@ -13,7 +13,7 @@ function isFor(certificate: X509Certificate, host: string): boolean {
   return certificate.checkHost(host, { subject: "never" }) !== undefined;
 }
 
-/** The names or addresses in the alternative names of a certificate. */
+/** Returns the DNS names or the IP addresses among a certificate's subject alternative names. */
 export function altNames(
   { subjectAltName }: { readonly subjectAltName?: string | undefined },
   kind: "DNS" | "IP Address",
@@ -30,7 +30,7 @@ function commonNameOf(certificate: X509Certificate): string {
   return typeof names === "string" ? names : names.at(-1)!;
 }
 
-/** The common name of a client whose certificate was verified. Undefined when it has none, or the connection is plain. */
+/** The common name in the client's certificate. Undefined unless the client has a verified certificate with one. */
 export function clientNameOf(socket: Duplex): string | undefined {
   const { encrypted, authorized } = socket as Partial<TLSSocket>;
   if (encrypted !== true || authorized !== true) return undefined;
@@ -38,7 +38,9 @@ export function clientNameOf(socket: Duplex): string | undefined {
   return raw === undefined ? undefined : commonNameOf(new X509Certificate(raw)) || undefined;
 }
 
-/** Why the names in a certificate are refused. Undefined when one of them is allowed. */
+/**
+ * Checks a certificate against the allowed common names and hosts, if any. Returns an error message if none matches.
+ */
 export function nameProblem(certificate: X509Certificate, settings: TlsSettings): string | undefined {
   const { allowedCommonNames, allowedHosts } = settings;
   if (allowedCommonNames.length === 0 && allowedHosts.length === 0) return undefined;

@@ -1,4 +1,4 @@
-/** Logs connections that are refused before a request was read, with the messages and errors of etcd. */
+/** Logs connections that are refused before their first request. The log messages are the same as etcd's. */
 import { X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
 import type { TLSSocket } from "node:tls";

@@ -2,8 +2,8 @@
 import { derChildren, derTag, readDer } from "../../der";
 
 /**
- * The serial numbers of the revoked certificates, as `X509Certificate.serialNumber` has them. Like etcd, ignores who
- * issued the list and how old it is. Throws when the bytes are no list, neither in PEM nor in DER form.
+ * Returns the serial numbers of the revoked certificates, in the format of `X509Certificate.serialNumber`. As in etcd,
+ * the CRL's issuer and age are ignored. Throws if `file` is not a CRL in PEM or DER form.
  */
 export function revokedSerials(file: Buffer): ReadonlySet<string> {
   const text = /-----BEGIN X509 CRL-----([^-]*)-----END/.exec(file.toString("latin1"))?.[1];

@@ -9,7 +9,7 @@ import { certificateOf, type EndpointKind, Rejections } from "./rejections";
 import { TlsDoor, type TlsDoorOptions } from "./tls-door";
 import type { TlsFiles } from "./tls-files";
 
-/** The TLS acceptor and the logger of rejected connections, for a client or peer listener. */
+/** Creates the TLS acceptor for a client or peer listener, and a logger for the connections that it rejects. */
 export function listenerTls(
   files: TlsFiles | undefined,
   kind: EndpointKind,

@@ -30,7 +30,7 @@ export class TestAuthority {
     return this.#pair.certificate;
   }
 
-  /** Makes a certificate for this machine, for clients and servers, valid for a year unless `request` says otherwise. */
+  /** Issues a certificate for localhost that both clients and servers can use. By default it is valid for a year. */
   issue(name: string, request: Partial<CertificateRequest> = {}): PairFiles {
     const files = {
       certFile: join(this.directory, `${name}.crt`),

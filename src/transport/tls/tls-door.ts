@@ -68,7 +68,7 @@ export class TlsDoor {
     });
   }
 
-  /** Takes a connection of which nothing was read yet. */
+  /** Queues a connection for the TLS handshake. No bytes may have been read from the socket yet. */
   accept(socket: Socket): void {
     this.#waiting.push(socket);
     if (this.#waiting.length === 1) setImmediate(() => this.#beginSome());

@@ -28,7 +28,7 @@ export class TlsFiles {
   #state: string;
   #content: TlsContent;
 
-  /** Throws an error with the name of the file when one cannot be used. */
+  /** Loads the files. If a file is unusable, throws an error that names it. */
   constructor(
     readonly settings: TlsSettings,
     log: Logger,
@@ -44,7 +44,8 @@ export class TlsFiles {
 
   /**
    * Returns the files' contents, reloading them if they have changed. Called for each new connection, as in etcd. If
-   * the new files are unusable, say the certificate was replaced but not yet its key, the old contents stay in use.
+   * the new files are unusable, the old contents stay in use. This happens, for example, when a certificate is replaced
+   * before its key.
    */
   current(): TlsContent {
     const state = this.#look();
@@ -69,7 +70,7 @@ export class TlsFiles {
           const { ino, size, mtimeNs, ctimeNs } = statSync(path, { bigint: true });
           return `${ino} ${size} ${mtimeNs} ${ctimeNs}`;
         } catch {
-          // Reading the file fails too, and reports the cause.
+          // The error is reported later, when reading the file fails too.
           return "";
         }
       })

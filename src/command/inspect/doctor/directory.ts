@@ -1,4 +1,4 @@
-/** Examines the data directory of a stopped member as a start would, but changes nothing. */
+/** Runs the server's startup checks on the data directory of a stopped member, without changing anything. */
 import { constants, Database } from "bun:sqlite";
 import { accessSync, constants as modes, statSync } from "node:fs";
 import { join } from "node:path";
@@ -199,8 +199,8 @@ export async function examineDirectory(
   serverFlags: readonly string[],
   hasSettings: boolean,
 ): Promise<Finding[]> {
-  // Matches the environment variables to drop: those that duplicate one of `serverFlags`, which the parser would
-  // reject, and CONFIG_FILE, which would override the given directory.
+  // Matches the environment variables to ignore. A variable that duplicates one of `serverFlags` would make the parser
+  // fail. CONFIG_FILE would override the given directory.
   const replaced = new RegExp(
     `^(?:ETCD|KEELSON)_(?:CONFIG_FILE|${serverFlags.map((flag) => flag.slice(2, flag.indexOf("=")).replace("-", "_")).join("|")})$`,
     "i",

@@ -1,4 +1,4 @@
-/** The command `keelson doctor`: finds what is wrong or will be, and says how to mend it. */
+/** The command `keelson doctor`: finds current and upcoming problems, and says how to fix them. */
 import { BadUsage } from "../../bad-usage";
 import { exitCodes, Failure, program, runProgram, withConnection } from "../program";
 import { Remote, type RemoteFlags } from "../remote";

@@ -116,7 +116,10 @@ export function judgeAlarm(type: string, who: string): Finding {
   return fail("alarms", `${type.toUpperCase()} is raised for ${who}.`, cure);
 }
 
-/** Checks compaction when auto-compaction is not known to be on. A client such as Kubernetes may compact instead. */
+/**
+ * Checks that the history gets compacted. Used when auto-compaction is off or its setting is unknown. That alone is not
+ * a problem, because a client such as Kubernetes may compact.
+ */
 export function judgeHistory(
   lead: string,
   revision: number,

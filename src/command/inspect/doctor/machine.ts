@@ -110,7 +110,7 @@ export async function examinePorts(all: readonly string[]): Promise<Finding[]> {
   return problemsOr(findings, ok("ports", `Free: ${urls.join(", ")}.`));
 }
 
-/** Checks the expiry of the certificates that the settings name. A data directory does not record their paths. */
+/** Checks when the TLS certificates expire. Their paths come from the settings, not from the data directory. */
 export function examineCertificates(
   { clientTls, peerTls }: ServerOptions,
   urls: readonly string[],

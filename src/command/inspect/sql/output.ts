@@ -4,7 +4,7 @@ import { counted, jsonText, safe, screenFor, table } from "../screen";
 export type Value = string | number | bigint | Uint8Array | null;
 type Rows = Iterable<readonly Value[]>;
 
-/** A table is aligned for this many rows at a time. */
+/** A long result is printed as several tables of at most this many rows, each with its own column widths. */
 const tableRowsMax = 1_000;
 const cellCharactersMax = 1_000;
 

@@ -1,8 +1,8 @@
-/** Cuts SQL text into statements, because SQLite prepares only the first and ignores the rest in silence. */
+/** Splits SQL text into statements. Given several, SQLite would prepare the first and silently ignore the rest. */
 
 const tokens = /'[^']*'?|"[^"]*"?|`[^`]*`?|\[[^\]]*\]?|--[^\n]*|\/\*.*?(?:\*\/|$)|[^'"`[;/-]+|./gs;
 
-/** The statements that end with a semicolon, and what follows the last. Comments are dropped. */
+/** `complete` has the statements that end with ";". `rest` is the text after the last ";". Comments are dropped. */
 export function statementsOf(text: string): { readonly complete: string[]; readonly rest: string } {
   const parts = [""];
   for (const [token] of text.matchAll(tokens)) {

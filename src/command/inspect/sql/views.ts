@@ -41,7 +41,10 @@ function prefixOf(key: unknown, levels: unknown): string | null {
   return key.slice(0, end);
 }
 
-/** Checks and indexes all versions, adds the views, and makes the database read-only. Returns its revision. */
+/**
+ * Verifies and indexes all key versions, adds the views, and makes the database read-only. Returns the store's
+ * revision.
+ */
 export function addViews(database: Database, progress: Progress): number {
   const journal = new Journal(database);
   database.run(`BEGIN;

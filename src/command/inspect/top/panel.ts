@@ -176,7 +176,7 @@ export class Panel {
 
   /** Exactly `height` lines, none wider than the screen. */
   lines(screen: Screen, height: number): string[] {
-    // Hide the stale health verdict, which could call an unreachable cluster "Healthy".
+    // If the refresh failed, show the error instead of the old summary, which might still say "Healthy".
     const stale = `${safe(this.problem ?? "")}. The figures are from ${safe(this.reading.overview.time.slice(11, 19))} UTC.`;
     const summary =
       this.problem === undefined

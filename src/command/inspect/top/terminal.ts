@@ -1,4 +1,4 @@
-/** Runs the panel on a terminal, and leaves the terminal as it was, however the command ends. */
+/** Runs the panel of `keelson top` on a terminal. Restores the terminal's state no matter how the command ends. */
 import { constants } from "node:os";
 import { emitKeypressEvents, type Key } from "node:readline";
 import { messageOf } from "../../../errors";
