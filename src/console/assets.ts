@@ -35,7 +35,8 @@ export const assetsPath = "/ui/assets/";
 /** The style sheets of individual features. They are appended to the common sheet and served as one file. */
 const sheets = [spaceSheet, activitySheet, plotsSheet, accessSheet, keysSheet, restoreSheet];
 /**
- * The scripts of individual features. Each runs in its own block after the common script, whose functions it may use.
+ * The scripts of individual features. Each is wrapped in `{ }` and appended to the common script, so it can call the
+ * common functions.
  */
 const scripts = [plotsScript, accessScript, keysScript, paletteScript, restoreScript];
 

@@ -47,7 +47,10 @@ export class Clicks {
     this.dropped = 0;
   }
 
-  /** Renders the steps as a bash script. It exits at a step without a command, because later steps may depend on it. */
+  /**
+   * Renders the steps as a bash script. If a step has no command, the script exits there, because later steps may
+   * depend on that step.
+   */
   script(): string {
     const stop = (why: string): string => `echo '${why}' >&2; exit 1`;
     const parts = [head];

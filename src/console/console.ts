@@ -48,7 +48,7 @@ import { SignIn } from "./sign-in";
 
 const consolePath = "/ui";
 const bodyBytesMaxDefault = 2 * 1024 * 1024;
-/** Sections that show cluster status only in the status bar. For them, status up to `stripAgeMsMax` old is enough. */
+/** In these sections, only the status bar shows the cluster status. So the status may be up to `stripAgeMsMax` old. */
 const statusBarOnly: ReadonlySet<Section> = new Set([
   "keys",
   "watch",
@@ -72,7 +72,7 @@ interface ConsoleOptions {
   readonly exposure: () => { readonly risk: string; readonly fix: string } | undefined;
   readonly log: Logger;
   readonly wallMs: () => number;
-  /** Identifies this run of the process: in request ids, and for open pages, which then notice a restart. */
+  /** Identifies this run of the process. It is part of request ids, and open pages use it to detect a restart. */
   readonly bootId: string;
   /** Called for each page and action, but not for the updates of open pages. */
   readonly answered?: HttpObserver;
@@ -130,8 +130,8 @@ interface Visit {
 }
 
 /**
- * Logged at the start for operators: a proxy on this machine looks like a local program, so everyone whom it
- * lets through has access.
+ * Logged at startup if neither an admin token nor a login is required. Requests through a proxy on this machine look
+ * local, so all clients of that proxy would get access.
  */
 const unguardedText =
   "REST and console answer every caller on this machine, and so whoever a proxy on it lets through: " +
@@ -255,8 +255,7 @@ export class Console implements RestHandler {
       }
       this.#checkPermission(visit.call, found.row, node.target);
       const request = this.#request(visit, found.parameters);
-      // Asks the other members for their current state. A member that did not answer last time is not waited
-      // for.
+      // Refresh the status of the other members. This does not wait for members that failed to answer last time.
       const { status } = this.#options.services;
       await status.refresh(request.call, statusBarOnly.has(found.row.section) ? stripAgeMsMax : undefined);
       const content = await found.row.render(request);
@@ -291,8 +290,8 @@ export class Console implements RestHandler {
   }
 
   /**
-   * Throws when the caller may not use this page or action, at `url` if that is given. The console also works on
-   * a learner.
+   * Throws if the caller lacks permission for this page or action. If `url` is given, the page's `allows` also checks
+   * its query parameters. Unlike most RPCs, console requests are also served by learners.
    */
   #checkPermission(call: Call, row: Pick<Page, "permission" | "allows">, url?: string): void {
     const { permission } = row;
@@ -376,8 +375,8 @@ export class Console implements RestHandler {
     if (action.personal !== true) {
       this.#options.services.audit.record(visit.call, { ...requestEvent(visit.node), detail: notice?.text });
     }
-    // An action without a notice or a command, such as opening a preview, is left out of the session's
-    // script.
+    // `clicks` records the session's changes as a shell script. Actions that return neither a notice nor a command,
+    // such as opening a preview, are not recorded.
     if (action.personal !== true && (notice ?? command) !== undefined) {
       request.clicks.add({ atMs: request.nowMs, text: notice?.text ?? visit.target.path, command });
       this.#clicks.forget(visit.session.id);
@@ -538,10 +537,7 @@ export class Console implements RestHandler {
   }
 }
 
-/**
- * Returns `to` if it is a URL of the console, otherwise the first page. So nobody can be redirected to
- * another site.
- */
+/** Prevents open redirects: returns `to` if it is a console URL, and otherwise the console's home page. */
 function localTarget(to: string | undefined): string {
   return to !== undefined && /^\/ui\/[\x21-\x7e]*$/.test(to) && !to.includes("\\") ? to : `${consolePath}/`;
 }

@@ -74,7 +74,7 @@ export function errorPage(problem: Problem, request: PageRequest, posted: boolea
   };
 }
 
-/** The page from which the reader came, if it can be opened again. */
+/** Returns the console page in the Referer header, if the user may open that page through a link. */
 function pageBefore(request: PageRequest): string | undefined {
   const url = URL.parse(request.header("referer") ?? "");
   if (url === null || url.host !== request.header("host") || !url.pathname.startsWith("/ui/"))

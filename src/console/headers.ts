@@ -18,8 +18,7 @@ const policy = [
 export const securityHeaders = {
   "content-security-policy": policy,
   "x-content-type-options": "nosniff",
-  // With "no-referrer", browsers would send forms with the origin "null". The check of
-  // the origin would refuse them.
+  // Not "no-referrer": browsers would then submit forms with `Origin: null`, which our origin check rejects.
   "referrer-policy": "same-origin",
   "cross-origin-opener-policy": "same-origin",
   "cross-origin-resource-policy": "same-origin",

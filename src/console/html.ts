@@ -3,7 +3,7 @@
  * escaped. So text cannot become markup by accident.
  */
 
-/** A part of a page that is updated by its id while the page is open. */
+/** The DOM id and inner HTML of a `<Live>` element, which is updated while the page is open. */
 export interface LiveCell {
   readonly id: string;
   readonly text: string;

@@ -1,6 +1,6 @@
 /**
- * The functions to which JSX is compiled. Elements get checked attributes, and components are plain
- * functions. All of this runs on the server.
+ * The server-side JSX runtime. It renders elements to HTML and rejects unsafe attributes. Components are plain
+ * functions.
  */
 import { type Child, escapeText, Html, join } from "./html";
 

@@ -1,7 +1,7 @@
 /**
- * Updates open pages through server-sent events. The tabs in which one user has one URL open form a room. The room's
- * page is rendered once per second with that user's permissions. Only the `<Live>` elements (cells) that have changed
- * are sent, as `hx-partial` elements in one event.
+ * Updates open pages through server-sent events. A "room" is the set of browser tabs with the same user and URL. A
+ * "cell" is a `<Live>` element. Once per second, each room's page is rendered with its user's permissions. The changed
+ * cells are then sent in one event, as `hx-partial` elements.
  */
 import type { Answer, BodyWriter } from "../transport/http/answer";
 import { Problem } from "../transport/http/problem";
@@ -12,7 +12,7 @@ import type { Call } from "../api/call";
 
 export const livePath = "/live";
 const paceMs = 1_000;
-/** The largest number of different URLs that are open at the same time, and of viewers. */
+/** Limits on the number of open rooms, and on the number of viewers in all rooms together. */
 const roomsMax = 128;
 const watchersMax = 512;
 const targetCharactersMax = 2_048;
@@ -22,7 +22,7 @@ interface LiveOptions {
   readonly bootId: string;
   /** Renders the live cells of a page. Undefined when the URL has none. */
   render(target: string, call: Call): Promise<readonly LiveCell[] | undefined>;
-  /** Keeps the figures of all members up to date until the returned function is called. */
+  /** Polls the status of all members until the returned function is called. */
   keepAsking(): () => void;
 }
 
@@ -81,8 +81,8 @@ export class LiveRooms {
   }
 
   /**
-   * Adds a viewer. The returned function sends changes to `writer` until the connection or the server ends.
-   * Throws Problems before anything is sent.
+   * Admits a viewer, or throws a Problem. Returns a function that streams the page's changes to `writer` until the
+   * connection closes or the server stops.
    */
   async enter(target: string, viewer: Viewer): Promise<(writer: BodyWriter) => Promise<void>> {
     if (this.#stopped) throw new Problem("unavailable", "The server stops.");
@@ -190,8 +190,8 @@ export class LiveRooms {
 }
 
 /**
- * The response to a page that wants updates: a stream, or with `once` only the
- * current cells. Throws Problems.
+ * Answers a request for live updates with an event stream. With `?once`, returns just the current cells instead. Throws
+ * Problems.
  */
 export async function liveAnswer(rooms: LiveRooms, query: Query, viewer: Viewer): Promise<Answer> {
   const target = query.text("page") ?? "";

@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** The login page, where the admin token is entered, or user and password while authentication is on. */
+/** The login page. It asks for the admin token or, while authentication is on, for a user and password. */
 import { ownCall } from "../api/plain-call";
 import type { Problem } from "../transport/http/problem";
 import { Button } from "./components/button";

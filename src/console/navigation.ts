@@ -11,7 +11,7 @@ interface Entry {
   readonly letter: string;
 }
 
-/** The entries in order. Those of a group stand together below its name. */
+/** The menu entries in display order. The entries of a group are listed together under the group's name. */
 export const entries = [
   { group: "Cluster", section: "overview", text: "Overview", icon: "layout-dashboard", letter: "o" },
   { group: "Cluster", section: "members", text: "Members", icon: "server", letter: "m" },

@@ -28,10 +28,10 @@ export interface ConsoleServices extends ApiServices {
   readonly status: ClusterStatus;
 }
 
-/** What a function of the console needs to call a service: the services, and on whose behalf it calls. */
+/** What console code needs in order to call services on behalf of a user. */
 export interface StoreAccess {
   readonly services: ConsoleServices;
-  /** The call to pass to services. It contains the caller of the session. */
+  /** Pass this to service methods. It identifies the session's user. */
   readonly call: Call;
 }
 
@@ -52,7 +52,7 @@ export interface PageRequest extends StoreAccess {
   /** The CSRF token that every form must contain. The Form component adds it. */
   readonly formToken: string;
   readonly theme: Theme;
-  /** The origin that the browser uses, such as http://127.0.0.1:2379. It is the endpoint in the commands shown. */
+  /** The origin that the browser uses, such as http://127.0.0.1:2379. Example commands use it as their endpoint. */
   readonly origin: string;
   /** Milliseconds since 1970. */
   readonly nowMs: number;
@@ -61,7 +61,7 @@ export interface PageRequest extends StoreAccess {
   readonly requestId: string;
   /** A request header. The name must be in lower case. */
   header(name: string): string | undefined;
-  /** Whether there is a page at this URL, such as "/ui/users", and the reader has its permission. */
+  /** Whether a page exists at this URL, such as "/ui/users", and the user has permission to open it. */
   mayOpen(href: string): boolean;
 }
 
@@ -76,7 +76,7 @@ export interface PageContent {
   readonly title: string;
   /** The main action of the page, shown next to the h1 heading. */
   readonly actions?: Html;
-  /** Links to the pages above this one, shown above the heading. */
+  /** Breadcrumbs: links to the parent pages, shown above the heading. */
   readonly trail?: readonly { readonly text: string; readonly href: string }[];
   readonly body: Html;
   /** HTTP status code. Default 200. */
@@ -89,7 +89,7 @@ export interface PageContent {
 }
 
 export interface Page {
-  /** Path below /ui, such as "/members/:id". "/" is the first page. */
+  /** Path below /ui, such as "/members/:id". "/" is the home page. */
   readonly path: string;
   readonly section: Section;
   readonly permission: Permission;
@@ -116,11 +116,11 @@ export type Outcome =
       readonly signIn?: string | undefined;
       readonly cookies?: readonly string[];
     }
-  /** A page is shown instead: the form with its errors, or a preview. */
+  /** A page is shown instead of a redirect: either the form with its errors, or a preview. */
   | { readonly kind: "page"; readonly content: PageContent };
 
 export interface Action {
-  /** Path below /ui. It is only reached with POST, from a form of the same session. */
+  /** Path below /ui. It accepts only POST requests that carry the session's CSRF token. */
   readonly path: string;
   readonly section: Section;
   readonly permission: Permission;
@@ -129,10 +129,14 @@ export interface Action {
    * script.
    */
   readonly personal?: boolean;
-  /** The largest size of the form in bytes. Default 2 MiB. */
+  /**
+   * True if the action changes only the session. Such an action appears neither in the audit log nor on the page "My
+   * clicks as a script".
+   */
   readonly bodyBytesMax?: number;
   /**
-   * Whether browser JavaScript may stream a file of any size as the body, with the fields in the Keelson-Form header.
+   * Whether the browser's JavaScript may stream a file of any size as the request body. The form fields are then sent
+   * in the Keelson-Form header.
    */
   readonly streamed?: boolean;
   /** May throw Problems and StoreErrors, which are shown on an error page. */

@@ -1,5 +1,5 @@
 /**
- * Removes links and forms that the user may not use from rendered pages. This is only a convenience:
+ * Filters a rendered page, removing the links and forms that the user may not use. This is only a convenience:
  * permissions are still checked on every request.
  */
 

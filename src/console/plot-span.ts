@@ -9,18 +9,18 @@ export const rangeNames = Object.keys(ranges) as RangeName[];
 
 const pointsMax = 180;
 const stepsMin = 4;
-/** The delay after which all members have recorded a data point. */
+/** Plots end this long before now, so that every member has had time to record the last data point. */
 const settleMs = 2_000;
 
 export interface PlotSpan {
   /** The sliding range, such as "15m". Undefined for a fixed interval that the user has zoomed into. */
   readonly range: RangeName | undefined;
   readonly ring: RingName;
-  /** The first and last time step in the ring buffer, and the number of steps per plotted point. */
+  /** `from` and `to` are the first and last time step to plot. Each plotted point combines `together` steps. */
   readonly from: number;
   readonly to: number;
   readonly together: number;
-  /** The time of the first point, and between two points. */
+  /** `fromMs` is the time of the first point. `pointMs` is the interval between points. */
   readonly fromMs: number;
   readonly pointMs: number;
 }
@@ -29,7 +29,8 @@ function spanBetween(fromMs: number, toMs: number, ring: RingName, range?: Range
   const { stepMs } = rings[ring];
   const steps = Math.max(stepsMin, Math.ceil((toMs - fromMs) / stepMs));
   const together = Math.ceil(steps / pointsMax);
-  // Align points to multiples of their duration, so that a line keeps its shape as it scrolls.
+  // Each point starts at a multiple of `together` steps. So the same steps stay grouped as the plot scrolls, and the
+  // line keeps its shape.
   const end = (Math.floor(toMs / stepMs / together) + 1) * together;
   const from = end - Math.ceil(steps / together) * together;
   return { range, ring, from, to: end - 1, together, fromMs: from * stepMs, pointMs: together * stepMs };
@@ -42,7 +43,10 @@ export function lastSpan(range: RangeName, nowMs: number): PlotSpan {
   return spanBetween(toMs - windowsMs[range], toMs, ring, range);
 }
 
-/** Reads `range`, or `from` and `to` in seconds since 1970. A wrong value gives the fallback and a problem. */
+/**
+ * Reads the time range from the query: either `range`, or `from` and `to` in seconds since 1970.
+ * For an invalid value, returns the `fallback` range and an error message.
+ */
 export function spanIn(
   query: Query,
   fallback: RangeName,

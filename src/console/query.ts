@@ -1,4 +1,4 @@
-/** The query parameters of a URL. Keys are read as bytes, all other parameters as text. */
+/** The query parameters of a URL. A parameter can be read as text, or as bytes if it holds a key of the store. */
 import { queryParameters } from "../transport/http/raw-target";
 
 const utf8 = new TextDecoder("utf-8", { fatal: false });
@@ -28,7 +28,7 @@ export class Query {
     return this.#parameters.has(name);
   }
 
-  /** A non-negative integer. Undefined when the parameter is missing. */
+  /** Parses a parameter as a non-negative integer. Undefined if it is missing or invalid. */
   number(name: string): number | undefined {
     // Spaces are ignored, because numbers copied from a console page have them between groups of digits.
     const text = this.text(name)?.replace(/\s/g, "");

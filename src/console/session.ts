@@ -27,7 +27,7 @@ const loginsOfUserMax = 100;
 
 export interface Session {
   readonly id: string;
-  /** When the login by admin token expires, or 0 without one. Used only while authentication is off. */
+  /** When the admin token must be entered again; 0 if it was not entered. Used only while authentication is off. */
   readonly provenUntilMs: number;
   /** The CSRF token that every form of this session contains. */
   readonly formToken: string;
@@ -81,7 +81,7 @@ export class Sessions {
   readonly #wallMs: () => number;
   readonly #logins = new Map<string, Login>();
 
-  /** The cookie's name contains the cluster id, because a browser sends a host's cookies to all clusters on it. */
+  /** The cookie's name contains the cluster id, because clusters on the same host receive each other's cookies. */
   constructor(access: AdminAccess, clusterId: string, wallMs: () => number) {
     this.#access = access;
     this.#name = `keelson-${clusterId.slice(0, 8)}`;

@@ -25,17 +25,14 @@ interface ShellInput {
   readonly mayLogOut: boolean;
   /** A warning, if other machines can access this member or read its traffic. */
   readonly exposure: { readonly risk: string; readonly fix: string } | undefined;
-  /** Undefined when the reader may not see the cluster. */
+  /** Undefined if the user is not allowed to see the cluster status. */
   readonly view: ClusterView | undefined;
   readonly bootId: string;
-  /** Whether this page answers a POST. Its URL then cannot be used in a reload link. */
+  /** Whether this page is the response to a POST. If so, a link to its URL cannot reload it. */
   readonly posted?: boolean;
 }
 
-/**
- * The URL to which the reader can return: this page, or the main page of its
- * section after a form was sent.
- */
+/** The URL for links back to this page. After a POST, it is the URL of the section's main page instead. */
 function homeOf({ request, section = "overview", posted }: ShellInput): string {
   if (posted !== true) return withoutNotice(request.target);
   return sectionHref(section);
@@ -146,7 +143,7 @@ export function Strip({
 }: {
   readonly view: ClusterView | undefined;
   readonly nowMs: number;
-  /** The URL of the page, for browsers that cannot receive updates. They get a link to refresh it. */
+  /** The URL for the "refresh" link, which is shown when the browser cannot receive live updates. */
   readonly target?: string | undefined;
 }): Html {
   const self = view?.members.find(({ id }) => id === view.self);

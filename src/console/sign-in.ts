@@ -14,7 +14,7 @@ export class SignIn {
     private readonly audit: Audit,
   ) {}
 
-  /** Identifies the caller by session, or else by the credentials that REST accepts. Throws a Problem. */
+  /** Identifies the caller by session, or else by the credentials that REST accepts. Throws a Problem if both fail. */
   async callerOf(session: Session, node: NodeRequest): Promise<Caller> {
     return this.sessions.callerOf(session) ?? (await this.access.settledCallerOf(visitorOf(node)));
   }

@@ -75,13 +75,10 @@ export function shortened(text: string, charactersMax: number): string {
   return `${characters.slice(0, left).join("")}…${characters.slice(characters.length - (charactersMax - 1 - left)).join("")}`;
 }
 
-/** A piece of text: visible characters, or the name of one invisible character. */
+/** A piece of text: either visible characters, or a placeholder for one invisible character. */
 export interface Piece {
   readonly text: string;
-  /**
-   * Whether the text is a name, such as U+202E, for a character or byte that cannot be seen or that changes
-   * how others look.
-   */
+  /** True if `text` is a placeholder, such as U+202E, for an invisible character or an invalid byte. */
   readonly named: boolean;
 }
 
@@ -89,8 +86,8 @@ export interface Piece {
 const unseen = /(?! )[\p{Cc}\p{Cf}\p{Z}\p{Co}\p{Cn}\p{Default_Ignorable_Code_Point}]/u;
 
 /**
- * Converts bytes to text with all invisible characters named: control characters and direction marks as
- * ⟨U+202E⟩, invalid UTF-8 as ⟨FF⟩. With `lines`, tabs and line feeds stay as they are.
+ * Converts bytes to text. An invisible character is replaced by its code point, such as ⟨U+202E⟩, and an invalid UTF-8
+ * byte by its hex value, such as ⟨FF⟩. If `lines` is true, tabs and line feeds are kept.
  */
 export function piecesOf(bytes: Uint8Array, lines = false): Piece[] {
   const pieces: Piece[] = [];
@@ -118,7 +115,7 @@ export function piecesOf(bytes: Uint8Array, lines = false): Piece[] {
   return pieces;
 }
 
-/** The length of a UTF-8 character by its first byte. 0 when the byte cannot begin a character. */
+/** The length of the UTF-8 sequence at `at`. 0 if its first byte is invalid or `bytes` ends too early. */
 function sequenceLength(bytes: Uint8Array, at: number): number {
   const first = bytes[at]!;
   if (first < 0x80) return 1;

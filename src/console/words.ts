@@ -44,7 +44,7 @@ export function memberState(member: MemberView): StateWord {
   return { tone: "ok", word: "In step" };
 }
 
-/** For how long a member has not answered, as text to add to its state. Empty while it answers. */
+/** A suffix such as " for 5 s" that says how long a member has been silent. Empty if the member is responding. */
 export function silence(member: MemberView): string {
   return isFresh(member) || member.silentMs === undefined || member.name === ""
     ? ""
@@ -71,15 +71,12 @@ export function lagOf(member: MemberView): string {
     : `${countOf(lagEntries)}, ${written(spanOf(lagMs ?? 0))}`;
 }
 
-/** The client URL of this member. If it has none, the URL that the browser uses. */
+/** This member's first client URL, or `fallback` if it has none. */
 export function clientUrlOf(view: ClusterView, fallback: string): string {
   return view.members.find(({ id }) => id === view.self)?.clientUrls[0] ?? fallback;
 }
 
-/**
- * The peer URL of a member that only accepts connections from its own machine. Undefined
- * if other machines can reach it.
- */
+/** Returns the member's first peer URL if all its peer URLs are loopback addresses. Otherwise undefined. */
 export function localPeerUrl({ peerUrls }: Pick<MemberView, "peerUrls">): string | undefined {
   return peerUrls.every(isLocalUrl) ? peerUrls[0] : undefined;
 }
@@ -145,7 +142,7 @@ export function certificateFlags(name: string, clientUrl: string, peerUrl: strin
   ];
 }
 
-/** A long host name loses its domain first, because members usually share that. */
+/** Shortens a member's name. If it is a long host name, the domain is dropped first, since members usually share it. */
 export function shortName(name: string, charactersMax: number): string {
   const host = name.length > charactersMax ? /^([^.]+)\..+\.[a-z]+$/.exec(name)?.[1] : undefined;
   return shortened(host ?? name, charactersMax);

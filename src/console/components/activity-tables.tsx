@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** The lists of the page Activity, with their columns. */
+/** The tables on the Activity page, and their columns. */
 import { fromBinaryString } from "../../bytes";
 import type { ActivityRow, ActivityView } from "../../service/status/activity/activity";
 import type {

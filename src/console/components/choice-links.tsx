@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** A row of links of which one is chosen, such as the range of time of a page. */
+/** A row of links that work like radio buttons, for example to choose a time range. */
 import type { Html } from "../html";
 
 interface Choice {

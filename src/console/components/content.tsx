@@ -9,7 +9,7 @@ import { tokensOf } from "../values/syntax";
 /** A page shows at most this many bytes of a value. The whole value can be downloaded. */
 const shownBytesMax = 64 * 1024;
 
-/** The beginning of a value, or of the output of a decoder. */
+/** Shows a raw or decoded value, up to `shownBytesMax` bytes. */
 export function Content({
   of,
   label,
@@ -65,7 +65,7 @@ const lineBytesMax = 2_000;
 /** The difference between two values. */
 export function DiffView({ of, label }: { readonly of: Diff; readonly label: string }): Html {
   const { removed, added, hex, coarse, cut, lines } = of;
-  // Most values end without a line end. That is only worth a mark if the other value has one.
+  // Most values have no final newline. So label a missing newline only if the other value has one.
   const endDiffers =
     lines.filter(({ kind, bytes }) => (kind === "added" || kind === "removed") && bytes.at(-1) !== 0x0a)
       .length === 1;
@@ -121,7 +121,10 @@ function Line({ of, endDiffers }: { readonly of: DiffLine; readonly endDiffers: 
   );
 }
 
-/** One line of a diff. On a changed line, CR LF or a missing newline is labelled, since it may be the only change. */
+/**
+ * One line of a diff. A changed line gets a label if it ends in CR LF or lacks the newline that the other value has.
+ * Otherwise a change to the line ending alone would be invisible.
+ */
 function LineText({
   of,
   marked,

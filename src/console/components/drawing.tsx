@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /**
- * An SVG drawing of the cluster: the leader, and a line to each other member with the round-trip time. A vertical line
- * on the right marks the commit index. The more a member lags, the further left of it the member is drawn.
+ * An SVG drawing of the cluster. Lines connect the leader (the "hub") to the other members and show the round-trip
+ * times. A vertical line on the right marks the commit index. The more a member lags, the further left it is drawn.
  */
 import type { ClusterView, MemberView } from "../../service/status/cluster-status";
 import { lagWarningMs } from "../../service/status/verdict";
@@ -17,9 +17,9 @@ const lagEntriesMax = 1_000_000;
 interface Frame {
   readonly width: number;
   readonly hubX: number;
-  /** X position from which the lines to the members are horizontal. */
+  /** The X position where each line from the leader to a member becomes horizontal. */
   readonly bendX: number;
-  /** X position of the vertical line, which stands for the committed entries. */
+  /** X position of the vertical line that marks the commit index. */
   readonly lineX: number;
   /** The horizontal distance from `lineX` at which a member with the largest lag is drawn. */
   readonly lagMax: number;

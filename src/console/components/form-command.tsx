@@ -1,13 +1,13 @@
 /** @jsxImportSource #console */
-/** The command that does the same as a form, with the values that are typed into it, before the form is sent. */
+/** Shows the shell command that is equivalent to a form, using the values entered so far. */
 import type { Html } from "../html";
 import type { Action, PageContent, PostRequest } from "../page";
 import { Button } from "./button";
 import { type Command, Commands } from "./values";
 
 /**
- * Stands below the form with the id `form`. The script updates it while the user types; without scripts the
- * button does. Both post the form to the {@link commandAction} of `action`.
+ * Shows the commands for the form whose id is `form`. JavaScript refreshes them while the user types.
+ * Without JavaScript, the user presses a button. Either way, the form is posted to {@link commandAction}.
  */
 export function FormCommand({
   form,
@@ -30,7 +30,7 @@ export function FormCommand({
   );
 }
 
-/** Shows the page of an action's form again, with the posted values. It changes nothing. */
+/** Creates the action `<path>/command`, which only renders the form's page again with the posted values. */
 export function commandAction(
   { path, section, permission }: Omit<Action, "run">,
   content: (request: PostRequest) => PageContent,

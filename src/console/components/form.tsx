@@ -5,7 +5,7 @@
 import type { Child, Html } from "../html";
 import type { PageRequest } from "../page";
 
-/** A form that changes something. It contains the session's token. `action` is a path below /ui. */
+/** A POST form. It includes the session's CSRF token. `action` is a path below /ui. */
 export function Form({
   request,
   action,

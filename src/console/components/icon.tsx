@@ -4,7 +4,7 @@ import type { IconName } from "../../../web/icons";
 import { assetPaths } from "../assets";
 import type { Html } from "../html";
 
-/** An icon. Without a label it is hidden from screen readers, because it stands next to a text. */
+/** An icon. One without a `label` is decorative, so it is hidden from screen readers. */
 export function Icon({
   name,
   label,

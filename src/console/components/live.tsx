@@ -17,7 +17,7 @@ export function Live({
   readonly id: string;
   readonly as?: "span" | "div" | "tbody" | "ul" | "ol" | "p" | "g";
   readonly class?: string;
-  /** For content that changes all the time, such as an age. Its changes are not highlighted. */
+  /** Turns off the highlighting of changes. Use it for content that changes constantly, such as an elapsed time. */
   readonly still?: boolean;
   readonly children?: Child;
 }): Html {

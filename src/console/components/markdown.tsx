@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /**
- * Renders Markdown with our own components. The library only parses the text, so HTML
- * in it is never used as markup.
+ * Renders Markdown with our own components. `marked` is used only as a parser, so raw HTML in the Markdown never
+ * becomes markup.
  */
 import { marked, type Token, type Tokens } from "marked";
 import type { Child, Html } from "../html";
@@ -151,7 +151,7 @@ const entities: Readonly<Record<string, string>> = {
   "&amp;": "&",
 };
 
-/** The library has escaped some texts. That is undone here, because our components escape them again. */
+/** Undoes the HTML escaping of `marked`. Our components escape text themselves, so it would be escaped twice. */
 function plain(text: string): string {
   return text.replace(/&(?:lt|gt|quot|#39|amp);/g, (entity) => entities[entity]!);
 }
@@ -165,15 +165,15 @@ function inline(tokens: readonly Token[] | undefined): Child {
         return <em>{inline((token as Tokens.Em).tokens)}</em>;
       case "codespan": {
         const { text } = token as Tokens.Codespan;
-        // Browsers would break a flag after its dashes. Longer ones have to break to fit a phone.
+        // Keep a flag such as --name on one line: browsers would wrap it after a dash. Very long flags may wrap, so
+        // that they fit a phone screen.
         return <code class={/^-.{1,35}$/.test(text) ? "nowrap" : undefined}>{plain(text)}</code>;
       }
       case "br":
         return <br />;
       case "link": {
         const { href: written, tokens: content } = token as Tokens.Link;
-        // In the sources, pages of the manual link to each other's files. Here these
-        // become links to the help pages.
+        // The manual's Markdown files link to each other by file name. Turn "access.md" into "/ui/help/access".
         const href = written.replace(/^([\w-]+)\.md(?=#|$)/, "/ui/help/$1");
         return /^(?:#|\/(?!\/)|https:\/\/)/.test(href) ? (
           <a href={href}>{inline(content)}</a>

@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /**
- * Line plots as SVG. The y axis starts at zero and has four grid lines. Each line has its label
- * at the end, and gaps where values are missing. The plot stretches with the window, but its texts do not.
+ * Line plots as SVG. The y axis starts at zero and has four grid lines. Each data line is labelled at its right end,
+ * and has gaps where values are missing. The plot stretches with the browser window, but the text keeps its size.
  */
 import { marks as markBits } from "../../service/status/series";
 import type { Child, Html } from "../html";
@@ -66,7 +66,7 @@ export interface PlotInput {
   readonly whole?: boolean;
 }
 
-/** The upper end of the axis: a round number of at least `max`, a quarter of which is round as well. */
+/** Rounds `max` up to get the top of the y axis, so that all four grid lines fall on round numbers. */
 function axisEnd(max: number, base: 10 | 1024 = 10): number {
   if (max <= 0) return base === 10 ? 4 : 4 * 1024;
   const unit = base === 1024 ? 1024 ** Math.floor(Math.log(max) / Math.log(1024)) : 1;
@@ -76,7 +76,10 @@ function axisEnd(max: number, base: 10 | 1024 = 10): number {
   return 10 * power * unit;
 }
 
-/** The maximum with and without outliers. The newest point is never an outlier: it may begin a lasting rise. */
+/**
+ * Returns the highest value (`peak`) and the highest value that is not an outlier (`usual`).
+ * The newest point never counts as an outlier, because it may be the start of a lasting rise.
+ */
 export function peaksOf(lines: readonly Pick<Line, "values">[]): {
   readonly peak: number;
   readonly usual: number;
@@ -218,7 +221,7 @@ export function PlotLegend(): Html {
   );
 }
 
-/** A small line without axes, from zero to its highest value. It begins with the first measurement. */
+/** A small line chart without axes, scaled from zero to the highest value. Leading nulls are skipped. */
 export function Sparkline({ values: all }: Pick<Line, "values">): Html {
   const values = all.slice(
     Math.min(
@@ -259,10 +262,7 @@ function pathOf(values: readonly (number | null)[], y: (value: number) => number
   return path;
 }
 
-/**
- * A point without neighbours has no line. It is drawn as a line of length zero, which is visible because line
- * ends are round.
- */
+/** The SVG path for points that have a gap on both sides. Each is a zero-length line, whose round cap makes a dot. */
 function lonePoints(values: readonly (number | null)[], y: (value: number) => number): string {
   const known = (at: number): boolean => (values[at] ?? null) !== null;
   return values
@@ -286,7 +286,7 @@ function endLabels(
     label.at = Math.max(label.at, free);
     free = label.at + labelHeight;
   }
-  // Labels below the plot are moved up again.
+  // The loop above may have pushed labels below the plot. Move them back up.
   let limit = height - 2;
   for (const label of labels.toReversed()) {
     label.at = Math.min(label.at, limit);

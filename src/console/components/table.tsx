@@ -14,9 +14,9 @@ export interface Column<Row> {
   readonly numeric?: boolean;
   /** Whether this column's cells are the row headers (`<th scope="row">`). One column must set it. */
   readonly names?: boolean;
-  /** Whether the cell is clear without its header. On narrow windows, other cells repeat their header. */
+  /** On narrow windows, each cell is labelled with its column header. Set this to omit the label. */
   readonly bare?: boolean;
-  /** Place on narrow windows: 1 is in the first line, 2 in the second, 3 is hidden. Default 2. */
+  /** Where the cell goes on narrow windows: 1 is the row's first line, 2 (default) its second line, 3 is hidden. */
   readonly priority?: 1 | 2 | 3;
   /** The value of the sort parameter for this column. Absent when it cannot be sorted. */
   readonly sort?: string;
@@ -44,7 +44,7 @@ export function Table<Row>({
   readonly columns: readonly Column<Row>[];
   readonly rows: readonly Row[];
   readonly rowId?: (row: Row) => string | undefined;
-  /** The URL that opens when the row is selected with the keys j and k and Enter is pressed. */
+  /** The URL that Enter opens after the user has selected the row with the "j" and "k" shortcuts. */
   readonly rowHref?: (row: Row) => string | undefined;
   readonly sorting?: Sorting;
   /** Shown when there are no rows. */

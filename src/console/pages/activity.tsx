@@ -74,7 +74,10 @@ function wholeList(name: ListName, view: ActivityView, place: Place, query: Quer
   );
 }
 
-/** Caches the lists' HTML per ActivityView. Their links depend on the time range and member, which a view fixes. */
+/**
+ * Caches the HTML of the lists. The HTML also depends on the time range and the member. They need not be in the cache
+ * key, because each ActivityView is made for one such combination.
+ */
 const rendered = new WeakMap<ActivityView, Html>();
 
 function allLists(view: ActivityView, place: Place): Html {

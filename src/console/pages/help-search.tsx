@@ -13,7 +13,7 @@ const wordsMax = 8;
 type Topics = ReadonlyMap<string, { readonly text: MarkdownText }>;
 
 /**
- * The sections of the manual that contain every search word. Those with more of the words in the heading come first.
+ * Finds the manual's sections that contain all `words`. They are ranked by how many of the words are in the heading.
  */
 function hitsOf(topics: Topics, words: readonly string[]) {
   const found = (text: string): number => words.filter((word) => text.toLowerCase().includes(word)).length;

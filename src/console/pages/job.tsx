@@ -109,11 +109,11 @@ export const jobPage: Page = {
   },
 };
 
-/** The progress of a job. It is used inside `<Live>`, so it must not contain anything specific to a session. */
+/** Shows a job's progress. Must not include session data, because a user's sessions share `<Live>` updates. */
 export function JobFacts({ job }: { readonly job: JobView }): Html {
   const { kind, state, done, total, error } = job;
-  // The progress in bytes is shown in percent. The number of bytes would confuse, because a snapshot's bytes
-  // are read several times.
+  // Jobs that count bytes show only a percentage. They read a snapshot several times, so their byte count would exceed
+  // its size.
   const inBytes = kind === "snapshot" || kind === "verify" || kind === "backup";
   const percent = `${Math.floor((100 * done) / Math.max(1, total))} %`;
   return (
@@ -155,7 +155,7 @@ export function JobFacts({ job }: { readonly job: JobView }): Html {
   );
 }
 
-/** The exact time. With "5 s ago" the cell would change every second. */
+/** Shows an absolute time. A relative time such as "5 s ago" would cause a live update every second. */
 function Clock({ atMs }: { readonly atMs: number }): Html {
   const iso = new Date(atMs).toISOString();
   return <time datetime={iso}>{`${iso.slice(11, 19)} UTC`}</time>;

@@ -41,7 +41,8 @@ export const member: Page = {
     const follower = followerOf(view, shown.id);
     const isAskable = request.may.root && isFresh(shown);
     const lines = isAskable ? await services.logs.of(BigInt(`0x${shown.id}`), request.call) : undefined;
-    // Live updates, which have no form token, skip the settings: reading them would query all members every second.
+    // An empty form token means that this is a live update, which runs every second.
+    // Live updates skip the settings, because reading them queries all members.
     const showsSettings = request.may.root && shown.name !== "" && request.formToken !== "";
     return {
       title: nameOf(shown),

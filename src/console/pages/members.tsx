@@ -34,8 +34,8 @@ export function isSilent(member: MemberView): boolean {
 }
 
 /**
- * The button to add a member. If one is unreachable it offers to replace it, because the leader would refuse
- * an addition.
+ * The button to add a member. While a member is unreachable, the leader would refuse to add another. So a button to
+ * replace the unreachable member is offered.
  */
 export function GrowButton({
   view,
@@ -44,7 +44,7 @@ export function GrowButton({
   readonly view: ClusterView;
   readonly isMain?: boolean;
 }): Html {
-  // Without a leader nobody can be replaced, and this member may be the one that is cut off.
+  // Offer no replacement without a leader: it would fail, and this member may itself be the partitioned one.
   const silent = view.leader === undefined ? undefined : view.members.find(isSilent);
   return (
     <Live id="grow" class="actions" still>
@@ -71,13 +71,13 @@ const followerWords = {
   snapshot: "receiving a snapshot",
 } as const;
 
-/** How the leader replicates to a member: by log entries, or by a snapshot with its progress in bytes. */
+/** Shows a follower's replication state as the leader sees it, with the progress of a snapshot transfer. */
 export function Feed({ member, view }: { readonly member: MemberView; readonly view: ClusterView }): Html {
   const follower = followerOf(view, member.id);
   if (follower === undefined) return unknown;
   const { snapshot } = follower;
-  // Raft keeps a follower's last state when it dies. `active` is also false for a moment after each quorum
-  // check, so two signs must agree.
+  // `follower.state` does not reveal a dead follower. `active` alone is unreliable too, because each quorum check
+  // briefly resets it. So show "no answer" only if at least two of these three signs are true.
   const leader = view.members.find(({ id }) => id === view.leader);
   const signs = [!follower.active, !isFresh(member), leader?.status?.roundTripsMs[member.id] === undefined];
   if (snapshot === undefined && signs.filter(Boolean).length >= 2) return <>no answer</>;
@@ -101,7 +101,7 @@ export function MemberStateWords({
   readonly member: MemberView;
   readonly view: ClusterView;
 }): Html {
-  // A new member answers only after it has received its snapshot, so use the leader's view of it.
+  // A new member cannot report its status until it has received its snapshot. So use what the leader reports.
   if (!isFresh(member) && (followerOf(view, member.id)?.snapshot?.doneBytes ?? 0) > 0)
     return <State tone="warn">Receiving snapshot</State>;
   const { tone, word } = memberState(member);
@@ -182,7 +182,7 @@ function QuorumWords({ view }: { readonly view: ClusterView }): Html {
   );
 }
 
-/** The round-trip times from each member to each other. They may differ by direction. */
+/** A table of the round-trip times between all pairs of members. A to B may differ from B to A. */
 function RoundTrips({ view }: { readonly view: ClusterView }): Html {
   const columns: readonly Column<MemberView>[] = [
     { head: "From", names: true, cell: (from) => shortName(nameOf(from), 22) },
@@ -227,7 +227,7 @@ export function memberCell(member: MemberView, name: string, content: Child, sti
   );
 }
 
-/** A table of all members: name, state and role, then the columns of the page. */
+/** A table of all members. It shows name, state and role, followed by `columns`. */
 export function MembersTable({
   view,
   columns,
@@ -261,7 +261,7 @@ export function MembersTable({
     },
   ];
   return (
-    // The whole table is one <Live> element, because rows come and go. Those nested in it only highlight changes.
+    // The whole table is one <Live>, because rows come and go. The <Live> cells inside only highlight their changes.
     <Live id="members" as="div" still>
       <Table
         caption="Members"

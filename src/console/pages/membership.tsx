@@ -24,10 +24,13 @@ import { JoinCommands } from "../components/join";
 import { isSilent } from "./members";
 
 const trail = [{ text: "Members", href: "/ui/members" }];
-/** Above this lag in entries, the pages warn before a promotion or leader transfer. The leader makes its own check. */
+/**
+ * The pages warn before a promotion or leader transfer if the member is more than this many entries behind.
+ * This is only a warning: the leader makes its own check.
+ */
 const readyEntriesMax = 5_000;
 
-/** An etcdctl command that begins with "member". */
+/** Builds the command `etcdctl member <rest>` for this cluster. */
 export function memberCommand({ services, call, origin }: PageRequest, rest: string): string {
   return `etcdctl --endpoints ${shellQuoted(clientUrlOf(services.status.view(call), origin))} member ${rest}`;
 }
@@ -114,8 +117,8 @@ interface Place {
 const namePattern = /^[\w.-]{1,64}$/;
 
 /**
- * Defaults for the command that starts the new member: an unused name, and the host of its peer URL with port
- * 2379.
+ * Returns the name and client URL for a new member's start command. The default name is an unused one.
+ * The default client URL is the first peer URL with its port changed to 2379.
  */
 export function placeOf(
   view: ClusterView,
@@ -315,7 +318,8 @@ const doAddMember: Action = {
       request.call,
     );
     const id = hex16(member!.ID);
-    // The new member's page shows its start command. Name and client URL are not stored yet, so they go into the URL.
+    // Redirect to the new member's page, which shows its start command. That command needs the member's name and client
+    // URL. The cluster does not know them yet, so they are passed as query parameters.
     const place = placeOf(services.status.view(request.call), urls, name, clientUrl);
     return {
       kind: "done",
@@ -560,7 +564,10 @@ const doMoveLeader: Action = {
   },
 };
 
-/** The number of voters, from the response to the change. The state of this member may be a moment behind. */
+/**
+ * Describes the voter count and quorum after a membership change. Pass the `members` of the RPC response, because this
+ * member may not have applied the change yet.
+ */
 function votersNow(members: readonly { readonly isLearner: boolean }[]): string {
   const voters = members.filter(({ isLearner }) => !isLearner).length;
   return `${plural(voters, "voter")}, ${Math.floor(voters / 2) + 1} needed to write.`;

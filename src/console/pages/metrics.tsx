@@ -20,7 +20,7 @@ export const metrics: Page = {
   live: true,
   async render({ services, call, origin, nowMs, query }) {
     const view = services.status.view(call);
-    // A new cluster gets a shorter range, so that its plots are not mostly empty.
+    // If all members started recently, default to a shorter time range, so that the plots are not mostly empty.
     const uptimeMs = Math.max(...view.members.map(({ status }) => status?.uptimeMs ?? 0));
     const { span, problem } = spanIn(
       query,

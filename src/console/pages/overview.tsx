@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** The first page: the state of the cluster and the reasons for it. */
+/** The console's home page. It shows the cluster's health and explains any problems. */
 import type { ClusterView, MemberView } from "../../service/status/cluster-status";
 import type { Posture } from "../../service/status/member-status";
 import { Empty, NoticeBox, Section } from "../components/boxes";
@@ -320,7 +320,7 @@ function Data({ view, nowMs }: { readonly view: ClusterView; readonly nowMs: num
   );
 }
 
-/** Shows a value that all members should share. If they differ, shows the value of each member. */
+/** Shows a value that should be the same on all members. If the members disagree, shows each member's value. */
 function shared(
   view: ClusterView,
   of: (member: MemberView) => string | undefined,

@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /**
- * Guides through replacing a dead member, from its removal until the new one votes. All state is in the URL
- * or the cluster, so the page can be reloaded or opened on another member.
+ * Guides the user through replacing a dead member, from removing it until its replacement is a voter.
+ * All state is in the URL or the cluster, so the page can be reloaded or opened on another member.
  */
 import { create } from "@bufbuild/protobuf";
 import { MemberListRequestSchema, MemberRemoveRequestSchema } from "../../proto/gen/etcd/rpc_pb";

@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /**
- * Puts that are rolled back unless confirmed: their list, the banner on the key's page, and the actions to
- * keep or roll back.
+ * A put can be set to roll back automatically unless it is confirmed in time. This file has the list of such puts, the
+ * banner on the key's page, and the "keep" and "roll back" actions.
  */
 import { fromBinaryString, toBinaryString } from "../../bytes";
 import { refuse } from "../../errors";
@@ -31,8 +31,8 @@ function outcome({ previousRevision }: Rollback): string {
 }
 
 /**
- * The banner for a put that is rolled back unless confirmed. A `<Live>` element may not contain a form, so the buttons
- * refer by id to a form outside it.
+ * The banner for a put that will be rolled back unless it is confirmed. A `<Live>` element must not contain a form.
+ * So the form is outside, and the buttons name it in their `form` attribute.
  */
 export function RollbackBanner({
   request,

@@ -1,8 +1,5 @@
 /** @jsxImportSource #console */
-/**
- * Pages about the snapshots of all members: take, download, check and delete them, and the command to restore
- * one.
- */
+/** Pages to take, download, check and delete snapshots on any member. They also show the restore command. */
 import type { SnapshotInfo } from "../../service/snapshots";
 import type { Answer } from "../../transport/http/answer";
 import { Problem } from "../../transport/http/problem";
@@ -25,7 +22,7 @@ const trail = [{ text: "Snapshots", href: "/ui/snapshots" }] as const;
 
 /** How long a page waits for the answer of a member. */
 const answerTimeoutMs = 1_500;
-/** A member that has not reported its state for this long is not asked. */
+/** A member whose last status is older than this is not asked for its snapshots. */
 const freshMs = 3_000;
 
 /** The snapshots of all members that answer. */
@@ -160,7 +157,7 @@ function hrefOf({ name }: SnapshotInfo): string {
   return `/ui/snapshots/${name}`;
 }
 
-/** A snapshot's age, without seconds. Otherwise the list would change, and be sent to the browser, every second. */
+/** Shows a snapshot's age without seconds. With seconds, the list would be resent to the browser every second. */
 function Age({ atMs, nowMs }: { readonly atMs: number; readonly nowMs: number }): Html {
   return nowMs - atMs < 60_000 ? (
     <span class="muted">just now</span>

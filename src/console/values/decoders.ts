@@ -9,7 +9,6 @@ import { messageOf } from "../../errors";
 import { isKubernetes, type Manager, readObject } from "./kubernetes/object";
 import { parsedBytesMax } from "./field-diff";
 
-/** The names of the views. */
 export const viewNames = ["kubernetes", "text", "json", "yaml", "hex", "base64", "gzip"] as const;
 export type ViewName = (typeof viewNames)[number];
 
@@ -80,7 +79,10 @@ export async function decode(value: Uint8Array, view: ViewName): Promise<Decoded
   }
 }
 
-/** Up to this size the `yaml` library formats values, as kubectl does. Larger ones use Bun's faster formatter. */
+/**
+ * Kubernetes objects up to this size are formatted in kubectl's style by the `yaml` library. Larger objects use Bun's
+ * faster formatter.
+ */
 const laidOutBytesMax = 16 * 1024;
 
 async function kubernetes(value: Uint8Array): Promise<Decoded> {

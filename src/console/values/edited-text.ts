@@ -1,11 +1,11 @@
 /**
- * Converts values to the content of a text area and back, without changing a byte. Browsers
- * send all line ends as CR LF. So the form remembers which kind the value has. Values with
- * several kinds cannot be edited as text.
+ * Converts values to the content of a text area and back, without changing a byte. Browsers submit every line end as
+ * CRLF, so a hidden form field records whether the value used LF or CRLF. A value with mixed line ends cannot be edited
+ * as text.
  */
 import { utf8Text } from "../../bytes";
 
-/** The kind of line ends in a text. "none" means that it has no line end; new ones are then LF. */
+/** The line ends that a value uses. "none" means a single line. If the user adds lines to such a value, they get LF. */
 type LineEnds = "lf" | "crlf" | "none";
 
 type Editable =

@@ -16,7 +16,10 @@ export function isRecord(value: unknown): value is Readonly<Record<string, unkno
   return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
-/** A JSON object or list. Integers above 2^53 keep their digits. Undefined for anything else. */
+/**
+ * Parses a JSON object or array. Integers of 16 to 40 digits become bigints, so that they lose no precision.
+ * Returns undefined for any other input, and for values larger than `parsedBytesMax`.
+ */
 export function parsedJson(value: Uint8Array): unknown {
   const text = value.length > parsedBytesMax ? undefined : utf8Text(value);
   if (text === undefined || !/^\s*[{[]/.test(text)) return undefined;
@@ -46,7 +49,7 @@ function flatten(value: unknown, path: string, depth: number, leaves: Map<string
   });
 }
 
-/** The fields that differ. Undefined if the values cannot be compared this way. */
+/** The fields that differ. Undefined if either value is undefined, or has a path that is too deep or too long. */
 export function fieldChanges(before: unknown, after: unknown): FieldChange[] | undefined {
   const [old, now] = [new Map<string, string>(), new Map<string, string>()];
   if (before === undefined || after === undefined) return undefined;

@@ -1,6 +1,6 @@
 /**
- * Reads files of keys. Accepts the output of our export, the REST API, etcdctl and /v3. The keys may be one
- * JSON value after the other, or one list.
+ * Parses files for the key import. Accepts the output of the console's export, the REST API, etcdctl and the /v3
+ * gateway. A JSON file has either one top-level object per key, or an array of such objects.
  */
 import { BadText, readSavedText } from "../../saved-text";
 import { kindOf, optionalBytes, requiredKey } from "../../transport/http/byte-fields";
@@ -17,13 +17,13 @@ export interface ImportedKey {
 
 interface ImportFile {
   readonly keys: readonly ImportedKey[];
-  /** Why the file may be incomplete. Undefined when it is complete, or when its format cannot tell. */
+  /** Why the file may be incomplete. Undefined if there is no reason to think so. */
   readonly doubt: string | undefined;
 }
 
 /** The largest number of keys in a file. */
 export const importKeysMax = 200_000;
-/** Files that are not UTF-8 are converted as a whole, so their size is limited. */
+/** The size limit for files in encodings other than UTF-8. Such a file is converted in memory in one step. */
 const otherEncodingBytesMax = 4 * 1024 * 1024;
 
 const cutText = "The file lacks the line that ends an export, so it may have been cut off.";
@@ -34,7 +34,7 @@ function isObject(value: unknown): value is Fields {
   return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
-/** Reads a file. Throws a Problem with the line of the error. */
+/** Parses a JSON or NDJSON file. If it is invalid, throws a Problem that gives the line number. */
 export async function readImport(file: Uint8Array): Promise<ImportFile> {
   const found = new Found();
   const pace = pacer();
@@ -50,11 +50,11 @@ export async function readImport(file: Uint8Array): Promise<ImportFile> {
   return found.file();
 }
 
-/** The first and last line of a YAML export. A file with only the first is truncated. */
+/** How the first and last lines of a YAML export begin. A file that has `yamlStart` but no `yamlEnd` is incomplete. */
 export const yamlStart = "# Keelson keys at revision";
 export const yamlEnd = "# End of the export:";
 
-/** Reads a YAML file. Throws a Problem with the line of the error. */
+/** Parses a YAML file. If it is invalid, throws a Problem that gives the line number. */
 export async function readYamlImport(file: Uint8Array): Promise<ImportFile> {
   const { yamlEntries } = await import("./yaml-file");
   const found = new Found();
@@ -97,7 +97,7 @@ class Found {
   }
 
   #entry(value: Fields): ImportedKey {
-    // These field names identify etcd's format. There, bytes are in base64, and empty ones are left out.
+    // These field names identify etcd's JSON format, which encodes keys and values in base64 and omits empty values.
     if ("create_revision" in value || "mod_revision" in value) {
       this.#ofEtcd = true;
       if ("value" in value) this.#anyValue = true;
@@ -139,7 +139,7 @@ function plainText(file: Uint8Array): Uint8Array {
   if (first === 0xef && second === 0xbb && third === 0xbf) return file.subarray(3);
   const isOther = first === 0 || second === 0 || (first ?? 0) >= 0xfe;
   if (!isOther) {
-    // A NUL byte makes the file invalid. The first one suffices for the error, so the rest is not scanned.
+    // A NUL byte makes the file invalid. Drop everything after the first NUL: the parser will fail there anyway.
     const zero = file.indexOf(0);
     return zero === -1 ? file : file.subarray(0, zero + 1);
   }

@@ -1,7 +1,7 @@
 /**
- * Splits a large JSON text into pieces without parsing all of it. The text may be several values one after
- * the other, a list, or an object that contains a list, as exports do. Each piece is small and has its line
- * number. Invalid JSON also ends up in a piece, and the JSON parser then reports it.
+ * Splits a large JSON text into small pieces that the caller can parse one at a time. The text may be a sequence of
+ * values, a list, or an object that contains a list (such as an export).
+ * Invalid JSON is also returned as a piece, so that the caller's parser reports the error.
  */
 
 interface Piece {
@@ -52,7 +52,7 @@ class Scan {
 
   constructor(
     readonly bytes: Uint8Array,
-    /** The names of the properties whose arrays are split, with their JSON quotes. */
+    /** The arrays of these properties are split into elements. Each name includes its double quotes. */
     readonly lists: ReadonlySet<string>,
   ) {}
 
@@ -61,8 +61,8 @@ class Scan {
   }
 
   /**
-   * The elements of the list that begins here. Ends after its closing bracket. Returns false when that
-   * bracket is missing.
+   * Yields the elements of the array that starts at `this.at`, and moves past its `]`.
+   * Returns false if the `]` is missing.
    */
   *items(): Generator<Piece, boolean> {
     const { bytes, line: begins } = this;
@@ -87,8 +87,9 @@ class Scan {
   }
 
   /**
-   * Skips the value that begins here. Returns true when it is an object that contains a list. Then the
-   * position is at the beginning of that list.
+   * Skips the value that starts at `this.at` and returns false.
+   * Exception: if `mayHoldList` is set and the value is an object with an array property named in `lists`, this stops
+   * at that array's `[` and returns true.
    */
   value(mayHoldList: boolean): boolean {
     const { bytes } = this;
@@ -105,7 +106,7 @@ class Scan {
     return false;
   }
 
-  /** Skips text until `depth` more brackets are closed than opened; see {@link value}. */
+  /** Skips ahead until the `depth` open brackets are closed. For `mayHoldList` and the result, see {@link value}. */
   rest(depth: number, mayHoldList = false): boolean {
     const { bytes } = this;
     let open = depth;
@@ -124,8 +125,8 @@ class Scan {
           this.lists.has(Buffer.from(bytes.subarray(start, this.at)).toString("latin1"));
       } else {
         if (byte === listOpens && named && before === colon) return true;
-        // The object before this one was not closed. Stop here, so that the error does
-        // not affect all that follows.
+        // An unexpected `{` means that the previous object was not closed. End the piece here, so that the following
+        // objects can still be parsed.
         if (byte === objectOpens && !beforeObject.has(before)) return false;
         if (byte === objectOpens || byte === listOpens) open++;
         else if (byte === objectCloses || byte === listCloses) open--;

@@ -27,11 +27,11 @@ export interface Diff {
   /** Whether the rows of a hex dump are compared, because one of the values is not text. */
   readonly hex: boolean;
   /**
-   * Whether the values were too different or too large to be compared. Then the
-   * changed part is shown as a whole.
+   * True if the values are too different or too large for a line-by-line diff. Everything from the first changed line
+   * to the last is then shown as removed and added.
    */
   readonly coarse: boolean;
-  /** How many lines at the end are left out. */
+  /** How many lines were dropped from the end of the diff to stay within `shownLinesMax`. */
   readonly cut: number;
 }
 
@@ -39,7 +39,7 @@ export interface Diff {
 const contextLines = 3;
 /** The diff algorithm gives up at this many changed lines, because its cost grows with the square of that number. */
 const editsMax = 200;
-/** If the differing parts of both values have more lines than this together, they are shown without a diff. */
+/** The diff algorithm is skipped if it would have to compare more lines than this, counting both values. */
 const comparedLinesMax = 20_000;
 const shownLinesMax = 2_000;
 
@@ -118,7 +118,7 @@ function fold(lines: readonly DiffLine[]): DiffLine[] {
   const folded: DiffLine[] = [];
   let skipped: DiffLine[] = [];
   const flush = (): void => {
-    // A single line is shown, because the note about skipped lines would take just as much space.
+    // Do not fold just one line: the note about skipped lines would take as much space as the line itself.
     if (skipped.length === 1) folded.push(...skipped);
     else if (skipped.length > 1) {
       folded.push({ kind: "skipped", bytes: new Uint8Array(0), count: skipped.length });
@@ -135,7 +135,7 @@ function fold(lines: readonly DiffLine[]): DiffLine[] {
   return folded;
 }
 
-/** Pairs removed and added lines, and marks the words between their common prefix and suffix. */
+/** Pairs each removed line with an added line. In both, marks the span from the first changed word to the last. */
 function withMarks(lines: DiffLine[]): DiffLine[] {
   const inWord = (byte = 0): boolean => byte >= 0x80 || /\w/.test(String.fromCharCode(byte));
   let removed: number[] = [];

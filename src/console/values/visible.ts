@@ -1,14 +1,17 @@
-/** Makes invisible characters visible in large values, quickly. Also formats keys as one line of text. */
+/** Replaces invisible characters with visible codes, fast enough for large values. Also formats keys as one line. */
 import { utf8Text } from "../../bytes";
 import { type Piece, piecesOf } from "../text";
 
 /** Matches control and invisible characters, except space, line feed and tab. */
 const unseen = /(?![ \n\t])[\p{Cc}\p{Cf}\p{Z}\p{Co}\p{Cn}\p{Default_Ignorable_Code_Point}]/gu;
 
-/** Limit for values that are not text. Their bytes are converted one by one, which takes much longer. */
+/** At most this many bytes of a non-UTF-8 value are shown. Such values are converted byte by byte, which is slow. */
 const namedBytesMax = 8 * 1024;
 
-/** The beginning of a value as pieces of text, and how many bytes of the value they show. */
+/**
+ * Splits the start of a value into pieces: readable text, and codes for invisible characters. The returned `bytes` says
+ * how much of the value the pieces cover.
+ */
 export function visible(
   value: Uint8Array,
   bytesMax: number,

@@ -1,4 +1,4 @@
-/** Files of keys in YAML: a mapping from keys to values. Bytes that are no text have the tag !!binary. */
+/** Reads and writes YAML files that map keys to values. Binary data has the tag !!binary. */
 import { isMap, isScalar, Lexer, parseDocument, stringify } from "yaml";
 import { toBinaryString, utf8Text } from "../../bytes";
 import { Problem } from "../../transport/http/problem";
@@ -11,7 +11,7 @@ function scalar(bytes: Uint8Array): string {
   const text = utf8Text(bytes);
   if (text === undefined || /(?![\n\r\t])[\p{C}\p{Zl}\p{Zp}]/u.test(text))
     return `!!binary ${Buffer.from(bytes).toString("base64")}`;
-  // Quotes by the rules of YAML 1.1, because its parsers would read a bare word such as "no" as a boolean.
+  // Use the quoting rules of YAML 1.1, because 1.1 parsers read a bare word such as "no" as a boolean.
   return /^[\w/][\w./-]{0,200}$/.test(text)
     ? stringify(text, { version: "1.1" }).trimEnd()
     : JSON.stringify(text);

@@ -35,11 +35,11 @@ import { DeleteResult } from "./kv";
 const pageKeysDefault = 1_000;
 const pageKeysMax = 10_000;
 /**
- * A list that is not in ascending key order can be paged up to this many keys. Sorting by value also requires
- * that the whole range has no more keys.
+ * In any order except ascending by key, all pages of a list together return at most this many keys.
+ * Sorting by value is refused if the range contains more keys than this.
  */
 const sortedKeysMax = 10_000;
-/** The most keys that are scanned for one page of a search. */
+/** A search scans at most this many keys per page. */
 const searchedKeysMax = 100_000;
 /** JSON is sent in pieces of about this many characters. */
 const pieceCharacters = 32 * 1024;
@@ -139,7 +139,10 @@ interface Pinned {
   readonly count: number;
 }
 
-/** Counts the keys in the range, which also fixes the revision. Later pages take both from the cursor. */
+/**
+ * For the first page, counts the keys in the range. The whole list then uses the revision of that read.
+ * Later pages take the count and the revision from the cursor.
+ */
 async function pin(request: ListRequest, plan: ListPlan, { kv }: ApiServices): Promise<Pinned> {
   if (plan.cursor !== undefined) return { revision: plan.base.revision, count: plan.cursor.count };
   const answer = decodeAnswer(
@@ -189,7 +192,7 @@ function listHeaders(plan: ListPlan, { revision }: Pinned): Record<string, strin
   };
 }
 
-/** Writes the listed keys as one JSON object or as lines, in pieces. */
+/** Streams the listed keys in chunks, either as one JSON object or as NDJSON. */
 class ListWriter {
   #text = "";
   written = 0;
@@ -206,7 +209,7 @@ class ListWriter {
     return { revision: this.pinned.revision, count: String(this.pinned.count) };
   }
 
-  /** Adds a key. Resolves when the next one may be added, with false if the client has disconnected. */
+  /** Adds a key, and waits if the response buffer is full. Returns false if the client has disconnected. */
   async add(kv: KeyParts): Promise<boolean> {
     const text = jsonText(this.plan.keysOnly ? metadataJson(kv) : keyValueJson(kv));
     this.#text += this.plan.lines ? `${text}\n` : `${this.written > 0 ? "," : ""}${text}`;
@@ -221,7 +224,7 @@ class ListWriter {
     return !this.writer.over;
   }
 
-  /** Ends the list. `place` says where the next page begins. It is undefined on the last one. */
+  /** Ends this page of the list. `place` says where the next page begins, or is undefined if this is the last page. */
   async end(
     place: { readonly lastKey: Uint8Array | undefined; readonly skipped: number } | undefined,
   ): Promise<void> {
@@ -275,8 +278,8 @@ async function writeInOrder(
 }
 
 /**
- * Lists keys in any order other than ascending by key. Each page sorts the range again, hence
- * `sortedKeysMax`.
+ * Lists keys in any order except ascending by key. The range is sorted again for every page, which is why
+ * `sortedKeysMax` limits the list.
  */
 async function listSorted(
   request: ListRequest,
@@ -311,7 +314,7 @@ async function listSorted(
         revision: pinned.revision,
         serializable: plan.base.serializable || plan.cursor === undefined,
         limit: BigInt(skipped + limit),
-        // Values are read one by one when they are written, because together they could take a gigabyte.
+        // All values together could take a gigabyte. So `withValue` reads each one just before it is sent.
         keysOnly: true,
         sortTarget,
         sortOrder: descending ? Order.DESCEND : Order.ASCEND,
@@ -338,10 +341,7 @@ async function listSorted(
   };
 }
 
-/**
- * Reads the value of a listed key at the list's revision. If that has been compacted
- * meanwhile, the list is aborted.
- */
+/** Reads a key's value at the list's revision. Throws if the revision has been compacted, which aborts the list. */
 async function withValue(
   { key }: KeyValue,
   { revision }: Pinned,

@@ -37,16 +37,13 @@ export interface MemberView {
   readonly status: MemberStatus | undefined;
   /** The age of `status`. Undefined if the member has never sent one. */
   readonly ageMs: number | undefined;
-  /**
-   * How long the member has left requests unanswered. Undefined if it answered the
-   * last one, or was only just asked.
-   */
+  /** How long the member has not answered status polls. Undefined until a poll fails, and again after one succeeds. */
   readonly silentMs: number | undefined;
   /** The number of committed log entries that the member has not applied yet. */
   readonly lagEntries: number | undefined;
-  /** How long ago the oldest entry that the member has not applied was committed. */
+  /** The age of the oldest committed entry that the member has not applied yet. */
   readonly lagMs: number | undefined;
-  /** How far the member's clock is ahead of this member's clock. */
+  /** How far the member's clock is ahead of the local clock. */
   readonly skewMs: number | undefined;
 }
 
@@ -90,7 +87,7 @@ interface Heard {
   /** When the status was requested, on the monotonic clock. The status is no older than that. */
   atMs: number;
   skewMs: number;
-  /** The commit index of this member when it sent the request. */
+  /** The local commit index at the time when the status was requested. */
   commit: number;
 }
 
@@ -168,8 +165,8 @@ export class ClusterStatus {
         ? { status: this.#own.read(), atMs: nowMs, skewMs: 0, commit: ownCommit }
         : statuses.get(record.ID);
       const silentSinceMs = this.#silentSince.get(record.ID);
-      // The leader's commit index can only be compared with a status from the same moment, because new
-      // entries are committed all the time.
+      // The commit index grows all the time. So a peer's lag is measured against the leader's commit index only if both
+      // statuses were requested at about the same time.
       const together =
         led !== undefined && heard !== undefined && Math.abs(led.atMs - heard.atMs) < sameRoundMs;
       const commit = Math.max(
@@ -237,8 +234,8 @@ export class ClusterStatus {
   }
 
   /**
-   * Asks all members whose status is older than a second. Waits up to `refreshWaitMs` for those that answered
-   * last time and whose status is older than `patienceMs`.
+   * Polls each peer whose status is older than a second. Waits for a peer's answer only if its status is also older
+   * than `patienceMs` and its last poll succeeded. The wait ends after `refreshWaitMs` at the latest.
    */
   async refresh(_call: Call, patienceMs = askEveryMs): Promise<void> {
     const nowMs = this.#clock.monotonicMs();
@@ -320,8 +317,7 @@ export class ClusterStatus {
       .then((body) => {
         const status = decodeJson(MemberStatusShape, body);
         const tripMs = this.#clock.monotonicMs() - askedAtMs;
-        // The peer read its clock sometime during the round trip. Only the offset that this cannot explain is
-        // skew.
+        // The peer read its clock up to `tripMs` ago. So it may seem up to `tripMs` behind without any real skew.
         const aheadMs = status.wallMs - this.#clock.wallMs();
         const skewMs = aheadMs > 0 ? aheadMs : Math.min(0, aheadMs + tripMs);
         this.#heard.set(id, { status, atMs: askedAtMs, skewMs, commit });
@@ -336,15 +332,15 @@ export class ClusterStatus {
   }
 
   /**
-   * Refreshes `lastSnapshot` from the data directory if that is due. Waits only briefly, so that a member
-   * with a hanging disk still reports its status.
+   * Looks for the newest snapshot in the data directory and updates `lastSnapshot`, unless it has looked recently.
+   * Waits only briefly, so that a member with a hanging disk still reports its status.
    */
   async #lookForSnapshots(): Promise<void> {
     const nowMs = this.#clock.monotonicMs();
     const taken = this.#measures.snapshotsTaken();
     if (taken !== this.#snapshotsTaken) this.#snapshotBeganAtMs = nowMs;
     this.#snapshotsTaken = taken;
-    // Check on every call for a while after a snapshot has begun, to notice its completion promptly.
+    // Shortly after a snapshot has begun, check on every call, so that the finished file is noticed promptly.
     const pauseMs = nowMs - this.#snapshotBeganAtMs < snapshotLookMs ? 0 : snapshotLookMs;
     if (nowMs - this.#snapshotsSeenAtMs < pauseMs) return;
     this.#snapshotsSeenAtMs = nowMs;
@@ -358,7 +354,7 @@ export class ClusterStatus {
     return ring === "hour" ? this.#own.series : this.#own.day;
   }
 
-  /** Returns the recorded figures of every member, by id. Only new points are requested from the others. */
+  /** Returns each member's time series, by member id. Peers are asked only for their new data points. */
   async series(_call: Call, ring: RingName = "hour"): Promise<ReadonlyMap<string, Series>> {
     const found = new Map([[hex16(this.#member.id), this.#ownSeries(ring)]]);
     await Promise.all(
@@ -381,8 +377,8 @@ export class ClusterStatus {
     });
     const { series } = copy;
     const nowMs = this.#clock.monotonicMs();
-    // All members add points at about the same time, so a copy as new as this member's own series needs no
-    // fetch.
+    // All members add data points at about the same time. So if the copy has reached the same time step as this
+    // member's own series, there is nothing new to fetch.
     if (
       (series.last === this.#ownSeries(ring).last && series.last >= 0) ||
       nowMs - copy.askedAtMs < askEveryMs / 2

@@ -18,8 +18,8 @@ export class CommitTimes {
   }
 
   /**
-   * The age in milliseconds of the oldest committed entry after index `applied`; 0 if there is none. If the
-   * entry is older than the first record, its real age is higher.
+   * Returns the age in milliseconds of the oldest committed entry after index `applied`, or 0 if there is none.
+   * Only the last `keptMax` commit times are kept, so the age of a very old entry is underestimated.
    */
   lagMs(applied: number, nowMs: number): number {
     const indexes = this.#indexes;

@@ -15,8 +15,9 @@ const samePaceFactor = 1.5;
 const noiseBytes = 256 * 1024;
 
 /**
- * The growth rate over the longest recent span in which it was steady, so a finished import does not count.
- * `recorded` has one size per step, oldest first. Undefined with less than a minute of data.
+ * Estimates the current growth rate. Looks back only as long as the rate was steady, so that a past burst, such as an
+ * import, is ignored. `recorded` has one database size per `stepMs`, oldest first.
+ * Returns undefined if there is less than a minute of data.
  */
 export function growthOf(recorded: readonly (number | null)[], stepMs: number): Growth | undefined {
   const sizes: number[] = [];
@@ -32,7 +33,7 @@ export function growthOf(recorded: readonly (number | null)[], stepMs: number): 
   );
   const [before, low] = [lows.at(-2), lows.at(-1) ?? 0];
   if (before !== undefined) {
-    // With periodic compaction, growth is measured between the sizes after successive compactions.
+    // Periodic compaction makes the size a sawtooth. Measure the growth between its last two low points.
     const rise = Math.max(...sizes.slice(before, low)) - sizes[before]!;
     const isRegular =
       last - low <= samePaceFactor * (low - before) && sizes[last]! - sizes[low]! <= samePaceFactor * rise;
@@ -42,7 +43,7 @@ export function growthOf(recorded: readonly (number | null)[], stepMs: number): 
   let newestPace: number | undefined;
   for (const spanMs of spansMs) {
     const from = last - spanMs / stepMs;
-    // Compactions less than a minute apart are averaged into the growth rate.
+    // Do not look back past the last compaction, unless compactions are less than a minute apart and so average out.
     const isFrequent = before !== undefined && (low - before) * stepMs < spansMs[0]!;
     if (from < (isFrequent ? 0 : low)) break;
     const longer = between(from, last);

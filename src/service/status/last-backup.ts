@@ -15,7 +15,7 @@ interface Taken {
 }
 
 export interface LastBackup extends Taken {
-  /** Where the backup is, such as "on m1". Visible to all users, so it must not reveal a backup destination. */
+  /** Where the backup is, such as "kept on m1". All users see this text, so it must not name a folder or bucket. */
   readonly place: string;
   readonly scheduled?: boolean;
 }
@@ -46,7 +46,7 @@ async function described(path: string) {
   }
 }
 
-/** A member's newest snapshot. One that was only streamed to a client has no name. Never rejects. */
+/** The member's newest snapshot. `name` is "" if it was downloaded by a client and not stored. Never rejects. */
 export async function lastSnapshotIn(dataDirectory: string) {
   const folder = join(dataDirectory, "snapshots");
   const files = await readdir(folder).catch(() => []);

@@ -193,7 +193,7 @@ export class OwnStatus {
   #requestsPerSecond: number | undefined;
   /** The counter values at the last point of `series`, from which rates are computed. */
   readonly #counts = new Map<SeriesName, number>();
-  /** The last three five-second measurements, of which `#measurePace` takes the median. */
+  /** The figures of the last three five-second intervals. `#measurePace` takes their median. */
   #recent: Figures[] = [];
   #pace: Pace | undefined;
   /** The longest event loop stall since the last point was added to `series`. */
@@ -217,10 +217,7 @@ export class OwnStatus {
     this.#settingsHash = createHash("sha256").update(text).digest("hex").slice(0, 12);
   }
 
-  /**
-   * Records the commit index and new events, and every five seconds a point of `series`. Called once a
-   * second.
-   */
+  /** Called once a second to record the commit index and new events. Every five seconds, adds a point to `series`. */
   sample(): void {
     const { leader, term, state } = this.#member;
     const nowMs = this.#member.monotonicMs();

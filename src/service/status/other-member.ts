@@ -1,4 +1,4 @@
-/** Requests to other members whose errors are passed on to a client. */
+/** Turns a failed call to another member into an error for the client. */
 import { GrpcCode, StoreError } from "../../errors";
 import { PeerCallError } from "../../member/requests/peer-calls";
 

@@ -26,7 +26,7 @@ export type PlannedChange =
   | { readonly kind: "update"; readonly id: MemberId; readonly peerUrls: readonly string[] };
 
 export interface QuorumView {
-  /** Ids as 16 hexadecimal digits. A member that is not added yet is "new". */
+  /** Member ids, each as 16 hexadecimal digits. The member to be added has the placeholder id "new". */
   readonly voters: readonly string[];
   readonly quorum: number;
   readonly reachable: readonly string[];
@@ -191,8 +191,8 @@ export class Overview {
   }
 
   /**
-   * Makes `to` the leader. Any member can be asked, because it passes the request on to the leader. Does
-   * nothing if `to` already leads. Throws `noLeader`, or an error of {@link Member.transferLeader}.
+   * Makes `to` the leader. Works on any member: a follower forwards the request to the leader. Does nothing if `to`
+   * already leads. Throws `noLeader`, or an error of {@link Member.transferLeader}.
    */
   async moveLeader(to: MemberId, _call: Call): Promise<void> {
     const { leader, id, options } = this.#member;
@@ -236,8 +236,8 @@ export class Overview {
   }
 
   /**
-   * Asks every member for its HashKV at a revision. Job progress is the number of members done. Rejects on
-   * cancel.
+   * Asks every member for its HashKV at a revision. Reports the number of finished members as the job's progress.
+   * Rejects if the job is canceled.
    */
   async hashes(revision: number, job: JobContext): Promise<HashOfMember[]> {
     const question = encodeJson({ revision });

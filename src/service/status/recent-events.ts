@@ -1,6 +1,6 @@
 /**
- * Recent events in the cluster, as one member saw them. They are found by comparing the
- * cluster's state once a second.
+ * Recent events in the cluster, as one member saw them. Once a second, the member compares the cluster's state with the
+ * previous state. The differences become events.
  */
 
 import { type Static, Type } from "@sinclair/typebox";
@@ -18,7 +18,7 @@ export const ClusterEventShape = Type.Object({
 export type ClusterEvent = Readonly<Static<typeof ClusterEventShape>>;
 type EventTone = ClusterEvent["tone"];
 
-/** The cluster state at one time. Events are derived from the differences between two consecutive ones. */
+/** One observation of the cluster's state. Events are the differences between two consecutive observations. */
 export interface Observed {
   readonly leader: string | undefined;
   readonly term: number;
@@ -37,7 +37,10 @@ export interface Observed {
 
 const keptMax = 64;
 const stallWorthTellingMs = 500;
-/** For this long after a stall, only a much longer one is reported, so that stalls do not evict other events. */
+/**
+ * For this long after a reported stall, only much longer stalls are reported.
+ * Otherwise frequent stalls would push all other events out of the list.
+ */
 const stallPauseMs = 60_000;
 
 export class RecentEvents {
@@ -83,7 +86,7 @@ export class RecentEvents {
     if (now.members.some(({ id, name }) => name !== "" && !earlierOf(id)?.name)) {
       this.#events = this.#events.map((event) => withNames(event, nameOf));
     }
-    // Report no membership changes while joining or after installing a snapshot, because they may be old.
+    // A member that is joining or has just installed a snapshot learns of old membership changes. Do not report those.
     if (earlierOf(this.#self)?.name && now.snapshotsInstalled === before.snapshotsInstalled) {
       for (const { id, learner } of now.members) {
         const earlier = earlierOf(id);
@@ -136,7 +139,10 @@ export class RecentEvents {
   }
 }
 
-/** Replaces member ids in an event's text with names that were unknown when it was recorded. */
+/**
+ * Replaces a member id in an event's text with the member's name. The text has an id if the name was still unknown when
+ * the event was recorded.
+ */
 export function withNames(event: ClusterEvent, nameOf: (id: string) => string): ClusterEvent {
   return { ...event, text: event.text.replace(/(?<!\S)[0-9a-f]{16}(?!\S)/, nameOf) };
 }

@@ -48,7 +48,7 @@ export function withRecentLines(
 export class MemberLogs {
   constructor(private readonly member: Member) {}
 
-  /** Newest first. Undefined if the member does not answer. */
+  /** Fetches a member's recent log lines, newest first. Undefined if the member does not answer. */
   of(id: MemberId, call: Call): Promise<readonly LogLine[] | undefined> {
     checkRoot(this.member, call);
     return this.member

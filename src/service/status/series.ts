@@ -1,10 +1,11 @@
 /**
- * One member's statistics as time series in ring buffers: the last hour with a point every five seconds, and
- * the last day with a point every minute. They are always recorded, and take 170 KB.
+ * One member's statistics, as time series in two ring buffers. One covers the last hour, the other the last day. Time
+ * is divided into steps (five seconds and one minute, respectively), and each step has one data point. Recording is
+ * always on and takes 170 KB.
  */
 import { Type } from "@sinclair/typebox";
 
-/** Members exchange points as lists in this order, so new names go to the end. */
+/** Members send each other a data point as an array of values in this order. So add new names only at the end. */
 export const seriesNames = [
   "requestsPerSecond",
   "requestP99Ms",
@@ -49,8 +50,8 @@ interface SeriesPiece {
   readonly points: readonly unknown[];
 }
 /**
- * The schema leaves `points` unchecked, because validating thousands of numbers is slow. {@link Series.take}
- * does it.
+ * This schema does not validate the items of `points`, because that is slow for thousands of numbers. {@link
+ * Series.take} checks them instead.
  */
 export const SeriesPieceShape = Type.Object({
   from: Type.Integer({ minimum: 0 }),
@@ -85,7 +86,7 @@ export class Series {
     );
   }
 
-  /** Adds the point for `step` by downsampling the points of `finer` that fall into it. */
+  /** Computes the point for `step` by downsampling `finer`, a series with shorter steps. */
   addFrom(finer: Series, step: number): void {
     const count = this.stepMs / finer.stepMs;
     this.#put(
@@ -132,9 +133,9 @@ export class Series {
   }
 
   /**
-   * Returns the values of one metric for the steps `from` to `to`, with null for gaps. Every `together` steps
-   * are merged into one value: rates by average, `marks` by OR, and the rest by maximum so that peaks stay
-   * visible.
+   * Returns the values of one metric for the steps `from` to `to`, with null for gaps. `together` is the number of
+   * steps to merge into each value. Rates are averaged and `marks` are ORed. Other metrics use the maximum, so that
+   * peaks stay visible.
    */
   column(name: SeriesName, from: number, to: number, together = 1): (number | null)[] {
     const column = seriesNames.indexOf(name);
@@ -155,7 +156,7 @@ export class Series {
   }
 }
 
-/** A histogram since the process started. `bounds` are the upper ends of the buckets, in seconds. */
+/** A histogram of all samples since the process started. `bounds` are the buckets' upper bounds, in seconds. */
 export interface Buckets {
   readonly bounds: ArrayLike<number>;
   readonly counts: ArrayLike<number>;

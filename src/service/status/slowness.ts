@@ -1,4 +1,4 @@
-/** Decides whether a member is slow, and names the cause. It depends only on the given figures. */
+/** Pure functions that decide from a member's metrics whether it is slow, and why. */
 import { type Static, Type } from "@sinclair/typebox";
 import { fromBinaryString } from "../../bytes";
 import { type Row, RowShape } from "./activity/report";
@@ -18,8 +18,8 @@ export const PaceShape = Type.Object({
   cpuPercent: Type.Number(),
   requestsPerSecond: Type.Number(),
   /**
-   * The combination of client, method and prefix that used the most time, and the window it was measured
-   * over.
+   * `load` is the combination of client, method and prefix that took the most of this member's time. `coveredMs` is the
+   * length of the measurement.
    */
   heaviest: Type.Optional(Type.Object({ load: RowShape, coveredMs: Type.Number() })),
 });
@@ -40,8 +40,8 @@ const hogShare = 0.3;
 const hoggedRequestMs = 20;
 
 /**
- * Causes of slowness by priority. A busy event loop comes first, because it also inflates fsync and
- * round-trip times.
+ * The causes of slowness, in the order they are reported. "load" and "stall" come first, because a busy event loop also
+ * inflates the measured fsync and round-trip times.
  */
 export const causes = ["load", "stall", "disk", "processor", "network", "unknown"] as const;
 
@@ -136,8 +136,7 @@ export function slownessOf(
   members: readonly { readonly id: string; readonly name: string; readonly pace?: Pace | undefined }[],
   sight: Sight,
 ): Slowness[] {
-  // Check the latency of all members: a client that overloads the leader may only slow down requests on
-  // followers.
+  // Look at the latency of every member. When a client overloads the leader, the slow requests may all be on followers.
   const anyWaits = members.some(({ pace }) => (pace?.requestP99Ms ?? 0) >= slowRequestMs);
   return members
     .toSorted((a, b) => (b.pace?.requestP99Ms ?? 0) - (a.pace?.requestP99Ms ?? 0))

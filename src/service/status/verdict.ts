@@ -40,14 +40,11 @@ export interface JudgedMember {
   readonly learner: boolean;
   /** The age of the member's figures. Undefined if it has never answered. */
   readonly ageMs: number | undefined;
-  /**
-   * How long the member has left requests unanswered. Undefined if it answered the
-   * last one, or was only just asked.
-   */
+  /** How long the member has not answered status polls. Undefined until a poll fails, and again after one succeeds. */
   readonly silentMs: number | undefined;
   readonly leader?: string | undefined;
   readonly term?: number | undefined;
-  /** How long ago the oldest entry was committed that the member has not applied yet. */
+  /** The age of the oldest committed entry that the member has not applied yet. */
   readonly lagMs?: number | undefined;
   readonly diskFreeBytes?: number | undefined;
   readonly databaseBytes?: number | undefined;
@@ -117,7 +114,7 @@ export function judge({ members, ...cluster }: Judged, sight: Sight = fullSight)
   return { ...found, reasons: [...found.reasons, sentence] };
 }
 
-/** Adds slowness to the verdict. It replaces "healthy" and "at-risk", but no worse verdict. */
+/** If the cluster is slow, "healthy" and "at-risk" become "slow", and "degraded" gets one more reason. */
 function withSpeed(found: Verdict, [slowness, ...further]: readonly Slowness[]): Verdict {
   if (slowness === undefined) return found;
   if (found.kind === "degraded")

@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** What the pages of users and roles share. */
+/** Code shared by the user pages and the role pages. */
 import { passwordBytesMax } from "../../../service/passwords";
 import { Disclosure } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
@@ -32,7 +32,10 @@ export function again(content: PageContent): Outcome {
   return { kind: "page", content: { ...content, status: 422 } };
 }
 
-/** The outcome of a successful action. Equivalent shell commands are included only if every change has one. */
+/**
+ * The outcome of a successful action. `commands` has the shell command for each change that the action made. If any
+ * command is undefined, none is shown.
+ */
 export function done(
   to: string,
   text: string,
@@ -55,12 +58,14 @@ export function ctl({ origin }: PageRequest, command: string, ...names: readonly
   return [`etcdctl --endpoints=${shellQuoted(origin)}`, command, ...end, ...names.map(shellQuoted)].join(" ");
 }
 
-/** Labels the texts for `Commands`. Undefined stands for a change that etcdctl cannot make. */
+/**
+ * Wraps etcdctl command lines for the `Commands` component. Skips undefined items (changes that etcdctl cannot make).
+ */
 export function asEtcdctl(...texts: readonly (string | undefined)[]): Command[] {
   return texts.filter((text) => text !== undefined).map((text) => ({ tool: "etcdctl", text }));
 }
 
-/** The commands for the Revoke buttons of a table. */
+/** Shows the etcdctl equivalent of each Revoke button in a table. */
 export function RevokeCommands({ of }: { readonly of: readonly (string | undefined)[] }): Html {
   const commands = asEtcdctl(...of);
   if (commands.length === 0) return <></>;
@@ -212,7 +217,7 @@ export function deletionContent(
   };
 }
 
-/** The rows of a list that fit the URL's filter, and the form of that filter if the list is long. */
+/** Filters users or roles by the URL's `find` parameter. Also returns a search form if the list is long or filtered. */
 export function filtered<Row extends { readonly name: string }>(
   { query }: PageRequest,
   path: string,

@@ -90,7 +90,7 @@ export function KeysFields({
   );
 }
 
-/** Reads {@link KeysFields}. `keys` is absent if there are problems. */
+/** Parses the submitted values of {@link KeysFields} into a key range. `keys` is absent if they are invalid. */
 export function keysOf(given: Given): Slips & { readonly keys?: Keys } {
   const [key = emptyBytes, end = emptyBytes] = [given.bytes("key"), given.bytes("end")];
   const scope = given.text("scope");

@@ -46,7 +46,7 @@ const place = { section: "roles", permission: "root" } as const;
 const trail = trails.role;
 const listedPermissionsMax = 5;
 
-/** The role root can be granted without having been added, so it is always listed. */
+/** Lists all roles. "root" is always included, because it can be granted even if it was never created. */
 export function rolesOf({ services, call }: PageRequest): RoleView[] {
   return [
     ...services.rights.roles(call).filter(({ name }) => name !== "root"),
@@ -211,7 +211,7 @@ function permissionCommand(
   )?.text;
 }
 
-/** The command for the form of a new permission. It has placeholders until the form names valid keys. */
+/** The etcdctl equivalent of the grant form. It uses the placeholders KEY and END until the form has a valid range. */
 function grantCommand(request: PageRequest, role: string, form: Slips["form"]): string | undefined {
   const words = [role, form?.text("access") ?? "read"];
   const keys = form && keysOf(form).keys;

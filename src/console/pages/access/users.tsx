@@ -285,7 +285,7 @@ function accountContent(request: PageRequest): PageContent {
   };
 }
 
-/** Adds a user, who logs in by certificate if there is no password. Returns the equivalent etcdctl command. */
+/** Adds a user and returns the equivalent etcdctl command. A user without a password logs in by certificate. */
 export async function addUser(
   request: PageRequest,
   name: string,

@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** Turns authentication on without locking anybody out, and off again. */
+/** The wizard that enables authentication without locking anybody out. Also handles disabling it. */
 import { create } from "@bufbuild/protobuf";
 import { afterEffect } from "../../../errors";
 import { AuthDisableRequestSchema, AuthEnableRequestSchema } from "../../../proto/gen/etcd/rpc_pb";

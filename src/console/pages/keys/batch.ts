@@ -29,7 +29,7 @@ export function singleWrites(writes: readonly Write[]): Write[] {
   );
 }
 
-/** A transaction that makes all writes if none of their keys has changed. */
+/** Builds a transaction that applies all writes, but only if every key still has its `base` mod revision. */
 export function txnOf(writes: readonly Write[]): TxnRequest {
   const all = singleWrites(writes);
   return create(TxnRequestSchema, {

@@ -6,7 +6,7 @@ import { type Command, shellQuoted } from "../../components/values";
 import { escapeBytes } from "../../query";
 import { confirmationOf } from "../../../service/protection";
 
-/** Quotes bytes as an argument for a shell. Undefined when they contain a NUL, which no argument can. */
+/** Quotes bytes as a shell argument. Undefined if they contain a NUL byte, because arguments cannot contain one. */
 export function argumentOf(bytes: Uint8Array): string | undefined {
   if (bytes.includes(0)) return undefined;
   const text = Buffer.from(bytes).toString("utf8");
@@ -66,7 +66,7 @@ export function bytesParameter(name: string, bytes: Uint8Array): string {
     : `${name}64=${Buffer.from(bytes).toString("base64url")}`;
 }
 
-/** A curl command for a transaction in the JSON of the REST API. */
+/** A curl command that sends a transaction to the REST API. `guards` are the protected prefixes to confirm. */
 export function curlTxn(origin: string, body: object, guards: readonly string[] = []): Command {
   const text = JSON.stringify(body).replace(
     /[\u007f-\uffff]/g,
@@ -79,7 +79,7 @@ export function curlTxn(origin: string, body: object, guards: readonly string[] 
   );
 }
 
-/** The curl option, with a leading space, for the header that permits deleting from these protected prefixes. */
+/** The curl option that confirms a delete in the protected prefixes `guards`. It begins with a space. */
 export function confirmOption(guards: readonly string[]): string {
   return guards.length === 0 ? "" : ` -H ${shellQuoted(`Keelson-Confirm: ${confirmationOf(guards)}`)}`;
 }

@@ -43,7 +43,7 @@ import { protectedAmong } from "./confirmations";
 const rowsMax = 50;
 const usualStart = "15 min ago";
 
-/** A stable name for one side of the comparison. A relative time such as "5 min ago" would drift. */
+/** Identifies one side of the comparison in a URL. A relative time such as "5 min ago" would not stay fixed. */
 const fixed = ({ moment, revision }: Side): string => moment ?? String(revision);
 const hrefOf = ({ prefix, before, after }: Sides): string =>
   address("/ui/keys/compare", { ...parameter("prefix", prefix), from: fixed(before), to: fixed(after) });
@@ -251,8 +251,8 @@ export const previewUndo: Action = {
         const base = (await keyAt(request, after, key))?.modRevision ?? 0n;
         const lease = old?.lease ?? 0n;
         if (((await getKey(request, key)).kv?.modRevision ?? 0n) !== base) newer++;
-        // Skip keys whose lease is gone. Restored without it, a lock or a service registration would never
-        // expire.
+        // Skip a key whose lease is gone. If a lock or service registration were restored without a lease, it would
+        // never expire.
         else if (lease !== 0n && !services.browser.leases.may(lease, "write", call)) expired++;
         else yield { key, value: old && new Uint8Array(old.value), lease, base };
       }

@@ -1,5 +1,8 @@
 /** @jsxImportSource #console */
-/** What has to be typed before keys are deleted: their number if they are many, and each protected prefix. */
+/**
+ * Confirmations for deleting keys. The user must type each affected protected prefix.
+ * For a large deletion, the user must also type the key count.
+ */
 import { fromBinaryString, toBinaryString } from "../../../bytes";
 import { Field, TextInput } from "../../components/form";
 import type { Form } from "../../form";
@@ -19,8 +22,8 @@ export function protectedIn({ services, call }: PageRequest, ranges: readonly Ra
 }
 
 /**
- * The protected prefixes that these writes delete from. The store protects them only against range deletes,
- * but the console asks for confirmation of single keys too.
+ * Returns the protected prefixes under which `writes` would delete a key. The store only guards these prefixes against
+ * range deletes. The console also asks for confirmation when single keys are deleted.
  */
 export function protectedAmong(request: PageRequest, prefix: Uint8Array, writes: readonly Write[]): string[] {
   return protectedIn(request, [prefixRange(prefix)]).filter((guard) =>
@@ -69,7 +72,7 @@ export function ProtectedFields({
   return <>{fields}</>;
 }
 
-/** To delete more keys than this, their number must be typed. */
+/** To delete more keys than this, the user must type the key count as confirmation. */
 const typedAbove = 10;
 
 export function isCountTyped(form: Form, count: number): boolean {

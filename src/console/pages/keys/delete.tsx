@@ -37,14 +37,17 @@ import {
 import { carryOut } from "./write";
 import { effortMs, scanningContent, scanRevision } from "./following";
 
-/** At most this many keys can be deleted at once, because other requests wait for the deletion. */
+/** The maximum number of keys in one deletion. It is limited because a deletion blocks other requests. */
 const deletedKeysMax = 100_000;
 
 const shownKeys = 10;
 
 interface Plan {
   readonly targets: Targets;
-  /** The revision that was shown. If one of the keys was written after it, nothing is deleted. */
+  /**
+   * The revision shown in the preview. A key written after this revision is never deleted. If the deletion is a single
+   * transaction, one such key makes the whole deletion fail.
+   */
   readonly revision: number;
   readonly count: number;
   readonly first: readonly { readonly key: Uint8Array; readonly valueBytes: number }[];
@@ -229,7 +232,8 @@ function Confirm({ request, plan }: { readonly request: PageRequest; readonly pl
 }
 
 /**
- * Equivalent curl and etcdctl commands. etcdctl is omitted for protected prefixes, whose deletion it cannot confirm.
+ * Equivalent curl and etcdctl commands. etcdctl is omitted for protected prefixes, because it cannot send the
+ * confirmation that they require.
  */
 function deleteCommands(
   { origin }: PageRequest,

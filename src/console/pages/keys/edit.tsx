@@ -84,7 +84,7 @@ function editContent(
   draft?: Draft,
 ): PageContent {
   const shown = editableText(draft?.value ?? kv?.value ?? new Uint8Array(0));
-  // A draft keeps the revision at which it was begun. So a change since then is still found as a conflict.
+  // Keep the mod revision from when editing began, so that any later write to the key is detected as a conflict.
   const base = draft?.base ?? kv?.modRevision ?? 0n;
   const exists = kv !== undefined;
   return {

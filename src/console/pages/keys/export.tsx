@@ -154,7 +154,7 @@ async function layoutOf(format: Format, revision: number): Promise<Layout> {
   }
 }
 
-/** Sends the file. If the connection breaks, its last line is missing, which the import detects. */
+/** Streams the export file. An interrupted download lacks the closing line, so an import can detect it. */
 async function download(
   request: PageRequest,
   selection: Selection,
@@ -163,8 +163,7 @@ async function download(
 ): Promise<Answer> {
   const layout = await layoutOf(format, revision);
   const keys = selectedKeys(request, selection, revision);
-  // The first key is read before the response begins, because an error can only set the status code until
-  // then.
+  // Read the first key before sending headers, so that an early error still gets its HTTP status.
   const first = await keys.next();
   return {
     status: 200,

@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** Form fields that several pages about keys have. */
+/** Form fields shared by several key pages. */
 import { fromBinaryString } from "../../../bytes";
 import type { SearchText } from "../../../service/key-search";
 import { Problem } from "../../../transport/http/problem";
@@ -10,7 +10,7 @@ import type { PageRequest } from "../../page";
 import { fieldText } from "../../values/visible";
 import { base64Url } from "./place";
 
-/** The input for a key prefix. If a text input cannot hold its bytes, it is read-only and submitted in base64. */
+/** The input for a key prefix. A prefix that cannot be edited as text is shown read-only and submitted in base64. */
 export function PrefixField({
   prefix,
   label = "Prefix",
@@ -65,7 +65,7 @@ export function SearchChoices({ request: { query } }: { readonly request: PageRe
   );
 }
 
-/** The input field for a revision or time. `read` is the parsed `value`; a Problem is shown as the field's error. */
+/** The input for a revision or time. If `value` could not be parsed, `read` is the Problem to show. */
 export function WhenField({
   request,
   name,

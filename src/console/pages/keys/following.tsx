@@ -1,7 +1,8 @@
 /** @jsxImportSource #console */
 /**
- * Keeps key pages up to date without rendering them every second. The server pushes only a marker of the
- * keys' last change. When it changes, the browser refetches the elements with `data-part`.
+ * Keeps key pages up to date without rendering them every second. The server pushes only a "stamp": the newest revision
+ * and the key count of the range shown. When the stamp changes, the browser refetches the elements that have a
+ * `data-part` attribute.
  */
 import { toBinaryString } from "../../../bytes";
 import { type Bounds, keyBounds, prefixBounds, type Progress } from "../../../service/key-scanner";
@@ -13,7 +14,7 @@ import { address } from "../../query";
 import { parameter, prefixOf, withParameters } from "./place";
 import { RollbackBanner } from "../rollbacks";
 
-/** The key range of a prefix or, with `exact`, of that single key. */
+/** The range of all keys with this prefix. With `exact`, the range contains only the key equal to `prefix`. */
 export function boundsOf(prefix: Uint8Array, exact = false): Bounds {
   return (exact ? keyBounds : prefixBounds)(toBinaryString(prefix));
 }
@@ -21,7 +22,7 @@ export function boundsOf(prefix: Uint8Array, exact = false): Bounds {
 /** The URL of a small live page that reports when these keys last changed. Key pages use it as their `liveFrom`. */
 export function stampHref(prefix: Uint8Array, exact = false): string | undefined {
   const href = address("/ui/keys/stamp", { ...parameter("prefix", prefix), exact });
-  // The update stream rejects longer URLs, so such a page gets no live updates.
+  // `console/live.ts` rejects very long URLs. So a page with a very long key or prefix gets no live updates.
   return href.length > 2_000 ? undefined : href;
 }
 
@@ -89,12 +90,15 @@ export function Standing({
   );
 }
 
-/** How long one request may scan keys. The first request of a scan gets little, so that the page appears at once. */
+/** How long one HTTP request may spend scanning keys. The first request gets less time, so the page appears quickly. */
 export function effortMs({ query }: PageRequest): number {
   return query.has("scan") ? 400 : 20;
 }
 
-/** The revision at which to scan keys: `?scan=` for a scan in progress, or the current one if that is not readable. */
+/**
+ * The revision at which to scan keys. A scan in progress carries its revision in `?scan=`. The current revision is used
+ * if `?scan=` is absent, or names a compacted or future revision.
+ */
 export function scanRevision({ query, services: { store } }: PageRequest): number {
   const revision = query.number("scan") ?? store.revision;
   return revision < store.compactedRevision || revision > store.revision ? store.revision : revision;

@@ -135,7 +135,7 @@ export const keyHistory: Page = {
   },
 };
 
-/** The revision at which a version can be read. One written before the last compaction is read at that compaction. */
+/** The revision at which to read the version written at `revision`. It is never below the compacted revision. */
 function readable({ services }: PageRequest, revision: number): number {
   return Math.max(revision, services.store.compactedRevision);
 }
@@ -340,7 +340,10 @@ export const restoreKey: Page = {
   },
 };
 
-/** Passes the old value through a file, so the command holds no secret, and a failed read writes nothing. */
+/**
+ * Builds the shell commands that restore an old value. They download it to a temporary file and then upload that file.
+ * So the value, which may be secret, is not in the command text, and nothing is written if the download fails.
+ */
 function restoreCommand(
   origin: string,
   key: Uint8Array,

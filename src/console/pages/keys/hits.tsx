@@ -50,7 +50,8 @@ export function excerptOf(value: Uint8Array, patterns: readonly RegExp[]): Html 
   let { start, end } = match;
   while (start > match.start - contextBytes && (value[start - 1] ?? 0) >= 0x20) start--;
   while (end < match.end + contextBytes && (value[end] ?? 0) >= 0x20) end++;
-  // Use a protobuf string's length prefix to find its end, because the next tag may look like a letter.
+  // In protobuf, the tag byte after a string may look like a letter and end up in the excerpt. So look for the string's
+  // length prefix, and trim the excerpt to that string.
   const isProtobuf = toBinaryString(value.subarray(0, 4)) === "k8s\0";
   for (let at = match.start; at >= start; at--) {
     const stringEnd = at + (value[at - 1] ?? 0);

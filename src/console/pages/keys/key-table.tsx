@@ -72,7 +72,7 @@ export function KeyTable({
   );
 }
 
-/** The rows of a page, including those of expanded levels. */
+/** Returns the table rows for one page of keys, including the children of expanded prefixes. */
 export async function linesOf(
   request: PageRequest,
   place: KeysPlace,

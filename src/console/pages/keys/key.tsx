@@ -160,7 +160,7 @@ function Actions({
   );
 }
 
-/** The button that opens the edit page, with the keyboard shortcut "e". `off` is the reason if writing is disabled. */
+/** The button that opens the edit page (shortcut "e"). If writing is disabled, `off` says why. */
 function EditLink({ href, off }: { readonly href: string; readonly off: string | undefined }): Html {
   return off === undefined ? (
     <a class="button primary" href={href} data-key="e">
@@ -286,7 +286,7 @@ function Hidden({
   );
 }
 
-/** The value in the selected view. */
+/** Renders the value in the format that the `view` parameter selects, such as text, JSON or hex. */
 async function valueOf(request: PageRequest, kv: KeyValue, past: { readonly rev?: number }): Promise<Html> {
   const { query } = request;
   const natural = naturalView(kv.value);

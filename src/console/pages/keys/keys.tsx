@@ -125,7 +125,7 @@ export const keys: Page = {
   },
 };
 
-/** Redirects the keys selected in the list to the export, copy, rename or delete page, by the button pressed. */
+/** Redirects to the export, copy, rename or delete page for the selected keys, depending on the button pressed. */
 export const selectedKeysPage: Page = {
   path: "/keys/selected",
   section: "keys",

@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** What the live pages of leases and locks share. */
+/** Code shared by the lease pages and the lock pages. */
 import type { LeaseBrowser } from "../../../service/lease-browser";
 import type { Child } from "../../html";
 import type { Page, PageContent, PageRequest, Section } from "../../page";
@@ -7,9 +7,9 @@ import { StaleNotice } from "./banners";
 
 interface LeaseReading {
   readonly leases: LeaseBrowser;
-  /** Empty while a leader confirms this member's data. */
+  /** A warning that the page may be stale. Empty if this member has caught up with the leader's read index. */
   readonly staleNotice: Child;
-  /** The milliseconds that each lease has left. Only a leader knows them, so without one there are none. */
+  /** The remaining TTL of each lease in ms. Only the leader knows TTLs, so the result is empty without a leader. */
   timesOf(ids: bigint[]): ReturnType<LeaseBrowser["remainingMs"]>;
 }
 

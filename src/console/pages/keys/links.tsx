@@ -8,7 +8,7 @@ import { keyHref } from "./place";
 
 export const leaseHref = (id: bigint): string => `/ui/leases/${hex16(id)}`;
 
-/** The id of a lease. It is a link while the lease exists and the reader may see it. */
+/** Shows a lease id. The id is a link if the lease exists and the user is allowed to see it. */
 export function LeaseLink({
   request: { services, call },
   id,

@@ -36,7 +36,10 @@ export interface KeysPlace {
 const slash = Buffer.from("/");
 const none = new Uint8Array(0);
 
-/** Reads a query parameter as bytes: `name` directly, or `name64` in base64url. Throws a Problem. */
+/**
+ * Reads a query parameter as bytes. For example, "k" is read from `?k=`, or from `?k64=` in base64url. Throws a Problem
+ * for invalid base64url.
+ */
 export function queryBytes(query: Query, name: string): Uint8Array | undefined {
   const coded = query.text(`${name}64`);
   if (coded === undefined) return query.bytes(name);
@@ -45,7 +48,7 @@ export function queryBytes(query: Query, name: string): Uint8Array | undefined {
   return bytes;
 }
 
-/** Reads a hidden form field in base64url. Throws a Problem. */
+/** Decodes the hidden form field `${name}64` from base64url. Throws a Problem if the encoding is invalid. */
 export function formBytes(form: Form, name: string): Uint8Array | undefined {
   const coded = form.text(`${name}64`);
   if (coded === undefined) return undefined;
@@ -54,7 +57,7 @@ export function formBytes(form: Form, name: string): Uint8Array | undefined {
   return bytes;
 }
 
-/** A query parameter for bytes: readable if they are text, otherwise in base64url. */
+/** Encodes bytes as a query parameter. Text is sent as `name`. Binary data is sent as `${name}64`, in base64url. */
 export function parameter(name: string, bytes: Uint8Array | undefined): Parameters {
   if (bytes === undefined || bytes.length === 0) return {};
   return isUtf8(bytes) && !bytes.includes(0)
@@ -101,7 +104,10 @@ export function withParameters(href: string, more: Parameters): string {
   return href + address("", more).replace("?", href.includes("?") ? "&" : "?");
 }
 
-/** Reads the parameters of the key list. If the URL has a time, `revision` is the revision at that time. */
+/**
+ * Parses the URL parameters of the key list. `revision` is passed in separately, because the URL may give a time that
+ * must first be resolved to a revision.
+ */
 export function placeOf(query: Query, revision: number | undefined): KeysPlace {
   const from = queryBytes(query, "from");
   const delimiter = query.has("delimiter") ? query.bytes("delimiter")! : slash;
@@ -121,7 +127,10 @@ export function placeOf(query: Query, revision: number | undefined): KeysPlace {
   };
 }
 
-/** The URL of the key list with some parameters changed. Unless `change` sets `from` or `open`, both are reset. */
+/**
+ * The URL of the key list at `place`, with `change` applied. It leads to the first page with the tree collapsed, unless
+ * `change` sets `from` or `open`.
+ */
 export function keysHref(place: KeysPlace, change: Partial<KeysPlace> = {}): string {
   const base = "from" in change || "open" in change ? place : { ...place, from: undefined, open: [] };
   const { prefix, delimiter, search, sort, ascending, from, open, revision } = { ...base, ...change };

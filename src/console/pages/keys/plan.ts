@@ -18,7 +18,7 @@ interface PlannedKey {
   readonly bytes: number;
 }
 
-/** A planned write of several keys, after comparing them with the store. */
+/** The result of comparing the requested writes with the store. */
 export interface WritePlan {
   /** The revision of the store at the comparison. */
   readonly revision: number;
@@ -30,11 +30,13 @@ export interface WritePlan {
   readonly skipped: number;
   readonly bytes: number;
   readonly first: readonly PlannedKey[];
-  /** The keys to write. */
   readonly writes: readonly Write[];
 }
 
-/** A requested write. `base` is the mod revision that the key must still have; by default its current one. */
+/**
+ * A requested write. It succeeds only if the key's mod revision is still `base`.
+ * If `base` is absent, `planWrites` uses the key's current mod revision.
+ */
 type Wanted = Omit<Write, "base"> & { readonly base?: bigint };
 
 /** Plans the requested writes by comparing them with the store. Writes that would change nothing are left out. */
@@ -85,7 +87,10 @@ export interface Work {
   readonly writes: readonly Write[];
   /** The text for the success message, such as "renamed from a/ to b/". */
   readonly done: string;
-  /** The URL to redirect to if the writes ran as one transaction. If absent, they always run as a background job. */
+  /**
+   * The URL to redirect to after the writes ran as one transaction.
+   * Without this URL, the writes always run as a background job.
+   */
   readonly to?: string;
 }
 

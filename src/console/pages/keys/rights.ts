@@ -12,8 +12,8 @@ export function mayAll(may: Rights, access: KeyAccess, prefix: Uint8Array): bool
 }
 
 /**
- * Whether the user may access any key with this prefix. Tests the first such key and the start of each
- * permission.
+ * Whether the user may access at least one key with this prefix. That is true if a permitted range either contains the
+ * prefix itself or starts at a key with the prefix.
  */
 export function maySome(may: Rights, access: KeyAccess, prefix: Uint8Array): boolean {
   const start = toBinaryString(prefix);
@@ -31,8 +31,8 @@ export const readsSome = (may: Rights, query: Query): boolean =>
 export const writesSome = (may: Rights, query: Query): boolean => maySome(may, "write", prefixOf(query));
 
 /**
- * Whether the user may access the selected keys. A search skips unreadable keys, so partial access suffices
- * for it.
+ * Whether the user may access the selected keys. For a search, access to some keys below the prefix is enough, because
+ * the search skips unreadable keys.
  */
 function maySelection(may: Rights, access: KeyAccess, query: Query): boolean {
   const selection = selectionOf(query);

@@ -1,4 +1,7 @@
-/** The keys on which an action works: a prefix, the hits of a search below it, or what was ticked in its list. */
+/**
+ * A selection is the set of keys that an action works on. It is either all keys with a prefix, the results of a search,
+ * or the items ticked in the key list.
+ */
 import { emptyBytes, fromBinaryString, toBinaryString } from "../../../bytes";
 import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
 import type { Found } from "../../../service/key-scanner";
@@ -18,7 +21,7 @@ import { keysOf } from "./stream";
 
 const targetsMax = 100;
 
-/** Single keys, and all keys with a prefix. */
+/** The keys to act on. Each item of `prefixes` stands for all keys with that prefix. */
 export interface Targets {
   readonly keys: readonly Uint8Array[];
   readonly prefixes: readonly Uint8Array[];
@@ -49,7 +52,7 @@ function decoded(all: readonly Uint8Array[]): string[] {
   ];
 }
 
-/** The ticked keys and prefixes of a form or URL, without those that another prefix covers. */
+/** Reads the ticked keys and prefixes from a form or URL. Drops any that lie below another ticked prefix. */
 export function targetsOf(fields: Pick<Query, "allBytes">): Targets {
   const texts = decoded(fields.allBytes("prefix64"));
   const kept = texts.filter((one) => !texts.some((other) => other !== one && one.startsWith(other)));
@@ -99,7 +102,7 @@ export function selectionText({ prefix, search, ticked }: Selection): string {
   return `keys${below} with “${plainLine(fromBinaryString(search.text))}” in ${search.inValues ? "key or value" : "the key"}`;
 }
 
-/** Runs the selection's search at a revision. With the default `rowsMax`, the scan is cached. */
+/** Runs the selection's search at revision `at`. The scanner caches the scan unless `rowsMax` exceeds 100. */
 export function hitsOf(
   { services, call }: StoreAccess,
   { prefix, search }: Selection,
@@ -110,7 +113,9 @@ export function hitsOf(
   return services.browser.scans.search({ bounds: boundsOf(prefix), search, at, rowsMax }, effortMs, call);
 }
 
-/** Counts the selected keys: search hits at the given revision, other selections at the current one. */
+/**
+ * Counts the selected keys. A search is counted at `revision`. Any other selection is counted at the current revision.
+ */
 export async function countSelected(
   access: StoreAccess,
   selection: Selection,

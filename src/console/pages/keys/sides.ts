@@ -32,7 +32,7 @@ export interface Sides {
 interface Difference {
   readonly key: string;
   readonly kind: ChangeKind;
-  /** The key's version on the `before` side, if it was already read. Reading a compacted revision again is slow. */
+  /** The key's KeyValue on the `before` side, if already read. It is kept because reading from a moment is slow. */
   readonly old?: KeyValue | undefined;
 }
 
@@ -68,7 +68,7 @@ export async function keyAt(
   return (await request.services.moments.range(moment, { ...oneKey(key), limit: 1 }, request.call)).kvs[0];
 }
 
-/** Returns a key's version on the `before` side. Reads it only if the difference does not include it. */
+/** Returns a key's KeyValue on the `before` side. Uses `old` if it is set, and otherwise reads the key. */
 export async function oldOf(
   request: PageRequest,
   before: Side,
@@ -96,7 +96,7 @@ async function* keysAt(
   }
 }
 
-/** Counts the keys that differ, and returns `rowsMax` of them from the key `start` on. */
+/** Counts all keys that differ between the sides. Lists up to `rowsMax` of them, beginning at the key `start`. */
 export function differencesOf(
   request: PageRequest,
   sides: Sides,
@@ -116,7 +116,10 @@ export function differencesOf(
   return request.services.browser.scans.compare(question, effortMs, request.call);
 }
 
-/** Compares by reading both sides in full. Needed when `before` was compacted, so the key index lacks its history. */
+/**
+ * Compares the two sides by reading all their keys. This is needed when `before` is a compacted revision, which the key
+ * index no longer covers.
+ */
 async function merged(
   request: PageRequest,
   { prefix, before, after }: Sides,

@@ -1,4 +1,4 @@
-/** Reads keys, and writes them under conditions. Uses the same services as the other APIs. */
+/** Helpers for reading keys and for conditional writes. They call the same services as the other APIs. */
 import { create } from "@bufbuild/protobuf";
 import { emptyBytes, prefixRangeEnd } from "../../../bytes";
 import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
@@ -113,8 +113,8 @@ export async function guarded(
 }
 
 /**
- * Recognises the data of Kubernetes. Secrets are only shown on request, and other keys below /registry/ give
- * a warning.
+ * Classifies Kubernetes keys. Pages hide the value of a "secret" until the user asks to see it. "registry" is any other
+ * key below /registry/. Pages show a warning for both kinds.
  */
 export function kubernetesPart(key: Uint8Array): "secret" | "registry" | undefined {
   const text = Buffer.from(key.subarray(0, 64)).toString("latin1");

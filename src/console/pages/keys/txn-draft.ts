@@ -1,4 +1,4 @@
-/** The rows of the transaction builder, and what they mean as a request and as commands. */
+/** Converts the form rows of the transaction builder into a Txn request and into shell commands. */
 import { create } from "@bufbuild/protobuf";
 import {
   Compare_CompareResult as Result,
@@ -19,7 +19,7 @@ import { deleteOp, oneKey, prefixRange, putOp, type Range } from "./store";
 export const parts = ["if", "success", "failure"] as const;
 export type Part = (typeof parts)[number];
 export const rowsMax = 16;
-/** The limit of a get in the transaction builder. Further keys are only counted. */
+/** A "get" in the transaction builder returns at most this many keys. Further keys are only counted. */
 const gotKeysMax = 10;
 
 export const targets = {
@@ -153,7 +153,10 @@ function lineOf(row: Row): string | undefined {
   return `${kind.slice(0, 3)}${kind.endsWith("prefix") ? " --prefix" : ""} -- ${key}`;
 }
 
-/** The equivalent shell commands. `guards` are protected prefixes to confirm, which etcdctl cannot do. */
+/**
+ * Returns the shell commands that are equivalent to the transaction. `guards` are protected prefixes whose deletion
+ * must be confirmed. etcdctl cannot send that confirmation, so only curl is offered then.
+ */
 export function commandsOf(origin: string, rows: readonly Row[], guards: readonly string[]): Command[] {
   const [compare, success, failure] = parts.map((part) => rowsIn(rows, part).map(jsonOf));
   const byCurl = curlTxn(origin, { compare, then: success, else: failure }, guards);

@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /**
- * The live watch page. It shows the newest events of a revision range, and the browser fetches the next range
- * when the keys change. So the server buffers nothing for a paused or slow browser.
+ * The live watch page. Each request renders the newest events between two revisions. When keys change, the browser
+ * requests the events after the last revision it has. So the server buffers nothing for a paused or slow browser.
  */
 import { fromBinaryString, toBinaryString } from "../../../bytes";
 import { Problem } from "../../../transport/http/problem";

@@ -27,7 +27,10 @@ export function timeOfText(text: string, nowMs: number): number | undefined {
   return day === undefined ? nowMs - ((nowMs - timeMs) % dayMs) : timeMs;
 }
 
-/** Resolves a typed revision, time or moment name to a revision. Undefined for "now"; a Problem for bad input. */
+/**
+ * Converts user input (a revision, a time or a moment's name) to a revision.
+ * Returns undefined for "now", and a Problem for bad input.
+ */
 export async function revisionOfText(
   { services, call, nowMs }: PageRequest,
   given: string,
@@ -63,7 +66,10 @@ export function whenOf({ query }: PageRequest): string {
   return query.text("rev") ?? query.text("at") ?? query.text("time") ?? "";
 }
 
-/** The revision in the URL. With `step=before` or `step=after`, the previous or next change of a key in `bounds`. */
+/**
+ * Returns the revision that the URL asks for. With `step=before` or `step=after`, returns the nearest earlier or later
+ * revision that changed a key in `bounds`.
+ */
 export async function askedRevision(
   request: PageRequest,
   bounds: Bounds,
@@ -74,7 +80,7 @@ export async function askedRevision(
   return request.services.browser.scans.neighbour({ bounds, at }, step, request.call);
 }
 
-/** Throws the value if it is a Problem. For pages that have no form field next to which to show the error. */
+/** Throws `value` if it is a Problem. Pages use this when they cannot show the error beside a form field. */
 export function orThrow<Value>(value: Value | Problem): Value {
   if (value instanceof Problem) throw value;
   return value;

@@ -1,6 +1,7 @@
 /** @jsxImportSource #console */
 /**
- * Previews planned writes and runs them: as one transaction if requested and small enough, else as a background job.
+ * Previews planned writes and runs them. They run as one transaction if the user asks for that and they fit into one.
+ * Otherwise they run as a background job.
  */
 import { refuse } from "../../../errors";
 import { hex16 } from "../../../ids";
@@ -46,7 +47,7 @@ function operationJson({ key, value, lease }: Write): { readonly put?: object; r
   };
 }
 
-/** Shell commands for the writes. They omit the mod revision checks, which would fail in any later run. */
+/** Shell commands for the writes. They do not compare mod revisions, which will have changed when the script runs. */
 export function scriptOf(origin: string, writes: readonly Write[]): string {
   if (!fitsCommand(writes))
     return `# Left out, as too large or secret: the writes to ${plural(writes.length, "key")}`;

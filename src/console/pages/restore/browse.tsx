@@ -184,7 +184,10 @@ export function LevelTable({
   );
 }
 
-/** A table of keys, leases, users and roles in the snapshot and now. `counts` must cover the whole key space. */
+/**
+ * A table that compares the numbers of keys, leases, users and roles in the snapshot with those in the current store.
+ * `counts` must cover the whole key space.
+ */
 export function Holdings({
   request,
   facts,

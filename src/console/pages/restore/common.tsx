@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** What the pages of an opened snapshot share. */
+/** Helpers shared by the pages that show a snapshot opened for a restore. */
 import { emptyBytes } from "../../../bytes";
 import type { Counts, Preview } from "../../../service/restore/previews";
 import { type Command, Fact, Facts, shellQuoted } from "../../components/values";

@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** Replacing the whole store with an opened snapshot, and confirming that afterwards. */
+/** Pages to replace the whole store with a snapshot, and to confirm the restore afterwards. */
 import { countsQuery } from "../../../service/restore/previews";
 import { Problem } from "../../../transport/http/problem";
 import { NoticeBox, Section } from "../../components/boxes";
@@ -123,7 +123,7 @@ export const replaceStore: Action = {
   },
 };
 
-/** Shows a notice for each unconfirmed restore. Members keep the replaced database until it is confirmed. */
+/** Shows a notice for each unconfirmed restore. Members keep the old database until the restore is confirmed. */
 export function Unconfirmed({ request }: { readonly request: PageRequest }): Html {
   const waiting = request.services.restores.list(request.call).filter(({ confirmed }) => !confirmed);
   return (

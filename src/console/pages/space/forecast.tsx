@@ -46,7 +46,7 @@ export function FullIn({ sizes }: { readonly sizes: Sizes }): Html {
   );
 }
 
-/** The full forecast. `cause` explains the growth of the whole store, not of one prefix. */
+/** The detailed forecast of when the database will be full. `cause` says which keys make it grow. */
 export function Forecast({
   sizes,
   cause,

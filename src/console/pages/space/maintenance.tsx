@@ -21,7 +21,7 @@ import { revisionOfText } from "../keys/when";
 /** How long rendering waits for the space scan. Later results arrive as live updates. */
 export const patienceMs = 30;
 const trail = [{ text: "Space", href: "/ui/space" }];
-/** Default compaction points. The preview uses the first that has history to remove. */
+/** Default times to compact up to. The preview picks the first one that would remove any history. */
 const suggestions = ["1 h ago", "5 min ago", "now"];
 
 export function Counting(): Html {
@@ -117,7 +117,10 @@ async function preview(request: PageRequest, given: string | undefined): Promise
   };
 }
 
-/** Supplies the live updates of the compaction preview. It takes a revision, because "5 min ago" would drift. */
+/**
+ * Supplies the live updates of the compaction preview. Its parameter is a fixed revision, because a time like "5 min
+ * ago" could mean a different revision at each update.
+ */
 const compactGain: Page = {
   path: "/space/compact/gain",
   section: "space",
@@ -162,7 +165,7 @@ async function consequences(request: PageRequest, revision: number): Promise<Htm
   ]);
   const moments = services.moments.list(call).filter((moment) => moment.revision < revision && !moment.lost);
   const reach = (oldest: number) => {
-    // Revision 1 is the empty store, which has no time.
+    // Revision 1 is the empty store and has no timestamp, so use revision 2 instead.
     const atMs = services.history.timeOf(BigInt(Math.max(2, oldest)), call);
     return (
       <>
@@ -227,7 +230,7 @@ const compact: Action = {
   async run(request) {
     const { form, services, call, origin } = request;
     const revision = form.text("revision");
-    // If the time was edited after the preview, show a new preview instead of compacting to the old revision.
+    // If the user edited the "to" field after the preview, `revision` no longer matches it. Show a new preview.
     if (revision === undefined || form.text("to") !== form.text("previewed")) {
       return { kind: "page", content: await preview(request, form.text("to")) };
     }

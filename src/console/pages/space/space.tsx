@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** The page Space: what the database of this member consists of, by prefix and by key. */
+/** The Space page. It shows which prefixes and keys take up the space in this member's database. */
 import { emptyBytes, fromBinaryString, toBinaryString } from "../../../bytes";
 import type { Group, RankedKey, SpaceSurvey } from "../../../service/space";
 import { Empty, Section } from "../../components/boxes";

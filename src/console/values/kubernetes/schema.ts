@@ -14,8 +14,10 @@ export type PlainType =
   | "strings";
 
 /**
- * One field of a protobuf message. `name` is its JSON name, or empty if its fields are inlined into the parent. A
- * numeric `type` is an index into `messages`. Kubernetes also encodes unset fields; "omitEmpty" hides them.
+ * One field of a protobuf message.
+ * - `name` is the JSON name. If it is empty, the field is a message whose own fields are inlined into the parent.
+ * - A numeric `type` is an index into `messages`.
+ * - The form "omitEmpty" hides an empty value. It is needed because Kubernetes encodes even unset fields.
  */
 export type FieldSchema = readonly [
   name: string,
@@ -24,8 +26,8 @@ export type FieldSchema = readonly [
 ];
 
 export interface Schemas {
-  /** Positions in `messages` by API version and kind, such as "apps/v1 Deployment". */
+  /** Maps an API version and kind, such as "apps/v1 Deployment", to an index into `messages`. */
   readonly kinds: Readonly<Record<string, number>>;
-  /** The fields of each message by their numbers. */
+  /** For each message, a map from protobuf field number to field. */
   readonly messages: readonly Readonly<Record<number, FieldSchema>>[];
 }

@@ -18,14 +18,14 @@ const answerTimeoutMs = 1_500;
 export interface ActivityRow extends Row {
   perSecond: number;
   bytesPerSecond: number;
-  /** The fraction of one member's event loop time spent executing these requests. */
+  /** The fraction of event loop time that these requests take. 1 means one fully busy member. */
   busyShare: number;
 }
 
 export interface ActivityView extends Readonly<ReturnType<typeof merged>> {
   /** The members that were asked. Those that did not answer are missing from the statistics. */
   readonly members: readonly { readonly id: string; readonly name: string; readonly answered: boolean }[];
-  /** Whether rows may be left out because the caller may not see them. */
+  /** Whether the statistics are filtered by the caller's permissions. */
   readonly restricted: boolean;
 }
 
@@ -63,7 +63,7 @@ export class Activity {
     if (members.length === 0) throw refuse("memberNotFound");
     const reports = await Promise.all(members.map(({ ID }) => this.#reportOf(ID, windowsMs[window])));
     const sight = sightOf(this.#member.state.auth, call.caller);
-    // The same object is returned until there are new figures, so that pages need not be rendered again.
+    // Return the same view object until a report changes, so that pages need not be rendered again.
     const first = sight.seesAll && only === undefined ? reports[0] : undefined;
     const known = first && this.#views.get(first);
     if (

@@ -22,8 +22,8 @@ export function spanOfKeys({ key, rangeEnd }: TracedKeys): KeySpan {
   const high = cut(rangeEnd);
   let shared = 0;
   while (shared < low.length && low[shared] === high[shared]) shared++;
-  // Derive the prefix from the range end, because in a paginated list only the first request starts at the
-  // prefix.
+  // Recognise a prefix query by its range end: "/pods0" means the prefix "/pods/". The start key is not enough, because
+  // later pages of a paginated list start at keys such as "/pods/x".
   const endsPrefix = shared === rangeEnd.length - 1 && key[shared]! + 1 === rangeEnd[shared];
   const toLastKey = high === "\0";
   return { key: toLastKey ? "" : low.slice(0, endsPrefix ? shared + 1 : shared), isPrefix: true };

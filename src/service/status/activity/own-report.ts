@@ -22,7 +22,7 @@ export interface ActivitySources {
   takeStallMs(): number;
 }
 
-/** Whether a row is reliable. With very few samples, a key could look hot by chance. */
+/** Whether a statistics row has enough samples to be reliable. With very few, a key could look hot by chance. */
 const isTelling = ({ samples, requests }: Row): boolean => samples >= 3 || samples === requests;
 
 export function ownReport(

@@ -2,8 +2,8 @@
 import { Tally } from "./tally";
 
 /**
- * Row limits per table for finished periods and the current one. The current period keeps more, so that a new
- * row is not dropped before it has collected enough requests to rank high.
+ * A period has tables of request counts by method, client, prefix and key. Each table keeps only its top rows.
+ * The current period keeps more rows than an ended one, so that a new row has time to reach the top.
  */
 const endedRowsMax = 48;
 const openRowsMax = 192;
@@ -23,14 +23,14 @@ export class Periods {
     { periodMs: 3_600_000, keptMs: 86_400_000, periods: [] },
   ];
 
-  /** The tally to which requests are added now. All times count from the member's start. */
+  /** Returns the tally of the current period. All times in this class are relative to the member's start. */
   current(nowMs: number): Tally {
     return this.#open(0, nowMs);
   }
 
   /**
-   * Returns the tally of the period at `atMs` in tier `level`. A finished period is merged into the next
-   * coarser tier.
+   * Returns the tally of the period that contains `atMs` in tier `level`. If this starts a new period, the previous
+   * period is added to the next coarser tier.
    */
   #open(level: number, atMs: number): Tally {
     const { periodMs, keptMs, periods } = this.#tiers[level]!;
@@ -69,7 +69,7 @@ export class Periods {
     return { tally, coveredMs: nowMs - sinceMs };
   }
 
-  /** The number of rows in memory. */
+  /** The total number of statistics rows in all periods. */
   get rows(): number {
     const tables = this.#tiers.flatMap(({ periods }) =>
       periods.flatMap(({ tally }) => Object.values(tally.tables)),

@@ -10,12 +10,12 @@ const client = {
   agent: Type.Optional(Type.String()),
 };
 
-/** What the requests of a row have in common. Keys are binary strings. */
+/** What requests are grouped by in the statistics: method, client, key or prefix. `key` is a binary string. */
 const SubjectShape = Type.Object({
   method: Type.Optional(Type.String()),
   ...client,
   ...span,
-  /** Set if each request accessed a single key below the prefix, not a range. */
+  /** True if these were single-key requests under the prefix, rather than range requests. */
   oneByOne: Type.Optional(Type.Boolean()),
 });
 export type Subject = Readonly<Static<typeof SubjectShape>>;
@@ -56,7 +56,7 @@ const SlowRequestShape = Type.Object({
 });
 export type SlowRequest = Readonly<Static<typeof SlowRequestShape>>;
 
-/** A watch stream that is behind. `of` has the keys of the watcher that is furthest behind. */
+/** A lagging watch stream. `of` gives the key or prefix of the stream's slowest watcher. */
 const SlowWatcherShape = Type.Object({
   of: SubjectShape,
   member: Type.String(),
@@ -108,5 +108,5 @@ export const ReportShape = Type.Object({
 });
 export type Report = Readonly<Static<typeof ReportShape>>;
 
-/** The most rows of one list in a report. */
+/** The maximum length of each list in a report. */
 export const reportRowsMax = 30;

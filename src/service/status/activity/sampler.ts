@@ -34,7 +34,7 @@ interface Sample {
 
 /** The sampling state of one method. Methods are sampled separately, so that a busy one does not hide the others. */
 export class MethodCounter {
-  /** `left` counts down the requests until the next sample, starting from `gap`. */
+  /** `gap` is the number of requests from one sample to the next. `left` is how many of them are still to come. */
   left = 1;
   gap = 1;
   /** The mean number of requests per sample. */
@@ -89,8 +89,8 @@ export class Sampler {
   }
 
   /**
-   * Counts a finished request. `durationMs` is undefined if it says nothing about server speed, as for
-   * streams.
+   * Counts a finished request. Pass undefined as `durationMs` if the duration does not reflect the server's speed, as
+   * with a long-lived stream.
    */
   count(
     method: MethodCounter,
@@ -154,7 +154,7 @@ export class Sampler {
     const sinceMs = this.#tickedAtMs;
     this.#tickedAtMs = this.#options.clock.monotonicMs() - this.#startedAtMs;
     for (const method of this.#counters.values()) {
-      // Add the unsampled requests since the last sample to its weight, so that each method's count is exact.
+      // The last sample also stands for the unsampled requests after it. This keeps each method's count exact.
       const after = method.gap - method.left;
       if (method.last !== undefined) method.last.weight += after;
       const requests = method.requests + after;

@@ -9,8 +9,8 @@ export interface Sight {
   /** True for root, and for everybody while authentication is off. */
   readonly seesAll: boolean;
   /**
-   * Whether the caller may see a row. Callers other than root see neither other users nor keys they may not
-   * read.
+   * Whether the caller may see activity of this client or key. A non-root caller sees only their own user's clients,
+   * and only keys they may read.
    */
   sees(subject: Subject): boolean;
 }

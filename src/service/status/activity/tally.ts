@@ -1,4 +1,4 @@
-/** Adds requests up by method, client, prefix and key, for one period. */
+/** Sums up the requests of one time period by method, client, prefix and key. */
 import { groupOf } from "./key-span";
 import {
   reportRowsMax,
@@ -25,7 +25,7 @@ export function emptyRow(of: Subject = {}): Row {
   };
 }
 
-/** Adds `row` to `sum`, with its counts and totals multiplied by `times`. */
+/** Adds `row` to `sum` with the weight `times`. `samples` and `longestMs` are not weighted. */
 export function addRow(sum: Row, row: Row, times = 1): void {
   sum.requests += row.requests * times;
   sum.samples += row.samples;
@@ -43,8 +43,8 @@ const byRequests = (a: Row, b: Row): number => b.requests - a.requests;
 export const byBusyTime = (a: Row, b: Row): number => b.busyMs - a.busyMs;
 
 /**
- * Selects the top rows by request count. A third are selected by time spent instead, because a few large
- * ranges can cost more than thousands of puts.
+ * Selects the top `rowsMax` rows: two thirds by request count, and the rest by `busyMs`. The count alone would mislead,
+ * because a few large range reads can cost more than thousands of puts.
  */
 export function leading<Kept extends Row>(rows: Iterable<Kept>, rowsMax: number): Kept[] {
   const sorted = [...rows].sort(byRequests);
@@ -109,7 +109,7 @@ export class Tally {
     if (requests.length > 0) this.slowRequests = slowest([...this.slowRequests, ...requests]);
   }
 
-  /** Cuts tables with more than `rowsMax` rows down to `keptMax`. The total still has all requests. */
+  /** Shrinks each table that has more than `rowsMax` rows to its top `keptMax` rows. `total` is not affected. */
   trim(keptMax: number, rowsMax = keptMax): void {
     for (const name of tableNames) {
       const table = this.tables[name];
