@@ -24,7 +24,7 @@ function readout(plot, share) {
   const at = pointAt(plot, share);
   const values = all(".line", plot).flatMap(({ dataset }) => {
     const value = dataset.values.split(",")[at];
-    return value ? `${dataset.name} ${figure(Number(value), plot.dataset.unit)}` : [];
+    return value ? `${dataset.name}: ${figure(Number(value), plot.dataset.unit)}` : [];
   });
   if (values.length === 0) values.push("no data");
   const marks = all(`[data-mark][data-at="${at}"]`, plot).map(({ dataset }) => dataset.mark);

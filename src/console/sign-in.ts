@@ -28,7 +28,7 @@ export class SignIn {
       return sessions.ofUser(originOf(node), user, stamp);
     } catch (error) {
       if (isRefusal(error, "authFailed", "noPasswordUser"))
-        return new Problem("unauthorized", "User and password do not fit.");
+        return new Problem("unauthorized", "User and password do not match.");
       if (!isRefusal(error, "tooManyLogins")) throw error;
       return new Problem(
         "too-many-requests",

@@ -86,7 +86,7 @@ test("plots have ranges, marks and a readout, and zoom by dragging", async () =>
   await page.mouse.down();
   await page.mouse.move(x + 0.985 * width, y + 40);
   await page
-    .locator("[data-plot=memoryBytes] .readout", { hasText: /^[\d:]{8} UTC · m1 [\d.]+ MiB · m2/ })
+    .locator("[data-plot=memoryBytes] .readout", { hasText: /^[\d:]{8} UTC · m1: [\d.]+ MiB · m2/ })
     .waitFor();
   await page.mouse.up();
   await page.waitForURL(/from=\d+&to=\d+/);

@@ -94,7 +94,7 @@ test.each([true, false])(
     await expectScriptDoesTheSame(await (await page.request.get(`${url}/ui/script?download`)).text(), url);
 
     const alice = await browser.page([url], { scripts });
-    expect(await signIn(alice, url, "alice", "wrong")).toContain("do not fit");
+    expect(await signIn(alice, url, "alice", "wrong")).toContain("do not match");
     await send(alice, "Sign in", { Password: password });
     expect(await alice.locator("body").innerText()).not.toMatch(/^(Users|Audit|Snapshots|Add member)$/m);
     if (scripts) {
@@ -125,7 +125,7 @@ test.each([true, false])(
     expect(await alice.locator("h1").innerText()).toBe("Sign in");
 
     await follow(page, "Turn it off");
-    await send(page, "Turn off authentication", { "Type off to confirm": "off" });
+    await send(page, "Turn off authentication", { "Type “off” to confirm": "off" });
     await follow(page, "Turn on authentication");
     await page.getByLabel("Every client").check();
     expect(await send(page, "Turn on authentication", { "Password of root": "forgotten" })).toContain(

@@ -176,7 +176,7 @@ export function Vitals({ all, nowMs }: { readonly all: AllSeries; readonly nowMs
         return (
           <a href={href}>
             <span class="label">{label}</span>
-            <span class="vital">
+            <span class="vital" title="The latest sample">
               {last === null ? <span class="unknown">–</span> : <Amount of={formats[unit](last)} />}
             </span>
             <Sparkline values={values} />

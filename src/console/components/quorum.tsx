@@ -15,7 +15,7 @@ interface Row {
 const rows: readonly Row[] = [
   { what: "Voters", of: ({ voters }) => String(voters.length) },
   { what: "Needed to write", of: ({ quorum }) => String(quorum) },
-  { what: "Answering now", of: ({ reachable }) => String(reachable.length) },
+  { what: "Answering", of: ({ reachable }) => String(reachable.length) },
   {
     what: "Can lose",
     of: ({ spare, voters }) => (spare < 0 ? "writes stop" : `${spare} of ${voters.length}`),
@@ -57,7 +57,7 @@ export function QuorumChange({
         </NoticeBox>
       )}
       {after.voters.length > before.voters.length && after.voters.length % 2 === 0 && (
-        <p class="muted">{`${after.voters.length} voters survive no more failures than ${before.voters.length}. Go on to ${after.voters.length + 1}, or remove one afterwards.`}</p>
+        <p class="muted">{`${after.voters.length} voters survive no more failures than a cluster of ${before.voters.length}. Go on to ${after.voters.length + 1}, or remove one afterwards.`}</p>
       )}
       {names.length > 0 && after.voters.length > 1 && (
         <p class="muted">{`Afterwards all of these have to answer for writes to go on: ${names.join(", ")}.`}</p>

@@ -177,13 +177,20 @@ export function Commands({
         <div class="command">
           <span class="tool">{tool}</span>
           <pre tabindex="0">
-            <code>{text}</code>
+            <code>{withWholeFlags(text)}</code>
           </pre>
           <CopyButton text={text} what={`the ${tool} command`} />
         </div>
       ))}
     </div>
   );
+}
+
+/** Keeps the browser from wrapping a line at the hyphens of a flag. */
+function withWholeFlags(command: string): Child {
+  return command
+    .split(/(?<= )(--[a-z-]{1,32})/)
+    .map((part, at) => (at % 2 === 0 ? part : <span class="nowrap">{part}</span>));
 }
 
 /** Quotes an argument for a POSIX shell. */

@@ -192,6 +192,7 @@ export const activity: Page = {
             {slowness && (
               <NoticeBox tone="warn" title={`Slow: ${plainText(slowness.sentence)}`}>
                 <p>{plainText(slowness.fix)}</p>
+<p class="muted">This is the situation now. The figures below cover the whole chosen period.</p>
               </NoticeBox>
             )}
             <Summary view={view} />

@@ -257,7 +257,7 @@ function Replication({
           )}
         {figure(
           "match",
-          "Match index",
+          "Match index, as reported",
           (shown.id === view.leader ? status?.lastIndex : follower?.match) ?? unknown,
         )}
         {figure("applied", "Applied index", status === undefined ? unknown : status.applied)}
@@ -335,7 +335,7 @@ function Machine({ member: shown }: { readonly member: MemberView }): Html {
           "database",
           "Database",
           <>
-            <Amount of={bytesOf(status?.databaseBytesInUse ?? 0)} /> <span class="muted">of</span>{" "}
+            <Amount of={bytesOf(status?.databaseBytesInUse ?? 0)} /> <span class="muted">in a file of</span>{" "}
             <Amount of={bytesOf(status?.databaseBytes ?? 0)} />
           </>,
         )}

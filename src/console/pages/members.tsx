@@ -307,7 +307,7 @@ function columnsOf(view: ClusterView): readonly Column<MemberView>[] {
       },
     },
     {
-      head: "Applied",
+      head: "Applied, as reported",
       numeric: true,
       priority: 3,
       cell: (member) =>

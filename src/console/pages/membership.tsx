@@ -78,7 +78,7 @@ function Confirmed({
             {verb}
           </Button>
           <LinkButton kind="quiet" href={back}>
-            Leave it as it is
+            Cancel
           </LinkButton>
         </div>
       </Form>

@@ -108,7 +108,7 @@ function content(request: PageRequest, typed: string, problem?: string): PageCon
         </Section>
         <div class="section">
           <Commands
-            title="By command: protect a prefix, and end that"
+            title="By command: protect a prefix, or end its protection"
             of={(["PUT", "DELETE"] as const).map((method) =>
               command(origin, method, Buffer.from(typed || "/registry/")),
             )}

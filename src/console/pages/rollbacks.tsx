@@ -118,6 +118,7 @@ export const rollbacksPage: Page = {
                       </a>
                     ),
                   },
+                  { head: "Saved at revision", numeric: true, cell: (one) => String(one.revision) },
                   { head: "Unless it is confirmed", bare: true, cell: outcome },
                   { head: "When", bare: true, numeric: true, cell: (one) => timeLeft(one, nowMs) },
                 ]}
@@ -126,7 +127,7 @@ export const rollbacksPage: Page = {
           </Live>
           <Commands of={[curl(origin, "/rollbacks")]} />
           <Commands
-            title="Keep a value, or roll it back, by the revision in that list"
+            title="Keep a value, or roll it back, by the revision at which it was saved"
             of={["keep", "roll-back"].map((how) => curl(origin, `/rollbacks/REVISION/${how}`, "-X POST"))}
           />
         </div>

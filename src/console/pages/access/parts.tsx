@@ -182,7 +182,7 @@ export function Confirmation(properties: {
         <div class="actions">
           <Button kind="danger">{verb}</Button>
           <LinkButton kind="quiet" href={back}>
-            Leave it as it is
+            Cancel
           </LinkButton>
         </div>
       </Form>

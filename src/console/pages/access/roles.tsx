@@ -69,8 +69,8 @@ function Holders({ role, users }: { readonly role: string; readonly users: reado
 }
 
 function Summary({ name, permissions }: RoleView): Html {
-  if (name === "root") return <>everything</>;
-  if (permissions.length === 0) return <span class="muted">nothing yet</span>;
+  if (name === "root") return <>do everything</>;
+  if (permissions.length === 0) return <span class="muted">do nothing yet</span>;
   const more = permissions.length - listedPermissionsMax;
   return (
     <>

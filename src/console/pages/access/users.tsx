@@ -277,7 +277,7 @@ function accountContent(request: PageRequest): PageContent {
         <p class="muted">
           {kind === "admin"
             ? "You use the admin token, which acts as root."
-            : `You are ${plainText(user)}. Users with the role root change roles and passwords.`}
+            : `You are ${plainText(user)}. Only users with the root role can change roles and passwords.`}
         </p>
         <MayDo request={request} user={userOf(request, user)} />
       </div>

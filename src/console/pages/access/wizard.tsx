@@ -168,7 +168,7 @@ function disableContent(request: PageRequest, problem?: string): PageContent {
       >
         <p>Whoever reaches a member may then read and write everything. Users and roles are kept.</p>
         <p>{`All sessions end. This console will ${request.hasAdminToken ? "ask for the admin token" : "only answer on the member's own machine"}.`}</p>
-        <TextField label="Type off to confirm" name="confirm" mono width={12} required problem={problem} />
+        <TextField label="Type “off” to confirm" name="confirm" mono width={12} required problem={problem} />
       </Confirmation>
     ),
   };

@@ -59,7 +59,7 @@ function formOf(
       <>
         <Form request={request} action="/backups/schedule" id="schedule">
           <input type="hidden" name="version" value={version} />
-          {field("when", "When", "Cron in UTC, such as 30 2 * * *, or a duration such as 6h.")}
+          {field("when", "When", "Cron in UTC, such as “30 2 * * *”, or a duration such as “6h”.")}
           {field(
             "to",
             "Destinations",
@@ -68,22 +68,22 @@ function formOf(
           {field(
             "keep",
             "Keep",
-            "The last few, and one of each recent hour, day, week or month (monthly). The next backup deletes all others.",
+            "The last few, and one of each recent hour, day, week or month (“monthly”). The next backup deletes all others.",
           )}
           {field(
             "logInterval",
             "Archive the log every",
-            "With a duration such as 1m, any revision or moment can be restored. Otherwise off.",
+            "With a duration such as “1m”, any revision or moment can be restored. Otherwise “off”.",
           )}
           {field(
             "maxAge",
             "Alarm after",
-            "The age at which the newest good backup is too old, or auto for two runs.",
+            "The age at which the newest good backup is too old, or “auto” for two runs.",
           )}
           <div class="actions">
             <Button kind="primary">Test and save</Button>
             <LinkButton kind="quiet" href="/ui/backups">
-              Leave it as it is
+              Cancel
             </LinkButton>
           </div>
         </Form>
@@ -156,7 +156,7 @@ export const stopPage: Page = {
           <div class="actions">
             <Button kind="danger">Stop backups</Button>
             <LinkButton kind="quiet" href="/ui/backups">
-              Leave it as it is
+              Cancel
             </LinkButton>
           </div>
         </Form>

@@ -116,9 +116,9 @@ export function RegistryWarning({ keys }: { readonly keys: readonly Uint8Array[]
 export function HiddenSecret({ target }: { readonly target: string }): Html {
   return (
     <NoticeBox tone="warn" title="This is a Kubernetes secret: its value is hidden">
-      <p>
+      <div class="actions">
         <LinkButton href={`${target}&show`}>Show the secret</LinkButton>
-      </p>
+      </div>
     </NoticeBox>
   );
 }

@@ -324,7 +324,7 @@ export const restoreKey: Page = {
               <div class="actions">
                 <Button kind="primary">Restore this value</Button>
                 <LinkButton href={keyHref(key, "/history")} kind="quiet">
-                  Leave it as it is
+                  Cancel
                 </LinkButton>
               </div>
             </Form>

@@ -57,7 +57,7 @@ function importContent(request: PageRequest, fresh: boolean, problem?: string): 
         </Form>
         <div class="section">
           <Commands
-            title="The same by command, for an export in keys.ndjson, without overwriting"
+            title="By command: import keys.ndjson without a preview, and overwrite nothing"
             of={importCommands(request)}
           />
         </div>

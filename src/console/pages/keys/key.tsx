@@ -320,7 +320,7 @@ async function valueOf(request: PageRequest, kv: KeyValue, past: { readonly rev?
           <Content
             of={decoded.bytes}
             label={`The value as ${viewTitles[view]}`}
-            wrap={view !== "hex"}
+            wrap={!["hex", "kubernetes", "yaml"].includes(view)}
             coloured={["kubernetes", "json", "yaml"].includes(view)}
           />
           {decoded.note !== undefined && <p class="muted note">{decoded.note} This view is never saved.</p>}

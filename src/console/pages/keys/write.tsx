@@ -105,7 +105,7 @@ export function planContent(request: PageRequest, plan: WritePlan, about: About)
           <Fact label="New keys">{countOf(created)}</Fact>
           <Fact
             label="Keys with another value"
-            help={changed === 0 ? undefined : skipped > 0 ? "left alone" : "overwritten"}
+            help={changed === 0 ? undefined : skipped > 0 ? "will be left alone" : "will be overwritten"}
           >
             {countOf(changed)}
           </Fact>
@@ -120,7 +120,7 @@ export function planContent(request: PageRequest, plan: WritePlan, about: About)
             {first.map(({ key, kind, bytes: valueBytes }) => (
               <li>
                 <Bytes of={key} />
-                <Tag>{kind}</Tag>
+                <Tag>{kind === "deleted" ? "to delete" : kind}</Tag>
                 <Amount of={bytesOf(valueBytes)} />
               </li>
             ))}
@@ -192,7 +192,7 @@ export async function carryOut(request: PageRequest, work: Work): Promise<Outcom
       kind: "done",
       to: `/ui/jobs/${startJob(request, writes)}`,
       command,
-      notice: { tone: "ok", text: `Started: ${count} to be ${done}` },
+      notice: { tone: "ok", text: `Job accepted: ${count}` },
     };
   }
   const { response, revision } = await services.browser.writeInOneStep(txnOf(writes), call);

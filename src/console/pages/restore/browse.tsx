@@ -217,8 +217,8 @@ export function Holdings({
       rows={rows}
       columns={[
         { head: "What", names: true, cell: ([text]) => text },
-        { head: "In the snapshot", numeric: true, cell: ([, name]) => shown(facts[name]) },
-        { head: "Now", numeric: true, cell: ([, name]) => shown(now[name]) },
+        { head: "In the snapshot", numeric: true, priority: 1, cell: ([, name]) => shown(facts[name]) },
+        { head: "Now", numeric: true, priority: 1, cell: ([, name]) => shown(now[name]) },
       ]}
     />
   );

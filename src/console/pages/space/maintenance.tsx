@@ -182,7 +182,7 @@ async function consequences(request: PageRequest, revision: number): Promise<Htm
     <>
       <Facts class="list">
         <Fact label="Frees">{freed}</Fact>
-        <Fact label="Undo reaches back to">{reach(Math.max(1, services.store.compactedRevision))}</Fact>
+        <Fact label="History reaches back to">{reach(Math.max(1, services.store.compactedRevision))}</Fact>
         <Fact label="Afterwards only to">{reach(revision)}</Fact>
         <Fact label="Watches that must start anew">
           {behind.watches === 0

@@ -212,7 +212,7 @@ function Findings({
     <>
       <Section
         title="By prefix"
-        lead={`Counted at revision ${revision}. The solid part of a bar is current, the pale part is history.`}
+        lead={`Counted at revision ${revision}. The solid part of a bar is current, the faint part is history.`}
       >
         <Table
           caption="Space by prefix"
