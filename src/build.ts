@@ -88,7 +88,8 @@ try {
     // Without bytecode, parsing the sources would take half of the startup time.
     bytecode: true,
     format: "esm",
-    // Two packages use `__dirname`, which would put a path of the build machine into the executable.
+    // Two dependencies use `__dirname`. Without this override, the executable would contain a path of the build
+    // machine.
     define: { __dirname: '"/"' },
     compile: {
       outfile: made,

@@ -20,7 +20,7 @@ export interface CertificatePair {
 
 export interface CertificateRequest {
   readonly commonName: string;
-  /** The names and IP addresses at which clients reach the owner. A name may begin with "*.". */
+  /** The host names and IP addresses for which the certificate is valid. A name may begin with "*.". */
   readonly hosts?: readonly string[];
   /** The key usage: TLS server, TLS client, or both. A CA has only "authority". */
   readonly uses: readonly ("server" | "client" | "authority")[];
@@ -161,7 +161,7 @@ function addressBytes(address: string): Buffer {
   return Buffer.from(all.map((group) => group.padStart(4, "0")).join(""), "hex");
 }
 
-/** Reads the encoded subject and the key id of a CA certificate. Certificates name their issuer with these two. */
+/** Reads the encoded subject and the key id of a CA certificate. Both are copied into the certificates it signs. */
 function identityOf(certificate: string): { subject: Buffer; keyId: Buffer | undefined } {
   const bytes = new X509Certificate(certificate).raw;
   const [content] = derChildren(bytes, readDer(bytes, 0));

@@ -23,8 +23,8 @@ function buildTables(): Int32Array {
 }
 
 /**
- * The CRC-32C of `bytes` as an unsigned number. To continue a checksum, pass that of the preceding bytes as
- * `crc`. Handles about 2 GB/s.
+ * The CRC-32C of `bytes` as an unsigned number. To checksum data in chunks, pass the previous result as `crc`. Handles
+ * about 2 GB/s.
  */
 export function crc32c(bytes: Uint8Array, crc = 0): number {
   let state = ~crc;

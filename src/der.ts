@@ -37,7 +37,7 @@ export function readDer(bytes: Uint8Array, at: number): DerElement {
   return { tag: bytes[at]!, at, start, end };
 }
 
-/** Reads the elements inside another one. */
+/** Reads the child elements of `parent`. */
 export function derChildren(bytes: Uint8Array, parent: DerElement): DerElement[] {
   const children: DerElement[] = [];
   for (let at = parent.start; at < parent.end; at = children.at(-1)!.end) children.push(readDer(bytes, at));

@@ -36,7 +36,7 @@ interface RefusalText {
   readonly text: string;
 }
 
-/** etcd's errors by name. Two have the code `unknown`, as in etcd (E3). */
+/** All refusals by name. Some have the code `unknown` on purpose, because etcd sends them with that code (E3). */
 export const refusals = {
   emptyKey: { code: GrpcCode.invalidArgument, text: "etcdserver: key is not provided" },
   keyNotFound: { code: GrpcCode.invalidArgument, text: "etcdserver: key not found" },
@@ -149,21 +149,21 @@ export const refusals = {
   },
   canceled: { code: GrpcCode.canceled, text: "etcdserver: request canceled" },
   /**
-   * Used for limits that only Keelson has. It reuses an etcd text that clients know. Its gRPC code means "retry
-   * later".
+   * A limit that only Keelson has was reached. The text is borrowed from etcd, so that clients recognise it. The gRPC
+   * code tells them to retry later.
    */
   overloaded: { code: GrpcCode.resourceExhausted, text: "etcdserver: too many requests" },
-  /** Not an error of etcd: the login was throttled before its password was checked. */
+  /** Only Keelson has this error. The login was throttled before its password was checked. */
   tooManyLogins: {
     code: GrpcCode.resourceExhausted,
     text: "keelson: too many failed logins of this user from this address",
   },
-  /** Not an error of etcd: some member may run an older release that cannot apply changes of users and roles. */
+  /** Only Keelson has this error. Some member may run an older release that cannot apply changes of users and roles. */
   noUsers: {
     code: GrpcCode.unimplemented,
     text: "keelson: users and roles can be changed when all members are connected and run a release that knows them",
   },
-  /** These three are not errors of etcd; see `state/move-in.ts`. */
+  /** The next three errors exist only in Keelson. They concern `keelson migrate`; see `state/move-in.ts`. */
   movingIn: {
     code: GrpcCode.failedPrecondition,
     text: "keelson: this cluster is being filled by keelson migrate, and takes writes after the cut-over",
@@ -173,19 +173,19 @@ export const refusals = {
     text: "keelson: a client or another keelson migrate has changed this cluster meanwhile",
   },
   badMove: { code: GrpcCode.invalidArgument, text: "keelson: the data of this move are not valid" },
-  /** Not an error of etcd: the cluster has not reached the feature level that a request needs. */
+  /** Only Keelson has this error. The cluster has not reached the feature level that a request needs. */
   olderMembers: {
     code: GrpcCode.failedPrecondition,
     text: "keelson: this works when all members are connected and run a release that knows it",
   },
-  /** Not errors of etcd: these three are about named records, the replicated values outside the key space. */
+  /** The next three errors exist only in Keelson. They concern named records; see `state/record-table.ts`. */
   recordChanged: { code: GrpcCode.aborted, text: "keelson: it was changed meanwhile: read it again" },
   recordTooLarge: { code: GrpcCode.invalidArgument, text: "keelson: the name or the content is too long" },
   tooManyRecords: {
     code: GrpcCode.failedPrecondition,
     text: "keelson: there are too many of these: remove some first",
   },
-  /** Not errors of etcd: protected prefixes, named moments and rollbacks. */
+  /** The following errors exist only in Keelson. They concern protected prefixes, named moments and rollbacks. */
   protectedPrefix: {
     code: GrpcCode.failedPrecondition,
     text: "keelson: the range reaches a protected prefix; to delete it, send keelson-confirm",
@@ -201,7 +201,7 @@ export const refusals = {
     code: GrpcCode.notFound,
     text: "keelson: no rollback is pending: the value was kept, rolled back or replaced already",
   },
-  /** Not an error of etcd: an idempotency key was used again for a different request. */
+  /** Only Keelson has this error. An idempotency key was used again for a different request. */
   idempotencyKeyReused: {
     code: GrpcCode.invalidArgument,
     text: "keelson: the idempotency key was used for another request",
@@ -243,7 +243,9 @@ const indefinite: ReadonlySet<RefusalName> = new Set<RefusalName>([
   "deadlineExceeded",
 ]);
 
-/** Clears `definite` in a refusal. Used when an earlier part of the request has already taken effect. */
+/**
+ * Returns the refusal with `definite` set to false. Use it when a request fails after it has already changed something.
+ */
 export function afterEffect(error: unknown): unknown {
   return error instanceof StoreError && error.definite
     ? new StoreError(error.code, error.message, false, error.refusal)

@@ -10,13 +10,13 @@
 /** The first release (0.1.0). */
 export const firstLevel = 1;
 /**
- * From this level, the state's log time (the leader's clock as recorded in log entries) can go backwards. This corrects
- * times that came from a clock that was ahead (`state/generation.ts`).
+ * From this level on, log time can go backwards. Log time is the leader's clock as recorded in log entries. It must be
+ * set back if an earlier leader's clock was ahead (`state/generation.ts`).
  */
 export const timeGoesBackLevel = 2;
 /** From this level, a follower with a full disk asks the leader to execute writes (`member/requests/writes.ts`). */
 export const writesForOthersLevel = 2;
-/** From this level, users, roles and permissions exist, and every member checks them (`state/auth/judge.ts`). */
+/** This level adds users, roles and permissions. Every member checks permissions (`state/auth/judge.ts`). */
 export const usersLevel = 3;
 /** From this level, the state has named records: replicated values outside the key space (`state/record-table.ts`). */
 export const recordsLevel = 4;

@@ -8,7 +8,7 @@ export const grpcOverheadBytes = 524_288;
 export const sliceBudgetMs = 10;
 /**
  * Proposals are refused when more than this many committed entries wait to be applied. etcd's limit is 5,000. Keelson
- * needs a higher limit for the same load, because all entries of a group commit become committed together.
+ * needs a higher limit for the same load, because one fsync can commit a large burst of entries.
  */
 export const committedUnappliedMax = 20_000;
 /** The largest lease TTL in seconds. */
@@ -27,8 +27,9 @@ export const waitingCommitBytesMax = 16 * 1024 ** 2;
 /** With less free disk space than this, proposals are refused. Deletes and compactions are still accepted. */
 export const diskReserveBytes = 64 * 1024 ** 2;
 /**
- * How many bytes of the newest log entries are loaded at startup and kept in memory by consensus. The limit is small on
- * purpose: an entry that lives for 0.1 s survives minor garbage collections, and is freed only by a full one.
+ * How many bytes of the newest log entries consensus loads at startup and keeps in memory. The limit is small, so that
+ * entries are dropped early and freed by a minor garbage collection. An entry that is kept for 0.1 s can only be freed
+ * by a full collection.
  */
 export const logTailBytesMax = 4 * 1024 ** 2;
 /** Proposals are refused while the total size of the uncommitted entries exceeds this. */
@@ -76,7 +77,8 @@ export const idempotencyKeptMs = 15 * 60_000;
  */
 export const unreadRangeBytesMax = Math.min(2 * 1024 ** 3, Math.floor(process.constrainedMemory() / 4));
 /**
- * How many large range reads may be queued before further ones are refused. The limit also applies to the chunks of
- * streamed ranges. Five Kubernetes API servers that start together send several hundred such reads.
+ * How many large range reads may be queued before further ones are refused. The same limit applies to queued chunks of
+ * streamed ranges. The limit is high because five Kubernetes API servers that start together send several hundred large
+ * reads.
  */
 export const waitingRangesMax = 2_000;

@@ -24,10 +24,7 @@ export interface Logger {
 /** The logger of the whole process. Unlike a plain `Logger`, it can log fatal errors and print to the terminal. */
 export interface ProcessLogger extends Logger {
   fatal(message: string, fields?: LogFields): void;
-  /**
-   * Writes text to each output that is a terminal, except when the format is JSON. Files, pipes and the
-   * journal do not get it.
-   */
+  /** Writes `text` only to the outputs that are terminals. Does nothing if the log format is JSON. */
   tellTerminal(text: string): void;
   /** Call before the process ends. Waits a moment for slow readers, so that the last lines are not lost. */
   finish(): void;
@@ -261,7 +258,7 @@ export class OncePerMinute {
     private readonly intervalMs = 60_000,
   ) {}
 
-  /** Calls `log` at most once per minute for each `cause`. Passes it the number of calls suppressed in between. */
+  /** Calls `log` at most once per minute for each `cause`. `suppressed` counts the calls skipped since the last one. */
   run(cause: string, log: (suppressed: number) => void): void {
     const nowMs = this.monotonicMs();
     const known = this.#causes.get(cause);

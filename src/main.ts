@@ -5,7 +5,7 @@
 import { commandNamed } from "./command/commands";
 import type { ParsedCommand } from "./command/parse";
 
-/** The name under which the program was invoked. The container image also provides it as `etcdctl` and `etcdutl`. */
+/** The name under which the program was invoked. In the container image, it may also be `etcdctl` or `etcdutl`. */
 const name = process.argv0.slice(process.argv0.lastIndexOf("/") + 1);
 const words = process.argv.slice(2);
 const row = commandNamed(words[0]);
@@ -16,8 +16,8 @@ else if (name === "etcdctl") await (await import("./command/ctl/ctl")).runCtl(wo
 else if (name === "etcdutl")
   process.exitCode = await (await import("./command/utl/etcdutl")).runEtcdutl(words, name);
 else {
-  // Ignore write errors: a reader such as head(1) may close the pipe early, and a disk may be full.
-  // Skip this for `ctl`, which rarely needs these streams. Accessing them would load slow modules.
+  // Ignore write errors on stdout and stderr: a reader such as head(1) may close the pipe early, or a disk may be full.
+  // `ctl` skips this to start faster: the first access to `process.stdout` or `process.stderr` loads slow modules.
   if (row?.name !== "ctl")
     for (const stream of [process.stdout, process.stderr]) stream.on("error", () => {});
   if (row !== undefined) process.exitCode = await row.run(words.slice(1));

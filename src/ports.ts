@@ -112,9 +112,9 @@ export interface PeerHandler {
   /** Called when the peer `by` refuses this member because this member has lost its data. See `hasLived`. */
   lostData?(by: MemberId): void;
   /**
-   * Called when a peer with the right cluster id was refused because it is not in the local member list. The entry that
-   * added the peer may not be applied here yet, and the peer may even be the leader. It can connect once
-   * {@link Peers.setMembers} has been called with its address.
+   * Called when a peer was refused because it is not in the local member list, although its cluster id is right. This
+   * member may simply not have applied the entry that added the peer. The peer may even be the leader. To let the peer
+   * connect, pass its address to {@link Peers.setMembers}.
    */
   stranger?(address: PeerAddress): void;
 }
@@ -157,7 +157,7 @@ export interface Peers {
    * peer is unreachable or refuses.
    */
   fetchPiece(from: MemberId, name: string, offset: number, bytesMax: number): Promise<Uint8Array>;
-  /** Monotonic time since which messages from the peer `id` have been arriving. Undefined while none arrive. */
+  /** When the peer `id` became active, as a monotonic time. Undefined while no messages arrive from that peer. */
   activeSinceMs(id: MemberId): number | undefined;
   /**
    * The newest feature level that the peer `id` announced in its handshake. Undefined while no messages come from it.
@@ -209,10 +209,11 @@ export interface DatabaseImage extends DatabaseFacts {
 }
 
 /**
- * Checkpoints and copies of a state database, made outside the event loop. Rules for the member: call
- * `checkpoint` every few seconds, apply no entries while `holding` is true, and cut the log only up to
- * `coveredIndex`. When `checkpoint` rejects with anything but a DatabaseFullError, end the process, because
- * every later checkpoint rejects as well.
+ * Makes checkpoints and copies of a state database, outside the event loop. The member must follow these rules:
+ * - Call `checkpoint` every few seconds.
+ * - Apply no entries while `holding` is true.
+ * - Truncate the Raft log only up to `coveredIndex`.
+ * - End the process if `checkpoint` rejects with anything but a DatabaseFullError. No later checkpoint can succeed.
  */
 export interface DatabaseJobs {
   /** Index of the last entry that the synced database file contains. The log may be cut up to it. */
@@ -229,9 +230,7 @@ export interface DatabaseJobs {
    * of the last successful commit.
    */
   holdImage(behindAllowed?: boolean): Promise<DatabaseImage>;
-  /**
-   * Checks the pages, rows and checksums of a received copy, without changing it. Rejects when it is damaged.
-   */
+  /** Verifies the pages, rows and checksums of a received snapshot file, read-only. Rejects if the file is damaged. */
   examineSnapshotFile(path: string): Promise<SnapshotFile>;
   /**
    * Waits for a running checkpoint to finish, and aborts all other work: images, copies and checks. Aborted calls
@@ -245,11 +244,11 @@ export interface Ports {
   readonly rng: Rng;
   readonly disk: Disk;
   readonly peers: Peers;
-  /** Opens the state database in a directory. Creates it if it does not exist. */
+  /** Opens the state database at `path`. Creates it if it does not exist. */
   openDatabase(path: string): Database;
   /**
-   * Called after a database commit failed on a full disk. Returns whether the `waitingBytes` of uncommitted rows fit
-   * now, and reserves that space if possible.
+   * Called after a database commit failed on a full disk. `waitingBytes` is the size of the uncommitted rows. Returns
+   * whether the disk now has space for them, and reserves that space if possible.
    */
   hasCommitRoom(database: Database, waitingBytes: number): boolean;
   /** Creates the object that makes checkpoints and copies of the database outside the event loop. */

@@ -20,7 +20,7 @@ export function rowChecksum(bytes: Uint8Array, a: number, b = 0, c = 0, d = 0): 
 export class RowSum {
   count = 0;
   sum = 0;
-  /** A second sum, computed differently. Two errors are unlikely to cancel out in both. */
+  /** A second sum, over scrambled checksums. Two errors that cancel out in `sum` are unlikely to cancel out here. */
   mix = 0;
 
   add(checksum: number): void {

@@ -45,7 +45,8 @@ function decode(bytes: Uint8Array): string {
 }
 
 /**
- * The encoding, recognised by the byte-order mark or by a zero byte next to the first letter (YAML 1.2, 5.2).
+ * Detects the encoding from the byte-order mark. Without a mark, a zero in one of the first two bytes means UTF-16
+ * (YAML 1.2, section 5.2).
  */
 function encodingOf([first, second, third, fourth]: Uint8Array): "utf-8" | "utf-16le" | "utf-16be" {
   const mark = [first, second, third, fourth].map((byte) => (byte ?? 1).toString(16)).join(" ");

@@ -7,8 +7,8 @@ import { assert } from "./assert";
 /** The key id of payloads that are not encrypted. */
 export const plainKeyId = 0;
 /**
- * The lowest id of an encryption key. The first byte of a stored protobuf message is always lower, so an encrypted
- * payload cannot be mistaken for a plain message.
+ * The lowest id that an encryption key may have. The id is the first byte of an encrypted payload. An unencrypted
+ * protobuf message starts with a lower byte, so the two cannot be confused (see {@link sealMessage}).
  */
 export const firstKeyId = 128;
 /** Bytes that sealing adds to a payload. */
@@ -44,9 +44,10 @@ export function open(sealed: Uint8Array): Uint8Array {
 }
 
 /**
- * Encodes a protobuf message for storage. Unlike {@link seal}, adds no key id to unencrypted data, to stay compatible
- * with the first release. This is unambiguous: a message begins with a field tag, and the tags of fields 1 to 15 are
- * below {@link firstKeyId}.
+ * Encodes a protobuf message for storage. Unlike {@link seal}, this stores an unencrypted message without a key id, as
+ * the first release did.
+ * The first byte still shows that the message is unencrypted. That byte is a field tag, and the tags of fields 1 to 15
+ * are below {@link firstKeyId}.
  */
 export function sealMessage(message: Uint8Array): Uint8Array {
   assert((message[0] ?? 0) < firstKeyId, "a stored message begins like one that is sealed with a key");

@@ -132,7 +132,7 @@ export interface ServerOptions {
   /** When the database nears its quota, history older than this is compacted. Undefined turns that off. */
   readonly quotaCompactionKeepMs: number | undefined;
   readonly name: string;
-  /** False when the name is only the default. A member with data then keeps its stored name. */
+  /** False if the user set no name. In that case, a member that already has data keeps its stored name. */
   readonly nameGiven: boolean;
   /** The default is `<name>.keelson` in the working directory. */
   readonly dataDirectory: string;
@@ -153,7 +153,7 @@ export interface ServerOptions {
   readonly namesUsers: boolean;
   readonly peerTls: TlsSettings | undefined;
 
-  /** The address of this machine from which other members are dialed. Undefined: the system picks one. */
+  /** The source address for connections to other members. If undefined, the system picks one. */
   readonly peerLocalAddress: string | undefined;
 
   readonly initialCluster: readonly InitialMember[];
@@ -228,8 +228,7 @@ export interface ServerOptions {
    */
   readonly hostWhitelist: readonly string[] | undefined;
   /**
-   * File with the token for the REST API. Undefined when the flag is not set: only callers on this machine
-   * may use the REST API.
+   * The file that holds the admin token for the REST API. If undefined, only callers on this machine may use that API.
    */
   readonly adminTokenFile: string | undefined;
   /** A file, or "default", "stdout", "stderr" or "off". */
@@ -290,7 +289,7 @@ export interface BackupSchedule {
   readonly keep: string;
   /** How often the Raft log is archived: a duration, or "off". */
   readonly logInterval: string;
-  /** An alarm is raised when the newest good backup is older than this: a duration, or "auto". */
+  /** A duration, or "auto". An alarm is raised when the newest good backup is older than this. */
   readonly maxAge: string;
 }
 

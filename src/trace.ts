@@ -1,6 +1,6 @@
 /** Timings and counts of one request, recorded as it passes through the member, to explain slow requests. */
 
-/** The keys of a request, as in etcd's messages. */
+/** The key or key range of a request. The fields mean the same as in etcd's API. */
 export interface TracedKeys {
   readonly key: Uint8Array;
   readonly rangeEnd?: Uint8Array;
@@ -56,7 +56,10 @@ export class Trace {
 export const stageNames = ["receive", "consensus", "queue", "execute", "respond"] as const;
 export type Stage = (typeof stageNames)[number];
 
-/** Splits a request's duration into stages. If it failed midway, the stage it was in gets the remaining time. */
+/**
+ * Splits a request's duration into stages. If the request failed midway, the remaining time is counted in the stage
+ * where it failed.
+ */
 export function stagesOf(trace: Trace, durationMs: number): Record<Stage, number> {
   const { startedAtMs, askedAtMs, agreedAtMs, beganAtMs, endedAtMs } = trace;
   const endMs = startedAtMs + durationMs;

@@ -10,7 +10,7 @@ import type { GrpcObserver } from "./observer";
 
 /** The metadata of an RPC that the checks need. */
 export interface ClientMetadata {
-  /** `client-api-version`. */
+  /** The value of the `client-api-version` header. */
   readonly version: string | undefined;
   readonly versionIsUtf8: boolean;
   /** `hasleader`: the client wants an error if this member knows no leader. */

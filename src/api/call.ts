@@ -36,7 +36,9 @@ export interface Call {
    * again.
    */
   readonly idempotency?: Idempotency | undefined;
-  /** True after the caller cancelled, its deadline passed, its connection closed, or the server stops. */
+  /**
+   * True once the client has canceled, the deadline has passed, the connection has closed or the server is stopping.
+   */
   readonly canceled: boolean;
   /** Calls `listener` once when the call is canceled, or immediately if it already is. */
   onCancel(listener: () => void): void;

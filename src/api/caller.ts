@@ -1,6 +1,6 @@
 /** Who makes a call, as far as the server knows. */
 export interface Caller {
-  /** `admin` has sent the admin token. `member` is this server itself, which needs no permission. */
+  /** The kind "admin" is a client with the admin token. "member" is this server itself, which needs no permission. */
   readonly kind: "nobody" | "user" | "admin" | "member";
   /** The user name, which is stored in the log with each write. Empty while authentication is off. */
   readonly user: string;
@@ -30,5 +30,5 @@ export const nobody: Caller = { kind: "nobody", user: "" };
 /** A client that sent the admin token while authentication is off. */
 export const admin: Caller = { kind: "admin", user: "" };
 
-/** This member, for its internal work. */
+/** The caller for work that this member starts by itself. */
 export const thisMember: Caller = { kind: "member", user: "" };

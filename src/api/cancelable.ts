@@ -29,7 +29,10 @@ export class Cancelable {
     }
   }
 
-  /** Called when a listener throws. The other listeners still run. By default the error is uncaught and ends the process. */
+  /**
+   * Called when a listener throws. The other listeners still run. By default, this rethrows the error as an uncaught
+   * exception, which ends the process.
+   */
   protected listenerFailed(error: unknown): void {
     queueMicrotask(() => {
       throw error;

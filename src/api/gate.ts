@@ -23,8 +23,8 @@ export class Gate {
   }
 
   /**
-   * Runs the task when it is its turn, and returns its result. A caller that cancels while it waits is
-   * removed at once. Throws `overloaded` if too many are waiting already.
+   * Waits for a free slot, runs the task, and returns its result. If `caller` cancels, the waiting task leaves the
+   * queue immediately. Throws `overloaded` if the queue is full.
    */
   async pass<Result>(task: () => Promise<Result>, caller?: Waiting): Promise<Result> {
     if (caller?.canceled === true) throw refuse("canceled");

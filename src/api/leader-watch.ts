@@ -5,12 +5,12 @@ interface Stream {
   cancelWith(status: StoreError): void;
 }
 
-/** A stream ends after this many checks in a row without a leader. */
+/** A stream is canceled when this many consecutive calls of `check` find no leader. */
 const leaderlessChecksMax = 3;
 
-/** Cancels streams that require a leader (`hasleader` metadata) after some time without one, as etcd does (E4). */
+/** Cancels streams that require a leader (`hasleader` metadata) if none is known for a while, as etcd does (E4). */
 export class LeaderWatch {
-  /** The number of checks in a row without a leader, by stream. */
+  /** For each stream, how many consecutive calls of `check` have found no leader. */
   readonly #streams = new Map<Stream, number>();
 
   constructor(readonly member: Pick<MemberView, "leaderKnown">) {}

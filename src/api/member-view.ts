@@ -10,8 +10,8 @@ export interface Identification {
   readonly enabled: boolean;
   identify(credentials: Credentials): Caller;
   /**
-   * A token may come from a login entry that this member has not applied yet. In that case, returns a promise that must
-   * be awaited before calling {@link identify}. Otherwise returns undefined.
+   * Call this before {@link identify}. If this member has not yet applied the login that issued the token, it returns a
+   * promise, which must be awaited. Otherwise it returns undefined.
    */
   settle(credentials: Credentials): Promise<void> | undefined;
 }

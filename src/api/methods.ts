@@ -1,6 +1,6 @@
 /**
- * The table of all RPCs. gRPC, the JSON gateway, reflection, metrics, permissions and the rule for learners
- * all use it. Its content follows E2, E4, E5 and E17.
+ * The table of all RPCs (E2, E4, E5, E17). It is used by gRPC, the JSON gateway, reflection and metrics. It also says
+ * which permission each RPC needs, and whether a learner serves it.
  */
 import type { DescMessage, DescMethod, DescService } from "@bufbuild/protobuf";
 import { Election } from "../proto/gen/etcd/election_pb";
@@ -221,7 +221,7 @@ const table: Readonly<Record<ServiceKey, readonly Method[]>> = {
 /** Every RPC, in the order of the services' declarations. */
 export const methods: readonly Method[] = Object.values(table).flat();
 
-/** Returns the rules of an RPC, for other APIs that offer the same operation. */
+/** Returns the rules of an RPC. The REST API uses this to apply the same rules to its equivalent operation. */
 export function rulesOf(rpc: DescMethod): Rules {
   const method = methods.find(({ desc }) => desc === rpc);
   assert(method !== undefined, `${rpc.name} is not in the table`);

@@ -23,8 +23,8 @@ export interface HttpRequest extends TracedCall {
 }
 
 /**
- * Called when an HTTP request ends. `durationMs` is undefined for streams and lock waits, whose duration
- * depends on clients.
+ * Called when an HTTP request ends. `durationMs` is undefined for streams and for requests that wait for a lock,
+ * because their duration depends on clients.
  */
 export type HttpObserver = (
   operation: string,

@@ -1,2 +1,2 @@
-/** All REST operations have paths that begin with this one. */
+/** The common prefix of all REST API paths. */
 export const basePath = "/api/v1";

@@ -31,5 +31,5 @@ export class PlainCall extends Cancelable implements Call {
   }
 }
 
-/** The call with which this member uses its own services. It is never canceled. */
+/** The call context that this member passes when it uses its own services. It is never canceled. */
 export const ownCall: Call = { caller: thisMember, canceled: false, onCancel() {} };

@@ -24,8 +24,9 @@ const sliceBytes = 64 * 1024;
 const segmentBytes = 4 * 1024 ** 2;
 
 /**
- * `gap`: a new backup is needed, because the next entry to archive is a restore command or has left the Raft log.
- * `forked`: the archive has entries that this cluster's log lacks, for example after --force-new-cluster.
+ * - `gap`: the next entry cannot be archived, so a new backup is needed. That entry is a restore command, or has been
+ *   compacted from the Raft log.
+ * - `forked`: the archive has entries that this cluster's log lacks, for example after --force-new-cluster.
  */
 type ArchiveOutcome = "archived" | "gap" | "forked";
 
@@ -131,14 +132,18 @@ function commandOf({ kind, data }: Entry): Command | undefined {
   return kind === "configuration" || data.length === 0 ? undefined : decodeCommand(data);
 }
 
-/** Whether the command is a restore. A restore needs a file on the members' disks, so an archive cannot replay it. */
+/**
+ * Whether the command is a restore. A restore cannot be replayed from the archive, because its snapshot file is only on
+ * the members' disks.
+ */
 function replacesStore(command: Command | undefined): boolean {
   return command?.operation.case === "restore";
 }
 
 /**
- * Returns the data to archive for an entry. Logins are archived as empty entries, because they contain a valid token.
- * So are membership changes, because a restored cluster has different members.
+ * Returns the data to archive for an entry. Two kinds of entry are archived without their data:
+ * - logins, because they contain a valid token
+ * - membership changes, because a restored cluster has different members
  */
 function archivedData({ data }: Entry, command: Command | undefined): Uint8Array {
   if (command === undefined) return emptyBytes;

@@ -4,7 +4,12 @@ export class BackupError extends Error {
   override readonly name = "BackupError";
 
   constructor(
-    /** `invalid`: bad input. `missing`: no such backup. `damaged`: bad content. `unavailable`: the destination fails. */
+    /**
+     * - `invalid`: the user's input is wrong.
+     * - `missing`: the backup does not exist.
+     * - `damaged`: the backup's content is corrupt.
+     * - `unavailable`: the destination cannot be read or written.
+     */
     readonly kind: "invalid" | "missing" | "damaged" | "unavailable",
     message: string,
   ) {

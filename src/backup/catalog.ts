@@ -65,10 +65,11 @@ export class Catalog {
   }
 
   /**
-   * Removes the files of a series' incomplete backups, and returns its complete backups.
+   * Cleans up a series: removes the backups that lack their snapshot or their manifest, and returns the others.
    *
-   * `confirm` must throw if this member is no longer the leader, because an incomplete backup could then be the new
-   * leader's upload in progress. Removing a former leader's upload is safe: a manifest without a snapshot is ignored.
+   * Only the leader may do this, so `confirm` must throw if this member has lost leadership. Otherwise this member
+   * could remove a backup that the new leader is still uploading. Removing a former leader's upload is safe. If its
+   * manifest still arrives, that manifest has no snapshot and is ignored.
    */
   async settle(series: string, confirm: () => Promise<void>): Promise<Backup[]> {
     const { backups, halves } = await this.#read(series);

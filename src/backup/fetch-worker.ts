@@ -13,7 +13,7 @@ export interface FetchJob {
   readonly s3: S3Settings;
   readonly plan: RestorePlan;
   readonly path: string;
-  /** The disk space to leave free for the member's next checkpoint. */
+  /** The disk space to leave free for the member's next SQLite checkpoint. */
   readonly checkpointBytes: number;
 }
 

@@ -11,7 +11,9 @@ import { buildDatabase, download, stepOf } from "./replay";
 import type { RestorePlan } from "./restore-plan";
 import type { Store } from "./stores/store";
 
-/** The file at `path` is created atomically. This function blocks for long, so a server runs it in a Worker. */
+/**
+ * Writes the snapshot file to `path` atomically. This blocks the thread for a long time, so a server must use a Worker.
+ */
 export async function fetchSnapshot(
   store: Store,
   plan: RestorePlan,

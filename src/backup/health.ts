@@ -1,11 +1,11 @@
-/** Whether backups are as recent as they should be. Every member can tell, from its replicated state. */
+/** Checks whether backups are overdue. The check uses only replicated state, so every member can run it. */
 import { parseDurationMs } from "../duration";
 import { messageOf } from "../errors";
 import type { BackupSchedule } from "../server-options";
 import { type Progress, type Records, storedProgress, storedSchedule } from "./records";
 import { parseTiming } from "./timing";
 
-/** Tolerated clock skew. If a stored backup time is further ahead than this, the leader's clock was wrong. */
+/** Tolerated clock skew. A stored backup time that lies further in the future must have come from a wrong clock. */
 export const clockErrorMs = 10 * 60_000;
 /** Unless `maxAge` is set, a backup younger than this is never overdue. This allows for delay by a leader election. */
 const maxAgeMsMin = 60_000;
@@ -45,7 +45,7 @@ function overdueAtMs({ when, maxAge }: BackupSchedule, newestAtMs: number): numb
   return Math.max(next(next(newestAtMs)), newestAtMs + maxAgeMsMin);
 }
 
-/** The health of each scheduled destination. Unreadable records are reported as a problem instead of throwing. */
+/** Returns the health of each scheduled destination. Errors from reading the stored data are returned in `problem`. */
 export function healthByDestination(records: Records, nowMs: number): DestinationHealth[] {
   try {
     return readHealth(records, nowMs);
@@ -86,7 +86,8 @@ function readHealth(records: Records, nowMs: number): DestinationHealth[] {
 }
 
 /**
- * Summarizes all destinations without naming them, because every user sees the result. Undefined without a schedule.
+ * Summarizes the health of all backup destinations. Their names are left out, because any user may see the result.
+ * Returns undefined if no backups are scheduled.
  */
 export function backupHealth(records: Records, nowMs: number): BackupHealth | undefined {
   const all = healthByDestination(records, nowMs);

@@ -1,4 +1,4 @@
-/** What backups need from the member that leads, for one term and one destination. */
+/** The interface through which backups use the Raft leader. An instance is valid for one term and one destination. */
 import type { Entry } from "../consensus/types";
 import type { LogIndex, Revision, Term } from "../ids";
 import type { AlarmMember } from "../proto/gen/etcd/rpc_pb";
@@ -31,7 +31,8 @@ export interface Leader {
   progress(): Progress | undefined;
   /**
    * Stores the progress through Raft, as a compare-and-swap: rejects if another update is applied first.
-   * Do not `await` between reading {@link progress} and this call, or an update in between is overwritten.
+   * Do not `await` between reading {@link progress} and calling this. An update applied during that wait would be
+   * overwritten.
    */
   save(progress: Progress): Promise<void>;
   report(level: "info" | "warn", message: string, fields: Record<string, unknown>): void;

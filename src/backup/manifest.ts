@@ -23,8 +23,8 @@ const ManifestShape = Type.Object({
   appliedIndex: Count,
   appliedTerm: Count,
   /**
-   * The alarms that were active when the backup was taken. The snapshot omits them. A replay of the archived log needs
-   * them, so that it refuses the same writes as the cluster did.
+   * The alarms that were active when the backup was taken. They are stored here because the snapshot omits them.
+   * Without the alarms, a replay of the archived log would accept writes that the cluster refused.
    */
   alarms: Type.Array(Type.Object({ member: Type.String({ pattern: "^[0-9a-f]{16}$" }), type: Count })),
   bytes: Count,

@@ -22,7 +22,10 @@ export interface Progress {
   /** The id of this cluster's backup series, used in the file names. A restored cluster gets a new id. */
   readonly series: string;
   readonly beganAtMs: number;
-  /** The next scheduled backup is the first one due after this time. Absent until a scheduled backup was taken. */
+  /**
+   * The schedule is fulfilled up to this time, so the next backup is due later. Absent before the schedule's first
+   * backup.
+   */
   readonly doneUntilMs?: number;
   readonly newest?: {
     readonly name: string;

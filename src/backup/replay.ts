@@ -36,7 +36,7 @@ export function stepOf(progress: ReportProgress, bytes: number, step: number, co
   return (done, total) => progress(Math.round((bytes * (step + done / Math.max(1, total))) / count), bytes);
 }
 
-/** Downloads and verifies the snapshot of a backup. The caller removes the file after a failure. */
+/** Downloads a backup's snapshot to `path` and verifies it. After a failure, the caller must remove the file. */
 export async function download(
   store: Store,
   backup: Backup,

@@ -28,7 +28,7 @@ export interface Span {
   untilMs: number;
 }
 
-/** The log segments that follow a backup without a gap. Segments written by different leaders may overlap. */
+/** Returns the unbroken chain of archived log segments after a backup. Segments of different leaders may overlap. */
 function segmentsAfter(backup: Backup, all: readonly Segment[]): Segment[] {
   const chain: Segment[] = [];
   let index = backup.appliedIndex;
@@ -112,7 +112,9 @@ export function endOf({ backup, segments }: RestorePlan): { revision: Revision; 
   };
 }
 
-/** Throws if there are segments after a gap in the archive: the plan would not restore the newest state. */
+/**
+ * Checks that the plan restores the newest state. Throws if it stops at a gap in the archive, before newer segments.
+ */
 function requireNewest(destination: string, plan: RestorePlan, contents: Contents): RestorePlan {
   const { backup, segments } = plan;
   const { lastIndex = backup.appliedIndex } = segments.at(-1) ?? {};
@@ -140,7 +142,8 @@ function planIn(
   if (revision === Infinity && timeMs === Infinity) return { backup, segments, point };
   const last = segments.findIndex((one) => one.revision >= revision || one.untilMs >= timeMs);
   if (last >= 0) return { backup, segments: segments.slice(0, last + 1), point };
-  // A segment's `revision` is 0 if unknown. Such a last segment may still reach the target; only the replay can tell.
+  // If the last segment's `revision` is 0 (unknown), it may still contain the wanted revision. Only the replay can
+  // tell, so accept the plan.
   return timeMs === Infinity && segments.at(-1)?.revision === 0 ? { backup, segments, point } : undefined;
 }
 

@@ -5,7 +5,10 @@ const hourMs = 3_600_000;
 const dayMs = 24 * hourMs;
 const countMax = 1_000;
 
-/** For each retention rule, maps a backup to the number of its period, in UTC. One backup is kept per period. */
+/**
+ * Each function returns the number of the period (hour, day, ...) in which a backup was taken, in UTC. A retention rule
+ * keeps one backup per period. For `last`, each backup is its own period.
+ */
 const periodOf = {
   last: (_atMs: number, position: number) => position,
   hourly: (atMs: number) => Math.floor(atMs / hourMs),
@@ -18,7 +21,7 @@ const periodOf = {
 type Rule = keyof typeof periodOf;
 type Retention = ReadonlyMap<Rule, number>;
 
-/** Parses "last=3,daily=7". A number alone counts as `last`. */
+/** Parses retention rules such as "last=3,daily=7". A bare "3" means "last=3". */
 export function parseRetention(text: string): Retention {
   const retention = new Map<Rule, number>();
   for (const part of text.split(",").map((one) => one.trim())) {
@@ -42,8 +45,8 @@ function isRule(word: string): word is Rule {
 }
 
 /**
- * Returns the backups that at least one rule keeps. Only periods with a backup count: daily=7 covers the last seven
- * days that have one. So backups do not expire during an outage.
+ * Returns the backups that at least one rule keeps. Periods without a backup are skipped: daily=7 means the last seven
+ * days on which a backup was taken. So backups do not expire during an outage.
  */
 export function retained<Backup extends { readonly takenAtMs: number }>(
   newestFirst: readonly Backup[],

@@ -60,7 +60,8 @@ export class Runner {
     const started: Promise<unknown>[] = [];
     if (isFree(this.#queues.backup) && (progress === undefined || this.#due(progress) !== undefined))
       started.push(this.#attempt("backup", () => this.#runDue()));
-    // `tick` runs about once a second. Archive up to 500 ms early, so that jitter does not cost a whole tick.
+    // `tick` runs about once a second. Archive up to 500 ms early. Otherwise a tick that comes slightly too soon would
+    // delay archiving by a whole second.
     const isTime = intervalMs !== undefined && nowMs + 500 >= this.#archivedAtMs + intervalMs;
     if (isTime && isFree(this.#queues.archive)) started.push(this.archive(false));
     await Promise.allSettled(started);
@@ -84,7 +85,7 @@ export class Runner {
       const outcome = await this.archiver.archive(always);
       if (outcome === "forked") return this.#queues.backup.run(() => this.#beginSeries());
       if (outcome === "gap") {
-        // No further backup is needed if one is already queued or running.
+        // The archive has a gap, so it must restart from a new backup. A queued or running backup will do.
         if (this.#queues.backup.waiting > 0) return;
         leader.report("warn", "the log archive cannot be continued: taking a backup to go on from", {});
         return void (await this.backUp());
@@ -102,7 +103,8 @@ export class Runner {
   }
 
   async #runDue(): Promise<void> {
-    // A new leader may not yet have applied the progress that the previous leader saved.
+    // Check again whether a backup is due. A new leader may not yet have applied the entry in which the previous leader
+    // recorded its last backup.
     const progress = await this.#confirmedProgress();
     const atMs = this.#due(progress);
     if (atMs !== undefined) await this.#take(progress.series, atMs);

@@ -16,7 +16,9 @@ import { backupFormat, refuseNewerFormat } from "./manifest";
 export interface Segment {
   readonly series: string;
   readonly firstIndex: LogIndex;
-  /** Index of the last entry. It is `firstIndex - 1` in an empty segment, which only advances `untilMs`. */
+  /**
+   * Index of the last entry, or `firstIndex - 1` if there is none. Empty segments serve to record a later `untilMs`.
+   */
   readonly lastIndex: LogIndex;
   /** The store's revision once the last entry is applied. 0 if the leader did not know the revision. */
   readonly revision: Revision;

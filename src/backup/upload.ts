@@ -9,7 +9,10 @@ import type { Store } from "./stores/store";
 
 const chunkBytes = 512 * 1024;
 
-/** `progress` counts each byte twice, for upload and verification. It may throw to abort the backup. */
+/**
+ * Each byte counts twice towards `progress`: once when uploaded, and once when verified. The `progress` callback may
+ * throw to abort the backup.
+ */
 export async function uploadBackup(
   leader: Leader,
   store: Store,

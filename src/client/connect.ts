@@ -11,7 +11,10 @@ import type { TlsOptions } from "./tls";
 export { isSecure, type Place, placeOf } from "./place";
 export type { Target } from "./fast-socket";
 
-/** Opens a socket without TLS. The source address `localAddress` is ignored if the server has another IP version. */
+/**
+ * Opens a socket without TLS. `localAddress` is the source address. It is ignored if it is IPv4 and the server's
+ * address is IPv6, or the reverse.
+ */
 export function openSocket(place: Place, localAddress?: string): Socket {
   return connect(
     "path" in place ? place : { ...place, ...leavingFrom(localAddress, place.host), lookup, noDelay: true },

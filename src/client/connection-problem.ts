@@ -1,4 +1,4 @@
-/** Explains failed connections to users of our own commands: what is wrong, and which setting mends it. */
+/** Turns connection errors into messages for users of `keelson` commands: what is wrong, and which flag fixes it. */
 import { isSecure } from "./place";
 
 const authorityUnknown: ReadonlySet<string> = new Set([

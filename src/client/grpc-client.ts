@@ -43,7 +43,7 @@ export interface ClientOptions extends DialOptions {
 }
 
 export interface CallOptions {
-  /** Time until the first response, connecting included. Absent: no limit. */
+  /** The timeout for connecting and receiving the first response. If unset, there is no timeout. */
   readonly timeoutMs?: number | undefined;
   /** If set, `timeoutMs` limits only the time to reach a server, not the wait for its response. */
   readonly waitsForAnswer?: boolean;
@@ -52,7 +52,10 @@ export interface CallOptions {
   readonly metadata?: Metadata;
   /** If set, the call fails when the member has no leader, or loses its leader during the call. */
   readonly requiresLeader?: boolean;
-  /** For {@link GrpcClient.stream}: yields a large response as several partial messages while it arrives. */
+  /**
+   * If set, {@link GrpcClient.stream} does not wait for the whole of a large response. It yields partial messages as
+   * the bytes arrive.
+   */
   readonly inParts?: boolean;
 }
 

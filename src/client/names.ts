@@ -1,8 +1,8 @@
 /**
  * Resolves host names. The system's `getaddrinfo` blocks a thread of the small pool that also fsyncs the Raft log, so
  * two hanging lookups could block every write. Names are therefore looked up in /etc/hosts and DNS with c-ares, which
- * needs no threads. If c-ares fails with one of the `denials`, `getaddrinfo` is tried, because it may know the name
- * from another source.
+ * needs no threads. If c-ares does not find the name or its connection is refused, `getaddrinfo` is tried, because it
+ * may know the name from another source.
  */
 import dns from "node:dns";
 import { statSync } from "node:fs";
@@ -133,7 +133,7 @@ function changeTime(): number | undefined {
   try {
     return statSync(resolverFile).mtimeMs;
   } catch {
-    // Host names can be resolved without this file.
+    // The file may be missing. That is no error, because lookups can work without it.
     return undefined;
   }
 }

@@ -6,7 +6,7 @@ const pageBytes = 4 * 1024 ** 2;
 const firstPageKeys = 64;
 const pageKeysMax = 10_000;
 
-/** Yields at least one page. All pages are read at `range.revision`, or else at the first page's revision. */
+/** Yields the pages of a range, at least one. All are read at the same revision: `range.revision` if it is set. */
 export async function* pagesOf(
   client: GrpcClient,
   range: { readonly key: Uint8Array; readonly rangeEnd: Uint8Array; readonly revision?: bigint },

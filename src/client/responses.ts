@@ -10,7 +10,7 @@ const unreadBytesMax = 1024 ** 2;
 export interface ResponseOptions {
   readonly typeName: string;
   readonly bytesMax: number;
-  /** If set, each response is yielded as partial messages while it arrives, so it is never in memory as a whole. */
+  /** If true, a response is yielded as several partial messages while it arrives. This avoids buffering all of it. */
   readonly inParts: boolean;
   /** Makes the error for a call that ended without a status from the server. */
   readonly lost: (reason: string) => Error;
@@ -23,7 +23,7 @@ export class Responses<Response> implements CallHandler {
   readonly #unread: Buffer[] = [];
   #unreadBytes = 0;
   readonly #cutter = new FieldCutter();
-  /** `#pieces` collects the length prefix or message being received. `#missingBytes` more bytes complete it. */
+  /** `#pieces` holds the received bytes of the current length prefix or message. `#missingBytes` counts the rest. */
   #pieces: Buffer[] = [];
   #missingBytes = prefixBytes;
   #inPrefix = true;

@@ -59,7 +59,7 @@ export function readPem(path: string): string {
     throw new Error(`cannot read ${path} (${code})`, { cause: error });
   }
   try {
-    // Strip any byte-order mark and indentation: Bun treats PEM text that has them as empty.
+    // Bun finds nothing in PEM text that is indented or has a byte-order mark, so strip both.
     const text = readSavedText(bytes).replaceAll(/^[ \t]+/gm, "");
     if (text.includes("-----BEGIN ")) return text;
   } catch {

@@ -15,7 +15,7 @@ import {
   standsAlone,
 } from "./settings";
 
-/** The settings given as flags, and the flags that are not settings. */
+/** The parsed command line: the member's settings, plus other flags such as --help and --config-file. */
 interface ReadArguments extends Settings {
   readonly configFile: Setting | undefined;
   readonly wants: "server" | "check" | "help" | "version";
@@ -96,15 +96,15 @@ function hintBehind(previous: string | undefined, argument: string): string {
  */
 function take(gatherer: Gatherer, name: string, setting: Setting): void {
   const flag = flagBehind(name);
-  // Every value is checked, even if a later one replaces it, as in Go.
+  // Like Go's flag package, validate each value of a repeated flag, not just the last one.
   if (flag !== undefined && !isForBeginning(flag) && !isAbsent(flag, setting)) parseSetting(flag, setting);
   const before = flag === name ? gatherer.byFlag.get(flag) : undefined;
   if (flag === "feature-gates" && before !== undefined) {
     gatherer.take(name, { ...setting, text: `${before.text},${setting.text}` });
     return;
   }
-  // Warn only about flags that Keelson implements. The warning prints the value, and one of the unimplemented flags
-  // holds a password.
+  // Warn about a repeated flag only if Keelson implements it. The warning prints the value, and one unimplemented flag
+  // takes a password.
   const matters = flag !== undefined && flagOf(flag).status.kind === "implemented";
   if (matters && before !== undefined && before.text !== setting.text) {
     gatherer.warnings.push(`${setting.shownAs} is given twice; the last one, "${setting.text}", counts`);

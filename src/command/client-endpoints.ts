@@ -5,8 +5,8 @@ import { BadValue } from "./flag-types";
 const portDefault = 2379;
 
 /**
- * Reads a comma-separated list of servers, such as "10.0.0.1:2379", "http://store.example" or
- * "unix:///run/keelson.sock". The default scheme is http, or https with `secure`. Without scheme and port, the port is
+ * Parses a comma-separated list of servers, such as "10.0.0.1:2379", "http://store.example" or
+ * "unix:///run/keelson.sock". The default scheme is https if `secure` is set, and http otherwise. A bare host gets port
  * 2379. Throws {@link BadValue}.
  */
 export function parseClientEndpoints(text: string, secure = false): string[] {

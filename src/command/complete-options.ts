@@ -29,7 +29,7 @@ function missingFeature(name: FlagName, setting: Setting): string[] {
   return [];
 }
 
-/** Throws if a flag asks for an unsupported feature, even if a configuration file overrides all flags. */
+/** Throws if one of the settings asks for an unsupported feature. */
 export function refuseMissingFeatures(settings: Settings): void {
   for (const [name, setting] of settings.byFlag) if (!isForBeginning(name)) missingFeature(name, setting);
 }
@@ -246,7 +246,10 @@ function memberAddress(peerUrls: readonly string[], warnings: string[]): string 
   return found;
 }
 
-/** The client URLs to advertise. They default to the listen URLs, unless one has an address such as 0.0.0.0. */
+/**
+ * The client URLs to advertise. They default to the listen URLs. Throws if that default would advertise a wildcard
+ * address such as 0.0.0.0.
+ */
 function advertisedClientUrls(
   settings: Settings,
   values: FlagValues,
@@ -300,7 +303,7 @@ function effectiveFlags(settings: Settings, values: FlagValues, lists: Lists): R
   return effective;
 }
 
-/** Where each setting was made. Defaults are left out. */
+/** Maps each flag that the user has set to the source of its value, such as "--name" or "ETCD_NAME". */
 function settingOrigins(settings: Settings): Record<string, string> {
   const origins: Record<string, string> = {};
   for (const [name, { shownAs }] of settings.byFlag) origins[name] = shownAs;

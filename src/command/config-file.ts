@@ -157,8 +157,8 @@ class ConfigReader {
     text.split("\n").forEach((line, at) => {
       if (/^\s*```/.test(line)) this.#refuse(at + 1, "a fence of Markdown stands here; take it out");
       if (/^\s*\/[/*]/.test(line)) this.#refuse(at + 1, "comments begin with #");
-      // Refused because it is unclear whether a leading no-break space is meant as indentation. JSON ignores
-      // indentation.
+      // In YAML, it is unclear whether a leading no-break space is meant as indentation, so refuse it. In JSON,
+      // indentation does not matter.
       if (!isJson && /^ *\u00a0[ \u00a0]*[^\s#]/.test(line)) {
         const fix = "write ordinary ones, or none";
         this.#refuse(at + 1, `a no-break space (U+00A0) stands at the start of the line; ${fix}`);
@@ -256,7 +256,10 @@ function withPlainBlanks(text: string): string {
 const resolved = (node: unknown, document: Document): unknown =>
   isAlias(node) ? node.resolve(document) : node;
 
-/** The pairs of a block. Those that it merges with `<<` come first, so that its own replace them. */
+/**
+ * Yields the key-value pairs of a YAML map. Pairs inherited through the merge key `<<` come first, so that the map's
+ * own pairs can override them.
+ */
 function* pairsOf(map: YAMLMap, document: Document, seen = new Set<YAMLMap>()): Iterable<Pair> {
   // Prevents endless recursion when a block merges itself through an alias.
   if (seen.has(map)) return;
@@ -293,7 +296,7 @@ function valueText(name: string, value: unknown, document: Document, shownAs: st
     throw new BadUsage(`${shownAs}: ${text} stands in typographic quotes; write "${text.slice(1, -1)}"`);
   }
   const flag = flagBehind(name);
-  // A deprecated flag that has no successor flag was replaced by a feature gate, so its value is a boolean.
+  // An old name maps either to a current flag or to a feature gate. The value of a feature gate is a boolean.
   const type = flag !== undefined ? flagOf(flag).type : oldNames.has(name) ? boolean : undefined;
   return type?.fromFile?.(text, value.type !== Scalar.PLAIN) ?? text;
 }

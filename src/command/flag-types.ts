@@ -64,7 +64,7 @@ interface Bounds {
   readonly max?: number;
   /** Larger values are clamped to this one, and the user is told. */
   readonly most?: number;
-  /** The value that 0 stands for. */
+  /** If the user gives 0, this value is used instead. */
   readonly nothingIs?: number;
 }
 

@@ -26,8 +26,8 @@ type FlagStatus =
   /** The flag is accepted but has no effect. A warning gives the reason. */
   | { readonly kind: "ignored"; readonly reason: string }
   /**
-   * A value that asks for a missing feature is refused. With a mere warning, users might believe that the
-   * feature is active.
+   * Keelson lacks the flag's feature, and refuses any value that would turn the feature on. A mere warning might leave
+   * users believing that the feature is active.
    */
   | { readonly kind: "refused"; readonly reason: string; asks(value: string): boolean };
 
@@ -693,7 +693,7 @@ export function flagOf(name: FlagName): Flag<unknown> {
 const beginningFlags =
   /^(?:initial-(?:advertise|cluster)|discovery|join|(?:cacert|cert|key|insecure-skip-tls-verify)$)/;
 
-/** Whether this is a bootstrap flag, which only matters to a member that has no data yet. See `beginning.ts`. */
+/** Whether this is a bootstrap flag, which only matters to a member without data. See `command/beginning.ts`. */
 export function isForBeginning(name: FlagName): boolean {
   return beginningFlags.test(name);
 }

@@ -72,7 +72,8 @@ export async function runHealth(
     }
     json = asked.json;
     const settings = new ClientTlsSettings(asked.tls, environment);
-    // Prefer the local member to the endpoints from the environment. In a container, those may list all members.
+    // If a member runs on this machine, check it and ignore the endpoints variable. In a container, that variable may
+    // list all members.
     const isOwn = () => asked.serverFlags.length > 0 || io.findRunningServer() !== undefined;
     const variable = variableOf("endpoints", environment);
     const named = asked.endpoints ?? (variable === undefined || isOwn() ? undefined : variable);

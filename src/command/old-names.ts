@@ -70,7 +70,7 @@ export const goneNames: ReadonlyMap<string, GoneName> = new Map<string, GoneName
   ["log-package-levels", { reason: "use log-level" }],
   ["next-cluster-version-compatible", { reason: "it concerns etcd 3.4 beside 3.5", standsAlone: true }],
   ["grpc-additional-server-options", { reason: "it is for programs that hold etcd inside" }],
-  // etcd's configuration file allows this key for clients as well as for peers, but it only takes effect for peers.
+  // etcd accepts `skip-client-san-verification` in both the client and the peer section, but uses it only for peers.
   [
     "client-transport-security.skip-client-san-verification",
     { reason: "the addresses of clients are never compared with their certificates" },

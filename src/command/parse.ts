@@ -36,7 +36,7 @@ export type ParsedCommand =
       readonly warnings: readonly string[];
       readonly json: boolean;
     }
-  /** Run a subcommand from the table in `commands.ts`. */
+  /** Run a subcommand from the table in `command/commands.ts`. */
   | { readonly kind: CommandName; readonly arguments: readonly string[] }
   /** Print to standard output and exit with code 0. */
   | { readonly kind: "print"; readonly text: string }

@@ -1,6 +1,6 @@
 /**
- * Finds the arguments and variables of the member that runs on this machine. The health check of a container
- * needs them, because it is started without the server's arguments.
+ * Finds the command-line arguments and environment variables of the server that runs on this machine. A container's
+ * health check needs them, because the check is started without the server's arguments.
  */
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
@@ -12,8 +12,9 @@ export interface RunningServer {
 }
 
 /**
- * Finds the process that runs this executable. In most containers that is PID 1. Otherwise, as with an init process,
- * the children of PID 1 are searched. Returns undefined unless exactly one process matches and /proc is readable.
+ * Finds the server process by its executable file. In most containers the server is PID 1. If PID 1 is another program,
+ * such as an init process, its children are searched. Returns undefined if /proc is unreadable, or if there is not
+ * exactly one match.
  */
 export function findRunningServer(
   executable = process.execPath,

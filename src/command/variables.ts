@@ -20,7 +20,7 @@ const ofService = /_SERVICE_(?:HOST|PORT)(?:_|$)|_PORT(?:_\d+_(?:TCP|UDP)(?:_|$)
 
 interface ReadVariables {
   readonly configFile: Setting | undefined;
-  /** The variables that name a setting. */
+  /** The environment variables that are set and correspond to a flag. */
   readonly given: readonly Setting[];
   /** Parses the variables, and throws if one is invalid. Not called when a configuration file is used instead. */
   settings(): Settings;

@@ -68,8 +68,8 @@ export function onVoteAnswer(core: Core, message: MessageOf<"pre-vote-answer" | 
   if (message.kind === "pre-vote-answer" && message.granted && message.term !== core.term + 1) return;
   learnCommit(core, message);
   if (core.log.hasUnappliedConfiguration) {
-    // R10: a committed membership change waits to be applied, and may change which votes make a majority. The
-    // member campaigns again afterwards.
+    // R10: a membership change is committed but not applied, so this member may have an outdated list of voters. It
+    // gives up this campaign, and can campaign again once the change is applied.
     core.becomeFollower(core.term, noMember);
     return;
   }
@@ -84,7 +84,7 @@ function learnCommit(core: Core, message: MessageOf<"pre-vote-answer" | "vote-an
   if (log.term(message.commit) === message.commitTerm) log.commitTo(message.commit);
 }
 
-/** Ends the campaign when the votes decide it. Only voters of this member's own configuration count. */
+/** Counts the votes, and acts if this member has won or lost. Only the voters in its own configuration count. */
 function count(core: Core): void {
   switch (voteResult(core.voters, (id) => core.votes.get(id))) {
     case "won":

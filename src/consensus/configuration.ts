@@ -36,8 +36,8 @@ export function changed(
 }
 
 /**
- * The voters in the form that `quorum.ts` takes. `outgoing` is empty: only joint consensus needs it, and
- * members change one at a time here.
+ * The voters in the form that `consensus/quorum.ts` takes. `outgoing` is always empty, because Keelson changes one
+ * member at a time and does not use joint consensus.
  */
 export function voterSets(configuration: Configuration): VoterSets {
   return { incoming: configuration.voters, outgoing: [] };

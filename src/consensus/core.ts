@@ -151,8 +151,8 @@ export class Core {
   }
 
   /**
-   * Sets `commitDue` when a new commit index has not been written for a heartbeat interval. Usually it is
-   * written sooner, together with entries.
+   * Sets `commitDue` if a new commit index has waited a whole heartbeat interval to be persisted. Usually the index is
+   * persisted sooner, together with new entries.
    */
   tickCommit(): void {
     if (this.log.durableCommit <= this.handedHardState.commit) return;

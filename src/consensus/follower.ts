@@ -7,8 +7,8 @@ import type { MessageOf } from "./messages";
 import type { SnapshotPosition } from "./types";
 
 /**
- * One tick of a follower or candidate: it campaigns after the election timeout. The only voter of a cluster
- * campaigns at once.
+ * Handles a tick on a follower or candidate, which campaigns once the election timeout has passed. If this member is
+ * the only voter, it does not wait for the timeout.
  */
 export function tickWithoutLead(core: Core): void {
   core.electionElapsed++;
@@ -31,8 +31,8 @@ export function onLeaderEnded(core: Core): void {
   if (core.role !== "follower" || leader === noMember || !options.preVote) return;
   const rank = core.voters.incoming.filter((id) => id !== leader && id < core.id).length;
   core.becomeFollower(core.term, noMember);
-  // Brings the campaign forward by advancing `electionElapsed`. If the leader is alive after all, its next
-  // message resets that counter, and the full timeout applies again.
+  // Advance `electionElapsed`, so that this member campaigns sooner. If the leader is alive after all, its next message
+  // resets the counter, and the full timeout applies again.
   core.electionElapsed = Math.max(0, core.electionTimeout - 1 - rank * successionTicks);
 }
 
@@ -69,9 +69,9 @@ export function onAppend(core: Core, message: MessageOf<"append">): void {
 }
 
 /**
- * Refuses an append, with a hint at where the logs may match: the last entry up to `previousIndex` whose term
- * is at most `previousTerm`. Entries with higher terms must conflict, so the leader can skip them all at once
- * (paper §5.3, end).
+ * Rejects an append. The response hints where the two logs may match: at this log's last entry with index <=
+ * `previousIndex` and term <= `previousTerm`. Entries with higher terms must conflict, so the leader can skip them all
+ * in one step (paper §5.3, end).
  */
 function refuseAppend(core: Core, message: MessageOf<"append">): void {
   const { log } = core;
@@ -143,7 +143,7 @@ export function onSnapshot(core: Core, message: MessageOf<"snapshot">): void {
   answerAppend(core, message.from, true, log.commit, 0, 0);
 }
 
-/** The snapshot is installed. Log and configuration are replaced together with the state (R14). */
+/** Called once a snapshot has replaced the state. Resets the log and the configuration to match it (R14). */
 export function finishInstall(core: Core, position: SnapshotPosition): void {
   core.installing = undefined;
   core.installOffered = false;

@@ -26,8 +26,8 @@ export class Inflights {
     return this.#bytes;
   }
   /**
-   * True when no further message may be sent. The last message may exceed the byte limit, so that a large one
-   * can be sent at all.
+   * True when no further message may be sent. One message may take the total above the byte limit. Otherwise a message
+   * larger than the limit could never be sent.
    */
   get full(): boolean {
     return this.#count >= this.#messagesMax || this.#bytes >= this.#bytesMax;

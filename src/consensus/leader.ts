@@ -14,7 +14,7 @@ import { isVoter, quorumHolds, quorumIndex } from "./quorum";
 import { flushAppends } from "./replication";
 import type { ConfigurationChange, SnapshotPosition } from "./types";
 
-/** The state that only a leader has. Fails on any other role. */
+/** Returns the leader-only state. Throws if this member is not the leader. */
 function leadershipOf(core: Core): Leadership {
   assert(core.leadership !== undefined, () => `member ${core.id} is ${core.role}, not leader`);
   return core.leadership;
@@ -128,8 +128,8 @@ function refuseFollower(core: Core): {
 }
 
 /**
- * Proposes a membership change. R9: one at a time, and none before an entry of the leader's own term is
- * committed.
+ * Proposes a membership change. R9: only one change may be pending, and the leader must first have committed an entry
+ * of its own term.
  */
 export function proposeChange(core: Core, change: ConfigurationChange): ConfigurationResult {
   const { leadership, log, leader } = core;
@@ -156,8 +156,8 @@ export function requestRead(core: Core, context: number): ReadResult {
 
 /**
  * Returns a read index without a round of heartbeats, if the leader and `follower` together form a quorum (R13). The
- * follower's read index request stands in for a heartbeat response: it proves that the follower was still in `term`
- * after its reads began. So no newer leader existed when the reads began.
+ * follower sent its read index request in `term`, after its reads began. So a quorum was still in `term` when those
+ * reads began, and no newer leader can have existed then.
  */
 export function readIndexWith(core: Core, follower: MemberId, term: Term): LogIndex | undefined {
   if (term !== core.term || !committedInTerm(core)) return undefined;
@@ -197,8 +197,8 @@ export function leaderOnAppendAnswer(core: Core, message: MessageOf<"append-answ
   const { log } = core;
   leadership.flushDue = true;
   if (!message.accepted) {
-    // The follower's log can match at most up to `hintIndex`. Up to that index, its terms are at most `hintTerm`. So
-    // the leader also skips back over its own entries with a higher term.
+    // The two logs cannot match beyond `hintIndex`. Up to that index, the follower has no term above `hintTerm`. So the
+    // leader's entries with a higher term cannot match either, and the next probe skips them.
     const hint =
       message.hintTerm > 0 ? log.lastAtMost(message.hintIndex, message.hintTerm) : message.hintIndex;
     follower.refused(message.index, hint);
@@ -228,8 +228,8 @@ export function leaderOnHeartbeatAnswer(core: Core, message: MessageOf<"heartbea
   const follower = leadership.progress.get(message.from);
   if (follower === undefined) return;
   follower.recentlyActive = true;
-  // The follower is reachable, so another probe may be sent. Its answer shows whether earlier appends were
-  // lost.
+  // The follower is reachable, so another probe may be sent. The response to that probe will show whether earlier
+  // appends were lost.
   follower.probeSent = false;
   if (follower.state === "probe" || follower.match < core.log.lastIndex) {
     follower.appendDue = true;
@@ -294,7 +294,8 @@ export function offerSnapshot(core: Core, position: SnapshotPosition): void {
   for (const follower of leadership.progress.values()) {
     if (follower.state !== "snapshot" || follower.snapshotIndex !== 0) continue;
     if (position.index < core.log.startIndex || position.index <= follower.match) {
-      // The snapshot is useless: the entries right after it are compacted, or the follower has already reached it.
+      // This snapshot cannot help the follower. Either the leader has compacted the entries that follow the snapshot,
+      // or the follower's log already reaches the snapshot's index.
       follower.becomeProbe(follower.match + 1);
       leadership.flushDue = true;
       continue;

@@ -13,8 +13,8 @@ export class Leadership {
   /** Index of the empty entry that the leader appended first in its term. */
   openingIndex: LogIndex = 0;
   /**
-   * Index of the last entry that may be a membership change. A new change is refused until this entry is
-   * applied (R9).
+   * New membership changes are refused until the entry at this index is applied (R9). It is the index of the last
+   * proposed change. A new leader starts with its last log index, because any unapplied entry might be a change.
    */
   pendingConfigurationIndex: LogIndex = 0;
   /** The member that leadership is being handed to, or `noMember`. */
@@ -33,7 +33,7 @@ export class Leadership {
   wanted: { low: LogIndex; high: LogIndex; bytesMax: number }[] = [];
 
   /**
-   * Adds and removes followers as the configuration says. Replication to a new one starts at the log's end.
+   * Updates `progress` to match the members in `configuration`. Replication to a new member starts after `lastIndex`.
    */
   follow(configuration: Configuration, self: MemberId, lastIndex: LogIndex, options: ConsensusOptions): void {
     for (const id of this.progress.keys()) {

@@ -3,7 +3,7 @@
  *
  *     start ≤ applied ≤ delivered ≤ commit ≤ last
  *
- * Entries up to `delivered` were handed out to be applied. The oldest entries leave memory when the limit is exceeded,
+ * Entries up to `delivered` were handed out to be applied. Old entries leave memory when `tailBytesMax` is exceeded,
  * but only once they are on disk and delivered. They are read from storage when they are needed again.
  */
 import { assert } from "../assert";
@@ -121,8 +121,8 @@ export class Log {
   }
 
   /**
-   * The term at `index`. Undefined outside the log, and for old entries that were not loaded in this process
-   * run.
+   * The term of entry `index`. Undefined if the entry is outside the log, or is an old one that has not been read from
+   * disk since startup.
    */
   term(index: LogIndex): Term | undefined {
     if (index === this.#startIndex) return this.#startTerm;
@@ -178,7 +178,8 @@ export class Log {
     for (const entry of entries) {
       if (entry.index <= this.#last) {
         const own = entry.index <= this.#startIndex ? undefined : this.term(entry.index);
-        // If our entry's term is unknown, the entry is committed, so it cannot conflict with the leader's.
+        // A term can be unknown only for a committed entry, and a committed entry never conflicts with the leader's
+        // log.
         if (own === undefined || own === entry.term) continue;
         this.#truncateFrom(entry.index);
       }
@@ -206,7 +207,7 @@ export class Log {
       configurations.pop();
   }
 
-  /** Moves the commit index forward; a lower one changes nothing (R14). */
+  /** Raises the commit index to `index`. Never lowers it (R14). */
   commitTo(index: LogIndex): void {
     if (index <= this.#commit) return;
     assert(index <= this.#last, () => `commit ${index} is beyond the log's end ${this.#last}`);
@@ -238,7 +239,7 @@ export class Log {
     return this.#tail.slice(begin, end);
   }
 
-  /** Entries that no Ready has handed out for writing yet. */
+  /** Returns the entries that have not yet been passed to storage in a Ready. */
   unpersisted(): readonly Entry[] {
     const { handed } = this.unstable;
     return handed === this.#last ? noEntries : this.#tail.slice(this.#head + (handed + 1 - this.#tailFirst));
@@ -326,13 +327,16 @@ export class Log {
     while (this.#configurations.length > 0 && this.#configurations[0]! <= index) this.#configurations.shift();
   }
 
-  /** Whether a committed membership change may still wait to be applied (R10). */
+  /** True if the log may contain a membership change that is committed but not yet applied (R10). */
   get hasUnappliedConfiguration(): boolean {
     if (this.#applied < Math.min(this.#unseenThrough, this.#commit)) return true;
     return this.#configurations.length > 0 && this.#configurations[0]! <= this.#commit;
   }
 
-  /** Removes the oldest entries from memory while there are more bytes than the limit. */
+  /**
+   * Evicts the oldest entries from memory to stay within `#tailBytesMax`. An entry is evicted only after it has been
+   * persisted and handed out to be applied.
+   */
   trim(): void {
     if (this.#tailBytes <= this.#tailBytesMax) return;
     const limit = Math.min(this.unstable.persisted, this.#delivered);
@@ -353,7 +357,7 @@ export class Log {
     this.#head = 0;
   }
 
-  /** The log was cut: the entries up to and including `index` are gone from disk. */
+  /** Called after storage has deleted the entries up to and including `index`. Drops them from memory too. */
   compactTo(index: LogIndex, term: Term | undefined): void {
     if (index <= this.#startIndex) return;
     assert(index <= this.#applied, `cut at ${index} is beyond applied ${this.#applied}`);
@@ -365,7 +369,7 @@ export class Log {
     if (index === this.#last) this.#terms.clear();
   }
 
-  /** A snapshot replaced the state. The log is empty and continues after the snapshot's position. */
+  /** Called after a snapshot has replaced the state. Empties the log. The next entry will be `position.index + 1`. */
   resetTo(position: SnapshotPosition): void {
     assert(position.index > this.#commit, `snapshot ${position.index} is not beyond commit ${this.#commit}`);
     this.#tail = [];

@@ -12,7 +12,7 @@ export interface ConsensusOptions {
   readonly checkQuorum: boolean;
   /** Approximate limit on the entry bytes in one append message. An entry above the limit is sent alone. */
   readonly appendBytesMax: number;
-  /** How much may be sent to one follower before it acknowledges: in bytes, and in messages. */
+  /** Limits on the unacknowledged append messages to one follower: their total size, and their number. */
   readonly inflightBytesMax: number;
   readonly inflightMessagesMax: number;
   /** Limit on the bytes of log entries kept in memory. Raft requests older entries through `Ready.wanted`. */
@@ -28,7 +28,7 @@ export interface InitialState {
   /** The configuration after the entry at `applied`. */
   readonly configuration: Configuration;
   readonly start: { readonly index: LogIndex; readonly term: Term };
-  /** The newest entries; must reach back to the first entry after max(hardState.commit, applied). */
+  /** The newest entries. They must include every entry after index `max(hardState.commit, applied)`. */
   readonly tail: readonly Entry[];
   readonly lastIndex: LogIndex;
   readonly applied: LogIndex;
@@ -87,6 +87,6 @@ export interface BriefStatus {
 }
 
 export interface Status extends BriefStatus {
-  /** On a leader, one item for every other member; otherwise empty. */
+  /** On a leader, the replication progress of each of the other members. Empty if this member is not the leader. */
   readonly progress: readonly ProgressStatus[];
 }

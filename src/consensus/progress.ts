@@ -22,9 +22,9 @@ export class Progress {
   sentCommit: LogIndex = 0;
   /** In state "probe": an append was sent and is not answered yet. */
   probeSent = false;
-  /** True when an append must be sent next, even an empty one. */
+  /** True if an append must be sent to this follower, even if there are no new entries. */
   appendDue = true;
-  /** True when the member sent something since the last check for a quorum. */
+  /** True if the leader has heard from this follower since the last CheckQuorum. */
   recentlyActive: boolean;
   /**
    * The leader confirms reads with numbered rounds of heartbeats (see `ReadIndexQueue`). This is the newest round that
@@ -36,8 +36,8 @@ export class Progress {
   /** The first index of the entries that are being read from storage for this follower, or 0 if there are none. */
   wantedLow: LogIndex = 0;
   /**
-   * Index and term of the last entry or snapshot sent to this member. The next append needs this term as its
-   * prevLogTerm. It is cached here because the entry may no longer be in memory by then.
+   * Index and term of the last entry or snapshot sent to this follower. The next append needs the term as its
+   * prevLogTerm. The term is cached here because the entry may no longer be in memory by then.
    */
   learned: { readonly index: LogIndex; readonly term: Term } = { index: -1, term: 0 };
   readonly inflights: Inflights;
@@ -107,7 +107,7 @@ export class Progress {
     this.next = lastIndex + 1;
   }
 
-  /** The member acknowledged everything up to `index`. Returns false if `match` did not advance. */
+  /** Records that the follower has all entries up to `index`. Returns false if `match` did not advance. */
   acknowledged(index: LogIndex): boolean {
     if (index >= this.next) this.next = index + 1;
     if (index <= this.match) return false;

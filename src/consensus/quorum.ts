@@ -1,6 +1,6 @@
 /**
- * Majority arithmetic over two sets of voters. Single-server changes use one set; the second is there so that a
- * joint configuration (thesis §4.3) needs no new arithmetic. A decision needs a majority of each set that is not empty.
+ * Computes quorums. Single-server membership changes need only one set of voters. A second set is supported for joint
+ * configurations (Raft thesis §4.3). A quorum is a majority in every non-empty set.
  */
 import type { LogIndex, MemberId } from "../ids";
 
@@ -26,7 +26,7 @@ export function isVoter(voters: VoterSets, id: MemberId): boolean {
   return voters.incoming.includes(id) || voters.outgoing.includes(id);
 }
 
-/** The highest index that a majority of each set holds; 0 when there are no voters at all. */
+/** The highest log index that is replicated on a majority of each voter set. 0 if there are no voters. */
 export function quorumIndex(voters: VoterSets, matchOf: (id: MemberId) => LogIndex): LogIndex {
   const incoming = majorityIndex(voters.incoming, matchOf);
   if (voters.outgoing.length === 0) return incoming;

@@ -1,4 +1,4 @@
-/** Raft as a deterministic state machine. README.md says what its caller, the driver, must do. */
+/** Raft as a deterministic state machine. Its caller is called the driver; `consensus/README.md` lists its duties. */
 import { assert } from "../assert";
 import { noMember, type LogIndex, type MemberId, type Term } from "../ids";
 import { candidateAfterChange, onVoteAnswer, ownVotePersisted, startCampaign } from "./candidate";
@@ -111,7 +111,10 @@ export class Raft {
     this.#announced.term = this.#core.term;
   }
 
-  /** Call this at a steady rate: it is the only clock. A single voter campaigns at the first tick. */
+  /**
+   * Call this at a steady rate. Ticks are Raft's only clock. If this member is the only voter, it campaigns at the
+   * first tick.
+   */
   tick(): void {
     this.#core.tickCommit();
     if (this.#core.role === "leader") tickLeader(this.#core);
@@ -131,7 +134,9 @@ export class Raft {
     handle(core, message);
   }
 
-  /** Appends commands; only a leader can. The next Ready writes and sends them. */
+  /**
+   * Appends commands to the log. Works only on the leader. The new entries are persisted and sent with the next Ready.
+   */
   propose(payloads: readonly Uint8Array[]): ProposalResult {
     return proposeCommands(this.#core, payloads);
   }
@@ -149,15 +154,15 @@ export class Raft {
   }
 
   /**
-   * On the leader: returns a read index for a follower that asked in `term`, without a round of heartbeats. This
-   * requires that the two members form a quorum, and that the leader has committed an entry in `term`. Otherwise it
-   * returns undefined; use {@link readIndex} then.
+   * On the leader: returns a read index for `follower` without a round of heartbeats. `term` is the term of the
+   * follower's request. This works only if the leader and that follower form a quorum, `term` is the current term, and
+   * an entry is committed in it. Otherwise returns undefined; use {@link readIndex} then.
    */
   readIndexWith(follower: MemberId, term: Term): LogIndex | undefined {
     return readIndexWith(this.#core, follower, term);
   }
 
-  /** Call this when the leader's connections have closed and its address refuses new ones. */
+  /** Call this when the leader's process seems to have ended: its connections have closed, and new ones are refused. */
   leaderEnded(): void {
     onLeaderEnded(this.#core);
   }
@@ -191,14 +196,14 @@ export class Raft {
       ownVotePersisted(core);
   }
 
-  /** Everything up to `index` is applied. */
+  /** Call this when the state machine has applied all entries up to `index`. */
   appliedTo(index: LogIndex): void {
     this.#core.log.appliedTo(index);
   }
 
   /**
-   * Call this when the state machine applies a membership change, before `appliedTo` for that entry. Every member
-   * ignores an invalid change. Returns the resulting configuration.
+   * Call this when the state machine applies a membership change, before calling `appliedTo` for that entry. Returns
+   * the resulting configuration. An invalid change leaves the configuration unchanged, on every member alike.
    */
   applyConfiguration(change: ConfigurationChange): Configuration {
     const core = this.#core;
@@ -239,14 +244,16 @@ export class Raft {
     finishInstall(core, core.installing);
   }
 
-  /** The snapshot of `Ready.install` could not be received or installed. The member keeps its state. */
+  /**
+   * Call this if the snapshot from `Ready.install` could not be received or installed. The member keeps its old state.
+   */
   snapshotInstallFailed(position: SnapshotPosition): void {
     if (this.#core.installing?.index === position.index) abandonInstall(this.#core);
   }
 
   /**
-   * The leader's answer to `Ready.snapshotWanted`. Sends a "snapshot" message to each follower that needs a snapshot.
-   * Call {@link reportSnapshot} when a follower's transfer ends.
+   * Call this on the leader when the snapshot that `Ready.snapshotWanted` asked for is available. Raft then sends a
+   * "snapshot" message to each follower that needs it. Call {@link reportSnapshot} when a follower's transfer ends.
    */
   snapshotAvailable(position: SnapshotPosition): void {
     offerSnapshot(this.#core, position);
@@ -258,8 +265,8 @@ export class Raft {
   }
 
   /**
-   * Call this when the log was compacted up to and including `index`. `term` is the term of that entry. It is used only
-   * if Raft no longer has that term in memory.
+   * Call this when the log was compacted up to and including `index`. `term` is the term of the entry at `index`. Raft
+   * uses `term` only if it cannot look that term up in memory.
    */
   compactTo(index: LogIndex, term?: Term): void {
     this.#core.log.compactTo(index, term);

@@ -1,4 +1,4 @@
-/** Builds each `Ready` (types.ts): what the caller of Raft must persist, send and apply next. */
+/** Builds each `Ready` (`consensus/types.ts`): what the caller of Raft must persist, send and apply next. */
 import type { MemberId, Term } from "../ids";
 import type { Core } from "./core";
 import { flushLeader } from "./leader";
@@ -100,8 +100,8 @@ function take(core: Core, outbox: "sendNow" | "sendAfterPersist"): readonly Mess
 }
 
 /**
- * Returns the hard state to write now, if any. A new commit index is normally written along with the next batch. If no
- * batch comes within a heartbeat interval, `commitDue` is set and the commit index is written alone.
+ * Returns the hard state to write now, if any. If only the commit index has changed, it waits for the next log write.
+ * After a heartbeat interval without a log write, `commitDue` is set and the hard state is written by itself.
  */
 function takeHardState(core: Core, mustPersist: boolean): HardState | undefined {
   const commit = Math.max(core.log.durableCommit, core.handedHardState.commit);

@@ -56,8 +56,8 @@ export class TermRuns {
   }
 
   /**
-   * The term at `index`, which must not be beyond the log's end. Undefined for entries before the first known
-   * one.
+   * Returns the term at `index`, or undefined if `index` is before the first run. `index` must not be beyond the log's
+   * end.
    */
   at(index: LogIndex): Term | undefined {
     for (let i = this.#runs.length - 1; i >= 0; i--) {
@@ -69,7 +69,7 @@ export class TermRuns {
 
   /**
    * Searches backwards from `index` for an entry whose term is at most `term`, and returns that entry's index. If there
-   * is none, returns `min(index, first known index - 1)`.
+   * is none, returns the index just before the first run, or `index` if that is lower.
    */
   lastAtMost(index: LogIndex, term: Term): LogIndex {
     let end = index;

@@ -57,7 +57,7 @@ export type Message = MessageBase &
     | {
         readonly kind: "pre-vote-answer" | "vote-answer";
         readonly granted: boolean;
-        /** The highest index that the voter knows to be committed, and the term there (0: unknown). */
+        /** The voter's commit index, and the term of the entry at that index. The term is 0 if it is unknown. */
         readonly commit: LogIndex;
         readonly commitTerm: Term;
       }
@@ -126,9 +126,11 @@ export interface Ready {
   readonly mustSync: boolean;
   readonly entries: readonly Entry[];
   /**
-   * Identifies this batch. Pass it to `Raft.persisted` when this batch and all earlier ones are on disk. `term`
-   * and `index` are those of the log's last entry. A batch may be empty: it then only makes `sendAfterPersist`
-   * wait for the earlier batches.
+   * Identifies this batch of writes. Pass it to `Raft.persisted` when this batch and all earlier ones are on disk.
+   * `term` and `index` are those of the log's last entry.
+   *
+   * A batch may have nothing to write. Its purpose is then to delay `sendAfterPersist` until earlier batches are on
+   * disk.
    */
   readonly persist: { readonly term: Term; readonly index: LogIndex; readonly sequence: number } | undefined;
   readonly sendNow: readonly Message[];
@@ -137,9 +139,9 @@ export interface Ready {
   readonly reads: readonly ConfirmedRead[];
   /** The `context` of each read that cannot be confirmed because leadership was lost. Retry these reads. */
   readonly abandonedReads: readonly number[];
-  /** Ranges of entries that left memory and are needed again; answer with `supplyEntries`. */
+  /** Ranges of entries that Raft needs but no longer has in memory. Read them from storage and call `supplyEntries`. */
   readonly wanted: readonly WantedRange[];
-  /** A follower needs a snapshot: answer with `snapshotAvailable`. */
+  /** True if a follower needs a snapshot. Call `snapshotAvailable` when one is ready. */
   readonly snapshotWanted: boolean;
   /** A snapshot from the leader that this member needs. Install it, then call `snapshotInstalled`. */
   readonly install: SnapshotPosition | undefined;

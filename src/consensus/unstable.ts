@@ -1,11 +1,11 @@
 /**
- * Tracks which entries and hard state are on disk, which are being written, and which no Ready has returned
- * yet.
+ * Tracks log entries and hard state through three stages: not yet returned in a Ready, being written, and on disk.
  *
- * A `Completion` reports that a batch is on disk. Batches become durable in order, so it covers all earlier
- * batches too. If a new leader overwrites entries while their batch is being written, the completion does not
- * mark those indexes as persisted. This holds even if entries with the same index and term are appended again
- * (the ABA problem).
+ * A `Completion` reports that a batch is on disk. Batches become durable in order, so all earlier batches are on disk
+ * too.
+ *
+ * A new leader may overwrite entries while their batch is being written. The batch's completion then does not mark
+ * those indexes as persisted, even if entries with the same index and term were appended again (the ABA problem).
  */
 import { assert } from "../assert";
 import type { LogIndex, MemberId, Term } from "../ids";
@@ -72,14 +72,14 @@ export class Unstable {
     return true;
   }
 
-  /** The log is being overwritten from `index` on. */
+  /** Called when the log entries from `index` on are overwritten. */
   truncateFrom(index: LogIndex): void {
     this.handed = Math.min(this.handed, index - 1);
     this.persisted = Math.min(this.persisted, index - 1);
     for (const batch of this.#inFlight) batch.covers = Math.min(batch.covers, index - 1);
   }
 
-  /** A durable snapshot replaced the log. */
+  /** Called when a snapshot at `index` is on disk and has replaced the log. */
   resetTo(index: LogIndex): void {
     for (const batch of this.#inFlight) batch.covers = Math.min(batch.covers, index);
     this.handed = index;

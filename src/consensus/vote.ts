@@ -32,11 +32,11 @@ export function onVoteRequest(core: Core, message: MessageOf<"pre-vote" | "vote"
 }
 
 /**
- * Queues the answer until term and vote are on disk (R7).
+ * Queues the answer. It is sent once the term and the vote are on disk (R7).
  *
- * The answer carries the commit index, so that the candidate learns of committed membership changes. Example: in a
- * cluster of A and B, leader A removes itself. Until B learns that the removal is committed, B needs A's vote. If B's
- * log is shorter, A never grants that vote.
+ * The answer carries the commit index, so that the candidate learns of committed membership changes. Without it, an
+ * election could be stuck for ever. Example: in a cluster of A and B, leader A removes itself. B still needs A's vote
+ * until B learns that the removal is committed. But A refuses its vote if B's log is shorter.
  */
 function answerVote(core: Core, message: MessageOf<"pre-vote" | "vote">, granted: boolean): void {
   core.sendAfterPersist.push({

@@ -50,7 +50,7 @@ const types = {
 interface Asset {
   readonly type: (typeof types)[keyof typeof types];
   readonly content: Buffer;
-  /** Absent for files that are already compressed. */
+  /** A cache of the compressed content. Absent for fonts, whose format is already compressed. */
   readonly compressed?: { gzip?: Promise<Buffer>; br?: Promise<Buffer> };
 }
 

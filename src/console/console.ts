@@ -48,7 +48,10 @@ import { SignIn } from "./sign-in";
 
 const consolePath = "/ui";
 const bodyBytesMaxDefault = 2 * 1024 * 1024;
-/** In these sections, only the status bar shows the cluster status. So the status may be up to `stripAgeMsMax` old. */
+/**
+ * Pages in these console sections need the cluster status only for the status bar. So they accept a cached status that
+ * is up to `stripAgeMsMax` old.
+ */
 const statusBarOnly: ReadonlySet<Section> = new Set([
   "keys",
   "watch",
@@ -74,7 +77,7 @@ interface ConsoleOptions {
   readonly wallMs: () => number;
   /** Identifies this run of the process. It is part of request ids, and open pages use it to detect a restart. */
   readonly bootId: string;
-  /** Called for each page and action, but not for the updates of open pages. */
+  /** Called after each request for a page or an action. Not called for live updates of pages open in a browser. */
   readonly answered?: HttpObserver;
   /** Called after a broken invariant. The process must end. */
   readonly onFatal?: (error: Error) => void;
@@ -267,8 +270,8 @@ export class Console implements RestHandler {
   }
 
   /**
-   * Identifies the caller. Returns undefined when it may continue, otherwise a redirect, for example to the
-   * login page. Throws Problems.
+   * Authenticates the caller. Returns undefined if the request may proceed. Otherwise returns a redirect, for example
+   * to the login page, or throws a `Problem`.
    */
   async #admit(visit: Visit): Promise<Answer | undefined> {
     const { node, path, session } = visit;
@@ -290,8 +293,8 @@ export class Console implements RestHandler {
   }
 
   /**
-   * Throws if the caller lacks permission for this page or action. If `url` is given, the page's `allows` also checks
-   * its query parameters. Unlike most RPCs, console requests are also served by learners.
+   * Throws if the caller lacks permission for this page or action. If `url` is given, its query parameters are checked
+   * too, by `Page.allows`. A learner serves console requests, although it refuses most RPCs.
    */
   #checkPermission(call: Call, row: Pick<Page, "permission" | "allows">, url?: string): void {
     const { permission } = row;

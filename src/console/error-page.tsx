@@ -6,7 +6,7 @@ import { LinkButton } from "./components/button";
 import { Commands, ExactTime, Fact, Facts } from "./components/values";
 import type { PageContent, PageRequest } from "./page";
 
-/** Advice for the console, where it differs from the advice for users of the REST API. */
+/** The console shows this advice for these problems, instead of the advice that the REST API gives. */
 const fixesHere: Partial<Record<ProblemKind, string>> = {
   "no-space": "The overview has the cure step by step. Writes go on by themselves once there is room.",
   corrupt: "The overview names the member that differs, and the cure step by step.",
@@ -74,7 +74,7 @@ export function errorPage(problem: Problem, request: PageRequest, posted: boolea
   };
 }
 
-/** Returns the console page in the Referer header, if the user may open that page through a link. */
+/** Returns the URL of the console page that the user came from (the Referer), if the user may open it with a GET. */
 function pageBefore(request: PageRequest): string | undefined {
   const url = URL.parse(request.header("referer") ?? "");
   if (url === null || url.host !== request.header("host") || !url.pathname.startsWith("/ui/"))

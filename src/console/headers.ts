@@ -25,7 +25,7 @@ export const securityHeaders = {
   "permissions-policy": "camera=(), geolocation=(), microphone=(), payment=(), usb=()",
 } as const;
 
-/** Headers of a page. It must not be cached, because its content is only valid now and for this reader. */
+/** The headers of an HTML page. Pages must not be cached, because they show current data for one user. */
 export const pageHeaders = {
   ...securityHeaders,
   "content-type": "text/html; charset=utf-8",

@@ -20,7 +20,7 @@ const targetCharactersMax = 2_048;
 interface LiveOptions {
   /** Identifies this run of the process. When it changes, open pages know that the server was restarted. */
   readonly bootId: string;
-  /** Renders the live cells of a page. Undefined when the URL has none. */
+  /** Renders the `<Live>` elements of the page at the URL `target`. Undefined if that page has none. */
   render(target: string, call: Call): Promise<readonly LiveCell[] | undefined>;
   /** Polls the status of all members until the returned function is called. */
   keepAsking(): () => void;
@@ -37,7 +37,7 @@ interface Viewer {
 interface Watcher {
   readonly viewer: Viewer;
   readonly writer: BodyWriter;
-  /** Whether the viewer has missed changes. Then it gets all cells next time. */
+  /** Whether the viewer has missed updates. If so, its next update has all `<Live>` elements, changed or not. */
   behind: boolean;
   /** Whether the connection cannot take more data at the moment. */
   blocked: boolean;
@@ -73,7 +73,7 @@ export class LiveRooms {
     this.#options = options;
   }
 
-  /** The current live cells of a URL, for pages that cannot keep a connection open. Throws Problems. */
+  /** Renders a page's `<Live>` elements once, for browsers that cannot keep a connection open. May throw a Problem. */
   async once(target: string, call: Call): Promise<string> {
     const cells = await this.#options.render(target, call);
     if (cells === undefined) throw new Problem("not-found", "Nothing moves at this address.");

@@ -8,7 +8,7 @@ import type { Page, PageContent, PageRequest } from "./page";
 
 export const loginPath = "/login";
 
-/** The page with its form. After a failed attempt, `problem` says what is wrong. */
+/** Renders the login page. After a failed login, `problem` says what was wrong. */
 export function loginPage(request: PageRequest, to: string, user = "", problem?: Problem): PageContent {
   const { needsUser } = request;
   const { clusterId, self, members } = request.services.status.view(ownCall);

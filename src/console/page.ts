@@ -125,14 +125,11 @@ export interface Action {
   readonly section: Section;
   readonly permission: Permission;
   /**
-   * True if the action changes only the session. It is then left out of the audit log and the session's shell
-   * script.
-   */
-  readonly personal?: boolean;
-  /**
    * True if the action changes only the session. Such an action appears neither in the audit log nor on the page "My
    * clicks as a script".
    */
+  readonly personal?: boolean;
+  /** The maximum size of the posted form, in bytes. Default 2 MiB. */
   readonly bodyBytesMax?: number;
   /**
    * Whether the browser's JavaScript may stream a file of any size as the request body. The form fields are then sent

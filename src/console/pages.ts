@@ -47,7 +47,7 @@ export const pages: readonly Page[] = [
   login,
 ];
 
-/** The actions for login and logout. `console.ts` handles them itself. */
+/** Placeholders for the login and logout actions, which `console/console.ts` handles itself. */
 const session: readonly Action[] = ["/login", "/logout"].map((path) => ({
   path,
   section: "overview",

@@ -6,10 +6,10 @@
 /** How a URL is used. "query" is a GET form, whose parameters are unknown until it is submitted. */
 export type Use = "link" | "query" | "action";
 
-/** Whether the reader may use this URL. */
+/** Whether the user may use this URL. */
 type Permits = (use: Use, url: string) => boolean;
 
-/** Forbidden buttons and forms are removed. Other forbidden links become plain text. */
+/** Removes the buttons and forms that the user may not use. Ordinary links to forbidden pages become plain text. */
 export function withoutForbidden(markup: string, permits: Permits): string {
   const forbids = (use: Use, url: string | null): boolean =>
     url !== null && !permits(use, url.replaceAll("&#39;", "'").replaceAll("&amp;", "&"));

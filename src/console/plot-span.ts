@@ -16,7 +16,10 @@ export interface PlotSpan {
   /** The sliding range, such as "15m". Undefined for a fixed interval that the user has zoomed into. */
   readonly range: RangeName | undefined;
   readonly ring: RingName;
-  /** `from` and `to` are the first and last time step to plot. Each plotted point combines `together` steps. */
+  /**
+   * Metrics are recorded in numbered time steps. The plot shows steps `from` to `to`, inclusive. `together` is the
+   * number of steps that are combined into one plotted point.
+   */
   readonly from: number;
   readonly to: number;
   readonly together: number;
@@ -29,8 +32,8 @@ function spanBetween(fromMs: number, toMs: number, ring: RingName, range?: Range
   const { stepMs } = rings[ring];
   const steps = Math.max(stepsMin, Math.ceil((toMs - fromMs) / stepMs));
   const together = Math.ceil(steps / pointsMax);
-  // Each point starts at a multiple of `together` steps. So the same steps stay grouped as the plot scrolls, and the
-  // line keeps its shape.
+  // Align the points to multiples of `together`. Then a point always combines the same steps, and the line keeps its
+  // shape as the plot scrolls.
   const end = (Math.floor(toMs / stepMs / together) + 1) * together;
   const from = end - Math.ceil(steps / together) * together;
   return { range, ring, from, to: end - 1, together, fromMs: from * stepMs, pointMs: together * stepMs };
@@ -38,7 +41,7 @@ function spanBetween(fromMs: number, toMs: number, ring: RingName, range?: Range
 
 export function lastSpan(range: RangeName, nowMs: number): PlotSpan {
   const ring = windowsMs[range] <= windowsMs["1h"] ? "hour" : "day";
-  // The "day" ring buffer records each minute only after it has ended, so the plot stops one step earlier.
+  // The "day" ring buffer gets a minute's data only when that minute is over. So leave out the current minute.
   const toMs = nowMs - settleMs - (ring === "day" ? rings.day.stepMs : 0);
   return spanBetween(toMs - windowsMs[range], toMs, ring, range);
 }

@@ -28,7 +28,7 @@ interface ShellInput {
   /** Undefined if the user is not allowed to see the cluster status. */
   readonly view: ClusterView | undefined;
   readonly bootId: string;
-  /** Whether this page is the response to a POST. If so, a link to its URL cannot reload it. */
+  /** Whether this page is the response to a POST. A link cannot reload such a page, because links send a GET. */
   readonly posted?: boolean;
 }
 

@@ -20,7 +20,7 @@ import { type SlowApplyFields, slowCommand } from "./slow-apply";
 import type { LeaseInfo } from "../state/lease/lease-table";
 
 interface ApplierHost {
-  /** True while no entry may be applied, because the database must not be written. */
+  /** True while applying must pause because the database cannot take writes, for example when the disk is full. */
   holding(): boolean;
   /** A compaction was applied, so the database rows of the compacted revisions can be removed. */
   compacted(): void;
@@ -139,7 +139,7 @@ export class Applier {
     return "hold";
   }
 
-  /** If this process forwarded `command` to the leader, takes the proposal that waits for its result. */
+  /** If this process forwarded `command` to the leader, removes the matching pending proposal and returns it. */
   #forwarded(command: Command | undefined): Proposal | undefined {
     const id = command?.requestId;
     const { self, incarnation, proposals } = this.#parts;
@@ -183,8 +183,8 @@ export class Applier {
   }
 
   /**
-   * Called before a snapshot replaces the state. The entry that is being applied may be included in the
-   * snapshot, so its caller gets a timeout (outcome unknown).
+   * Called before a snapshot replaces the state. Abandons the partly applied entry, if any. The snapshot may or may not
+   * include that entry, so the client that proposed it gets a timeout (outcome unknown).
    */
   drop(): void {
     this.#long?.proposal?.reject(refuse("timeoutDueToConnectionLost"));
@@ -210,8 +210,8 @@ export class Applier {
     // Clients could not renew leases in this cluster during the live migration. So restart all TTLs when it ends.
     if (isLast && leases.term !== undefined) leases.promote(leases.term, leaseSourceOf(state));
     if (auth === undefined) return;
-    // The migration has replaced all users. Reporting this as AuthDisable invalidates the simple tokens of the
-    // old users.
+    // The migration has replaced all users, so their simple tokens must become invalid. Report the change as an
+    // AuthDisable, which has that effect.
     const change = { case: "disable", value: { $typeName: "etcdserverpb.AuthDisableRequest" } } as const;
     host.authChanged({ kind: "auth", revision: state.revision, change });
   }
@@ -270,7 +270,7 @@ function leaseSourceOf(state: StateMachine): LeaseSource {
 }
 
 function timingOf({ id, grantedTtlSeconds, remainingTtlSeconds }: LeaseInfo): LeaseTiming {
-  // For a lease without a checkpoint, the state reports the full TTL as remaining, but the lessor expects 0.
+  // If a lease's TTL was never checkpointed, the state reports the full TTL as remaining. The lessor expects 0 then.
   const checkpointedSeconds = remainingTtlSeconds < grantedTtlSeconds ? remainingTtlSeconds : 0;
   return { id, ttlSeconds: grantedTtlSeconds, remainingTtlSeconds: checkpointedSeconds };
 }

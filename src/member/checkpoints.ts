@@ -13,9 +13,9 @@ interface CheckpointsParts {
   readonly isDiskShort: () => boolean;
   /** Bytes written to the Raft log since startup. Used as an estimate of the bytes written to SQLite's WAL. */
   readonly loggedBytes: () => number;
-  /** Removes old log entries. The synced database file contains all entries up to `coveredIndex`. */
+  /** Removes old Raft log entries. Those up to `coveredIndex` may go: their effects are in the synced database file. */
   readonly cutLog: (coveredIndex: LogIndex) => Promise<void>;
-  /** Wakes the member after each checkpoint. It may have stopped applying entries while the checkpoint ran. */
+  /** Called after each checkpoint, so that the member resumes applying entries if the checkpoint had paused that. */
   readonly wake: () => void;
   readonly warn: (message: string, fields: Record<string, unknown>) => void;
   readonly fatal: (error: unknown) => void;
@@ -78,7 +78,8 @@ export class Checkpoints {
     const entries = state.flushedIndex - this.#coveredIndexAtCut;
     const pauseMs = options.bounds?.checkpointPauseMs ?? cutPauseMs;
     const intervalMs = isDiskShort() ? shortDiskCutIntervalMs : cutIntervalMs;
-    // After a commit that found no disk space, a checkpoint lets SQLite overwrite its WAL instead of growing it.
+    // If SQLite could not commit because the disk is full, a checkpoint helps: afterwards SQLite can overwrite its WAL
+    // instead of growing it.
     const isWanted = entries > 0 || state.commitRefused;
     this.#isCutDue ||=
       (entries >= options.checkpointEntries && ageMs >= pauseMs) || (isWanted && ageMs >= intervalMs);

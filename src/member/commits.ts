@@ -27,9 +27,9 @@ interface CommitsParts {
 /** After a failed commit, `#mayTry` checks the conditions for a retry at most this often. */
 const retryMs = 1_000;
 /**
- * A failed commit is retried after this long even if the disk still looks full, because SQLite may be able to
- * reuse its WAL file by then. Each failure means writing all uncommitted rows again, so the delay doubles up to
- * a minute.
+ * A failed commit is retried after this long even if the disk still looks full, because SQLite may be able to reuse its
+ * WAL file by then. A failed retry is expensive: all uncommitted rows must be written again. So the delay doubles after
+ * each failure, up to a minute.
  */
 const retryAnywayMs = 10_000;
 const retryAnywayMsMax = 60_000;
@@ -38,7 +38,7 @@ export class Commits {
   readonly #parts: CommitsParts;
   readonly #clock: Clock;
   #refused = false;
-  /** When `#mayTry` last checked for disk space, and when a commit last failed, in monotonic time. */
+  /** Monotonic times. `#lookedAtMs` is the last check for disk space. `#triedAtMs` is the last failed commit. */
   #lookedAtMs = 0;
   #triedAtMs = 0;
   #anywayMs = retryAnywayMs;
@@ -62,8 +62,8 @@ export class Commits {
   }
 
   /**
-   * Returns true if a commit failed for lack of disk space, and then prepares the retry. SQLite reports an exceeded
-   * file system quota as a generic SQLITE_IOERR, so for that error code `diskIsFull` decides.
+   * Whether a commit's error means that the disk is full. If so, this also prepares the retry. SQLite reports an
+   * exceeded file system quota as a generic SQLITE_IOERR, so that code is checked with `diskIsFull`.
    */
   #isRefusal(error: unknown): boolean {
     const code = String((error as { code?: unknown }).code);

@@ -36,9 +36,11 @@ interface ConnectParts {
  * Starts the peer transport, whose handshake also detects a member that has lost its data.
  *
  * Such a member must not return under its old id, because it has forgotten its votes and the entries it acknowledged.
- * It cannot detect the loss alone: an empty data directory looks like a first start. But its peers can. A member
- * publishes its client URLs only after it has stored entries from a leader (`membership/publication.ts`). So a member
- * that has published URLs (`hasLived`) but no such entries (`isFresh`) has lost its data.
+ * To the member itself, an empty data directory looks like a first start, so its peers must detect the loss.
+ *
+ * A member publishes its client URLs only after it has stored entries from a leader
+ * (`member/membership/publication.ts`). So data was lost if a peer knows the member's client URLs (`hasLived`), but the
+ * member has no entries from a leader (`isFresh`).
  */
 export function connect(
   peers: Peers,
@@ -66,8 +68,8 @@ export function connect(
       removed,
       hasLived: (id) => state.members().some(({ ID, clientURLs }) => ID === id && clientURLs.length > 0),
       lostData(by) {
-        // A peer reports that this member has lost its data. The report is stale if entries have arrived since
-        // the handshake.
+        // A peer reports that this member has lost its data, because the member had no entries from a leader at the
+        // handshake. Ignore the report if such entries have arrived since.
         if (!isFresh()) return;
         const id = hexId(memberId);
         fatal(

@@ -22,7 +22,7 @@ import type { StateMachine } from "../state/state-machine";
 export const hashMethod = "hash-kv";
 const HashQuestion = Type.Object({ revision: Type.Integer({ minimum: 1 }) });
 export const HashAnswerShape = Type.Object({ hash: Type.Integer(), compactRevision: Type.Integer() });
-/** How long a member that is asked for a hash waits to reach the requested revision. */
+/** When asked for the hash at a revision that it has not applied yet, a member waits up to this long to catch up. */
 const reachTimeoutMs = 3_000;
 const reachPollMs = 25;
 /** The timeout of a hash request. It is long enough to hash a few million key versions. */
@@ -214,9 +214,10 @@ export class Consistency {
   }
 
   /**
-   * The startup check: compares this member's hash with those of its peers before clients are served. Throws if the
-   * hashes differ and this member is not part of a majority with equal hashes. Stops waiting for answers once any
-   * majority agrees. Ignores peers that are down, slow or behind.
+   * Compares this member's hash with those of its peers at startup, before clients are served. Throws on a mismatch,
+   * unless a majority of the cluster has this member's hash.
+   *
+   * Stops waiting for answers once a majority has the same hash. Ignores peers that are down, slow or behind.
    */
   async checkBeforeServing(): Promise<void> {
     const { member, clock, report } = this.#parts;
@@ -318,8 +319,8 @@ export class Consistency {
   }
 
   /**
-   * Concurrent requests for the same revision share one computation. They are common when a whole cluster
-   * starts, because all members ask each other.
+   * Computes this member's hash at `revision`. Concurrent requests for the same revision share one computation. This
+   * saves work when a whole cluster starts and all members ask each other.
    */
   #hash(revision: Revision): Promise<HashAnswer> {
     const running = this.#hashing.get(revision);

@@ -38,7 +38,7 @@ interface DataDirectoryOptions {
    */
   readonly findInitialCluster?: () => Promise<readonly InitialMember[]>;
   readonly clusterToken: string;
-  /** Logs what the start found, for example how long it took to rebuild the key index. */
+  /** Logs a startup message, for example how long it took to rebuild the key index. */
   readonly report: (message: string, fields: Record<string, unknown>) => void;
   readonly logObserver?: LogObserver;
   /** The size of the log's segment files. Absent for the default. */
@@ -56,8 +56,8 @@ export interface OpenedData {
   readonly clusterId: ClusterId;
   readonly memberId: MemberId;
   /**
-   * The ids and peers that this member got when it joined. Undefined once the state lists this member, because
-   * the state then knows the peers too.
+   * The ids and peers that this member was given when it joined. Undefined once this member appears in its own
+   * replicated member list. The peers are then taken from that list.
    */
   readonly joining: JoinPlan | undefined;
 }
@@ -131,8 +131,8 @@ async function openDataDirectory(options: DataDirectoryOptions, ports: Ports): P
   // a damaged file cannot prevent a start.
   const isKnown = state.members().some(({ ID }) => ID === recovered.identity.memberId);
   const joining = isKnown ? undefined : readJoinPlan(options.dataDirectory, disk);
-  // Earlier releases created the log before they wrote its first entries, so a
-  // crash could leave an empty log.
+  // Earlier releases created the log first and wrote its initial entries afterwards. A crash between these steps left
+  // an empty log. Write the missing entries now.
   if (recovered.lastIndex === 0 && joining === undefined) {
     const { identity, first } = await founding(options);
     const [begun, wanted] = [recovered.identity, identity].map(
@@ -174,7 +174,7 @@ function reservesOf({ dataDirectory, logDirectory, bounds }: MemberOptions): [Se
   ];
 }
 
-/** Creates placeholder files. The next start frees their space, so the member can start even on a full disk. */
+/** Reserves disk space with placeholder files. If the disk is full at the next start, they are deleted to make room. */
 export function keepRoomForStart(options: MemberOptions, disk: Disk): void {
   keepStartReserve(...reservesOf(options), disk);
 }
@@ -212,9 +212,9 @@ function reportFounded({ clusterId, memberId }: LogIdentity, { report }: DataDir
 }
 
 /**
- * Chooses the identity of a member that has no data. If the member founds a cluster, also returns its first log
- * entries. If it joins one, the join plan is saved before the log is created. So the member keeps its identity even if
- * this start is interrupted.
+ * Chooses the identity of a member that has no data. For a founding member, also returns the first log entries. For a
+ * joining member, saves the identity in `join.json` before the log is created, so that it survives an interrupted
+ * start.
  */
 async function beginIdentity(
   options: DataDirectoryOptions,
@@ -245,8 +245,8 @@ async function founding(options: DataDirectoryOptions): Promise<Founding> {
 const forcedFileName = "forced-new-cluster";
 
 /**
- * Handles --force-new-cluster on a member without data, where it has no effect, as in etcd. The marker file is
- * still written. Otherwise a flag left in a systemd unit would remove all other members at the next start.
+ * Handles --force-new-cluster on a member without data. As in etcd, the flag has no effect there. But the marker file
+ * is written anyway. Otherwise a flag left in a systemd unit would remove all other members at the next start.
  */
 async function forceNothing(options: DataDirectoryOptions, disk: Disk): Promise<void> {
   const { dataDirectory, report } = options;
@@ -339,7 +339,7 @@ function openState(options: DataDirectoryOptions, findings: LogFindings, ports: 
   return { ...opened, state };
 }
 
-/** Returns the log's tail, extended back to include all uncommitted entries. Raft needs these in memory. */
+/** Returns the newest log entries. These include all uncommitted entries, because Raft needs those in memory. */
 function tailForConsensus(
   log: DurableLog,
   recovered: RecoveredLog,

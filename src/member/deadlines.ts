@@ -19,7 +19,10 @@ export class Deadlines {
     this.#propose = propose;
   }
 
-  /** Proposes the rollbacks and deletions that are due. The leader calls this every second. Duplicates are harmless. */
+  /**
+   * Proposes the rollbacks and deletions that are due. The leader calls this every second. Proposing the same operation
+   * twice is harmless.
+   */
   check(logTimeMs: number): void {
     if (this.#proposing || this.#state.records.version === 0) return;
     const due = [...this.#due(logTimeMs)];

@@ -1,7 +1,6 @@
 /**
- * Creates the data of a member of a new cluster from a state that came from elsewhere: a snapshot, or etcd. The
- * files are prepared in a subfolder and renamed at the end, so an interruption never leaves partial data that a
- * member would start from.
+ * Creates a member's data directory from a snapshot or from etcd's data. The database is built in a temporary subfolder
+ * and moved into place last. So after an interruption, a member cannot start from partial data.
  */
 import {
   closeSync,
@@ -36,8 +35,8 @@ import { databasePathOf, unfinishedName } from "./snapshots/generations";
  */
 const revisionMax = 2 ** 52;
 /**
- * This file, in the temporary folder, contains the path of the new Raft log. After an interrupted restore, it tells
- * which log to clean up.
+ * The name of a file in the temporary folder of `createMember`. The file contains the path of the new Raft log, so that
+ * the log can be found and removed after an interruption.
  */
 const logNoteName = "log-directory";
 const segmentPattern = /^[0-9a-f]{16}\.wal/;
@@ -78,8 +77,8 @@ export async function createMember(
     writeFileSync(join(unfinished, logNoteName), logDirectory, { mode: 0o600, flush: true });
     syncFile(database);
     for (const folder of [dirname(database), unfinished, dataDirectory]) disk.syncDirectory(folder);
-    // The log is created before the database is moved into place. A crash in between leaves a log without a database. A
-    // member refuses to start in that state.
+    // Create the log first, and move the database into place last. A crash in between is safe, because a member refuses
+    // to start from a log without a database.
     await beginLog(logDirectory, state);
     for (const made of [unfinished, join(dataDirectory, lockFileName), logDirectory])
       handOver(made, dataDirectory);
@@ -148,8 +147,8 @@ function rebase(path: string, { founding: { first }, bumpRevision, markCompacted
 }
 
 /**
- * Creates a log that starts with a snapshot record instead of entries. The imported keys are in no log entry,
- * so members that join later must be sent a snapshot.
+ * Creates a Raft log that starts with a snapshot record and has no entries. This makes the leader send a snapshot to
+ * members that join later. They need one, because no log entry contains the imported keys.
  */
 async function beginLog(directory: string, { founding, sha256 }: FirstState): Promise<void> {
   const { index, term } = founding.first.entries.at(-1)!;

@@ -57,7 +57,7 @@ interface HousekeepingParts {
 
 /** An estimate of how many bytes SQLite rewrites when compaction removes one row. */
 const removedRowBytes = 1024;
-/** Pages that one step of a defragmentation returns to the file system. */
+/** How many free pages one defragmentation step releases to the file system. */
 const vacuumPages = 64;
 const vacuumPauseMs = 1;
 /** How many rows one step of physical compaction scans. A step takes about 0.2 ms. */
@@ -71,7 +71,7 @@ const noRoomPauseMs = 1_000;
  * and only a commit ends it.
  */
 const idleFlushMs = 1_000;
-/** A SQLite checkpoint may block applying entries. This is how often to check whether it has ended. */
+/** Applying entries may have to wait for a SQLite checkpoint. This is how often to check whether it can resume. */
 const holdPollMs = 1;
 
 /** Lets the caller of a long operation receive progress reports and cancel the operation. */
@@ -114,7 +114,9 @@ export class Housekeeping {
   /** Ids of the moments (named revisions) that were dropped for lack of space. Kept to log each loss only once. */
   #lostMoments: readonly number[] = [];
   #vacuuming = false;
-  /** True if a compaction requested the defragmentation, which then continues even without a waiting caller. */
+  /**
+   * True if a compaction requested the current defragmentation. In that case it runs even if no caller waits for it.
+   */
   #vacuumAfterCompaction = false;
   #vacuumedBytes = 0;
   readonly #vacuumWaiters: Waiter[] = [];
@@ -207,8 +209,8 @@ export class Housekeeping {
     if (this.#flushTimer !== undefined) return;
     const { member } = this.#parts;
     this.#flushTimer = this.#clock.after(member.options.applyCommitIntervalMs, () => {
-      // Deferred, so that an already scheduled turn of the consensus loop runs first. That turn starts the sync
-      // of new log entries, which then overlaps with the blocking database commit.
+      // Defer the database commit, because it blocks. If a turn of the consensus loop is already scheduled, that turn
+      // runs first and starts syncing the Raft log. The log sync and the commit then run in parallel.
       this.#clock.defer(() => {
         this.#flushTimer = undefined;
         this.#runOrFail(() => this.#flush());
@@ -252,7 +254,7 @@ export class Housekeeping {
     logCut(cutIndex, term);
   }
 
-  /** Starts the physical compaction: removes the compacted rows in batches, with pauses between them. */
+  /** Starts physical compaction, which deletes the database rows of compacted revisions. It pauses between batches. */
   compact(): void {
     if (this.#compacting) return;
     this.#compacting = true;
@@ -263,8 +265,8 @@ export class Housekeeping {
 
   /**
    * Runs one step of physical compaction after `pauseMs`. A step blocks writes, so it scans at most
-   * `compactionStepRows` rows. If the configured batch is larger, the pause shrinks by the same factor, which keeps the
-   * configured rate.
+   * `compactionStepRows` rows, even if the option `compactionBatchRows` is larger. To keep the configured rate, pauses
+   * are scaled too: a step with a tenth of the configured rows is followed by a tenth of the configured pause.
    */
   #compactionStep(pauseMs: number): void {
     const { member } = this.#parts;

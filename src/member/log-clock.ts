@@ -11,7 +11,10 @@ import type { Clock } from "../ports";
 
 /** Clocks that differ by less than this count as equal. */
 export const toleranceMs = 10_000;
-/** Log time immediately follows a forward wall clock jump up to this size. Suspending a machine causes such jumps. */
+/**
+ * If the wall clock jumps ahead by at most this much, log time follows immediately. A machine that wakes from suspend
+ * sees such a jump.
+ */
 const aheadMaxMs = 30 * 24 * 3_600_000;
 /** If the wall clock jumps back, or ahead by more than `aheadMaxMs`, log time ignores it for at least this long. */
 const acceptedAfterMs = 3_600_000;

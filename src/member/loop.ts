@@ -21,7 +21,7 @@ export interface LoopHost {
    * Returns "hold" if nothing may be applied now: the host wakes the loop when applying can resume.
    */
   apply(entry: Entry): "done" | "again" | "hold";
-  /** Called once after each run of applied entries, with the index of the last one. */
+  /** Called after the loop has applied one or more entries. `index` is the last applied index. */
   applied(index: LogIndex): void;
   reads(reads: readonly ConfirmedRead[]): void;
   /** This member lost its leadership before these reads were confirmed. */
@@ -190,8 +190,8 @@ export class ConsensusLoop {
   }
 
   /**
-   * Drops the entries that wait to be applied. They are part of a snapshot that
-   * is about to replace the state.
+   * Drops the committed entries that are not applied yet. Called before installing a snapshot that already includes
+   * them.
    */
   dropQueue(): void {
     this.#queue = [];
@@ -202,8 +202,8 @@ export class ConsensusLoop {
     let bytes = 0;
     for (const { data } of pending.batch.entries) bytes += data.length;
     this.#olderEntries.logged(bytes);
-    // The disk write starts after this turn. Messages are flushed before that, so that followers write in
-    // parallel with the leader.
+    // The disk write starts after this turn. Flush outgoing Raft messages before then, so that the followers write the
+    // entries in parallel with the leader.
     this.#flushDue = true;
     this.#log.append(pending.batch).then(
       () => this.#persisted(pending),
@@ -216,8 +216,8 @@ export class ConsensusLoop {
     if (this.#logIsFull) {
       this.#logIsFull = false;
       this.#host.logFull(false);
-      // After `stop` the log accepts nothing more. Dropping the waiting batches is safe, because they were
-      // never acknowledged.
+      // Now write the batches that waited for disk space. After `stop` the log accepts no writes, so they are dropped.
+      // That is safe, because they were never acknowledged.
       if (!this.#stopped) for (const waiting of this.#unpersisted) this.#append(waiting);
     }
     if (pending.sendAfterPersist.length > 0) {

@@ -1,7 +1,7 @@
 /**
- * One running member. It creates, starts and stops its components, and the RPC services call it. Raft, the state
- * machine and the watch hub are deterministic. Only the member gives them clock readings, peer messages and stored
- * data.
+ * One running member, as the RPC services see it. `Member` creates, starts and stops the components. Three of them are
+ * deterministic: Raft, the state machine and the watch hub. They get the time, peer messages and stored data only
+ * through the member.
  */
 import { assert } from "../assert";
 import type { BriefStatus, Raft, Status } from "../consensus/raft";
@@ -70,7 +70,7 @@ export class Member {
   readonly housekeeping: Housekeeping;
   readonly snapshots: Snapshots;
   readonly consistency: Consistency;
-  /** Calls between members. The parts of this member register their handlers here. */
+  /** Sends and answers requests between members. This member's components register their handlers here. */
   readonly calls: PeerCalls;
   /** Timeout of proposals and linearizable reads (E1). */
   readonly requestTimeoutMs: number;
@@ -332,8 +332,8 @@ export class Member {
     state.moments.bytesMax = Math.floor(
       (options.quotaBytes < 0 ? quotaBytesDefault : options.quotaBytes) / 10,
     );
-    // A moment is a named revision whose key versions survive compaction. Deleting a moment triggers `onRecordChange`,
-    // and compaction must then remove those versions.
+    // A moment is a named revision whose key versions survive compaction. Once a moment is deleted, compaction must run
+    // again to remove those versions. Moments are stored as named records, so this listener sees the deletion.
     state.onRecordChange(() => {
       if (state.compactionPending) this.housekeeping.compact();
     });
@@ -398,8 +398,8 @@ export class Member {
   }
 
   /**
-   * Throws if the caller lacks permission, so that the write never enters the log. Local permissions may be
-   * stale, so a linearizable read comes first. Permitted writes are checked again when they are applied.
+   * Called when the local state says that the caller lacks permission. That state may be stale, so this checks again
+   * after a linearizable read. Throws if the permission is still missing, so that the write never enters the log.
    */
   async #refuseForbidden(operation: Command["operation"], { caller }: Author): Promise<void> {
     await this.linearizable();
@@ -428,7 +428,7 @@ export class Member {
     return this.#leader !== noMember && (this.isLeader || !this.isStuck);
   }
 
-  /** Proposes an operation of the member itself. Never rejects, but logs failures. */
+  /** Proposes an internal operation, such as revoking an expired lease. Logs failures instead of rejecting. */
   async #proposeQuietly(operation: Command["operation"], onlyInTerm?: Term): Promise<void> {
     if (this.#stopping) return;
     try {
@@ -542,7 +542,7 @@ export class Member {
     if (role !== "leader") this.leases.demote();
     this.#router.stateChanged();
     this.#leaderTransfer.check();
-    // Proposals and reads that waited for a leader continue at once.
+    // Wake the loop, so that it handles the proposals and reads that were waiting for a leader.
     this.#loop.wake();
   }
 
@@ -596,8 +596,8 @@ export class Member {
     const nowMs = this.#ports.clock.monotonicMs();
     const { voters } = this.#raft.briefStatus().configuration;
     const { electionTimeoutMs } = this.options;
-    // While this member cannot apply entries, its clients get an error early,
-    // so that they try another member.
+    // A follower with a full disk cannot apply entries. It times out proposals early, so that clients try another
+    // member.
     const patienceMs = this.isStuck && !this.isLeader ? electionTimeoutMs : this.requestTimeoutMs;
     this.#proposals.sweep(nowMs, patienceMs, (submittedAtMs) =>
       timeoutReason(submittedAtMs, {

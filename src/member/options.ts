@@ -34,7 +34,7 @@ export interface MemberOptions {
   readonly requestBytesMax: number;
   /** The space quota of the state database. Negative for none. */
   readonly quotaBytes: number;
-  /** When the database nears its quota, history older than this is compacted. Absent turns this compaction off. */
+  /** When the database nears its quota, history older than this is compacted. If unset, no such compaction runs. */
   readonly quotaCompactionKeepMs?: number | undefined;
   readonly autoCompaction: AutoCompaction | undefined;
   readonly compactionBatchRows: number;

@@ -10,9 +10,9 @@ export interface WorkObserver {
   /** A transaction that only reads was answered. */
   txnRead(request: TxnRequest, response: TxnResponse): void;
 
-  /** One step of a compaction removed rows and their entries in the key index. */
+  /** One step of physical compaction has removed key versions from the database and from the key index. */
   compactionStep(tookMs: number, removedRows: number): void;
-  /** A compaction has removed its last row. */
+  /** Physical compaction has finished. */
   compactionEnded(tookMs: number): void;
   /** A defragmentation begins. The returned function is called when it ends, whether it succeeds or not. */
   defragmentationBegins(): () => void;

@@ -64,7 +64,7 @@ export class Catalogue {
     return labelled;
   }
 
-  /** Declares a metric whose samples are computed at each scrape. */
+  /** Declares a metric. At each scrape, `collect` computes its samples. */
   series(name: string, type: SeriesType, help: string, collect: () => Sample[]): void {
     const series: Series = {
       name,

@@ -314,7 +314,7 @@ export function createMetrics(options: MetricsOptions = {}) {
 
     /** Metrics that etcd does not have: queues, stalls of the event loop, connections and snapshots. */
     keelson: {
-      /** Seconds that the event loop was blocked, measured by `stall-monitor.ts`. */
+      /** Seconds that the event loop was blocked, measured by `metrics/stall-monitor.ts`. */
       stall: c.histogram(
         "keelson_event_loop_stall_seconds",
         "How long the event loop was late.",

@@ -5,7 +5,7 @@ import type { WorkObserver } from "../member/work-observer";
 import type { PutRequest, TxnRequest, TxnResponse } from "../proto/gen/etcd/rpc_pb";
 import type { Metrics } from "./metrics";
 
-/** Counts a put. As in etcd, its bytes are those of key and value. */
+/** Counts a put and its size. As in etcd, the size is the length of the key plus the length of the value. */
 export function countPut({ mvcc }: Metrics, { key, value }: PutRequest): void {
   mvcc.puts.inc();
   mvcc.putBytes.inc(key.length + value.length);

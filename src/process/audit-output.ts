@@ -33,8 +33,8 @@ function openedAtFirstLine(open: () => LogFile): LogOutput {
         (file ??= open()).write(text);
       } catch (error) {
         beforeOpen.add(error);
-        // `Losses` reports lost lines only after `over()`, which normally follows a successful write. The file may
-        // never open, so call it now.
+        // `Losses` holds back its report of lost lines until `over()` is called, normally after a successful write.
+        // There may never be such a write if the file cannot be opened, so call `over()` now.
         beforeOpen.over();
       }
     },

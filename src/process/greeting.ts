@@ -1,4 +1,7 @@
-/** The text on the terminal once a member serves: its addresses, how to use it, and who can reach it. */
+/**
+ * The text printed to the terminal when a member is ready. It shows the member's addresses, how to use it, and who can
+ * reach it.
+ */
 import { resolve } from "node:path";
 import type { Server } from "../server/client-apis";
 import { hasTls, isLoopback, isUnspecified, type ServerOptions } from "../server-options";

@@ -1,7 +1,4 @@
-/**
- * A log file. When rotation is configured, a full file is renamed and a new one is begun, as etcd's
- * lumberjack does.
- */
+/** A log file with optional rotation. As in etcd, rotation renames a full file and starts a new one. */
 import {
   closeSync,
   fchownSync,
@@ -54,7 +51,7 @@ export class LogFile implements LogOutput {
     try {
       if (renamed !== undefined) fchownSync(descriptor, renamed.uid, renamed.gid);
     } catch {
-      // Only root may change the owner of a file.
+      // Ignore the failure: only root may change the owner of a file.
     }
     return new LineWriter(descriptor, this.losses);
   }

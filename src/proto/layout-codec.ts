@@ -180,14 +180,17 @@ export function decodeMessage<Shape>(typeName: string, bytes: Buffer): Shape {
 export class FieldCutter {
   #pieces: Uint8Array[] = [];
   #heldBytes = 0;
-  /** Lower bound for the size of the incomplete field. */
+  /**
+   * `add` does not parse again until this many bytes are buffered, because the incomplete field needs at least that
+   * many.
+   */
   #neededBytes = 0;
 
   get isBetweenFields(): boolean {
     return this.#heldBytes === 0;
   }
 
-  /** Adds a piece and returns the bytes of the fields it completes, if any. The caller must not reuse `piece`. */
+  /** Adds received bytes. Returns the fields that are now complete, if any. The caller must not overwrite `piece`. */
   add(piece: Uint8Array): Buffer | undefined {
     this.#pieces.push(piece);
     this.#heldBytes += piece.length;

@@ -22,7 +22,7 @@ export function loggable(schema: DescMessage, message: Message): string {
   return text.length > textMax ? `${text.slice(0, textMax)}…` : text;
 }
 
-/** etcd builds this text by hand, so its spaces differ from protobuf's text format. */
+/** Formats a transaction as etcd does. etcd's spacing here differs from protobuf's text format. */
 function txnText({ compare, success, failure }: TxnRequest): string {
   const compares = compare.map((one) => fieldsText(CompareSchema, one)).join(" ");
   return `compare:<${compares}> success:<${opsText(success)}> failure:<${opsText(failure)}>`;

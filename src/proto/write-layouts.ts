@@ -1,4 +1,4 @@
-/** Writes `gen/etcd/layouts.ts`, the table behind `layout-codec.ts`. Part of `npm run generate`. */
+/** Generates `proto/gen/etcd/layouts.ts`, which `proto/layout-codec.ts` reads. Run by `npm run generate`. */
 import { type DescField, type DescMessage, ScalarType } from "@bufbuild/protobuf";
 import { file_etcd_rpc } from "./gen/etcd/rpc_pb";
 import { Move } from "./gen/keelson/move_pb";

@@ -6,9 +6,8 @@ import { kindOf, quotesFix } from "../transport/http/byte-fields";
 import { Problem } from "../transport/http/problem";
 
 /**
- * Wraps a schema as a Standard Schema validator for Elysia, so that errors have this API's texts. Elysia's
- * own validation would copy the whole invalid body into its error, which doubles the time to refuse a
- * request.
+ * Wraps a schema as a Standard Schema validator for Elysia, so that we can write our own error messages. It also
+ * refuses a request twice as fast as Elysia's validation, which copies the whole invalid body into its error.
  */
 export function bodyCheck(schema: TSchema) {
   let compiled: TypeCheck<TSchema> | undefined;
@@ -20,7 +19,7 @@ export function bodyCheck(schema: TSchema) {
   return { "~standard": { version: 1, vendor: "keelson", types: undefined, validate } } as const;
 }
 
-/** Creates the error, which names the first wrong place in the body. */
+/** Builds the Problem for a body that violates its schema. The message gives the path of the first violation. */
 function misfit(first: ValueError | undefined): Problem {
   if (first === undefined) return new Problem("bad-body", "The body does not fit its schema.");
   const where = first.path === "" ? "The body" : `The body at ${first.path}`;
@@ -32,7 +31,7 @@ function misfit(first: ValueError | undefined): Problem {
   return new Problem("bad-body", `${where}: ${message}${instead}.`, unquoted ? { fix: quotesFix } : {});
 }
 
-/** For a union of constants, returns a message that lists the allowed values. The validator's own message does not. */
+/** For a union of constants, returns an error message that lists the allowed values. TypeBox's message omits them. */
 function choicesOf({ anyOf }: TSchema): string | undefined {
   if (!Array.isArray(anyOf)) return undefined;
   const constants = (anyOf as TSchema[]).map((one) => one["const"] as unknown);

@@ -1,6 +1,6 @@
 /**
- * A cursor says where the next page of a list begins. It contains the revision that all pages share, the
- * position, and a hash of the query.
+ * A cursor says where the next page of a key listing begins. It also contains the revision at which all pages are read,
+ * and a hash of the query.
  */
 import type { Revision } from "../ids";
 import { Problem } from "../transport/http/problem";
@@ -11,7 +11,7 @@ export interface Cursor {
   readonly lastKey: Uint8Array | undefined;
   /** The number of keys on earlier pages. Used only if the list has a custom sort order. */
   readonly skipped: number;
-  /** The number of keys in the whole range, which the first page counted. */
+  /** The number of keys in the whole range. It is counted once, when the first page is read. */
   readonly count: number;
 }
 

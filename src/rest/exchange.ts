@@ -1,6 +1,6 @@
 /**
- * One REST request. Its path, query, headers and body are read and checked here as its operation
- * (`operation.ts`) declares them.
+ * One REST request. Parses and validates its path, query, headers and body against the operation's declaration (see
+ * `rest/operation.ts`).
  */
 import { createHash } from "node:crypto";
 import type { DescMethod } from "@bufbuild/protobuf";
@@ -24,8 +24,8 @@ export const idempotencyKeyPattern = /^[\x21-\x7e]{1,128}$/;
 const noBytes = new Uint8Array(0);
 
 /**
- * The router (Elysia) gets this object in place of a Fetch `Request`. It reads only `method` and `url`. The path in
- * `url` is exactly as the client sent it.
+ * The router (Elysia) receives this object instead of a Fetch `Request`. That works because the router reads only
+ * `method` and `url`. The path in `url` is exactly as the client sent it.
  */
 export class Exchange implements RestRequest<Record<string, unknown>, Record<string, unknown>, unknown> {
   readonly method: string;
@@ -199,8 +199,8 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
   }
 
   /**
-   * Derives an idempotency key for each write of this request: the client's key, the RPC's name and a
-   * counter.
+   * Returns a distinct idempotency key for the next write, because one request can make several. The key consists of
+   * the client's Idempotency-Key, the RPC's name and a counter.
    */
   #stepIdempotency(rpc: DescMethod | undefined): Idempotency | undefined {
     if (this.#idempotency === undefined || rpc === undefined) return undefined;

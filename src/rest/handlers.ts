@@ -145,8 +145,8 @@ function isLarge({ body }: Answer): boolean {
 }
 
 /**
- * Returns the response. If it is large and too many large responses already wait for slow clients, returns an
- * error instead. This is only done for reads, because they can be repeated.
+ * Returns `answer`, or an error if `answer` is large and too many large responses are already buffered for slow
+ * clients. Only GET requests get this error, because they are safe to retry.
  */
 function unlessTooMuch(
   request: PlainRequest,

@@ -145,7 +145,8 @@ function mediaTypes(content: readonly Content[], schemas: Schemas): Json {
           { schema: { type: "string", format: "binary", description: form.description } },
         ];
       }
-      // OpenAPI 3.0 cannot describe a stream. The schema is that of one line, or of the data of one event.
+      // OpenAPI 3.0 cannot describe a stream. So the schema describes one item: a JSON line, or a server-sent event's
+      // data.
       return [form.mediaType, { schema: shapeOf(form.schema, schemas), "x-stream": form.description }];
     }),
   );

@@ -52,7 +52,10 @@ interface AnswerDescription {
   readonly headers?: Readonly<Record<string, HeaderDescription>>;
 }
 
-/** A value taken from the JSON response that the example of `operation` received. `at` is the path in that JSON. */
+/**
+ * Refers to a value in the JSON response to an earlier example. `operation` is the id of that example's operation, and
+ * `at` is the path to the value.
+ */
 interface Given {
   readonly operation: string;
   readonly at: readonly (string | number)[];
@@ -88,7 +91,7 @@ export interface RestRequest<Path, Query, Body> {
   readonly path: Path;
   readonly query: Partial<Query>;
   readonly body: Body;
-  /** The key in the path. Empty for operations without one. */
+  /** The key at the end of the URL path. Empty if the operation has no `tail` parameter. */
   readonly tail: Uint8Array;
   readonly requestId: string;
   /** Returns a request header. The name must be in lower case. */
@@ -119,7 +122,10 @@ interface Common {
    * Idempotency-Key. Any other write is "local". If a write fails, the error says whether it may have taken effect.
    */
   readonly write: "no" | "replicated" | "local";
-  /** Set this on reads that export the store's data, to audit them. Changes that require root are always audited. */
+  /**
+   * Whether requests are written to the audit log. Set this if the operation exports the store's data. Writes that
+   * require root are audited even without it.
+   */
   readonly audited?: boolean;
   /** The response may take very long or never end, so the request is canceled when the server stops. */
   readonly endless?: boolean;

@@ -90,10 +90,7 @@ const idKinds = {
   member: { below: 1n << 64n, unknown: "memberNotFound" },
 } as const;
 
-/**
- * An id of up to 16 hexadecimal digits. An impossible id such as 0 gives the same
- * error as one that does not exist.
- */
+/** A lease or member id of up to 16 hexadecimal digits. An id that is out of range, such as 0, gives "not found". */
 export function idOf(kind: keyof typeof idKinds, description: string): Parameter<bigint> {
   return {
     schema: Type.String({ pattern: "^[0-9a-fA-F]{1,16}$" }),

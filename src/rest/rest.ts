@@ -134,8 +134,8 @@ export class RestApi {
   }
 
   /**
-   * Handles a request whose path begins with {@link basePath}. `callerOf` throws if the caller may
-   * not use the API. Never rejects.
+   * Handles a request whose path begins with {@link basePath}. The returned promise never rejects. The callback
+   * `callerOf` identifies the caller, and must throw to deny access.
    */
   async ask(plain: PlainRequest, callerOf: () => Caller = () => nobody): Promise<Answer> {
     const exchange = new Exchange(plain, this.#requestId(plain), callerOf);

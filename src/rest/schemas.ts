@@ -15,7 +15,7 @@ export const HexIdIn = Type.String({
   description: "An id of up to 16 hexadecimal digits.",
 });
 
-/** An object that may not have other properties. */
+/** The schema of an object that allows only the listed properties. */
 export function strict<Properties extends TProperties>(
   properties: Properties,
   options: Record<string, unknown> = {},

@@ -29,15 +29,15 @@ export interface ThreadPorts {
 const checkIntervalMs = 500;
 const backgroundNames: ReadonlySet<string> = new Set(["JITWorker", "JSCWarmUp", "mi-scavenger"]);
 /**
- * Nice 10 gives a tenth of the normal CPU share. The time slice is long, because Linux runs threads with
- * shorter slices first.
+ * The scheduling of background threads. A nice value of 10 gives them a tenth of the normal CPU share. A long time
+ * slice lets other threads go first, because Linux prefers threads with shorter slices.
  */
 const background: ThreadSchedule = { nice: 10, sliceNs: 50_000_000 };
-/** Matches the names of Bun's pool threads, which run fsync. They get the same priority as the event loop. */
+/** Matches the names of the threads in Bun's thread pool. They run fsync, so they get the event loop's priority. */
 const servingName = /^Bun Pool/;
 /**
- * The time slice of the event loop and pool threads: a third of Linux's default, so they are scheduled
- * sooner.
+ * The scheduler time slice for the event loop thread and the pool threads. It is a third of Linux's default, because
+ * Linux runs threads with shorter slices first.
  */
 const servingSliceNs = 500_000;
 
@@ -48,9 +48,9 @@ export function startBackgroundThreads(ports: ThreadPorts = systemPorts): () => 
   const settled = new Set<number>();
   const prioritize = (thread: number, name: string, own: number): void => {
     if (backgroundNames.has(name)) {
-      // If the event loop's nice value (`own`) is negative, add it to the target: -5 turns 10 into 5. Otherwise
-      // background threads could starve while the event loop waits for them. Never go below the thread's current nice
-      // value: that needs root, and a high value was set on purpose.
+      // If the event loop has a raised priority (`own` < 0), raise this thread's priority by the same amount. Otherwise
+      // the thread could starve while the event loop waits for it.
+      // But never lower the thread's current nice value. That needs root, and could undo a deliberate setting.
       const nice = Math.max(background.nice + Math.min(0, own), ports.nice(thread));
       ports.schedule(thread, { ...background, nice });
     } else if (thread === ports.own || servingName.test(name)) {
@@ -70,7 +70,7 @@ export function startBackgroundThreads(ports: ThreadPorts = systemPorts): () => 
     const present = new Map<number, string>();
     for (const thread of threads) {
       try {
-        // A new thread has its parent's name until it sets its own.
+        // A new thread has its parent's name at first. So read the name again until two checks in a row agree.
         const name = (settled.has(thread) ? known.get(thread) : undefined) ?? ports.name(thread);
         if (known.get(thread) === name) settled.add(thread);
         else prioritize(thread, name, own);

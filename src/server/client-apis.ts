@@ -45,8 +45,8 @@ export interface Server {
   /** The REST API, for in-process calls. */
   readonly rest: RestApi;
   /**
-   * Accepts no new connections, waits for unary calls, ends streams, and closes the
-   * member. Takes about 10 s at most.
+   * Stops accepting connections, waits for running unary calls, ends all streams, and closes the member. Takes about 10
+   * s at most.
    */
   stop(): Promise<void>;
 }

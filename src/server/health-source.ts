@@ -5,7 +5,7 @@ import { AlarmType } from "../proto/gen/etcd/rpc_pb";
 import type { HealthSource, Versions } from "../transport/http/health-source";
 import { etcdClusterVersion, etcdLevel } from "../version";
 
-/** The data for the health checks. etcd's checks read a key; Keelson's read only the store's revision. */
+/** The data for the health checks. Where etcd reads a key to check its health, Keelson reads the store's revision. */
 export function healthSource(member: Member): HealthSource {
   const readKey = () => {
     if (member.stopping) throw refuse("stopped");
@@ -24,8 +24,8 @@ export function healthSource(member: Member): HealthSource {
       await member.linearizable();
       readKey();
     },
-    // Some clients fail on the cluster version "not_decided". So until the version is decided, report the version that
-    // this release will propose.
+    // Until the cluster has agreed on a version, etcd reports "not_decided", which breaks some clients. Keelson instead
+    // reports the version that it is going to propose.
     versions: () => versionsOf(member, etcdClusterVersion),
   };
 }

@@ -17,11 +17,12 @@ interface IdleCollectorPorts {
 const checkIntervalMs = 100;
 /** The event loop counts as idle when it uses less than this share of a processor. */
 const idleShare = 0.2;
-/** A collection starts after this many idle checks in a row. */
+/** A collection starts when this many checks in a row have found the event loop idle. */
 const idleChecksMin = 3;
 /**
- * A second collection runs after this many further idle checks. One is not enough: a collection misses objects that are
- * allocated while it runs, and the first `collect()` may only finish a collection that began under load.
+ * After the first collection, a second one starts when this many more checks have found the event loop idle. It is
+ * needed because the first `collect()` may merely finish a collection that began under load. That collection misses all
+ * garbage that was allocated while it ran.
  */
 const repeatAfterChecks = 8;
 /**
@@ -29,7 +30,7 @@ const repeatAfterChecks = 8;
  * threshold is low, because one second of puts already leaves 250 MB of garbage.
  */
 const workMs = 300;
-/** Each idle check multiplies the accumulated busy time by this factor: a half-life of seven seconds. */
+/** While the event loop is idle, each check multiplies `busyMs` by this factor. That halves it every seven seconds. */
 const forgetting = 0.99;
 
 /** Starts the checks. The returned function stops them. */

@@ -30,8 +30,9 @@ const uncounted: ReadonlySet<string> = new Set(["getActivity", "getOverview"]);
 const noSizes = { requestBytes: 0, answerBytes: 0 };
 
 /**
- * A histogram with buckets from 0.1 ms to 13 s. The reported cluster health depends on latencies above 13 ms, so the
- * buckets are narrow there. If their bounds kept doubling, requests of 55 ms would show a p99 of 100 ms.
+ * A histogram with buckets from 0.1 ms to 13 s. Up to 13 ms, each bound is twice the previous one. Above 13 ms the
+ * steps are finer, because those latencies decide the reported cluster health. With doubling bounds, requests of 55 ms
+ * would show a p99 of 100 ms.
  */
 export function latencyHistogram(): Histogram {
   return new Histogram(

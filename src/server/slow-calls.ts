@@ -1,4 +1,4 @@
-/** Logs slow unary calls with etcd's message and fields, because tools and people search for them. */
+/** Logs slow unary calls. The message and its fields are the same as in etcd, so that existing log searches work. */
 import { create, type DescMessage, fromBinary, type MessageShape, toBinary } from "@bufbuild/protobuf";
 import { concatBytes, emptyBytes } from "../bytes";
 import { goDuration } from "../go-duration";

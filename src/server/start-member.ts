@@ -15,9 +15,9 @@ import { openStateDatabase } from "../storage/sqlite";
 
 /** Callbacks for the cases in which the server ends by itself. */
 export interface ServerEnds {
-  /** The process must end at once, because the state can no longer be trusted. */
+  /** Called when the member's state can no longer be trusted. The process must exit immediately. */
   fatal(error: unknown): void;
-  /** The member was removed from its cluster. The server should finish running calls and stop. */
+  /** Called when the member was removed from its cluster. The server should let open calls finish, and then stop. */
   removed(): void;
   /** Where the audit log goes. If unset, only the newest audit entries are kept, in memory. */
   readonly auditOutput?: LogOutput | undefined;

@@ -34,9 +34,7 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
   readonly #tokens: Tokens;
   readonly #audit: Audit;
   readonly #throttle = new LoginThrottle(systemClock);
-  /**
-   * The current auth table, kept so that `#replaced` can compare it with the one that a snapshot installs.
-   */
+  /** The current auth table. When a snapshot installs a new table, `#replaced` compares the two. */
   #auth: AuthTable;
 
   constructor(member: Member, options: AccessOptions) {

@@ -211,9 +211,9 @@ export class AuthService {
 }
 
 /**
- * Chooses the error for an auth change while some member runs an older release that cannot apply the change. If an
- * etcd without users or roles would refuse the change, the error is etcd's. If the change would have to be stored,
- * the error is Keelson's own `noUsers`.
+ * Chooses the error for an auth change while some member runs a release that does not support users. An invalid change,
+ * such as deleting an unknown user, gets the error that etcd would give. A valid change gets Keelson's own error
+ * `noUsers`. If users or roles already exist (`isEmpty` is false), every change gets `noUsers`.
  */
 function refusalOfOlder(change: Change, isEmpty: boolean): RefusalName | undefined {
   if (!isEmpty) return "noUsers";

@@ -28,11 +28,11 @@ export interface WatchBackend {
    * the listener.
    */
   onStop(listener: () => void): () => void;
-  /** Returns an error if the caller may not watch this range. If absent, every watch is allowed. */
+  /** Returns an error if the caller may not watch this range. A backend without this method allows every watch. */
   refusal?(request: WatchCreateRequest, call: Call): StoreError | undefined;
   /** Calls `listener` when permissions may have changed. Absent in backends without authentication. */
   onAuthChange?(listener: () => void): void;
-  /** Returns an error if the caller of an open watch may no longer see these keys. */
+  /** Checks the permissions of an open watch again. Returns an error if `caller` may no longer read `range`. */
   refusalNow?(range: WatchedRange, caller: Caller): StoreError | undefined;
 }
 

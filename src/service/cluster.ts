@@ -66,10 +66,7 @@ export class ClusterService {
     return create(MemberRemoveResponseSchema, { header: this.#header(), members: [...members] });
   }
 
-  /**
-   * Changes the peer URLs of a member. Invalid URLs are refused. etcd accepts any text here,
-   * and fails later when it uses it.
-   */
+  /** Changes the peer URLs of a member. Refuses invalid URLs, unlike etcd, which stores them and fails later. */
   async memberUpdate({ ID, peerURLs }: MemberUpdateRequest, _call: Call): Promise<MemberUpdateResponse> {
     const members = await this.#member.updateMember(ID, this.#urlsFor(ID, peerURLs));
     return create(MemberUpdateResponseSchema, { header: this.#header(), members: [...members] });

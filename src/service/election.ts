@@ -169,8 +169,8 @@ export class ElectionService {
   }
 
   /**
-   * Waits for the first put under `prefix` after `revision`. Returns undefined if those revisions are compacted. The
-   * caller must then read the current leader again.
+   * Waits for the first put under `prefix` after `revision`. Returns undefined if a compaction cancels the watch. The
+   * caller must then read the election's current leader again.
    */
   async #firstPut(
     prefix: Uint8Array,

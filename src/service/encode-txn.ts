@@ -1,6 +1,6 @@
 /**
- * Encodes large responses of transactions in slices, so that other work can run in between: encoding 32 MB at
- * once would block the event loop for a tenth of a second. Field numbers are those of `etcd/rpc.proto`.
+ * Encodes large transaction responses in slices, so that other work can run in between. Encoding 32 MB in one go would
+ * block the event loop for 100 ms. Field numbers are those of `proto/etcd/rpc.proto`.
  */
 import { toBinary } from "@bufbuild/protobuf";
 import { type KeyValue, KeyValueSchema } from "../proto/gen/etcd/kv_pb";
@@ -16,7 +16,7 @@ import { varintSize, writeVarint } from "../proto/wire";
 import { EncodedMessage } from "../proto/encoded-message";
 import { encodeRecords, rangeRecordTag } from "./encode";
 
-/** Responses with more key-values than this, or more bytes of keys and values, are encoded in slices. */
+/** A response is encoded in slices if it exceeds either limit: the number of key-values, or their total size. */
 const atOnceKeysMax = 1_000;
 const atOnceBytesMax = 512 * 1024;
 /** A slice holds up to this many key-values and bytes. Encoding one slice takes about a millisecond. */

@@ -62,7 +62,7 @@ export function encodeRecords(tag: number, records: readonly Uint8Array[]): Uint
   return bytes;
 }
 
-/** The encoded field `count: 1`. It is prebuilt, because every read of one existing key ends with it. */
+/** The encoded field `count: 1`. It is prebuilt, because every response that finds a single key ends with it. */
 const oneFound = Uint8Array.of(0x20, 1);
 
 /**

@@ -16,7 +16,7 @@ import {
 import type { Call, ServerStream } from "../api/call";
 
 /**
- * Reports the health of the whole server, which has the empty service name. It is SERVING until
+ * Reports the health of the whole server. Clients ask for it with the service name "". The status is SERVING until
  * `setServing(false)` is called.
  */
 export class HealthService {

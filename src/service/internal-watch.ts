@@ -1,6 +1,4 @@
-/**
- * Watches that the lock and election services open internally, for example to wait until a lock is released.
- */
+/** The internal watches of the lock and election services. They are used, for example, to wait for a lock's release. */
 import { create, fromBinary } from "@bufbuild/protobuf";
 import { concatBytes } from "../bytes";
 import type { StoreError } from "../errors";
@@ -22,8 +20,8 @@ import type { WatchBackend } from "./backend";
 const waitingMax = 16;
 
 /**
- * An abort signal for a waiting call. It fires when the call is canceled or the member stops. All watches of
- * the call share it, so that the call and the member get only one listener each.
+ * An abort signal for a blocking RPC, such as Lock. It fires when the RPC is canceled or the member stops. All watches
+ * of the RPC share one Lifeline, so `onCancel` and `onStop` are registered only once.
  */
 export class Lifeline {
   #ended: StoreError | undefined;

@@ -26,7 +26,10 @@ export interface JobView {
   readonly error: string | undefined;
 }
 
-/** The `Call` under which a job runs. Its `caller` is whoever started the job. It outlives the original request. */
+/**
+ * The `Call` that a job passes to services. It has the caller of the request that started the job, but stays open after
+ * that request ends.
+ */
 export interface JobContext extends Call {
   progress(done: number, total: number): void;
 }

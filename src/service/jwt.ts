@@ -1,4 +1,4 @@
-/** Signed tokens (JSON Web Tokens) with the claims and methods of etcd. */
+/** Signs and verifies JSON Web Tokens, with the same claims and signing algorithms as etcd. */
 import {
   constants,
   createHmac,
@@ -36,7 +36,7 @@ export class Jwt implements Tokens {
   readonly #keys: Keys;
   readonly #verified = new Map<string, Verified>();
 
-  /** @throws {Error} when the keys are missing, do not fit the method or do not belong together. */
+  /** @throws {Error} if the keys are missing, do not fit the signing algorithm, or are not a matching pair. */
   constructor(options: JwtOptions) {
     this.#method = options.method;
     this.#ttlMs = options.ttlMs;

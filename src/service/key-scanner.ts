@@ -127,13 +127,13 @@ export class KeyScanner {
   }
 
   /**
-   * Returns values that change whenever the range changes: its newest revision and its key count. The count
-   * is needed because a deletion leaves no revision behind once it is compacted.
+   * Returns the range's newest revision and its key count, so that a caller can detect changes. The revision alone
+   * would miss a deletion whose tombstone has been compacted.
    */
   stamp(bounds: Bounds, call: Call): { readonly revision: Revision; readonly keys: number } {
     const { index, revision } = this.#member.state.store;
-    // A caller who may not read the whole range gets only the store revision, which every response has
-    // anyway.
+    // If the caller may not read the whole range, return only the store's revision. This leaks nothing, because every
+    // response header contains that revision.
     if (this.#refusal(bounds, call) !== undefined) return { revision, keys: 0 };
     return {
       revision: index.newestIn(bounds.low, bounds.high),

@@ -77,7 +77,9 @@ export class KvService {
   readonly #streams: RangeStreams;
   readonly #meter: RangeMeter;
   readonly #readIndex: TracedReadIndex;
-  /** Bytes read since reads last had to wait for a new turn of the event loop. See `turnBytesMax`. */
+  /**
+   * Counts the bytes read. When it exceeds `turnBytesMax`, reads wait for the next event-loop turn, which resets it.
+   */
   #turnBytes = 0;
   #nextTurn: Promise<void> | undefined;
 
@@ -173,7 +175,7 @@ export class KvService {
   }
 
   async #rangeInSlices(request: RangeRequest, call: Call): Promise<EncodedMessage> {
-    // Permissions may have changed while the range waited for its turn.
+    // Check permissions again. They may have changed while this request was queued behind other large ranges.
     checkRead(this.#member, call, request.key, request.rangeEnd);
     this.#member.consistency.refuseWhenDamaged();
     const beganAtMs = this.#meter.begins(request);
@@ -234,7 +236,7 @@ export class KvService {
     if (call.canceled) throw refuse("canceled");
   }
 
-  /** Answers a range in parts. See {@link RangeStreams}. */
+  /** Streams the result of a range request as several responses. See {@link RangeStreams}. */
   async rangeStream(
     stream: ServerStream<typeof RangeRequestSchema, typeof RangeStreamResponseSchema>,
     call: Call,
@@ -257,9 +259,7 @@ export class KvService {
     return encodePut(this.#member.headers.field(result.revision), result.previous);
   }
 
-  /**
-   * Reads one key and returns its fields, without building a RangeResponse, which makes REST reads cheaper.
-   */
+  /** Reads a single key for the REST API. Cheaper than `range`, because it builds no RangeResponse. */
   async getKey(request: RangeRequest, call: Call): Promise<{ revision: number; kv: KeyParts | undefined }> {
     checkRange(request);
     call.trace?.touches(request);
@@ -284,10 +284,7 @@ export class KvService {
     };
   }
 
-  /**
-   * Like {@link put}, but returns the key's version, which a PutResponse does not have. It
-   * is 1 if the put created the key.
-   */
+  /** Like {@link put}, but also returns the key's new version. The version is 1 if the put created the key. */
   async putVersion(request: PutRequest, call: Call): Promise<{ revision: number; version: number }> {
     checkPut(request);
     call.trace?.touches(request);
@@ -334,7 +331,7 @@ export class KvService {
     return this.#largeRanges.pass(() => this.#readTxnInSlices(request, call), call);
   }
 
-  /** An upper limit of the keys that the ranges of a transaction scan. */
+  /** Returns an upper bound on the number of keys scanned by a transaction's range operations. */
   #keysOf({ success, failure }: TxnRequest): number {
     let keys = 0;
     for (const { request } of [...success, ...failure]) {

@@ -14,8 +14,8 @@ const TimesAnswer = Type.Array(Type.Union([Type.Number(), Type.Null()]));
 /** Number of leases and keys to visit before yielding to the event loop. */
 const sliceVisits = 10_000;
 /**
- * Finding the names of locks and elections needs a scan of all leases and their keys. The larger the scan, the longer
- * its result is cached: `visits / visitsPerMs` milliseconds.
+ * Determines how long the names of locks and elections are cached. Finding them needs a scan of all leases and their
+ * keys. The result is cached for 1 ms per this many leases and keys scanned.
  */
 const visitsPerMs = 20;
 

@@ -38,7 +38,10 @@ interface DescribedLease {
 
 export class LeaseService {
   readonly #member: Member;
-  /** Lets only one call at a time list all leases. Each running call would add work to every event loop turn. */
+  /**
+   * Only one call at a time may list all leases. A listing does some work in every event loop turn, so many concurrent
+   * listings would delay other requests.
+   */
   readonly #lists = new Gate(1, waitingRangesMax);
   readonly #ttlSecondsMin: number;
   /** The number of answered renewals, for metrics. */

@@ -80,8 +80,9 @@ export class LockService {
         own = await waitForTurn(kv, this.#watch, prefix, place, call, lifeline);
       } catch (error) {
         const left = await leaveQuietly(kv, place, call);
-        // If the caller's key could not be deleted, it is still queued and may get the lock later. Report that instead
-        // of "canceled". Some canceled calls still get a response, such as a REST request whose wait has timed out.
+        // If the caller's key could not be deleted, the caller may still get the lock later. So report "still queued"
+        // instead of "canceled". The client of a canceled call may yet see the error, for example if a REST wait timed
+        // out.
         if (!left && error instanceof StoreError && error.code === GrpcCode.canceled) throw stillQueued();
         throw error;
       }

@@ -17,7 +17,7 @@ const forgetMs = 60_000;
 const rememberedMax = 10_000;
 /** How many wrong passwords and how many connections are remembered for one user and address. */
 const detailsMax = 64;
-/** The most failed logins whose responses are delayed concurrently. Further ones are answered without delay. */
+/** At most this many refusals are being delayed at any time. Beyond that, failed logins are answered without delay. */
 const waitingMax = 10_000;
 
 export interface Attempt {
@@ -35,7 +35,7 @@ class Failures {
   lastAtMs = 0;
   comparing = 0;
   comparedAtMs = -Infinity;
-  /** Known wrong passwords, each with the hash it failed against. Retrying one needs no hashing. */
+  /** Maps a failed attempt's digest to the stored hash that it did not match. A repeat is refused without bcrypt. */
   readonly wrong = new Map<string, Uint8Array>();
   readonly byConnection = new Map<string | undefined, number>();
   /**
@@ -53,7 +53,7 @@ export class LoginThrottle {
   readonly #right = new Map<string, Uint8Array>();
   readonly #failures = new Map<string, Failures>();
   readonly #running = new Map<string, { readonly hash: Uint8Array; readonly fits: Promise<boolean> }>();
-  /** Restricts throttled attempts to one hashing thread. */
+  /** Checks the passwords of throttled attempts one at a time, so that they occupy only one bcrypt thread. */
   readonly #slowLane = new Gate(1, 16);
   #waiting = 0;
 
@@ -109,8 +109,8 @@ export class LoginThrottle {
   }
 
   /**
-   * Lets one throttled attempt per second proceed, and throws `tooManyLogins` for the others. The attempt from the
-   * connection with the fewest tries wins.
+   * Lets one throttled attempt per second proceed, and throws `tooManyLogins` for the others. It prefers the connection
+   * that has made the fewest attempts.
    */
   async #turn(attempt: Attempt, failures: Failures): Promise<void> {
     const tries = ({ remote }: Attempt): number => failures.byConnection.get(remote) ?? 0;
@@ -124,7 +124,7 @@ export class LoginThrottle {
     });
     if (tries(attempt) < tries(round.chosen)) round.chosen = attempt;
     if (round.chosen === attempt) await round.over;
-    // Delay each refusal separately, so that they are not all sent in one turn of the event loop.
+    // A refused attempt waits on its own timer. If all waited for `round.over`, they would be answered in one burst.
     else await this.#holdRefusal();
     if (round.chosen !== attempt) throw refuse("tooManyLogins");
   }

@@ -41,14 +41,12 @@ import { noteDownload } from "./status/last-backup";
 import { Gate } from "../api/gate";
 import { checkRoot } from "./permissions";
 
-/** Rows hashed before other work gets a turn. */
+/** How many key versions are hashed before yielding to the event loop. */
 const hashSliceRows = 2_000;
 /** How many database bytes one SnapshotResponse carries. */
 const blobBytes = 32 * 1024;
 const digestBytes = 32;
-/**
- * The protobuf tags of `remaining_bytes` and `blob` in a SnapshotResponse, and its encoded `version` field.
- */
+/** Pre-encoded pieces of a SnapshotResponse: the protobuf tags of two fields, and the whole `version` field. */
 const [remainingBytesTag, blobTag] = [0x10, 0x1a];
 const versionField = Uint8Array.of(0x22, etcdClusterVersion.length, ...Buffer.from(etcdClusterVersion));
 /** The formats that etcd accepts for a downgrade target: major.minor ("3.5") or a full version ("3.5.0"). */
@@ -236,8 +234,8 @@ export class MaintenanceService {
       const databaseBytes = snapshot.bytes - digestBytes;
       let offset = 0;
       const stalled = this.#whenStalled(() => offset, call);
-      // `pieces` reuses its buffers. That is safe: gRPC and the gateway copy each blob before they accept the
-      // next.
+      // `snapshot.pieces` overwrites its buffers as it goes. That is safe, because gRPC and the gateway both copy a
+      // blob before they accept the next blob.
       for await (const piece of snapshot.pieces(databaseBytes)) {
         for (let at = 0; at < piece.length; at += blobBytes) {
           const blob = piece.subarray(at, at + blobBytes);

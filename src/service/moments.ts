@@ -18,7 +18,7 @@ import { checkRead } from "./permissions";
 import { RecordService } from "./records";
 
 export const momentKeptMsDefault = 7 * 86_400_000;
-/** Soft size limit of a response. The key that exceeds it is the last one included. */
+/** Soft size limit of a response. The response ends with the key that takes its size over the limit. */
 const answerBytesMax = 4 * 1024 ** 2;
 
 export interface MomentInfo extends Moment {
@@ -65,7 +65,7 @@ export class MomentService {
     this.#wallMs = wallMs;
   }
 
-  /** The most bytes that this member keeps for all moments together. */
+  /** Limit on the total bytes that this member retains to keep moments readable. */
   get bytesMax(): number {
     return this.#member.state.moments.bytesMax;
   }
@@ -106,7 +106,7 @@ export class MomentService {
     return this.get(name, call);
   }
 
-  /** Changes when a named moment expires. */
+  /** Sets a new expiry time for a moment. */
   async keepUntil(name: string, untilMs: number, call: Call): Promise<MomentInfo> {
     this.#checkUntil(untilMs);
     const { value, version } = await this.#record(name);

@@ -26,7 +26,9 @@ export class MoveService {
     return create(MoveInResponseSchema, { source, step: BigInt(step), revision: BigInt(member.revision) });
   }
 
-  /** Applies one of a migration's many steps. Only the first, the last and those that replace users are audited. */
+  /**
+   * Applies one step of a migration. A step goes to the audit log only if it is the first or last, or replaces users.
+   */
   async #step(request: MoveInRequest, call: Call): Promise<void> {
     const who = { caller: call.caller, remote: call.remote };
     const begins = !this.#member.state.isMoving;

@@ -9,7 +9,7 @@ import type { JobContext } from "./jobs";
 import type { SnapshotInfo } from "./snapshots";
 import type { PinnedSnapshot } from "../storage/jobs/pinned-snapshot";
 
-/** The maximum number of these temporary snapshots. While one exists, compaction removes no rows. */
+/** The maximum number of temporary snapshots. Physical compaction is paused while any of them exists. */
 const passingMax = 4;
 /**
  * A snapshot is removed if it is not read for this long. A client whose connection

@@ -1,7 +1,7 @@
 /**
- * Permission checks that depend on the request, such as on its keys. `api/admission.ts` checks those that
- * depend only on the method. Writes are checked by `state/auth/judge.ts`, before they are proposed and when
- * they are applied.
+ * Permission checks that depend on a request's content, such as its keys. Checks that depend only on the method are in
+ * `api/admission.ts`. Writes are checked by `state/auth/judge.ts`, both before they are proposed and when they are
+ * applied.
  */
 import type { Call } from "../api/call";
 import type { Caller } from "../api/caller";
@@ -56,8 +56,8 @@ export function checkLease(
 ): void {
   if (!state.auth.enabled) return;
   check(call, (caller) => {
-    // `refusalOfLease` checks only the attached keys, so it would let anyone use a lease that has none. Callers without
-    // a login therefore go to `refusalOfRoot`, which refuses anonymous clients.
+    // `refusalOfLease` checks only the attached keys, so even an anonymous client passes if the lease has no keys. So
+    // callers without a login are checked with `refusalOfRoot`, which refuses anonymous clients.
     const isUser = caller.authRevision !== undefined;
     return isUser ? state.refusalOfLease(caller, id, access) : state.auth.refusalOfRoot(caller);
   });

@@ -44,8 +44,8 @@ const codesKept: ReadonlySet<GrpcCode> = new Set<GrpcCode>([
 ]);
 
 /**
- * An error of the lock or election service. etcd gives all of them the code Unknown. `refusal` is the cause,
- * for callers inside this process.
+ * Creates an error of the lock or election service. As in etcd, its code is Unknown. `refusal` lets code in this
+ * process recognize the underlying error.
  */
 export function programError(text: string, refusal?: RefusalName): StoreError {
   return new StoreError(GrpcCode.unknown, text, true, refusal);
@@ -76,7 +76,7 @@ export async function runProgram<Result>(
 /** A participant's place in the queue. */
 export interface Place {
   readonly key: Uint8Array;
-  /** The fencing token: it is higher for each later holder. */
+  /** Serves as a fencing token: each holder of the lock has a higher create revision than the previous holder. */
   readonly createRevision: bigint;
 }
 
@@ -153,16 +153,13 @@ export function keyRequest(key: Uint8Array): RangeRequest {
   return create(RangeRequestSchema, { key });
 }
 
-/** Returns the key-values that the range at `index` of a transaction found. */
+/** Returns the key-values from `response.responses[index]`, or none if that is not a Range response. */
 export function foundBy(response: TxnResponse, index: number): readonly KeyValue[] {
   const answer = response.responses[index]?.response;
   return answer?.case === "responseRange" ? answer.value.kvs : [];
 }
 
-/**
- * Leaves the queue: deletes the key if it still has the same create revision. The
- * response has the store's revision.
- */
+/** Leaves the queue: deletes `place.key` if its create revision is still `place.createRevision`. */
 export async function leave(kv: KvBackend, place: Place, call: Call): Promise<TxnResponse> {
   const remove = create(DeleteRangeRequestSchema, { key: place.key });
   const op = create(RequestOpSchema, { request: { case: "requestDeleteRange", value: remove } });
@@ -170,8 +167,8 @@ export async function leave(kv: KvBackend, place: Place, call: Call): Promise<Tx
 }
 
 /**
- * Leaves the queue after the caller was canceled. Returns false if that failed: the key then
- * stays until its lease expires.
+ * Removes the key of a canceled call from the queue. Returns false if the delete fails. The key then stays until its
+ * lease expires.
  */
 export async function leaveQuietly(kv: KvBackend, place: Place, call: Call): Promise<boolean> {
   const detached = new PlainCall(call.caller, undefined, call);
@@ -185,9 +182,10 @@ export async function leaveQuietly(kv: KvBackend, place: Place, call: Call): Pro
 }
 
 /**
- * Waits until all older keys in the queue are deleted. Watches only the direct predecessor, so that each
- * deletion wakes one waiter. Then reads the caller's own key and returns that response. Returns undefined as
- * soon as the caller's key is deleted, for example because its lease expired.
+ * Waits until all older keys in the queue are deleted, then returns a Range response with the caller's own key. Returns
+ * undefined as soon as the caller's key is deleted, for example because its lease expired.
+ *
+ * Each waiter watches only the older key directly before its own, so a deletion does not wake the whole queue.
  */
 export async function waitForTurn(
   kv: KvBackend,
@@ -219,8 +217,8 @@ export async function waitForTurn(
 }
 
 /**
- * Waits until one of two keys is deleted after `revision`. Returns true for the predecessor's key
- * and false for the caller's own.
+ * Waits until the key `predecessor` or the key `own` is deleted after `revision`. Returns false if the deleted key is
+ * `own`, otherwise true.
  */
 async function waitUntilGone(
   backend: WatchBackend,
@@ -234,7 +232,7 @@ async function waitUntilGone(
     watch.watch(1n, { key: predecessor }, revision + 1n, "deletes");
     watch.watch(2n, { key: own }, revision + 1n, "deletes");
     const response = await watch.next();
-    // The watch is canceled if the revision is compacted already. The caller then reads the queue again.
+    // The watch is canceled if its start revision is already compacted. `waitForTurn` then reads the queue again.
     return response.canceled || response.watchId === 1n;
   } finally {
     watch.close();

@@ -22,15 +22,14 @@ import { encodeRangeEnd, encodeRecords, rangeRecordTag } from "./encode";
 import { Gate } from "../api/gate";
 
 /**
- * The key limit of the first part. For later parts the limit is doubled or halved, to bring their size close to
- * --max-request-bytes.
+ * The maximum number of keys in a stream's first message. For later messages, the limit is doubled or halved to bring
+ * their size close to --max-request-bytes.
  */
 const firstPartKeys = 10;
 const partKeysMax = 500;
 /**
- * An open stream keeps compaction from removing the key versions that the stream reads. To limit this, a stream fails
- * once its revision is compacted and its client has read nothing for `stalledReaderMs`. The check runs every
- * `stalledLookMs`.
+ * A stream fails if its client has read nothing for `stalledReaderMs` and the stream's revision has been compacted.
+ * Otherwise a stalled client could keep compaction from freeing space. The check runs every `stalledLookMs`.
  */
 const stalledReaderMs = 10_000;
 const stalledLookMs = 1_000;
@@ -40,7 +39,7 @@ type Stream = ServerStream<typeof RangeRequestSchema, typeof RangeStreamResponse
 export class RangeStreams {
   readonly #member: Member;
   readonly #requestBytesMax: number;
-  /** Only one part is read in each turn of the event loop, however many streams are open. */
+  /** Lets only one stream read keys in each turn of the event loop, however many streams are open. */
   readonly #parts = new Gate(1);
 
   constructor(member: Member, requestBytesMax: number) {

@@ -7,7 +7,7 @@ import type { NamedRecord } from "../state/record-table";
 
 export type { NamedRecord };
 
-/** The call that changes a record. While authentication is on, its caller must be root or this member. */
+/** Identifies who writes or deletes a named record. While authentication is on, only root and this member may do so. */
 type Changer = Pick<Call, "caller">;
 
 /** The read methods do not check permissions. The services that call them must do that. */
@@ -18,7 +18,7 @@ export class RecordService {
     this.#member = member;
   }
 
-  /** The records of a kind as far as this member has applied them, sorted by name. Needs no leader. */
+  /** Lists the named records of one kind, sorted by name. Reads local state, so it needs no leader but may be stale. */
   local(kind: string): NamedRecord[] {
     return this.#member.state.records.list(kind);
   }

@@ -1,4 +1,6 @@
-/** Puts that are rolled back unless they are confirmed in time (`state/rollbacks.ts`). */
+/**
+ * The service for provisional puts. Such a put is rolled back unless it is confirmed in time (`state/rollbacks.ts`).
+ */
 import { create } from "@bufbuild/protobuf";
 import type { Call } from "../api/call";
 import { emptyBytes, fromBinaryString } from "../bytes";
@@ -24,9 +26,9 @@ export class RollbackService {
   }
 
   /**
-   * Puts a key, and rolls it back after `seconds` unless it is confirmed. With `ifModRevision` the key must
-   * have that mod revision (0: must not exist). Throws the errors of a put, `keyChanged`, `tooManyRecords` or
-   * `olderMembers`.
+   * Puts a key. The put is rolled back after `seconds` unless it is confirmed. If `ifModRevision` is set, the key must
+   * have that mod revision; 0 means that the key must not exist. Can throw `keyChanged`, `tooManyRecords`,
+   * `olderMembers` or any error of a normal put.
    */
   async put(
     put: PutRequest,

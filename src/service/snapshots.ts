@@ -194,7 +194,7 @@ export class Snapshots {
     throw new StoreError(GrpcCode.canceled, "given up; what was taken is removed");
   }
 
-  /** Sends a long request to another member, polls its progress, and forwards a cancellation of the job. */
+  /** Runs a "take" or "verify" job on another member and polls its progress. Canceling `context` cancels that job. */
   async #followed<Shape extends TSchema>(
     to: MemberId,
     shape: Shape,
@@ -225,8 +225,8 @@ export class Snapshots {
   }
 
   /**
-   * Runs a long request from another member. `name` is the request's `work` id, which that member uses to poll progress
-   * or to cancel.
+   * Runs a "take" or "verify" job for another member. The job is registered under `name`, so that the other member can
+   * poll its progress or cancel it.
    */
   async #named<Outcome>(
     name: string | undefined,

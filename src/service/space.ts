@@ -21,12 +21,10 @@ const pauseMs = 4;
 const waitingMax = 8;
 /** A result is cached for `reuseFactor` times as long as it took to compute. This keeps the CPU cost near 1 %. */
 const reuseFactor = 100;
-/** While a new scan runs, the previous result is still shown, for up to this long after its expiry. */
+/** While a new scan runs, the expired result is still shown, unless it expired longer ago than this. */
 const shownMsMax = 60_000;
 const rememberedMax = 32;
-/**
- * Writes within this time count as recent. If the database's growth rate is known, its `growthSpanMs` is used instead.
- */
+/** Writes younger than this count as recent. If `MemberStatus` has a growth rate, `growthSpanMs` is used instead. */
 const recentMsDefault = 600_000;
 
 export interface SpaceSurvey extends Findings {
@@ -138,7 +136,7 @@ export class SpaceService {
     return remembered;
   }
 
-  /** A cache tag that changes when a compaction begins or ends, which invalidates all results. */
+  /** Returns a tag that changes whenever a compaction begins or ends. Cached results with another tag are invalid. */
   #stamp(): string {
     const { compactedRevision, compactionPending } = this.#member.state;
     return `${compactedRevision} ${compactionPending}`;
@@ -166,7 +164,7 @@ export class SpaceService {
       workedMs += member.monotonicMs() - beganMs;
       if (findings === undefined) continue;
       const survey = { ...findings, revision, atMs, recentMs };
-      // A scan that took a single step is cheap enough to repeat every time.
+      // Do not reuse the result of a scan that visited at most `stepKeys` keys. Repeating such a scan is cheap.
       const freshUntilMs =
         member.monotonicMs() + (steps === 1 ? 0 : Math.min(shownMsMax, reuseFactor * workedMs));
       remembered.done = { survey, stamp, freshUntilMs };
@@ -175,8 +173,8 @@ export class SpaceService {
   }
 
   /**
-   * Returns as `since` the revision that was current `wantedMs` ago, and as `recentMs` the time from then to now. If
-   * the history does not reach back that far, `since` is the oldest readable revision and `recentMs` is shorter.
+   * Finds the start of the period that counts as recent. Normally `since` is the revision that was current `wantedMs`
+   * ago, and `recentMs` is `wantedMs`. If the history is shorter, they are the oldest readable revision and its age.
    */
   #recent(nowMs: number, wantedMs: number): { since: Revision; recentMs: number } {
     const { state } = this.#member;

@@ -2,7 +2,7 @@
 import type { Caller } from "../api/caller";
 import type { LogIndex } from "../ids";
 
-/** Resolves auth tokens to callers. Implemented by simple tokens and by JWTs (`jwt.ts`). */
+/** Resolves auth tokens to callers. Implemented by simple tokens and by JWTs (`service/jwt.ts`). */
 export interface Tokens {
   /** Who holds this token. Undefined if it is not valid. */
   holderOf(token: string): Caller | undefined;

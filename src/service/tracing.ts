@@ -16,8 +16,8 @@ export class TracedReadIndex {
   }
 
   /**
-   * Like {@link Member.linearizable}, but resolves with the time at which the wait ended. The caller must give that
-   * time to {@link passed}.
+   * Like {@link Member.linearizable}, but resolves with the time at which the wait ended. The caller must then record
+   * this time in the trace by calling {@link passed}.
    */
   wait({ trace }: Call): Promise<number> {
     if (trace !== undefined) trace.askedAtMs = trace.startedAtMs;

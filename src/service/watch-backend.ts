@@ -7,7 +7,7 @@ import { described } from "./audit/audited-rpcs";
 import type { WatchBackend } from "./backend";
 import { refusalOfRead } from "./permissions";
 
-/** The smallest possible key. It replaces an empty watch key in the permission check. */
+/** The smallest possible key. If a watch request has an empty key, the permission check uses this key instead. */
 const firstKey = Uint8Array.of(0);
 
 export function watchBackendOf(member: Member, audit: Audit = noAudit): WatchBackend {

@@ -1,4 +1,4 @@
-/** The Watch service. Each stream of a client gets a stream of the watch hub (E11). */
+/** The Watch service (E11). It connects each client's gRPC stream to its own `WatchStream` in the watch hub. */
 import { grpcCodeNames, refuse, type StoreError } from "../errors";
 import type { WatchRequest, WatchRequestSchema, WatchResponseSchema } from "../proto/gen/etcd/rpc_pb";
 import type { Call, ServerStream } from "../api/call";
@@ -12,7 +12,7 @@ export class WatchService {
   readonly #backend: WatchBackend;
   /** Bytes of events that are queued for slow clients, for metrics. */
   queuedBytes = 0;
-  /** The open streams, each with the caller who created its newest watch. */
+  /** Maps each open stream to the caller who most recently created a watch on it. */
   readonly #open = new Map<WatchStream, Caller>();
   /** The open streams with their calls, for the reports that list watching clients. */
   readonly streams = new Map<WatchStream, Call>();

@@ -1,6 +1,7 @@
 /**
- * Keeps this member's peer URLs correct in the cluster's member list. The URLs given as flags may be outdated too. So
- * the list is updated only if the given URLs reach this member and the listed URLs do not.
+ * Updates this member's peer URLs in the cluster's member list when its address has changed. The new URLs come from
+ * flags, which may themselves be wrong. So the list is updated only if the new URLs reach this member and the listed
+ * ones do not.
  */
 import { isIP } from "node:net";
 import { GrpcCode, messageOf, StoreError } from "../errors";

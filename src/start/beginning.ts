@@ -1,7 +1,7 @@
 /**
- * Decides how a member without data starts. It bootstraps a new cluster, joins after an operator's `member add`
- * (--initial-cluster-state=existing), or adds itself (`--join`). Running clusters are asked first, so that a
- * mistake is found before anything is written.
+ * Decides how a member without data starts. It can bootstrap a new cluster, join after an operator's `member add`
+ * (--initial-cluster-state=existing), or add itself (--join). The flags are checked against the other running members
+ * first, so that a mistake is found before anything is written.
  */
 import { join } from "node:path";
 import { type ClusterId, hexId } from "../ids";
@@ -28,9 +28,12 @@ export interface BeginningOptions {
   readonly listenClientEndpoints: readonly { readonly url: string }[];
   readonly joinAsLearner: boolean;
   readonly forceNewCluster?: boolean;
-  /** The error message if the bootstrap flags are invalid. Only a member without data fails with it. */
+  /** The error message if the bootstrap flags are invalid. A member that already has data ignores this error. */
   readonly beginningProblem?: string | undefined;
-  /** Maps the flag name of each setting that the user gave to its source, such as a flag or a variable. */
+  /**
+   * Where each setting came from, such as a flag or an environment variable. Keyed by flag name. Settings left at their
+   * default are absent.
+   */
   readonly settingOrigins: Readonly<Record<string, string>>;
 }
 
@@ -79,8 +82,8 @@ export async function decideBeginning(
   }
   const before = readJoinPlan(dataDirectory, io.disk);
   const etcdDefaultDirectory = before === undefined && usesDefault ? `${options.name}.etcd` : undefined;
-  // This check runs even if a join plan was saved (`before`). The plan file remains after a join, so it does not
-  // prove that the member is new. The member's log may only seem missing because of a wrong --wal-dir.
+  // Check for existing data even if there is a saved join plan (`before`). The plan file is kept after a join, so this
+  // may be an old member that was started with a wrong --wal-dir.
   refuseOtherData({ dataDirectory, walDirectory, etcdDefaultDirectory }, io.disk);
   if (before === undefined && options.beginningProblem !== undefined)
     throw new BadBeginning(options.beginningProblem);
@@ -89,8 +92,8 @@ export async function decideBeginning(
       io.report("goes on with a join that was cut short", { memberId: hexId(before.memberId) });
       return undefined;
     }
-    // The cluster no longer lists the member id in the saved plan. No member ever ran with that id, so it is safe to
-    // join again.
+    // The saved plan has a member id that the cluster no longer lists. No member ever ran with that id, so it is safe
+    // to drop the plan and join again.
     removeJoinPlan(dataDirectory, io.disk);
   }
   if (joinEndpoints.length > 0) {
@@ -116,8 +119,8 @@ export async function decideBeginning(
 }
 
 /**
- * Returns the URLs of --join, except this member's own. --join includes them when all machines use the same flags.
- * But this member cannot answer requests until it has joined.
+ * Returns the --join URLs without those that point to this member, which cannot answer until it has joined. Such URLs
+ * are common, because all machines often get the same flags.
  */
 async function urlsOfOthers(
   { joinEndpoints, listenClientEndpoints }: BeginningOptions,
@@ -142,7 +145,7 @@ async function urlsOfOthers(
   );
 }
 
-/** Enough for the first segment of the log and the new database. */
+/** The free disk space that a new member needs for its first log segment and its database. */
 const spaceBytesMin = 20 * 1024 ** 2;
 
 /**
@@ -215,7 +218,7 @@ async function stillWanted(
       const { clusterId, members } = await listMembers(url, io, checkTimeoutMs);
       return clusterId === plan.clusterId && members.some(({ ID }) => ID === plan.memberId);
     } catch {
-      // The next member may answer.
+      // Try the next --join URL.
     }
   }
   return true;
@@ -325,8 +328,8 @@ function refuseDifferentMembers(
 type SameUrls = (some: readonly string[], others: readonly string[]) => boolean;
 
 /**
- * Returns a function that compares lists of URLs by the addresses they lead to. As in etcd, a host name
- * equals its IP address.
+ * Returns a function that tells whether two lists of URLs are equivalent. As in etcd, two URLs match if they resolve to
+ * the same address.
  */
 async function comparisonOf(
   members: readonly { readonly peerUrls: readonly string[] }[],
@@ -343,11 +346,10 @@ async function comparisonOf(
 }
 
 /**
- * Checks the other initial members for --initial-cluster-state=new. Throws if one of them reports that this member
- * was removed or has run before.
- *
- * While at least half of the initial members belong to another cluster, this function waits and writes nothing. That
- * happens with wrong flags, or while an old cluster is being replaced machine by machine.
+ * Asks the other initial members before this member bootstraps (--initial-cluster-state=new). Throws if one of them
+ * reports that this member was removed or has run before.
+ * If at least half of the initial members belong to another cluster, this function waits until that changes. The cause
+ * may be wrong flags, or an old cluster that is being replaced machine by machine.
  */
 async function awaitFounders(options: BeginningOptions, io: BeginningIo): Promise<void> {
   const { name, initialCluster, initialClusterToken, dataDirectory } = options;

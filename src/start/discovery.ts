@@ -22,7 +22,7 @@ export interface DiscoveryIo {
 
 interface DiscoveryWish {
   readonly domain: string;
-  /** Suffix of the service name, which tells several clusters in a domain apart. May be empty. */
+  /** An optional suffix for the SRV service name, so that several clusters can share a domain. Empty if unused. */
   readonly serviceName: string;
   /** The name of this member. SRV records have no member names, so this member finds its record by `peerUrls`. */
   readonly name: string;
@@ -30,9 +30,11 @@ interface DiscoveryWish {
 }
 
 /**
- * Returns the members in the SRV records of `_etcd-server._tcp.<domain>`, or of `_etcd-server-ssl` if this
- * member has an https peer URL. All URLs come from the records, so that all initial members compute the same
- * ids. Rejects if this member is not listed.
+ * Returns the members in the SRV records of `_etcd-server._tcp.<domain>`, or of `_etcd-server-ssl` if this member has
+ * an https peer URL. Rejects if this member is not listed.
+ *
+ * Even this member's own URLs are taken from the records. Member ids derive from the URLs, and all initial members must
+ * compute the same ids.
  */
 export async function discoverMembers(
   wish: DiscoveryWish,

@@ -1,4 +1,4 @@
-/** Logs in for the RPCs that `--join` makes. They need the root role while authentication is on. */
+/** Logs in for the RPCs that `--join` makes. If authentication is on, these RPCs need the root role. */
 import { readFileSync } from "node:fs";
 import { create } from "@bufbuild/protobuf";
 import { callMember } from "../client/grpc-call";
@@ -15,8 +15,8 @@ export function callsAs(login: JoinLogin | undefined, tls: ClientTls): JoinIo["c
   return async (url, method, request, timeoutMs) => {
     let token: string | undefined;
     if (login !== undefined) {
-      // The password file is read only once, because it may be a pipe. It is read only at the first call, so
-      // that a member that has already joined can start without the file.
+      // Read the password file here rather than at startup, so that a member that has already joined can start without
+      // the file. Read it only once, because it may be a pipe.
       password ??= passwordOf(login);
       const credentials = create(AuthenticateRequestSchema, { name: login.user, password });
       try {

@@ -37,7 +37,7 @@ export interface JoinIo {
   /** Asks which members run at these peer URLs. The result has only those that answered. */
   askPeers(urls: readonly string[], timeoutMs: number): Promise<readonly PeerAnswer[]>;
   pause(durationMs: number): Promise<void>;
-  /** Called each time joining has to wait. The same reason is reported again while it lasts. */
+  /** Called before each retry, with the reason why the member cannot join yet. The same reason may be repeated. */
   waiting(reason: string, fields: Readonly<Record<string, unknown>>): void;
   report(message: string, fields: Readonly<Record<string, unknown>>): void;
 }
@@ -78,8 +78,8 @@ interface View {
  */
 export async function joinCluster(wish: JoinWish, io: JoinIo): Promise<JoinPlan> {
   /**
-   * Whether this process has already sent MemberAdd. If so, and the cluster lists an unstarted member with our peer
-   * URLs, then that request succeeded.
+   * Whether this process has already sent MemberAdd. The response may have been lost. If the cluster then lists an
+   * unstarted member with our peer URLs, the MemberAdd did succeed.
    */
   let asked = false;
   let isOurs = false;
@@ -104,8 +104,9 @@ export async function joinCluster(wish: JoinWish, io: JoinIo): Promise<JoinPlan>
       }
       refuseUnlessNew(own, wish, url);
       if (asked || !own.isLearner) return plan(wish, view.clusterId, own.ID, view.members);
-      // An interrupted earlier start, or an operator, added this learner. It looks unstarted, but may have
-      // acknowledged entries and then lost its log. So remove it. The next attempt adds a learner with a new id.
+      // A learner with our peer URLs already exists. It was added by an operator or by an interrupted earlier start. It
+      // looks unstarted, but may have acknowledged entries and then lost its log. So remove it. The next attempt adds a
+      // learner with a new id.
       io.report("replaces a learner with these peer URLs that was added but never started", {
         memberId: hexId(own.ID),
       });
@@ -163,7 +164,7 @@ export async function listMembers(url: string, io: Pick<JoinIo, "call">, timeout
   return { clusterId: answer.header.clusterId, members: answer.members };
 }
 
-/** While authentication is on, only a user with the role root may add members. */
+/** Returns a hint to append to a permission error. With authentication on, adding a member needs the role root. */
 function adviceOn({ message }: StoreError): string {
   const needsRoot = message === refusals.userEmpty.text || message === refusals.permissionDenied.text;
   return needsRoot

@@ -1,4 +1,4 @@
-/** Reads etcd's `GET /members`, which running members answer on their peer port. */
+/** Asks running members for their member list, with etcd's `GET /members` on the peer port. */
 import { fetchMember } from "../client/direct-fetch";
 import type { ClientTls } from "../client/tls";
 import type { ClusterId, MemberId } from "../ids";
@@ -38,8 +38,7 @@ async function askPeer(peerUrl: string, timeoutMs: number, tls: ClientTls): Prom
   );
   const headers: Record<string, string> = isSocket ? {} : { host: new URL(peerUrl).host };
   const init: RequestInit = { signal, redirect: "error", headers };
-  // The request goes to an IP address, but the certificate may list only the host name, so TLS verifies the
-  // name.
+  // The request goes to an IP address, which the certificate may not list. So verify it against the host name.
   const named = isSocket ? tls : { ...tls, serverName: new URL(peerUrl).hostname.replace(/^\[|\]$/g, "") };
   for (const url of await Promise.race([addressUrls(peerUrl), expired])) {
     try {

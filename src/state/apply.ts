@@ -48,7 +48,7 @@ export interface ApplyContext {
   readonly slice: Slice;
 }
 
-/** Applies a command. One with an idempotency key is applied at most once; see `kept-results.ts`. */
+/** Applies a command. A command with an idempotency key is applied at most once; see `state/kept-results.ts`. */
 export function applyCommand(
   context: ApplyContext,
   term: Term,
@@ -70,8 +70,8 @@ export function applyCommand(
  * Returns an error if the caller lacks permission. If an alarm also forbids the operation, the alarm's error is
  * returned instead, as in etcd.
  *
- * Permissions are checked regardless of the command's feature level (`command.version`). A lagging member may still
- * propose commands at an old level after auth was enabled.
+ * Commands with an old feature level (`command.version`) are checked too. Otherwise a lagging member, which still
+ * proposes such commands after auth was enabled, would bypass the check.
  */
 function deniedTo(context: ApplyContext, command: Command): RefusalName | undefined {
   if (!context.auth.enabled) return undefined;
@@ -307,7 +307,7 @@ function* inKeyOrder(
   for (let from = 0; from < keys.length; from += slice.keys) {
     const part = keys.slice(from, from + slice.keys);
     sorted.add(part.map((rank, at) => ({ sequence: from + at, position: from + at, rank })));
-    // Sorting is cheaper than deleting, so four sorted keys count as one against the slice's limit.
+    // Sorting a key is cheaper than deleting it, so each sorted key is charged as a quarter of a key.
     yield* spend(slice, Math.ceil(part.length / 4));
   }
   return { keys, sorted };

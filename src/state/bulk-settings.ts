@@ -1,14 +1,16 @@
 /**
- * Rows of the `settings` table whose names begin with "~". There may be millions, so they are read on demand instead of
- * being held in memory. A separate table would change the database format, and members of earlier releases could then
- * not install this release's snapshots.
+ * Bulk settings are the rows of the `settings` table whose names begin with "~". There may be millions, so they are
+ * read on demand instead of being held in memory.
+ *
+ * They have no table of their own, because adding one would change the database format. Members of earlier releases
+ * could then not install this release's snapshots.
  */
 import type { Statement } from "bun:sqlite";
 import { type RowSum, rowChecksum } from "../row-sum";
 import { DamagedStateError } from "./damage";
 import type { Journal } from "./position";
 
-/** The first character of a bulk setting's name. It sorts after the names of all other settings. */
+/** Every bulk setting's name begins with this character, so bulk settings sort after all other settings. */
 export const bulkPrefix = "~";
 /** Upper bound for prefix scans: it sorts after every character allowed in a name. */
 const lastCharacter = "\x7f";
@@ -60,8 +62,8 @@ export class BulkSettings {
   }
 
   /**
-   * Up to `rowsMax` rows with names in [prefix + from, prefix + to). The page also ends at `pageBytes`, so only an
-   * empty result means that no rows are left.
+   * Returns up to `rowsMax` rows with names in [prefix + from, prefix + to). Stops early once the values total
+   * `pageBytes`. So a short result may be followed by more rows; only an empty result marks the end.
    */
   page(prefix: string, from: string, rowsMax: number, to?: string): Setting[] {
     this.#journal.readOthers();

@@ -28,8 +28,8 @@ import { SettingsTable } from "./settings-table";
 
 const clusterVersionName = "cluster_version";
 /**
- * The setting that stores "<feature level> <id of one member>". The id ties the level to this cluster: a cluster
- * restored from a snapshot does not know that member, and ignores the stored level.
+ * The name of the setting that stores "<feature level> <id of any member>". The member id ties the level to this
+ * cluster. A new cluster that is restored from a snapshot does not know that id, so it ignores the stored level.
  */
 const featureLevelName = "feature_level";
 
@@ -139,7 +139,10 @@ export class ClusterTable {
     this.#save(member, false);
   }
 
-  /** Changes the peer URLs and nothing else (unlike etcd, bug #21736), or returns the reason for refusing. */
+  /**
+   * Changes a member's peer URLs, or returns the reason for refusing. A learner stays a learner, unlike in etcd (bug
+   * #21736).
+   */
   update({ memberId, peerUrls }: UpdateMember): RefusalName | undefined {
     const known = this.#members.get(memberId);
     if (known === undefined || known.removed) return "memberNotFound";
@@ -150,7 +153,7 @@ export class ClusterTable {
     return undefined;
   }
 
-  /** A copy of the stored member, to be changed and saved. A new one when the id is unknown. */
+  /** Returns a copy of the stored member for the caller to change and save. Creates a new member if `id` is unknown. */
   #copyOf(id: MemberId): Member {
     const known = this.#members.get(id);
     return known === undefined ? create(MemberSchema, { ID: id }) : clone(MemberSchema, known.member);

@@ -62,9 +62,9 @@ export class Generation {
   }
 
   /**
-   * Call this with each entry's proposal time. If that time is at least `steppedBackMs` behind log time (the replicated
-   * clock), log time is set back. A leader proposes such an entry after a wrong clock has pushed log time into the
-   * future (`member/log-clock.ts`).
+   * Call this with each entry's proposal time. Sets log time (the replicated clock) back if the proposal time is at
+   * least `steppedBackMs` behind it. This lets the cluster recover after a wrong wall clock has pushed log time into
+   * the future (`member/log-clock.ts`).
    */
   proposedAt(timeMs: number): void {
     this.kept.settleTime();

@@ -53,8 +53,8 @@ export function graftState(
   }
   removeRows(journal, "settings", replaced);
   copyRows(running, journal, "settings", `${replaced} AND NOT ${historySettings}`);
-  // Time marks map revisions to times, and must be in time order. The restore adds a mark at `atMs` below. So drop the
-  // snapshot's marks at or after `atMs`, which a fast clock may have written.
+  // Time marks map revisions to times, and must be in time order. This function is about to add a mark at `atMs`. The
+  // snapshot may have marks at or after that time if its cluster's clock was ahead, so drop those marks.
   removeRows(journal, "time_marks", `time_ms >= ${atMs} OR revision > ${position.revision}`);
 
   const revision = Math.max(before.revision, position.revision) + revisionGap;

@@ -92,7 +92,10 @@ export class KeptResults {
     return this.#lastMs;
   }
 
-  /** Removes the results stored after `timeMs`. Once log time is set back to `timeMs`, they would expire too late. */
+  /**
+   * Called when log time is set back to `timeMs`. Removes the results with a later timestamp, which would otherwise
+   * expire too late.
+   */
   forgetAfter(timeMs: number): void {
     const later = [...this.#kept.values()].filter((kept) => kept.timeMs > timeMs);
     for (const kept of later) this.#forget(kept);
@@ -100,8 +103,8 @@ export class KeptResults {
   }
 
   /**
-   * Recomputes `#lastMs` if the newest result was removed. Call this before applying each entry. A restarted member
-   * computes `#lastMs` from the remaining results, and a running member must get the same value.
+   * Recomputes `#lastMs` if the newest result was removed. Call this before applying each entry. Otherwise this member
+   * would disagree with a restarted one, which computes `#lastMs` from the results that are still stored.
    */
   settleTime(): void {
     if (!this.#lastIsGone) return;
@@ -111,8 +114,8 @@ export class KeptResults {
   }
 
   /**
-   * Returns the log time for a command: the later of its proposal time and the current log time. `markedMs` is the
-   * newest time in `TimeMarks`.
+   * Returns the log time at which a command is applied. This is the command's proposal time, unless log time is already
+   * later. `markedMs` is the newest time in `TimeMarks`.
    */
   timeAt(command: Command, markedMs: number): number {
     return Math.max(Number(command.proposedAtMs), markedMs, this.#lastMs);

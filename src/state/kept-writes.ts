@@ -19,7 +19,7 @@ export class KeptWrites {
   readonly #others: (() => void)[] = [];
   /** Sorted by sequence number, and so by revision. */
   readonly #rows: RowValues[] = [];
-  /** Deletes from the `revisions` table. They are redone last, because they may delete a row in `#rows`. */
+  /** DELETE statements on the `revisions` table. They are redone last, because they may delete a row in `#rows`. */
   readonly #removals: (() => void)[] = [];
   /** How many items of `#others`, `#rows` and `#removals` have been redone since the rollback. */
   #othersBack = 0;
@@ -38,7 +38,7 @@ export class KeptWrites {
     this.#removals.push(statement);
   }
 
-  /** SQLite has rolled back the transaction, so everything must be written again. */
+  /** Called when SQLite has rolled back the transaction. Marks all writes as needing to be redone. */
   lost(): void {
     this.#othersBack = 0;
     this.#rowsBack = 0;

@@ -33,7 +33,7 @@ export interface Moment {
   /** Unique id. A moment that reuses the name of a deleted one gets a new id. */
   readonly id: number;
   readonly revision: Revision;
-  /** Only keys with this prefix belong to the moment. A binary string. */
+  /** Only keys with this prefix belong to the moment. The string has one character per byte. */
   readonly prefix: string;
   readonly user: string;
   readonly namedAtMs: number;
@@ -139,8 +139,8 @@ export class Moments {
   }
 
   /**
-   * Drops the largest moments until the moment `growing` can grow by `bytes` without the total exceeding `bytesMax`.
-   * Returns false if `growing` itself was dropped.
+   * Makes room for `bytes` more bytes in the moment `growing`. Drops the largest moments until the total fits within
+   * `bytesMax`. Returns false if `growing` itself was dropped.
    */
   #makeRoom(growing: Usage, bytes: number): boolean {
     const sizeOf = (usage: Usage) => usage.bytes + (usage === growing ? bytes : 0);
@@ -167,7 +167,7 @@ export class Moments {
     this.#unsaved.clear();
   }
 
-  /** True when saved versions of deleted or dropped moments still have to be removed. */
+  /** True if saved versions remain of a moment that was deleted, or was dropped to stay within `bytesMax`. */
   get hasLeftovers(): boolean {
     return this.#usage.size > 0 && this.#leftover() !== undefined;
   }
@@ -180,7 +180,7 @@ export class Moments {
     return this.list().some((moment) => moment.id === id);
   }
 
-  /** Removes up to `rowsMax` saved versions of a deleted or dropped moment. */
+  /** Removes up to `rowsMax` saved versions of a moment that was deleted, or was dropped to stay within `bytesMax`. */
   removeLeftovers(rowsMax: number): void {
     const usage = this.#leftover();
     if (usage === undefined) return;
@@ -200,16 +200,16 @@ export class Moments {
   }
 
   /**
-   * Reads one slice of the moment's keys in [low, high), which must lie within its prefix. Compaction may go on
-   * between slices. Throws the refusals `momentNotFound` and `momentLost`.
+   * Reads the first keys of the moment in [low, high), up to a size limit. The range must lie within the moment's
+   * prefix. Compaction may run between calls. Throws the refusals `momentNotFound` and `momentLost`.
    */
   read(moment: Moment, low: string, high: string | undefined): MomentSlice {
     if (!this.#exists(moment.id)) throw refuse("momentNotFound");
     if (this.usageOf(moment).lost) throw refuse("momentLost");
     const { index, rows } = this.#store;
     const prefix = rowsOf(moment.id);
-    // Read a limited number of keys from the key index and from the saved versions, and merge them. Either read may
-    // stop early and lower `end`. The merged list is complete only below `end`.
+    // Keys come from two sources: the key index and the saved versions. Each scan has a size limit. A scan that hits
+    // its limit lowers `end` to the key where it stopped, because the merged list is complete only below that key.
     let end = high;
     const found: [key: string, source: string | number][] = [];
     let visits = 0;
@@ -256,13 +256,13 @@ function hexOf(key: string): string {
 }
 
 /**
- * Estimates the disk space of a `settings` row. The name is also stored in an SQLite index. That copy counts twice,
- * because index pages may be half empty.
+ * Estimates the disk space of a `settings` row. SQLite also stores the row's name in an index. The size of that index
+ * entry is doubled, because index pages may be half empty.
  */
 function storedBytes(name: string, value: string): number {
   const rowBytes = name.length + value.length + rowOverheadBytes;
   const restBytes = (rowBytes % pageBytes) + (rowBytes < pageBytes ? 0 : pageBytes / 8);
-  // A page holds a whole number of rows, so each row is also charged its share of the page's unused space.
+  // The space at a page's end that is too small for another row is wasted. Each row is charged a share of that space.
   const pages = Math.floor(rowBytes / pageBytes) + 1 / Math.max(1, Math.floor(pageBytes / restBytes));
   return Math.ceil(pages * pageBytes) + 2 * (name.length + rowOverheadBytes);
 }

@@ -24,7 +24,7 @@ interface MoveContext {
   readonly slice: Slice;
 }
 
-/** The setting with the source cluster's id. It exists only during a migration. */
+/** The name of the `settings` row that stores the source cluster's id. The row exists only during a migration. */
 const sourceSetting = "move source";
 /**
  * The setting that stores a migration's progress, as "step checksum [parts bytes]".
@@ -93,7 +93,10 @@ function decode(bytes: Uint8Array): MoveBatch | undefined {
   }
 }
 
-/** Validates a client's batch. It must reject all data that would fail the integrity checks at the next restart. */
+/**
+ * Validates a batch of imported history. Data that would fail the integrity checks at the next restart must be rejected
+ * here.
+ */
 function* isValid(batch: MoveBatch, slice: Slice): Steps<boolean> {
   const { fromRevision, revision, records, subs, bumps, auth } = batch;
   if (revision < fromRevision || revision > revisionMax || batch.compactedRevision > revision) return false;
@@ -148,7 +151,8 @@ function* take({ store, auth, cluster, slice }: MoveContext, batch: MoveBatch): 
     );
   }
   if (batch.auth === undefined) return;
-  // The auth revision must never decrease, or tokens of the replaced users would look current.
+  // The imported users replace the existing ones. The auth revision must increase, so that tokens issued to the old
+  // users become invalid.
   const revision = batch.auth.revision > auth.revision ? batch.auth.revision : auth.revision + 1n;
   auth.replace({ ...batch.auth, revision });
 }

@@ -8,7 +8,7 @@ import { DamagedStateError } from "./damage";
 import { KeptWrites } from "./kept-writes";
 import { RowSum, rowChecksum } from "../row-sum";
 
-/** The one row of the position table. */
+/** How far the state machine has got with applying and compacting. Stored as the only row of the `position` table. */
 class Position {
   appliedIndex: LogIndex = 0;
   appliedTerm: Term = 0;
@@ -47,12 +47,12 @@ type PositionRow = [number, number, number, number, number, number, number, numb
 export type JudgeCommitError = (error: unknown) => boolean;
 
 /**
- * Keeps one SQLite transaction open, from the first read or write until `commit`, which also saves `position`. After a
- * crash, uncommitted writes are replayed from the Raft log. Reads share the transaction for speed: a row lookup takes
- * 0.6 µs, compared with 4 µs in a separate transaction.
+ * Keeps one SQLite transaction open, from the first read or write until `commit`. Each commit also saves `position`.
+ * After a crash, uncommitted writes are replayed from the Raft log. Reads share the transaction for speed: a row lookup
+ * takes 0.6 µs, compared with 4 µs in a separate transaction.
  *
- * If a commit fails on a full disk, SQLite rolls back the whole transaction. While `careful` is set, the writes are
- * therefore also kept in memory. `writeAgain` redoes them in a new transaction, which can be committed later.
+ * If a commit fails on a full disk, SQLite rolls back the whole transaction. To recover from this, the journal keeps a
+ * copy of the writes in memory while `careful` is set. `writeAgain` then redoes them in a new transaction.
  */
 export class Journal {
   readonly position = new Position();
@@ -123,7 +123,7 @@ export class Journal {
     return this.#state !== "closed";
   }
 
-  /** True if a commit would write anything. Pages moved by a vacuum count too. */
+  /** True if a commit would write anything, even if only database pages that a vacuum has moved. */
   get writes(): boolean {
     return this.#state === "writing" || this.committedIndex !== this.position.appliedIndex;
   }
@@ -137,8 +137,8 @@ export class Journal {
   }
 
   /**
-   * Call this before reading any table except `revisions`. After a failed commit, it throws until the rolled-back
-   * writes to those tables are redone. Readers of `revisions` need not wait: they find missing rows in {@link lost}.
+   * Call this before reading any table other than `revisions`. Throws if a failed commit has rolled back writes to such
+   * a table and they are not redone yet. `revisions` stays readable, because {@link lost} supplies its missing rows.
    */
   readOthers(): void {
     if (this.lost?.othersAreBack === false) throw refuse("timeout");
@@ -153,8 +153,9 @@ export class Journal {
   }
 
   /**
-   * Call this before every write of a row. Begins a transaction, or asserts that it is still open: after some errors
-   * SQLite rolls back by itself, and later writes must not be committed without the earlier ones.
+   * Call this before writing a row. Begins a write transaction if there is none. Otherwise asserts that SQLite has not
+   * rolled the transaction back, as it does after some errors. Without this check, later writes could be committed
+   * without the earlier ones.
    */
   write(bytes: number): void {
     if (this.#state !== "writing") this.#begin();
@@ -166,8 +167,8 @@ export class Journal {
     const { careful, database } = this;
     assert(this.#state !== "writing again", "nothing is written before what a refused commit lost");
     if (this.#spills === careful) {
-      // With `cache_spill`, SQLite writes pages before the commit, so any statement could fail on a full disk. Spilling
-      // is therefore off while `careful` is set. The pragma only takes effect outside a transaction.
+      // While `careful` is set, only the commit may fail on a full disk. So `cache_spill` must be off, because it lets
+      // any statement write pages to disk. The pragma only takes effect outside a transaction.
       if (this.#state === "reading") this.#endRead.run();
       this.#state = "closed";
       database.run(`PRAGMA cache_spill = ${careful ? "OFF" : "ON"}`);
@@ -189,8 +190,8 @@ export class Journal {
   }
 
   /**
-   * Callers must register each write with this object, so that the write can be redone after a failed commit.
-   * {@link append} registers its own writes. Undefined unless `careful` is set.
+   * The in-memory copy of the transaction's writes, from which they are redone after a failed commit. Callers must add
+   * each of their writes to it, except those made with {@link append}. Undefined unless `careful` is set.
    */
   get kept(): Pick<KeptWrites, "wrote" | "removed"> | undefined {
     return this.#kept;
@@ -206,9 +207,9 @@ export class Journal {
   }
 
   /**
-   * Commits the open transaction, even if only `position` has changed. `isRefusal` tells whether an error means a full
-   * disk. After such an error, a `careful` journal does not throw: it sets `refused` and begins a new transaction. The
-   * caller must then redo the writes with {@link writeAgain}.
+   * Commits the open transaction, even if only `position` has changed. `isRefusal` must tell whether an error means a
+   * full disk. If the disk is full and `careful` is set, this method does not throw. It sets `refused` and begins a new
+   * transaction, in which the caller must redo the writes with {@link writeAgain}.
    */
   commit(isRefusal: JudgeCommitError = () => false): void {
     const at = this.position;
@@ -247,7 +248,7 @@ export class Journal {
   }
 
   #beginAgain(kept: KeptWrites): void {
-    // Minus one for the position row, which `writeAgain` does not redo: the next commit writes it.
+    // Do not count the update of the `position` table. The next commit redoes that update, not `writeAgain`.
     this.#lostRows = this.#changedRows() - this.#changedBefore - 1;
     if (this.database.inTransaction) this.database.run("ROLLBACK");
     this.#beginWrite.run();

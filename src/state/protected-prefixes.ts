@@ -1,6 +1,6 @@
 /**
- * Protected prefixes: a range delete that touches one is refused unless the request confirms it. Each is stored in the
- * `RecordTable`, with the prefix as its name.
+ * Protected prefixes. A range delete that overlaps such a prefix is refused, unless the request explicitly confirms the
+ * prefix. Each prefix is stored as the name of a record in the `RecordTable`.
  */
 import type { DeleteRangeRequest, TxnRequest } from "../proto/gen/etcd/rpc_pb";
 import type { Command } from "../proto/gen/keelson/command_pb";

@@ -40,8 +40,8 @@ export function rebaseState(database: Database, options: RebaseOptions): Revisio
     for (const [checksum] of rows) position.rows.subtract(checksum);
   }
   const cluster = new ClusterTable(journal);
-  // Loads the settings, which the new cluster keeps. Their checksums are already in `position.rows`, so the new
-  // `RowSum` is discarded.
+  // The new cluster keeps the old settings, so load them. `load` adds their checksums to a `RowSum`. It gets a
+  // throwaway one, because `position.rows` already includes these checksums.
   cluster.load(new RowSum());
   for (const founder of options.founders) cluster.change(founder);
   // Drops the records of backup progress and restores, which refer to files of the old cluster.

@@ -1,6 +1,6 @@
 /**
- * Named records of the cluster outside the key space, such as protected prefixes. They have no revisions, and
- * etcd's clients do not see them. They are stored as settings, so they need no table of their own.
+ * Named records: replicated values outside the key space, such as protected prefixes. They have no revisions, and
+ * etcd's clients do not see them. Each record is stored as one row of the `SettingsTable`.
  */
 import type { RefusalName } from "../errors";
 import type { RecordChange } from "../proto/gen/keelson/command_pb";
@@ -20,14 +20,17 @@ export interface NamedRecord {
  */
 export const recordLimits = { nameBytes: 1_024, valueBytes: 64 * 1_024, perKind: 256 } as const;
 
-/** The `kind` of the records that track backups. `rebase.ts` drops them when a snapshot seeds another cluster. */
+/**
+ * The `kind` of the records that track backup progress. `state/rebase.ts` drops these records when a new cluster is
+ * created from a snapshot.
+ */
 export const backupProgressKind = "backup-progress";
 
 const rowPrefix = "record:";
 const versionName = "record_version";
 
 export class RecordTable {
-  /** The version of the last change of any record; 0 if there never was one. */
+  /** A counter that each change of any record increments. The changed record gets it as its version. */
   version = 0;
   readonly #settings: SettingsTable;
   readonly #kinds = new Map<string, Map<string, NamedRecord>>();
@@ -36,7 +39,7 @@ export class RecordTable {
     this.#settings = settings;
   }
 
-  /** Reads the records from the settings, which must be loaded. */
+  /** Reads the records from the `SettingsTable`. The caller must load that table first. */
   load(): void {
     this.version = Number(this.#settings.get(versionName) ?? 0);
     for (const row of this.#settings.valuesOf(rowPrefix)) this.#remember(JSON.parse(row) as NamedRecord);

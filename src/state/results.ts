@@ -44,8 +44,8 @@ export type ApplyResult =
       readonly repeated?: true;
     }
   /**
-   * `ignored` is true if a leader found the lease expired in one term, but the revoke entered the log in another term.
-   * The lease is then not revoked.
+   * A leader proposes a revoke when a lease expires. If that revoke enters the log in a later term, it is stale: the
+   * lease is kept, and `ignored` is true.
    */
   | {
       readonly kind: "lease-revoke";
@@ -67,7 +67,7 @@ export type ApplyResult =
   | { readonly kind: "login"; readonly revision: Revision; readonly user: string; readonly token: string }
   /** A named record was changed. `version` is its new version, or 0 if it was deleted. */
   | { readonly kind: "record"; readonly revision: Revision; readonly version: number }
-  /** One step of a migration (`move-in.ts`). `batch` is the imported data, which may span many revisions. */
+  /** One step of a migration (`state/move-in.ts`). `batch` is the imported data, which may span many revisions. */
   | { readonly kind: "move"; readonly revision: Revision; readonly batch: MoveBatch | undefined }
   | { readonly kind: "configuration"; readonly revision: Revision }
   /** The empty entry with which a leader opens its term. */

@@ -22,7 +22,7 @@ export interface Rollback {
   readonly revision: Revision;
   /** The key of the put, as a binary string (one character per byte). */
   readonly key: string;
-  /** The log time at which the put is rolled back. */
+  /** When the put is rolled back, by the leader's clock as recorded in log entries. */
   readonly untilMs: number;
   /** The revision of the version to restore. 0 if the key did not exist; the rollback then deletes it. */
   readonly previousRevision: Revision;
@@ -62,7 +62,7 @@ export class Rollbacks {
     if (ifModRevision !== undefined && ifModRevision !== BigInt(currentRevision)) return "keyChanged";
     const resolved = resolvePut(store, request, key);
     if (resolved.refused !== undefined) return resolved.refused;
-    // If the key's current value is itself unconfirmed, the new rollback will restore the last confirmed value.
+    // The key's current value may have a pending rollback too. The new rollback then restores the last confirmed value.
     const earlier = this.get(currentRevision);
     const revision = store.revision + 1;
     const previousRevision = earlier?.previousRevision ?? currentRevision;

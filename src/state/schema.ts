@@ -1,8 +1,10 @@
 /**
- * The tables of the state database. The migrations in `migrations` are generated from this file. Only
- * members, alarms and settings are read and written through drizzle; the other tables have prepared
- * statements on the same connection. 64-bit ids are stored as 8 bytes, big-endian, because the driver rounds
- * integers above 2^53.
+ * The tables of the state database. The files in `state/migrations` are generated from this file.
+ *
+ * Only the tables `members`, `alarms` and `settings` are accessed through the Drizzle ORM. The others are accessed with
+ * prepared statements on the same connection.
+ *
+ * 64-bit ids are stored as 8 bytes, big-endian, because the SQLite driver rounds integers above 2^53.
  */
 import { blob, index, integer, sqliteTable, text } from "drizzle-orm/sqlite-core";
 
@@ -32,7 +34,9 @@ export const position = sqliteTable("position", {
   /** The last compacted revision for which physical compaction is finished. */
   sweptRevision: integer("swept_revision").notNull(),
   nextSequence: integer("next_sequence").notNull(),
-  /** Number of rows in all other tables, and two different sums of their checksums. */
+  /**
+   * `rowCount` is the number of rows in all other tables. `rowSum` and `rowMix` combine the checksums of those rows.
+   */
   rowCount: integer("row_count").notNull(),
   rowSum: integer("row_sum").notNull(),
   rowMix: integer("row_mix").notNull(),
@@ -80,7 +84,7 @@ export const keptResults = sqliteTable("kept_results", {
   checksum: integer("checksum").notNull(),
 });
 
-/** Maps revisions to times, with at most one row per second; see `time-marks.ts`. */
+/** Maps revisions to times, with at most one row per second; see `state/time-marks.ts`. */
 export const timeMarks = sqliteTable(
   "time_marks",
   {

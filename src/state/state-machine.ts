@@ -103,10 +103,8 @@ export class StateMachine {
   }
 
   /**
-   * Opens the state in a database from `openStateDatabase`. Rebuilds the key index, and checks every row, the
-   * number of rows and the sum of their checksums.
-   *
-   * @throws {DamagedStateError} that says what is wrong and what to do.
+   * Loads the state from a database that `openStateDatabase` has opened. Rebuilds the key index. Verifies each SQLite
+   * row, the row count and the sum of the row checksums. Throws a {@link DamagedStateError} if they are wrong.
    */
   static open(database: Database, options: StateMachineOptions = {}): StateMachine {
     const loading = new LoadingState(database);
@@ -169,8 +167,8 @@ export class StateMachine {
     return this.#now.journal.position.compactedRevision;
   }
   /**
-   * Log time, the replicated clock. It is the latest proposal timestamp that was saved with a revision or a kept
-   * result.
+   * Log time, the replicated clock. Proposal timestamps are saved with revisions and with the responses of idempotent
+   * writes. Log time is the latest saved timestamp.
    */
   get timeMs(): number {
     return this.#now.timeMs;
@@ -183,11 +181,11 @@ export class StateMachine {
   get unflushedBytes(): number {
     return this.#now.journal.bytes;
   }
-  /** Index of the last entry that is committed to the database. */
+  /** The size of the data written in the open SQLite transaction. */
   get flushedIndex(): LogIndex {
     return this.#now.journal.committedIndex;
   }
-  /** True between an `apply` that answered `pending` and the `resume` that finishes it. */
+  /** True while an entry is only partly applied. Call {@link resume} to continue applying it. */
   get pending(): boolean {
     return this.#pending !== undefined;
   }
@@ -282,7 +280,8 @@ export class StateMachine {
     if (!journal.writes) return journal.commit();
     if (this.#aroundCommit === undefined) journal.commit(guard.isRefusal);
     else this.#aroundCommit(() => journal.commit(guard.isRefusal));
-    // If the disk was full, the transaction was rolled back. Start redoing its writes now. One call is usually enough.
+    // If the disk was full, SQLite has rolled the transaction back. Start to redo the lost writes now. One call of
+    // `writeAgain` usually redoes them all.
     if (journal.refused) this.writeAgain();
     else guard.committed();
   }
@@ -322,9 +321,9 @@ export class StateMachine {
   }
 
   /**
-   * Normally a read leaves its SQLite transaction open until the next `flush`. So call `flush` at least once a second,
-   * even if nothing was applied. While `on` is true, reads leave no transaction open, so that a checkpoint can restart
-   * SQLite's WAL.
+   * While `on` is true, each read ends its SQLite transaction, so that a SQLite checkpoint can restart the WAL. While
+   * it is false, a read leaves its transaction open until the next `flush`. So `flush` must be called at least once a
+   * second, even if nothing was applied.
    */
   holdTransactions(on: boolean): void {
     this.#now.journal.readsAlone = on;
@@ -434,16 +433,16 @@ export class StateMachine {
   }
 
   /**
-   * Computes the HashKV that `revision` had just before the store was compacted at that revision. etcd caches this hash
-   * when it compacts. Returns undefined unless the latest compaction was at `revision` and was applied since the
-   * database was opened.
+   * Computes the HashKV at `revision` as it was just before the compaction at `revision`. etcd caches this hash when it
+   * compacts. Here the hash is available only for the latest compaction, and only if the database has not been reopened
+   * since. Otherwise the result is undefined.
    */
   hashBeforeCompaction(revision: Revision): SlicedHash | undefined {
     const { store } = this.#now;
     const { trail } = store;
     if (revision <= 0 || trail?.revision !== revision) return undefined;
-    // etcd's hash includes the marker records that --bump-revision leaves (see `mvcc/bumps.ts`), but `trail.hash` does
-    // not. If the compaction covered such a marker, return no hash rather than a wrong one.
+    // etcd's hash includes the marker records that --bump-revision writes (`state/mvcc/bumps.ts`), but `trail.hash`
+    // does not. If such a marker lies in the compacted range, return no hash rather than a wrong one.
     if (this.#bumps.some((bump) => bump > trail.before && bump <= revision)) return undefined;
     // The pin stops physical compaction until the hash is done.
     return new HashRun(store, revision, this.#bumps, this.pin(trail.before).release, trail);
@@ -468,8 +467,8 @@ export class StateMachine {
   compactionStep(rowsMax: number): SweepStep {
     if (this.#pending !== undefined || this.writesAgain) return { done: false, waiting: true, removed: 0 };
     const { sweep, moments, writers } = this.#now;
-    // First remove the key versions that were saved for deleted or dropped moments. This frees space for the versions
-    // that the sweep will save for the remaining moments.
+    // Compaction keeps copies of the key versions that named moments need (`state/moments.ts`). First delete the copies
+    // for moments that no longer exist, to free space for new copies.
     if (moments.hasLeftovers) {
       moments.removeLeftovers(Math.ceil(rowsMax / 2));
       return { done: false, waiting: false, removed: 0 };
@@ -550,7 +549,7 @@ export class StateMachine {
   members(): Member[] {
     return this.#now.cluster.members();
   }
-  /** True for an id that was removed from the cluster: it never comes back. */
+  /** True if the member with this id was removed from the cluster. Such an id can never be added again. */
   isRemovedMember(id: MemberId): boolean {
     return this.#now.cluster.isRemoved(id);
   }
@@ -564,7 +563,7 @@ export class StateMachine {
   isRaised(alarm: AlarmType): boolean {
     return this.#now.cluster.isRaised(alarm);
   }
-  /** True while a migration is importing another cluster's history; see `move-in.ts`. */
+  /** True while a migration is importing another cluster's history; see `state/move-in.ts`. */
   get isMoving(): boolean {
     return isMoving(this.#now.cluster.settings);
   }
@@ -595,8 +594,8 @@ export class StateMachine {
   /** The highest version of commands and formats that all members support; see `feature-level.ts`. */
   get featureLevel(): number {
     const { cluster, auth, records } = this.#now;
-    // A restore resets the stored feature level, but the restored data may need a higher one. Report the higher level.
-    // This locks out older releases, which would ignore users or named records.
+    // A restore resets the stored feature level, so the data may use features above that level. In that case, return
+    // the level that the data needs. This locks out older releases, which would ignore users or named records.
     if (this.isMoving || cluster.settings.get(bumpsSetting) !== undefined || records.version > 0)
       return Math.max(cluster.featureLevel, recordsLevel);
     return auth.isEmpty ? cluster.featureLevel : Math.max(cluster.featureLevel, usersLevel);

@@ -71,7 +71,7 @@ export function reopened(state: StateMachine): StateMachine {
   return StateMachine.open(state.database);
 }
 
-/** The total size in bytes of the bulk settings whose names begin with `prefix`. */
+/** The total size in bytes of the rows in the `settings` table whose names begin with `prefix`. */
 export function bulkBytes(state: StateMachine, prefix = "~"): number {
   state.flush();
   const sum = state.database.query(

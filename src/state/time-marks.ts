@@ -76,8 +76,8 @@ export class TimeMarks {
   }
 
   /**
-   * Removes the marks after `timeMs`, when the replicated clock is set back. Their revisions then get the time of the
-   * last remaining mark.
+   * Called when the leader's clock, as recorded in log entries, has jumped back to `timeMs`. Removes all later marks.
+   * For their revisions, `timeOf` then returns the time of the last remaining mark.
    */
   forgetAfter(timeMs: number): void {
     this.#journal.write(32);
@@ -132,8 +132,8 @@ export class TimeMarks {
     const mark = this.#byTime.values(timeMs)[0] as [Revision, number] | undefined;
     if (mark === undefined) return undefined;
     const [revision, markedMs] = mark;
-    // Revisions written within a second after the mark have no mark of their own, so they may be later than
-    // `timeMs`. Return the marked revision, which is certainly not later.
+    // Writes in the second after a mark get no mark of their own. If `timeMs` is within that second, it is unknown
+    // which of them came before `timeMs`. So return the marked revision, which certainly did.
     if (timeMs < markedMs + markIntervalMs) return revision;
     const next = this.#next.values(revision)[0] as [Revision] | undefined;
     return next === undefined ? newest : next[0] - 1;

@@ -34,9 +34,7 @@ import { RangeRun } from "./mvcc/range";
 import { recordValue } from "./mvcc/record";
 import type { MvccStore, VersionView } from "./mvcc/store";
 
-/**
- * A transaction that only reads, in slices at a pinned revision. Call `next` until it returns the response.
- */
+/** A read-only transaction that runs in slices at a pinned revision. Call `next` until it returns the response. */
 export interface SlicedTxn {
   next(): TxnResponse | undefined;
   close(): void;
@@ -293,8 +291,8 @@ export class TxnRun {
   }
 
   /**
-   * Checks the revision of a range inside a transaction. As in etcd, a negative revision can fail as compacted here,
-   * although outside a transaction it always means the newest (E10).
+   * Checks the revision of a range inside a transaction. As in etcd, a negative revision can cause the error
+   * `compacted` here. Outside a transaction, a negative revision always means the newest revision (E10).
    */
   #checkRange({ revision }: RangeRequest): RefusalName | undefined {
     if (revision === 0n) return undefined;
@@ -343,7 +341,7 @@ export class TxnRun {
       }
       case "requestPut": {
         const value = this.#put(op.value);
-        // `#check` has already found everything that can be refused.
+        // This put cannot fail, because `#check` validated all operations before the transaction began to write.
         if (typeof value === "string")
           throw new InvariantError(`a put that was checked is refused: ${value}`);
         return { case: "responsePut", value };
@@ -392,7 +390,8 @@ class Overlay {
   put({ key, lease, ignoreValue, ignoreLease }: PutRequest): RefusalName | undefined {
     if (ignoreValue || ignoreLease) {
       const name = toBinaryString(key);
-      // An earlier open-ended delete may have removed this key. etcd's duplicate-key check allows that (E10).
+      // This transaction may already have deleted the key with an open-ended range. etcd's duplicate-key check does not
+      // reject a put after such a delete (E10).
       if (this.#deletedFrom !== undefined && name >= this.#deletedFrom) return "keyNotFound";
       if (this.#deleted.holds(name)) return "keyNotFound";
       if (!this.#store.index.find(name)?.live) return "keyNotFound";

@@ -38,8 +38,8 @@ export function checkDeleteRange(request: DeleteRangeRequest): void {
 
 /**
  * Throws `tooManyOps`, `duplicateKey`, or the error of an invalid operation. `txnOpsMax` limits the length of each
- * list: `compare`, `success` and `failure`. A nested transaction gets what its parent leaves: if the parent's limit
- * is 128 and its longest list has 10 items, the nested limit is 118.
+ * list: `compare`, `success` and `failure`. A nested transaction's limit is its parent's limit minus the length of the
+ * parent's longest list.
  */
 export function checkTxn(request: TxnRequest, txnOpsMax: number): void {
   checkShape(request, txnOpsMax);
@@ -85,11 +85,10 @@ interface Touched {
 }
 
 /**
- * Returns the keys that `ops` may put and delete. Throws `duplicateKey` if a key is put twice, or both put and
- * deleted.
+ * Returns the keys that `ops` may put and delete. Throws `duplicateKey` if a key is put twice, or both put and deleted.
  *
- * As in etcd, this check misses open-ended deletes (`range_end` "\0"). So a transaction may put a key that it has
- * just deleted this way. `Overlay` in txn.ts handles that case.
+ * As in etcd, this check ignores open-ended deletes (`range_end` "\0"). So a transaction may run such a delete and then
+ * put one of the deleted keys. `Overlay` in `state/txn.ts` handles that case.
  */
 function touchedBy(ops: readonly RequestOp[]): Touched {
   const deletes = new KeyRanges();

@@ -1,8 +1,8 @@
 /**
- * Records which client wrote each revision; etcd does not. Revisions are grouped into blocks of 512. Each block is
- * stored as one bulk setting, with a list of writers and a run-length encoding of who wrote what. The newest block is
- * updated in memory and saved at each commit. A revision's writer is kept at least until compaction has removed every
- * key version of that revision.
+ * Records which client wrote each revision; etcd does not. Revisions are grouped into blocks of 512. Each block is one
+ * row of the `settings` table, with a list of writers and a run-length encoding of who wrote what. The newest block is
+ * updated in memory and saved at each SQLite commit. A revision's writer is kept at least until compaction has removed
+ * every key version of that revision.
  */
 import { recordsLevel } from "../feature-level";
 import type { Revision } from "../ids";
@@ -22,11 +22,17 @@ export const writersPrefix = "~writers:";
 const blockRevisions = 512;
 /** Longer user names are cut, which limits the size of a block. */
 const userCharactersMax = 128;
-/** Pruning skips a block that still covers at least this many stored key versions, because it would save little. */
+/**
+ * `thin` skips a block while its revisions still have at least this many key versions in the store. Pruning such a
+ * block would save little space.
+ */
 const thinnedRowsMax = 1_024;
 
 type StoredWriter = [user: string, address: string, by: Writer["by"]];
-/** `runs` is run-length encoded: pairs of a writer's number (from 1; 0 for none) and a count of revisions. */
+/**
+ * `runs` is a flat list of pairs: a 1-based index into `writers` (0 if unknown), then a count of revisions. For
+ * example, [2, 5] means that the second writer wrote five consecutive revisions.
+ */
 type StoredBlock = [writers: StoredWriter[], runs: number[]];
 
 class Block {
@@ -66,9 +72,9 @@ export class Writers {
   /** The block of the newest write. */
   #open: Block | undefined;
   #unsaved = false;
-  /** Maps a client address to its positions (from 1) in `#open.writers`. */
+  /** Maps a client address to the writers with that address, as 1-based indexes into `#open.writers`. */
   readonly #numbers = new Map<number | string, number[]>();
-  /** Numbers of the blocks that `thin` must check, because compaction has removed rows of their revisions. */
+  /** The numbers of the blocks that `thin` must check. Compaction has removed key versions in their revision ranges. */
   readonly #stale = new Set<number>();
 
   constructor(rows: BulkSettings, store: MvccStore) {
@@ -76,10 +82,10 @@ export class Writers {
     this.#store = store;
   }
 
-  /** Called at startup with the name of each bulk setting, to find the blocks that may need pruning. */
+  /** Called at startup for each `settings` row whose name begins with "~". Finds the blocks that may need pruning. */
   found(name: string): void {
     if (!name.startsWith(writersPrefix)) return;
-    // A restart may have interrupted a compaction before it pruned this block, so the block is checked again.
+    // The member may have stopped after a compaction but before it pruned this block. So check the block again.
     const number = Number(name.slice(writersPrefix.length));
     if (number <= blockOf(this.#store.compactedRevision)) this.#stale.add(number);
   }
@@ -146,8 +152,8 @@ export class Writers {
 
   #thin(block: Block): void {
     if (block.writers.length === 0) return;
-    // Partly pruning a block with one writer would only make its run-length encoding longer. So such a block is kept
-    // whole until compaction has removed all of its revisions.
+    // If a block has only one writer, pruning some of its revisions just makes the run-length encoding longer. So such
+    // a block is kept whole until compaction has removed all of its revisions.
     const rowsMax = block.writers.length === 1 ? 1 : thinnedRowsMax;
     const first = block.number * blockRevisions;
     const stored = this.#store.rows.revisionsIn(first, first + blockRevisions, rowsMax);
@@ -178,7 +184,8 @@ function causeOf({ operation, byAdminToken, version }: Command): Writer["by"] {
   if (byAdminToken) return "admin-token";
   if (operation.case === "endRollback" && operation.value.byMember) return "rollback";
   const expired = operation.case === "leaseRevoke" && operation.value.expiredInTerm !== 0n;
-  // Commands below `recordsLevel` store an expiry as "client", so that old and new releases store the same data.
+  // Older releases record a lease expiry as "client". Do the same for commands below feature level `recordsLevel`, so
+  // that all members store identical data.
   return expired && version >= recordsLevel ? "lease-expiry" : "client";
 }
 

@@ -8,10 +8,15 @@ import { dirname } from "node:path";
 import { freeBytesOf } from "./disk";
 import { errorNumber, libc, openLibrary } from "./libc";
 
-/** A commit reserves twice the size of its rows, plus this margin for other tables' pages and SQLite's WAL index. */
+/**
+ * The space reserved for a commit is twice the size of its uncommitted rows, plus this margin. The margin covers other
+ * tables' pages and SQLite's WAL index.
+ */
 const spareBytes = 1024 ** 2;
 
-/** FALLOC_FL_KEEP_SIZE from linux/falloc.h. The file size must not change: SQLite uses it to find the WAL's end. */
+/**
+ * FALLOC_FL_KEEP_SIZE from linux/falloc.h. SQLite finds the WAL's end by the file size, so the size must not change.
+ */
 const keepSize = 1;
 
 type Fallocate = (descriptor: number, mode: number, offset: number, length: number) => number;

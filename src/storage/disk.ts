@@ -1,4 +1,4 @@
-/** Implements the `Disk` port with the files of the operating system. */
+/** Implements the `Disk` interface of `ports.ts` on the real file system. */
 import {
   closeSync,
   fdatasync,
@@ -115,8 +115,8 @@ function syncDirectory(directory: string): void {
 }
 
 /**
- * Syncs `directory`, so that a subdirectory created in it is durable. Does nothing if this process has no read
- * permission there: in that case somebody else has presumably created the subdirectory earlier.
+ * Syncs `directory`, so that a new subdirectory in it is durable. Skips the sync if this process may not read
+ * `directory`. In that case the subdirectory is presumably not new, but was created by somebody else.
  */
 function syncNameIn(directory: string): void {
   try {

@@ -90,7 +90,7 @@ export function explainFailure(message: string): string {
   );
 }
 
-/** The error number of the last call. */
+/** Returns `errno` as the last C library call left it. */
 export function errorNumber(library: Libc): number {
   const address = library.errorAddress();
   return address === null ? 0 : read.i32(address, 0);

@@ -21,7 +21,7 @@ export class DirectoryLockedError extends Error {
 
   constructor(
     readonly directory: string,
-    /** Process id that the holder has written into the file, if it could be read. */
+    /** The process id in the lock file. Undefined if it could not be read. */
     readonly holderPid: number | undefined,
   ) {
     super(

@@ -121,8 +121,8 @@ function convertEtcd(path: string, file: WholeFile, to: string, progress: Progre
 }
 
 /**
- * Opens a state database that is being built. The caller must discard the file after any failure, and sync it on
- * success. So SQLite's journal is turned off; it would double the time and the disk space.
+ * Opens a state database that is being built. SQLite's journal and syncs are turned off, because the journal would
+ * double the time and the disk space. So the caller must discard the file after any failure, and sync it on success.
  */
 export function openUnfinishedDatabase(path: string): Database {
   writeFileSync(path, "", { flag: "a", mode: 0o600 });
@@ -132,7 +132,7 @@ export function openUnfinishedDatabase(path: string): Database {
   return database;
 }
 
-/** For work that reads a file twice: reports pass 0 as the first half of `progress`, and pass 1 as the second half. */
+/** Scales the progress of work that reads a file twice. Pass 0 covers 0 to 50 %, and pass 1 covers 50 to 100 %. */
 export function half(progress: Progress, pass: 0 | 1): Progress {
   return (done, total) => progress(Math.ceil((pass * total + done) / 2), total);
 }
@@ -165,7 +165,7 @@ function describeSqlite(path: string, file: WholeFile): SnapshotFacts {
   }
 }
 
-/** Summarizes a database of an older format. Its rows are not verified here, but after a restore has converted it. */
+/** Summarizes a database of an older format. Its rows are verified only later, after a restore has converted them. */
 function olderContents(database: Database): Contents {
   const number = (sql: string): number =>
     Number((database.query<unknown, []>(sql).values()[0] as unknown[])[0]);

@@ -13,7 +13,7 @@ export class StateDatabaseError extends Error {
 
 /**
  * The SQL scripts that migrate the database from each format to the next. drizzle-kit generates them from the schema
- * (see `README.md`). They are embedded in the executable. Never change the script of a released format.
+ * (see `storage/README.md`). They are embedded in the executable. Never change the script of a released format.
  */
 const migrations: readonly string[] = [first, idempotencyAndTime];
 
@@ -39,7 +39,7 @@ const connectionPragmas = [
   // reads of a million keys, and cost 60 MB more memory.
   "cache_size = -8192",
   "temp_store = MEMORY",
-  // Only a checkpoint can block a write, and only for a few milliseconds.
+  // How long a write waits for the database lock. Only a SQLite checkpoint competes for it, for a few milliseconds.
   "busy_timeout = 5000",
   "journal_size_limit = 67108864",
   "trusted_schema = OFF",

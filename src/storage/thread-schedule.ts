@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { openLibrary } from "./libc";
 
 export interface ThreadSchedule {
-  /** The nice value, from 0 to 19. A higher value means a smaller CPU share. Lowering it again needs privileges. */
+  /** The nice value, from 0 to 19. A higher value means a smaller CPU share. Lowering the value needs privileges. */
   readonly nice: number;
   /**
    * Length of the thread's time slices, from 100,000 to 100,000,000 ns. A thread with shorter slices gets its

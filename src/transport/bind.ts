@@ -92,8 +92,7 @@ function isServed(path: string): Promise<boolean> {
       socket.destroy();
       resolve(true);
     });
-    // Only a refused connection shows that no process serves the file.
-    // Other errors, such as a missing permission, do not.
+    // Only ECONNREFUSED proves that no process listens on the socket. After any other error, assume that one does.
     socket.once("error", (error) => resolve(codeOf(error) !== "ECONNREFUSED"));
   });
 }

@@ -30,7 +30,7 @@ export class ConnectionRoom {
   #taken = 0;
   #nextSearchMs = 0;
 
-  /** `openFilesMax` is the system's limit for this process. If it is below 300, half of it is reserved. */
+  /** `openFilesMax` is the process's file descriptor limit. At most half of the descriptors are reserved. */
   constructor(openFilesMax: number) {
     const reserved = Math.min(reservedMax, Math.floor(openFilesMax / 2));
     this.#reservedShare = reserved / reservedMax;
@@ -46,8 +46,8 @@ export class ConnectionRoom {
   }
 
   /**
-   * Counts a new connection of `port`. At the limit, tries to close an idle connection first. Returns false if the new
-   * connection must be refused. Otherwise, call `leave` when it closes.
+   * Admits a new connection on `port`. At the limit, tries to close an idle connection to make room. Returns false if
+   * the new connection must be refused. The caller must call `leave` when an admitted connection closes.
    */
   enter(port: RoomPort): boolean {
     const free = this.#taken < this.connectionsMax || port.connections < port.reserved * this.#reservedShare;

@@ -1,7 +1,7 @@
 /**
- * The listener of client ports, with one socket server per URL. The first bytes of a connection decide who
- * gets it: the HTTP/2 preface means gRPC, everything else HTTP/1.1. A port may also serve only one of the
- * two. --listen-client-http-urls and --listen-metrics-urls are for HTTP/1.1 only.
+ * Listens on the client ports, with one socket server per URL. A connection that starts with the HTTP/2 preface goes to
+ * the gRPC server. Any other connection goes to the HTTP/1.1 server. A port may be limited to one protocol:
+ * --listen-client-http-urls and --listen-metrics-urls serve only HTTP/1.1.
  */
 import { createServer } from "node:net";
 import type { Server, Socket } from "node:net";
@@ -16,7 +16,7 @@ import { notTls, type Rejections, tlsToPlain } from "./tls/rejections";
 
 /** A server that can close idle connections to make room for new ones. */
 interface ClosesIdle {
-  /** Closes one connection that had no call for at least this long. Returns false when there is none. */
+  /** Closes one connection that has had no request for at least `idleMs`. Returns false if there is none. */
   closeIdle?(idleMs: number): boolean;
 }
 
@@ -38,9 +38,9 @@ interface Schemes {
 
 /** The servers that get the connections. */
 interface Handlers {
-  /** Gets HTTP/2 connections. Absent: they are closed. */
+  /** The server for HTTP/2 connections. Without it, such connections are closed. */
   readonly grpc?: ConnectionTaker;
-  /** Gets connections that are not HTTP/2. Absent: they are closed. */
+  /** The server for all connections that are not HTTP/2. Without it, such connections are closed. */
   readonly http?: HttpServerLike;
 }
 
@@ -119,11 +119,12 @@ const earlyBytesMax = 16 * 1024;
 /** The first byte of every TLS handshake. No request begins with it. */
 const handshakeByte = 0x16;
 /**
- * `noTlsHere` answers a TLS client on a plain port. `onlyTlsHere` answers the opposite mistake, as Go's server does.
+ * `noTlsHere` is sent to a TLS client on a plaintext port. `onlyTlsHere` is sent to a plaintext client on a TLS port,
+ * and has the same text as in Go's HTTP server.
  */
 const noTlsHere = "HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Length: 0\r\n\r\n";
 const onlyTlsHere = "HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n";
-/** After a wrong-scheme error is sent, the socket stays open this long so that the client can read the error. */
+/** After `noTlsHere` or `onlyTlsHere` is sent, the socket stays open this long so that the client can read it. */
 const farewellMs = 1_000;
 
 /** The HTTP/2 connection preface. No HTTP/1.1 request begins with it. */

@@ -16,7 +16,7 @@ function formatted(socket: Duplex): string {
     remotePort?: number;
   };
   if (address === undefined || address === "") return "@";
-  // A socket for both IPv4 and IPv6 shows IPv4 clients as ::ffff:192.0.2.1.
+  // A dual-stack socket reports the IPv4 client 192.0.2.1 as ::ffff:192.0.2.1. Remove that prefix.
   const plain = address.replace(/^::ffff:(?=[\d.]+$)/, "");
   return plain.includes(":") ? `[${plain}]:${remotePort}` : `${plain}:${remotePort}`;
 }

@@ -7,11 +7,11 @@ export const scanRevisionsMax = 1_000;
  * split, so a scan's last revision may exceed the limit.
  */
 export const scanBytesMax = 1024 ** 2;
-/** The most unsynced watchers that are served from one scan of history. */
+/** Limit on the number of unsynced watchers that one scan of history serves. */
 export const scanWatchersMax = 512;
 /**
- * Limit on the comparisons in one scan of history, which compares each watcher with each change. The limit keeps a scan
- * within a few milliseconds.
+ * A scan of history compares each watcher with each change. This limit on watchers × changes keeps a scan within a few
+ * milliseconds.
  */
 export const scanComparisonsMax = 200_000;
 /** If more than this many events are pending, the hub flushes them early. */
@@ -22,10 +22,7 @@ export const pendingBytesMax = 256 * 1024;
 export const tailRevisionsMax = 16_384;
 /** Limit on the bytes of recent revisions in memory. Counts their key-values and any loaded `prev_kv` values. */
 export const tailBytesMax = 8 * 1024 ** 2;
-/**
- * For watchers that asked for fragments, a response is split when its events exceed --max-request-bytes by this
- * much, as in etcd.
- */
+/** If a watcher asked for fragments, its responses are split at --max-request-bytes plus this overhead, as in etcd. */
 export const fragmentOverheadBytes = 512 * 1024;
 export const fragmentBytesDefault = 1_572_864 + fragmentOverheadBytes;
 /** Time between two periodic progress notifications of a stream. */

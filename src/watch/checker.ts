@@ -88,7 +88,7 @@ export class StreamChecker {
     if (this.#watched.has(id)) this.#canceling.add(id);
   }
 
-  /** Checks the next message; throws with the reason when it breaks a promise. */
+  /** Checks the next watch response. Throws if the response violates a watch guarantee. */
   received(message: ReceivedMessage): void {
     const revision = Number(message.header?.revision);
     assert(message.header !== undefined, "a response has a header");

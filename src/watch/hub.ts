@@ -67,7 +67,7 @@ interface WatchStats {
   readonly eventsSent: number;
   /** Events that wait for {@link WatchHub.flush}. */
   readonly eventsPending: number;
-  /** Recent revisions kept in memory for watchers that are a little late. */
+  /** The number of recent revisions that are cached in memory for watchers that are slightly behind. */
   readonly revisionsInMemory: number;
 }
 
@@ -102,16 +102,11 @@ export class WatchHub implements StreamHub {
   #dirty: Group[] = [];
   #pendingEvents = 0;
   #pendingBytes = 0;
-  /**
-   * Encoded headers by revision. Reused within one flush, during which the member's ids and term stay the
-   * same.
-   */
+  /** Caches encoded response headers by revision. Each flush clears the cache, because the term may have changed. */
   readonly #flushHeaders = new Map<Revision, Uint8Array>();
   #watchers = 0;
   #eventsSent = 0;
-  /**
-   * True from the call of `wake` until {@link work} returns false. Meanwhile the member keeps calling `work`.
-   */
+  /** True while the member keeps calling {@link work}. Set when the hub calls `wake`; cleared when no work is left. */
   #awake = false;
   #progressDueAtMs = Infinity;
 
@@ -155,7 +150,7 @@ export class WatchHub implements StreamHub {
     };
   }
 
-  // --- What the member reports -------------------------------------------------------------------------------
+  // --- Methods that the member calls -----------------------------------------------------------------------------
 
   /** Queues the changes of one revision for the next {@link flush}. Revisions must be published in order. */
   publish(source: RevisionChanges): void {
@@ -401,8 +396,8 @@ export class WatchHub implements StreamHub {
       this.#flushHeaders.set(revision, header);
     }
     const { chunks, bytes } = payloadOf(pending, group.synced.size > 1);
-    // Watchers with the same id on different streams get the same message object. Most clients have one
-    // watcher per stream, so most ids are equal.
+    // Watchers with the same watch id get identical responses, so they share one message object. This is common: ids
+    // are per stream, and most clients have only one watcher per stream.
     let shared: EncodedMessage | undefined;
     let sharedId: bigint | undefined;
     for (const watcher of group.synced) {
@@ -478,8 +473,8 @@ export class WatchHub implements StreamHub {
     if (from >= this.#tail.from) {
       const entries = this.#tail.read(from, revisionsMax, bytesMax);
       const last = entries[entries.length - 1];
-      // If the whole rest of the tail was read, continue after the hub's revision. It can be higher than
-      // `last.revision`, because the tail omits revisions that changed no key.
+      // If the read reached the newest entry of `#tail`, it covers everything up to `#revision`. `#revision` can be
+      // higher than `last.revision`, because `#tail` omits revisions that changed no key.
       const complete = last === undefined || last === this.#tail.newest;
       return { from, entries, next: complete ? this.#revision + 1 : last.revision + 1 };
     }
@@ -498,9 +493,8 @@ export class WatchHub implements StreamHub {
   }
 
   /**
-   * Returns the watchers that one scan of history can serve. The scan was made for `lead`. Another watcher can
-   * share it if its next revision is in [lead.next, windowNext). The search is bounded, so it may miss some
-   * watchers.
+   * Returns `lead` and other watchers that can be served from the history just read for `lead`. A watcher qualifies if
+   * its next revision is in [lead.next, windowNext). The search is bounded, so it may miss some.
    */
   #gather(lead: Watcher, windowNext: Revision, watchersMax: number): Watcher[] {
     const fed = [lead];
@@ -516,7 +510,7 @@ export class WatchHub implements StreamHub {
 
   #feed(watcher: Watcher, window: ScanWindow, shared: Map<Group, SharedBatch>): void {
     const { stream, group } = watcher;
-    // This stream may just have been paused, while another of its watchers was served.
+    // Sending to another watcher on the same stream may just have paused the stream.
     if (stream.paused) return;
     stream.catchUpFirst = false;
     const position = watcher.next;
@@ -535,7 +529,7 @@ export class WatchHub implements StreamHub {
     }
     if (batch.message === undefined || batch.id !== watcher.id) {
       const header = headerField(this.#header(this.#revision));
-      // The events encoded for the first message are used for the next ones too.
+      // If a response was already built for another watch id, reuse its encoded events. Only its first chunk differs.
       const payload = batch.message?.chunks.slice(1) ?? payloadOf(batch.events, true).chunks;
       batch.message = new EncodedMessage([responsePrefix(header, watcher.idField), ...payload]);
       batch.id = watcher.id;
@@ -644,14 +638,17 @@ export class WatchHub implements StreamHub {
   }
 }
 
-/** The revisions that one scan read: from `from` up to `next`, which is not included. */
+/** The result of one read of history. It covers the revisions in [from, next). */
 interface ScanWindow {
   readonly from: Revision;
   readonly entries: readonly RevisionEvents[];
   readonly next: Revision;
 }
 
-/** The events from one scan, shared by all watchers of a group whose next revision is `position`. */
+/**
+ * The events from one read of history. Watchers share them if they are in the same `Group` and need the same next
+ * revision, `position`.
+ */
 interface SharedBatch {
   readonly position: Revision;
   readonly events: readonly PendingEvent[];
@@ -663,9 +660,8 @@ interface SharedBatch {
 }
 
 /**
- * Returns the events in `window` that match `interest`, starting at revision `from`. Stops after `scanBytesMax`
- * bytes of events. The limit on the scan is not enough, because previous values (`prev_kv`) can make events much
- * larger.
+ * Returns the events in `window` that match `interest`, starting at revision `from`. Stops after `scanBytesMax` bytes
+ * of events. `window` has a size limit too, but that limit does not count the previous values (`prev_kv`) added here.
  */
 function eventsFrom(
   window: ScanWindow,
@@ -688,7 +684,7 @@ function eventsFrom(
   return { events, next: window.next };
 }
 
-/** The encoded events, joined into one chunk when several responses will share them. */
+/** Returns the bytes of the events. `join` concatenates them into one chunk, for use in several responses. */
 function payloadOf(
   events: readonly PendingEvent[],
   join: boolean,
@@ -702,7 +698,7 @@ function payloadOf(
   return { chunks: join && chunks.length > 1 ? [Buffer.concat(chunks)] : chunks, bytes };
 }
 
-/** Cuts events into pieces below `bytesMax`, each with at least one event. */
+/** Splits events into fragments smaller than `bytesMax`. An event that is too large gets a fragment of its own. */
 function cut(events: readonly PendingEvent[], bytesMax: number): Uint8Array[][] {
   const pieces: Uint8Array[][] = [];
   let piece: Uint8Array[] = [];

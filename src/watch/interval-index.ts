@@ -11,8 +11,8 @@ interface Node<Value> {
   readonly end: string;
   readonly values: Value[];
   /**
-   * Random, and never below the priorities of the children. This keeps the treap balanced whatever the order of
-   * inserts.
+   * A random number. The treap keeps nodes with higher priorities nearer the root, so it stays balanced for any order
+   * of inserts.
    */
   readonly priority: number;
   endMax: string;

@@ -13,19 +13,19 @@ export interface WatchedRange {
 /** Receives the responses of one stream. */
 export interface WatchSink {
   /**
-   * Takes every encoded WatchResponse. Returns false when the client does not keep up: the hub then sends
-   * nothing on this stream until {@link WatchStream.drained} is called.
+   * Accepts an encoded WatchResponse, even under backpressure. Returns false if the client reads too slowly. The hub
+   * then sends nothing on this stream until {@link WatchStream.drained} is called.
    */
   send(message: EncodedMessage): boolean;
 }
 
 /** The hub methods that a stream calls. A closed stream no longer calls them. */
 export interface StreamHub {
-  /** Starts a watcher. Its created response is sent first, then its events. */
+  /** Starts a watcher. Sends the `created` response before any of the watcher's events. */
   createWatcher(stream: WatchStream, request: WatchCreateRequest): void;
   /** Refuses a create request. Sends a single response with `created`, `canceled` and `cancel_reason` set. */
   rejectWatcher(stream: WatchStream, reason: string): void;
-  /** Ends a watcher and sends the canceled response, with `reason` if the server is the one that cancels. */
+  /** Ends a watcher and sends the `canceled` response. `reason` is given only when the server initiates this. */
   cancelWatcher(stream: WatchStream, watchId: bigint, reason?: string): void;
   /** Sends one progress response for the whole stream, but only if every watcher has been sent all its events. */
   answerProgress(stream: WatchStream): void;
@@ -38,8 +38,8 @@ export interface StreamHub {
 }
 
 /**
- * One watch stream; the client's requests arrive here. While it is {@link paused}, the RPC handler must not
- * read further requests. So the outbox never holds more than one batch of events and one answer.
+ * Handles the client's requests on one watch stream. While the stream is {@link paused}, the RPC handler must not read
+ * further requests. This limits `#outbox` to one batch of events and the response to one request.
  */
 export class WatchStream {
   readonly watchers = new Map<bigint, Watcher>();

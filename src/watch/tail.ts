@@ -73,7 +73,7 @@ export class Tail {
     }
   }
 
-  /** Returns revisions starting at `from`, oldest first. The last one may take the total above `bytesMax`. */
+  /** Returns revisions starting at `from`, oldest first. Their total size may exceed `bytesMax` by one revision. */
   read(from: Revision, revisionsMax: number, bytesMax: number): readonly RevisionEvents[] {
     let low = this.#head;
     let high = this.#entries.length;

@@ -97,8 +97,8 @@ export class ModelStore implements History {
   }
 
   /**
-   * Reading below this revision fails, because its rows are deleted. From here up to the compacted revision
-   * reading works, but some revisions are missing.
+   * Physical compaction is finished up to this revision, so reads below it fail. Reads between this revision and
+   * `compactedRevision` succeed, but miss some revisions.
    */
   sweptRevision: Revision = 0;
 

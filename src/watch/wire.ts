@@ -12,7 +12,7 @@ function varintSize(value: number): number {
   return size;
 }
 
-/** Writes a varint below 2^53 and returns the offset after it. */
+/** Writes `value` as a varint, and returns the offset of the next byte. `value` must be below 2^53. */
 function putVarint(target: Uint8Array, offset: number, value: number): number {
   let rest = value;
   let at = offset;

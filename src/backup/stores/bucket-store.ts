@@ -75,7 +75,7 @@ export class BucketStore implements Store {
         async pull(controller) {
           try {
             const { done, value } = await source.next();
-            // The upload was given up meanwhile, so it must not be completed.
+            // The upload may have failed while we waited for this chunk. Throw, so that Bun does not complete it.
             if (failure !== undefined) throw failure;
             progressed();
             if (done) controller.close();
@@ -109,7 +109,7 @@ export class BucketStore implements Store {
     return this.#client().file(this.place.prefix + path);
   }
 
-  /** Runs an S3 request with an idle timeout, which `progressed` resets. Converts failures to `BackupError`. */
+  /** Runs an S3 request with an idle timeout. Calling `progressed` restarts the timer. Throws `BackupError`. */
   async #answer<Value>(request: (progressed: () => void) => Promise<Value>, patience = 1): Promise<Value> {
     const timeoutMs = this.silenceMs * patience;
     const silence = Promise.withResolvers<never>();

@@ -42,8 +42,10 @@ export async function readWhole(store: Store, path: string, bytesMax: number): P
 }
 
 /**
- * Writes a small file and verifies it by reading it back. If the content differs, the file is removed. If the file
- * cannot be read, it is kept: it may be a log segment after which a newer leader has already archived more.
+ * Writes a small file and verifies it by reading it back. If the content differs, the file is removed.
+ *
+ * If reading fails, the file is kept. It may be a segment of the log archive, and a newer leader may already have
+ * archived the following segments. Removing the file would then leave a gap.
  */
 export async function writeChecked(store: Store, path: string, content: Uint8Array): Promise<void> {
   await store.write(path, [content]);

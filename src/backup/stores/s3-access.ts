@@ -34,8 +34,8 @@ export function readS3Access(settings: S3Settings, environment: Variables): S3Ac
         : "S3 needs credentials: give --s3-credentials-file, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
     );
   }
-  // If it is given no session token, Bun's S3 client takes one from these variables. That token belongs to other
-  // credentials and must not be sent to this endpoint.
+  // If our credentials have no session token, Bun's S3 client takes one from these environment variables. Such a token
+  // belongs to other credentials and must not be sent to this endpoint.
   const stray = ["S3_SESSION_TOKEN", "AWS_SESSION_TOKEN"].find((name) => environment[name]);
   if (sessionToken === "" && stray !== undefined)
     throw new BackupError("invalid", `${stray} does not belong to the S3 credentials in use; unset it`);
@@ -57,7 +57,10 @@ export function parseS3Endpoint(text: string): string {
   );
 }
 
-/** Reads a profile of an AWS credentials file. Lines before the first profile count too, so an env file works. */
+/**
+ * Reads one profile of an AWS credentials file. Lines before the first `[profile]` header are read too, so a plain file
+ * of NAME=value lines also works.
+ */
 function readProfile(file: string, profile: string): Variables {
   let text: string;
   try {

@@ -1,6 +1,6 @@
 /**
- * A minimal gRPC client over HTTP/2 for the command-line tools. A call costs a few microseconds of CPU time, compared
- * with tens in a general-purpose client. So the client is not the bottleneck in a benchmark. Each `Connection`
+ * A minimal gRPC client over HTTP/2 for the command-line tools. A call costs a few microseconds of CPU time, about a
+ * tenth of the cost in a general-purpose client. So the client is not the bottleneck in a benchmark. Each `Connection`
  * collects its frames in a buffer and writes them together in a microtask.
  */
 import type { Socket } from "bun";
@@ -34,7 +34,7 @@ interface ConnectionOptions {
   readonly timeoutMs?: number;
   /** Aborts the connection attempt. Has no effect once connected. */
   readonly signal?: AbortSignal | undefined;
-  /** The receive window of each stream: the most that the server can still send on a paused call. */
+  /** The receive window of each stream. After a call is paused, the server can send at most this many more bytes. */
   readonly streamWindowBytes?: number;
   readonly keepAlive?: { readonly intervalMs: number; readonly timeoutMs: number } | undefined;
 }

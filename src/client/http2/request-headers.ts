@@ -7,8 +7,8 @@ import {
 } from "../../proto/http2/hpack";
 
 /**
- * The size of the HPACK dynamic table that the encoder may fill. It never evicts entries. If the server's table is
- * smaller, the encoder adds no entries at all.
+ * The encoder fills at most this many bytes of the HPACK dynamic table, so no entry is ever evicted. If the server's
+ * table is smaller than this, the encoder adds no entries at all.
  */
 const usableTableBytes = tableBytesDefault;
 
@@ -37,8 +37,8 @@ export class RequestHeaderEncoder {
   }
 
   /**
-   * Returns the encoded headers of one gRPC call. Send the results in the order in which `encode` returned them:
-   * later ones may refer to table entries that earlier ones added.
+   * Returns the header block of one gRPC call. Blocks must be sent in the order in which they were encoded, because a
+   * block may refer to HPACK table entries that an earlier block added.
    */
   encode(path: string): Buffer {
     const known = this.#blocks.get(path);
@@ -79,8 +79,9 @@ export class RequestHeaderEncoder {
   }
 
   /**
-   * Appends one header to `parts`. Entries of the dynamic table are numbered in the order they were added. `enteredAt`
-   * is this header's number, or -1 if it is not in the table. Returns the `enteredAt` to pass next time.
+   * Appends one header to `parts`, and adds it to the HPACK dynamic table if possible. Returns the header's entry
+   * number (0 for the first entry added), or -1 if it is not in the table. Pass this result as `enteredAt` when the
+   * same header is sent again, and -1 the first time.
    */
   #field(parts: Buffer[], nameIndex: number, name: string, value: string, enteredAt: number): number {
     if (enteredAt >= 0) {

@@ -52,7 +52,7 @@ export class Histogram {
     return this.#count === 0 ? 0 : this.#sumMicroseconds / this.#count / 1000;
   }
 
-  /** The duration in milliseconds that `percent` percent of all recorded durations do not exceed. */
+  /** Returns a percentile of the recorded durations, in milliseconds. For example, pass 99 for the p99. */
   percentileMs(percent: number): number {
     const wanted = Math.max(1, Math.ceil((percent / 100) * this.#count));
     let seen = 0;

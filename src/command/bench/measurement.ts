@@ -1,14 +1,14 @@
 /** Counts the results of a run, and controls its rate. */
 import { Histogram } from "./histogram";
 
-/** gRPC codes that leave open whether the request took effect. */
+/** After these gRPC status codes, it is unknown whether the request took effect. */
 const indefiniteCodes: ReadonlySet<number> = new Set([1, 2, 4, 13, 14, 15]);
 
 export class Measurement {
   readonly latency = new Histogram();
   readonly latencyByKind = new Map<string, Histogram>();
   succeeded = 0;
-  /** Number of successful calls. In a --profile run, reads and transactions whose compare failed are not counted. */
+  /** Like `succeeded`, but a --profile run counts only calls that wrote something. */
   written = 0;
   failed = 0;
   /** Number of failed calls that may still have taken effect. */
@@ -77,9 +77,9 @@ export class Pace {
   }
 
   /**
-   * Returns the time at which the next operation is due, or undefined at the end of the run. With a fixed rate, this
-   * time follows the schedule and may be in the past. Latency is measured from it, so that the delays of a slow server
-   * are not hidden (coordinated omission).
+   * Returns the time at which the next operation is due, or undefined at the end of the run. With a fixed rate, the due
+   * time is in the past if the run has fallen behind. Latency is measured from the due time, so it includes that delay.
+   * This avoids coordinated omission.
    */
   next(nowMs: number): number | undefined {
     if (this.#stopped || this.#issued >= this.#total || nowMs >= this.#endAtMs) return undefined;

@@ -28,7 +28,7 @@ export interface BenchOptions {
   readonly warmUpMs: number | undefined;
   /** Limit for all clients together. Undefined for no limit. */
   readonly ratePerSecond: number | undefined;
-  /** Number of keys that one range reads. */
+  /** Number of keys read by each range request. */
   readonly rangeKeys: number;
   readonly serializable: boolean;
   /** Whether to write all keys before ranges are measured. Otherwise they must already exist. */

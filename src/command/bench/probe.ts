@@ -1,5 +1,5 @@
 // oxlint-disable unicorn/require-post-message-target-origin -- the other side is a thread, not a window
-/** Starts the probe, which detects stalls of the server, in its own thread. */
+/** Starts the latency probe in a separate thread. The probe sends small reads to detect server stalls. */
 import type { Target } from "../../client/connect";
 
 export interface ProbeReport {

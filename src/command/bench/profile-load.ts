@@ -32,7 +32,7 @@ export class ProfileLoad {
   readonly #rng: SeededRng;
   readonly #encoder = new Encoder();
   readonly #modRevisions: BigInt64Array;
-  /** The request generators. Each is repeated according to its weight in the profile. */
+  /** The request generators. A generator with weight N appears N times, so that a random pick follows the weights. */
   readonly #weighted: (() => NextRequest)[];
 
   constructor(profile: Profile, options: BenchOptions) {
@@ -122,7 +122,7 @@ export class ProfileLoad {
       success: [{ request: { case: "requestPut", value: put } }],
       failure: [{ request: { case: "requestRange", value: get } }],
     });
-    // New objects are numbered starting from the current timestamp, so that their keys differ from earlier runs' keys.
+    // Number the new objects starting at the current timestamp, so that no key of an earlier run is reused.
     let count = kind === "create" ? Date.now() * 1_000 : 0;
     return () => {
       const index = kind === "create" ? count++ : count++ % this.#options.keySpace;

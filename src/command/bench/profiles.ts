@@ -1,8 +1,8 @@
 /** The mixes of requests that `keelson bench --profile` offers, modelled on a Kubernetes API server. */
 
 /**
- * "update" is a Txn that puts an object if its mod revision is unchanged, and otherwise gets it. "create" is the same
- * Txn for a new object. "list" reads a page of objects.
+ * "update" is a compare-and-swap Txn: it puts an object if the mod revision is unchanged, and otherwise reads the
+ * object. "create" is the same Txn for a new object. "list" reads a page of objects.
  */
 export type RequestKind = "update" | "create" | "put" | "get" | "list";
 
@@ -18,7 +18,7 @@ export interface Profile {
   /** The defaults for --rate and --key-space. The key space is the number of objects per resource. */
   readonly ratePerSecond: number | undefined;
   readonly keySpace: number;
-  /** Number of watchers per resource. Each watches a different part of the objects, so each event is delivered once. */
+  /** Number of watchers per resource. The objects are divided among them, so each event goes to one watcher. */
   readonly watchers: number;
   readonly shares: readonly Share[];
 }

@@ -21,7 +21,7 @@ export const methodPaths = {
   leaseKeepAlive: "/etcdserverpb.Lease/LeaseKeepAlive",
 } as const;
 
-/** The key with this number: the prefix, and the number padded with zeros to the configured key size. */
+/** Builds a key from `keyPrefix` and `index`. The index is padded with zeros, so that the key is `keyBytes` long. */
 export function benchKey(options: Pick<BenchOptions, "keyPrefix" | "keyBytes">, index: number): Buffer {
   const digits = String(index).padStart(options.keyBytes - Buffer.byteLength(options.keyPrefix), "0");
   return Buffer.from(options.keyPrefix + digits);
@@ -41,7 +41,10 @@ export function benchValue(bytes: number, seed: number): Buffer {
  */
 export class RequestTemplate {
   readonly #bytes: Buffer;
-  /** For each key in the request: `at` is the offset after its last digit, and its key number is `index + add`. */
+  /**
+   * One item per key in the request. `at` is the offset after the key's last digit. `add` is added to the index passed
+   * to {@link RequestTemplate.at}, and the sum is written into the key.
+   */
   readonly #keyEnds: readonly { readonly at: number; readonly add: number }[];
   readonly #digits: number;
 

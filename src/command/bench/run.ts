@@ -44,8 +44,8 @@ export interface BenchResult {
 interface WatchResult {
   readonly watchers: number;
   /**
-   * The number of events for successful puts. `expectedMax` adds those for failed
-   * puts that may have taken effect.
+   * Bounds for the number of events that watchers should receive. `expectedMin` counts only successful puts.
+   * `expectedMax` also counts failed puts that may have taken effect.
    */
   readonly expectedMin: number;
   readonly expectedMax: number;
@@ -100,7 +100,8 @@ async function measure(
     const warm = await warmUp(options, connections, progress, interrupted, mix);
     const writes = options.workload !== "range" && options.workload !== "lease-keepalive";
     const before = options.revisionCheck ? await storeRevision(first) : undefined;
-    // A linearizable read waits until each member has caught up. Otherwise watchers could get events of earlier writes.
+    // Make each member catch up, with a linearizable read. A lagging member would send the new watchers events for
+    // writes from before the measurement.
     await Promise.all(watchConnections.slice(0, options.targets.length).map(storeRevision));
     await watchers?.open(watchConnections);
     const probe = options.probe ? await startProbe(options.targets[0]!) : undefined;

@@ -30,7 +30,7 @@ interface UnaryLoad {
 
 const shortAnswerCode = 15;
 
-/** Makes one call at a time, in a loop. Each client has `inFlight` slots. */
+/** A slot is a loop that makes one call at a time. Each client runs `inFlight` slots concurrently. */
 class Slot implements CallHandler {
   #dueAtMs = 0;
   #answerBytes = 0;
@@ -56,8 +56,8 @@ class Slot implements CallHandler {
   }
 
   /**
-   * The timer may fire slightly early. In that case latency is measured from now. Measuring from the scheduled time
-   * would understate it.
+   * Sends a scheduled request. Latency is normally measured from the scheduled time. If the timer fired early, that
+   * would understate the latency, so it is measured from now.
    */
   #sendDue(): void {
     this.#dueAtMs = Math.min(this.#dueAtMs, performance.now());

@@ -22,7 +22,7 @@ const authorityDays = 3650;
 const authorityCommonName = "keelson-ca";
 const keyMode = 0o600;
 const firstCertificate = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/;
-/** Programs on a member's own machine connect to it under these names. */
+/** The addresses that local programs use to reach a member. They are added to every member's certificates. */
 const localHosts = ["localhost", "127.0.0.1", "::1"];
 
 function withLocalHosts(hosts: readonly string[]): string[] {
@@ -211,14 +211,14 @@ export class CertificateFolder {
     ];
   }
 
-  /** Lists the copies of `ca.crt` that members' folders lack. With its copy, a folder is ready to deploy. */
+  /** Returns a `ca.crt` to write for each member's folder that has none, so that the folder can be deployed alone. */
   #copies(members: readonly MemberHosts[], { certificate }: CertificatePair): Output[] {
     return members
       .map(({ name }) => ({ path: this.#path(name, "ca.crt"), text: certificate }))
       .filter(({ path }) => !existsSync(path));
   }
 
-  /** No certificate outlives the authority that signed it. */
+  /** The expiry date for a new certificate: in `days` days, but no later than the CA certificate expires. */
   #untilOf({ certificate }: CertificatePair, days: number): Date {
     const end = new Date(new X509Certificate(certificate).validTo);
     return new Date(Math.min(this.#after(days).getTime(), end.getTime()));
@@ -267,7 +267,10 @@ function readCertificate(path: string, fix: string): X509Certificate {
   }
 }
 
-/** Whether `keelson certs` made this certificate for the item, judged by its subject and its number of key usages. */
+/**
+ * Whether the certificate looks like one that `keelson certs` made for this `Item`. Only the subject and the number of
+ * key usages are compared.
+ */
 function isFrom({ commonName, uses }: Item, certificate: X509Certificate): boolean {
   const { subject } = certificate.toLegacyObject();
   const usages: readonly string[] | undefined = certificate.keyUsage;

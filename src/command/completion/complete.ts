@@ -43,7 +43,7 @@ async function inTree(root: Command, before: readonly string[], typed: string): 
   return offered(offers?.[line.arguments.length], typed, line);
 }
 
-/** Selects the command tree for the arguments of "keelson", and the arguments to parse with it. */
+/** Takes the words typed after "keelson". Returns the matching command tree, and the words to parse with that tree. */
 export function treeOf(words: readonly string[]): [Command, readonly string[]] {
   const [first = "", second = ""] = words;
   if (first === "ctl") return [ctlTree, words.slice(1)];

@@ -19,9 +19,9 @@ const timeoutMs = 3000;
 const keysMax = 200;
 
 /**
- * Lists the distinct completions of the key prefix `typed`. The regex `end` matches the text to add from the rest of
- * each key. For example, if `end` matches up to a slash, "a/" and the key "a/b/c" give "a/b/". Returns undefined if
- * there are more than `keysMax` completions.
+ * Lists the distinct completions of the key prefix `typed`. The regex `end` is applied to the part of each key after
+ * `typed`, and its match is appended to `typed`. Example: `typed` is "a/" and `end` matches through the next slash.
+ * Then the key "a/b/c" gives "a/b/". Returns undefined if there are more than `keysMax` completions.
  */
 async function keysUpTo(
   end: RegExp,
@@ -72,8 +72,9 @@ export async function fromCluster(kind: string, typed: string, line: CommandLine
     case "role":
       return (await client.call("roleList", {}, options)).roles.map((word) => ({ word }));
     default:
-      // Complete up to the next "/". If that gives too many candidates, complete only the next character. Truncating
-      // the list would be wrong: the shell inserts the candidates' common prefix, which omitted keys may not share.
+      // Complete up to the next "/". If that gives too many candidates, complete only the next character.
+      // The list must not be truncated. The shell inserts the common prefix of all candidates, and for a truncated list
+      // that prefix could be too long.
       return (
         (await keysUpTo(/^[^/]*\//, typed, client, options)) ??
         (await keysUpTo(/^./su, typed, client, options)) ??

@@ -1,4 +1,4 @@
-/** The scripts for the shells. They only pass the command line to the program, so they stay valid after an upgrade. */
+/** Shell completion scripts. They ask the executable for all completions, so they stay valid after an upgrade. */
 import { commonCommands, runProgram } from "../ctl/program";
 import { print } from "../terminal/output";
 

@@ -1,6 +1,6 @@
 /**
- * Splits and quotes words by bash's rules. Completion must do both itself: bash passes it the raw command line, and
- * inserts its results without quoting them.
+ * Splits and quotes words by bash's rules. Tab completion needs this, because bash hands over the command line unsplit,
+ * and does not quote the suggestions that it inserts.
  */
 
 /**
@@ -26,7 +26,7 @@ export function splitLine(line: string): { readonly words: string[]; readonly op
   return { words, openQuote };
 }
 
-/** Escapes all shell metacharacters, because keys are untrusted input. */
+/** Escapes all shell metacharacters in a suggestion. It may be a key from the store, which is untrusted input. */
 export function quoted(text: string, openQuote: string): string {
   if (openQuote === "'") return text.replaceAll("'", String.raw`'\''`);
   if (openQuote === '"') return text.replace(/[$`"\\]/g, "\\$&").replaceAll("!", String.raw`"\!"`);

@@ -79,7 +79,7 @@ export async function edit(session: Session): Promise<void> {
   const current = await read(session, key);
   const before = current?.value ?? Buffer.alloc(0);
   const folder = mkdtempSync(join(tmpdir(), "keelson-edit-"));
-  // Name the file after the end of the key, so that the editor can pick its syntax highlighting.
+  // Use the key's last segment, such as "app.yaml", as the file name. Editors choose syntax highlighting by file name.
   const path = join(folder, /\w[\w.-]{0,63}$/.exec(name)?.[0] ?? "value");
   writeFileSync(path, before, { mode: 0o600 });
   const edited = () => {
@@ -105,7 +105,7 @@ function* stepsOf(kvs: readonly KeyValue[]): Generator<KeyValue[]> {
   let step: KeyValue[] = [];
   let bytes = 0;
   for (const kv of kvs) {
-    // The transaction has four keys per rename: the old and the new key, each in a compare and in an operation.
+    // A renamed key appears four times in the transaction: its old and new names are each compared and written.
     const size = 4 * kv.key.length + kv.value.length;
     if (step.length === stepKeysMax || (step.length > 0 && bytes + size > stepBytesMax)) {
       yield step;

@@ -23,7 +23,7 @@ interface Writes {
   readonly total: number;
   readonly keyBytes: number;
   readonly valueBytes: number;
-  /** The writes are spread evenly over this time, and none starts later. If absent, they run as fast as possible. */
+  /** All writes start within this time, at even intervals. If this is absent, they run as fast as possible. */
   readonly durationMs?: number;
 }
 

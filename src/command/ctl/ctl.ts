@@ -3,7 +3,7 @@ import { runProgram } from "./program";
 import { Session } from "./session";
 import { ctlTree } from "./tree";
 
-/** Runs a ctl command and exits explicitly: watches, stdin or pending connections would keep the process alive. */
+/** Runs a ctl command, then exits. Without the exit, watches, stdin or pending connections keep the process alive. */
 export async function runCtl(words: readonly string[], name = "keelson ctl"): Promise<never> {
   const exitCode = await runProgram(name, ctlTree, words, async (line, isLink) => {
     const session = new Session(line, isLink);

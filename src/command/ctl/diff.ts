@@ -84,7 +84,7 @@ export async function diff(session: Session): Promise<void> {
       : BigInt(last);
   const keysOnly = session.line.isOn("keys-only");
   const isJson = session.format() === "json";
-  // `opening` is not printed before the first change. So the output stays empty if a revision cannot be read.
+  // Delay printing the start of the JSON until keys have been read. If a revision is unreadable, nothing is printed.
   let opening = `{"from":${from},"to":${to},"changes":[`;
   for await (const change of changesBetween(keysAt(session, prefix, from), keysAt(session, prefix, to))) {
     const { type, key } = change;

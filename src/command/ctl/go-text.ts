@@ -20,7 +20,7 @@ export function quote(content: string | Uint8Array): string {
   return `"${escaped}"`;
 }
 
-/** The content of a string in double quotes or backquotes. Undefined when it has an escape that Go lacks. */
+/** Parses a Go string literal in double quotes or backquotes. Undefined if it has an invalid escape sequence. */
 export function unquote(quoted: string): string | undefined {
   if (quoted.startsWith("`")) return quoted.slice(1, -1);
   let isValid = true;

@@ -23,7 +23,7 @@ export interface Command<Context = never> {
   /** The arguments, as help shows them. */
   readonly usage?: string;
   readonly details?: string;
-  /** Example command lines. "%" is replaced by the names of the program and this command. */
+  /** Example command lines. "%" stands for the full name of the command, such as `keelson ctl member list`. */
   readonly examples?: readonly string[];
   /** The command's flags. Subcommands inherit them. */
   readonly flags?: Readonly<Record<string, Flag>>;
@@ -58,7 +58,7 @@ export class CommandLine<Context = never> {
   constructor(root: Command<Context>, words: readonly string[]) {
     this.command = root;
     const rest = this.#descend(words);
-    // After an unknown command, flags are not parsed, so that the error is about the command.
+    // After an unknown command, treat flags as arguments. The error then names the unknown command, and not a flag.
     for (let word = rest.shift(); word !== undefined; word = rest.shift()) {
       if (this.dashesAt !== undefined || !isFlag(word) || this.hasUnknownCommand) this.arguments.push(word);
       else if (word === "--") this.dashesAt = this.arguments.length;
@@ -155,7 +155,7 @@ export class CommandLine<Context = never> {
     return this.#values.get(name)?.join(",");
   }
 
-  /** Each value of a flag that may be repeated. */
+  /** Returns all values that were given for a repeatable flag. */
   all(name: string): readonly string[] {
     return this.#values.get(name) ?? [];
   }

@@ -68,7 +68,10 @@ async function askRest(
   return versions;
 }
 
-/** Reads the history through a watch, which also works against etcd. Stops at a progress notification. */
+/**
+ * Reads the history through a watch, which also works against etcd. A progress notification shows that the watch has
+ * caught up, so reading stops there.
+ */
 async function replay(session: Session, key: Buffer, limit: number, startRevision = 1n): Promise<Version[]> {
   const [kept] =
     (await session.call("range", { key, revision: startRevision }).catch(() => undefined))?.kvs ?? [];

@@ -119,7 +119,10 @@ export async function deleteRequest(line: CommandLine): Promise<RequestOf<"delet
   return { ...range, prevKv: line.isOn("prev-kv") };
 }
 
-/** Sends the --confirm prefixes as gRPC metadata. The server needs that to delete a range in a protected prefix. */
+/**
+ * Returns call options with the --confirm prefixes as gRPC metadata. Without this confirmation, the server refuses to
+ * delete a range under a protected prefix.
+ */
 export function confirmation(line: CommandLine): CallOptions {
   const encoded = line.all("confirm").map((prefix) => bytesOf(prefix).toString("hex").replace(/../g, "%$&"));
   return encoded.length === 0 ? {} : { metadata: { "keelson-confirm": encoded.join(",") } };

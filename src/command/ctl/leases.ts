@@ -1,4 +1,4 @@
-/** The commands under `lease`. Their JSON has the shapes of etcd's Go client, not those of the API. */
+/** The `lease` subcommands. Their JSON output follows the structs of etcd's Go client, not the protobuf messages. */
 import { keepLease, renewLease } from "../../client/lease-keeper";
 import { refusals, StoreError } from "../../errors";
 import type { LeaseGrantResponse, LeaseKeepAliveResponse } from "../../proto/gen/etcd/rpc_pb";
@@ -105,7 +105,7 @@ export async function keepAlive(session: Session): Promise<void> {
     for await (const response of keepLease(client, id, session.line.durationMs("command-timeout")))
       showLease(session, response);
   } catch (error) {
-    // Report a connection error, because the lease may still be alive. etcdctl would print that the lease expired.
+    // etcdctl prints "lease expired" in this case. We report a connection error, because the lease may still be alive.
     if (error instanceof StoreError) failsWith(exit.connection)(error);
     throw error;
   }

@@ -54,7 +54,7 @@ export class Printer {
     return format;
   }
 
-  /** Throws for an unsupported output format. Call it before changing anything. */
+  /** Throws for an unsupported output format. A command must call this before it changes any data. */
   requireFormat(...supported: readonly string[]): void {
     if (!supported.includes(this.format())) throw unsupported(this.format());
   }
@@ -63,7 +63,10 @@ export class Printer {
     return (this.#isHex ??= this.line.isOn("hex"));
   }
 
-  /** Whether to print JSON even for commands where etcdctl ignores `-w json`. Never when invoked as etcdctl. */
+  /**
+   * True if `-w json` was given and the program was not invoked as etcdctl or etcdutl. JSON is then printed even by
+   * commands for which etcdctl ignores that flag.
+   */
   get addsJson(): boolean {
     return !this.isLink && this.line.text("write-out") === "json";
   }

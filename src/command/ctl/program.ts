@@ -34,8 +34,8 @@ export function commonCommands(original: "etcdctl" | "etcdutl"): Record<string, 
 }
 
 /**
- * Restores the exact bytes of the arguments from /proc/self/cmdline. Bun replaces invalid UTF-8 with U+FFFD, which
- * would corrupt a binary key.
+ * Reads the exact bytes of the arguments from /proc/self/cmdline. In `process.argv`, Bun replaces invalid UTF-8 with
+ * U+FFFD, which corrupts binary keys.
  */
 function exactWords(words: readonly string[]): readonly string[] {
   if (process.platform !== "linux" || !words.some((word) => word.includes("\ufffd"))) return words;

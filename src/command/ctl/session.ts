@@ -125,7 +125,7 @@ export class Session extends Printer {
     const intervalMs = line.durationMs("keepalive-time");
     return {
       ...options,
-      // Keep the TLS files even for plain endpoints: URLs from the member list may need them.
+      // Pass the TLS files even if no given endpoint uses TLS. The command may also dial URLs from the member list.
       tls: { caFile: cacert, certFile: cert, keyFile: key, insecureSkipVerify: insecureSkipTlsVerify },
       waitsForServer: true,
       keepAlive:

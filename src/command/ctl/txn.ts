@@ -23,7 +23,7 @@ import { nextLine, wordsOf } from "./typed-lines";
 export type Comparison = MessageInitShape<typeof CompareSchema>;
 export type Operation = MessageInitShape<typeof RequestOpSchema>;
 
-/** Both lists are indexed by the API's enum values. */
+/** `operators` and `targets` are in the order of etcd's enums `CompareResult` and `CompareTarget`. */
 const operators = ["=", ">", "<", "!="];
 const targets = [
   { names: ["version", "ver"], field: "version" },

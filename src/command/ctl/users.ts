@@ -11,7 +11,7 @@ function userOf(session: Session): string {
 }
 
 async function newPassword({ line }: Session, name: string): Promise<string> {
-  // Like etcdctl, takes only the first word of stdin as the password, so that scripts work alike with both.
+  // Use only the first word of stdin as the password. etcdctl does the same, and scripts may rely on it.
   if (!line.isOn("interactive"))
     return /\S+/.exec(String((await readLine()) ?? (await readRest())))?.[0] ?? "";
   const ask = (prompt: string) => askPassword(prompt).catch(failsWith(exit.usage));

@@ -113,7 +113,7 @@ async function follow(
   }
 }
 
-/** Parses a line of `watch -i`. Throws where etcdctl would exit, and returns other errors as `problem`. */
+/** Parses an input line of `watch -i`. Errors that make etcdctl exit are thrown. Others are returned as `problem`. */
 function typedOrder(session: Session, text: string): Order | "progress" | { readonly problem: string } {
   const [verb, ...words] = wordsOf(text);
   if (verb === "progress") return verb;

@@ -1,4 +1,4 @@
-/** What `status`, `top`, `doctor` and `sql` share: help, errors in one line, and exit codes. */
+/** Code shared by `status`, `top`, `doctor` and `sql`. It prints help and one-line errors, and chooses exit codes. */
 import { Command, CommanderError, Option } from "commander";
 import { messageOf } from "../../errors";
 import { BadUsage } from "../bad-usage";
@@ -7,7 +7,7 @@ import { safe } from "./screen";
 
 export const exitCodes = { ok: 0, attention: 1, down: 2, usage: 128 } as const;
 
-/** A failure whose exit code is not the command's usual one. */
+/** An error that sets its own exit code, overriding the `failedCode` of `runProgram`. */
 export class Failure extends Error {
   override readonly name = "Failure";
 

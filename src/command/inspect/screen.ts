@@ -55,7 +55,7 @@ export function safe(text: string | Uint8Array): string {
 /** Truncates a line to `columns`, ending it with "…". The line may contain ANSI colour codes. */
 export function clipped(line: string, columns: number): string {
   let cut = line;
-  // A double-width character at the cut may exceed the width, so retry with less.
+  // If the cut falls inside a double-width character, the result can still be too wide. Then cut one column earlier.
   for (let end = columns - 1; end >= 0 && Bun.stringWidth(cut) > columns; end--)
     cut = `${Bun.sliceAnsi(line, 0, end)}…`;
   return cut;
@@ -82,7 +82,7 @@ export interface Column<Row> {
   readonly right?: boolean;
   /** Whether the column may be dropped on a narrow screen. Optional columns are dropped from right to left. */
   readonly optional?: boolean;
-  /** Returns the text of a cell, which must already be escaped with {@link safe}. */
+  /** Returns the text of a cell. This function must escape the text with {@link safe}. */
   readonly cell: (row: Row) => string;
   readonly style?: (row: Row) => Style | undefined;
 }

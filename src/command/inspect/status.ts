@@ -37,8 +37,8 @@ export function runStatus(words: readonly string[]): Promise<number> {
   return runProgram(command, words, exitCodes.down, async (form) => {
     const remote = await Remote.of(command.opts<RemoteFlags>());
     const survey = await remote.survey().catch((error: Failure) => {
-      // Even a permission error exits with 2 ("down"). Code 1 ("attention") would claim that the cluster accepts
-      // writes.
+      // Every failure to get the status exits with code 2 ("down"), even a permission error. Code 1 ("attention") is
+      // only for a cluster that is known to accept writes.
       throw new Failure(error.message, exitCodes.down);
     });
     const { overview, problems } = survey;

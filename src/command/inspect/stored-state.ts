@@ -49,9 +49,10 @@ export function walHeaderOf(path: string): string | undefined {
 }
 
 /**
- * Copies a database that a member may be writing to. No read lock is taken, because that would block the member's
- * SQLite checkpoints. The database file is copied first, then SQLite's WAL, which has every page that changed
- * meanwhile. If SQLite reset the WAL during the copy, such pages may be missing, so the copy is repeated.
+ * Copies a database while a member may be writing to it. Takes no read lock, because a lock would block the member's
+ * SQLite checkpoints.
+ * The database file is copied first, and SQLite's WAL second. Any page that changed during the first copy is in the
+ * WAL, unless SQLite has reset the WAL meanwhile. After such a reset, both files are copied again.
  */
 export function copyDatabase(path: string, to: string): void {
   for (let attempt = 0; attempt < copyAttemptsMax; attempt++) {

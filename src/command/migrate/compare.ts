@@ -14,7 +14,7 @@ export class HashesDiffer extends Error {
   override readonly name = "HashesDiffer";
 }
 
-/** A SHA-256 over key, value and lease of all keys, and over their revisions if asked for. */
+/** Computes one SHA-256 over all keys, with their values and leases. `withRevisions` also includes their revisions. */
 export async function hashOfKeys(
   store: Store,
   revision: Revision,

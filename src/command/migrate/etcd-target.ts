@@ -183,7 +183,7 @@ export class EtcdTarget implements Target {
     return BigInt(await store.revision());
   }
 
-  /** Writes changes of different keys, in any order. */
+  /** Writes `changes` to the target in no fixed order. So each key must occur only once. */
   #write(changes: Iterable<KeyValue>): Promise<void> {
     const txns: KeyValue[][] = [];
     let bytes = Infinity;

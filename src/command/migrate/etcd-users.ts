@@ -20,7 +20,8 @@ export async function replaceUsers(target: Store, { enabled, users, roles }: Aut
   for (const role of roles) await writeRole(target, role, otherRoles.delete(nameOf(role)));
   for (const user of users) await writeUser(target, user, otherUsers.delete(nameOf(user)));
   for (const name of otherUsers) await target.call("userDelete", { name });
-  // Never delete the role root. Users can have it even if the source does not list it, and they would lose it.
+  // Never delete the role "root". A user can have this role even if it is not in the source's role list. Deleting the
+  // role would revoke it from that user.
   for (const role of otherRoles) if (role !== "root") await target.call("roleDelete", { role });
   if (enabled && !status.enabled) await target.call("authEnable", {});
 }

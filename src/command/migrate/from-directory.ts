@@ -42,8 +42,8 @@ export async function migrateDirectory(
     (path) => {
       const { alarms, revision } = directoryToDatabase(newest, path, progress);
       if (isInPlace) writeTakenNote(dataDirectory, dataDirectory);
-      // The hash includes the term and index of etcd's last log entry, and the default cluster token is derived from
-      // it. So members migrated from different logs get different cluster ids.
+      // The default cluster token is derived from `sha256`. Hashing the term and index of etcd's last log entry ensures
+      // that members migrated from different logs get different cluster ids.
       return {
         alarms,
         sha256: Bun.SHA256.hash(`${clusterId} ${last.term} ${last.index} ${revision}`, "hex"),

@@ -20,14 +20,14 @@ interface Row {
 }
 
 /**
- * A batch is closed when it has reached `batchBytes` and its last revision is complete. It is sent in one or more
- * requests of at most `partBytes` each.
+ * Key versions are sent in batches. A batch ends at the first revision boundary after `batchBytes`. A batch larger than
+ * `partBytes` is split into several requests.
  */
 const batchBytes = 512 * 1024;
 const partBytes = 768 * 1024;
 const rowOverheadBytes = 64;
 const batchLeases = 2_000;
-/** The first sub revision for the tombstones that `#missedDeletes` adds. No real transaction gets this high. */
+/** `#missedDeletes` numbers its tombstones from this sub revision. Real transactions have lower sub revisions. */
 const firstAddedSub = 2 ** 31;
 
 export class KeelsonTarget implements Target {
@@ -63,7 +63,8 @@ export class KeelsonTarget implements Target {
       await this.#sendRows(rows, compactedRevision, () => progress(bolt.readBytes - before, bolt.bytes));
       progress(bolt.bytes, bolt.bytes);
     });
-    // Set the revision explicitly, because compaction may have removed the rows of the newest revisions.
+    // The copied rows may end below the source's revision, because compaction can remove the newest rows. So set the
+    // target's revision explicitly.
     await this.#send({
       revision: BigInt(Math.max(this.revision, compactedRevision)),
       compactedRevision: BigInt(compactedRevision),
@@ -71,9 +72,9 @@ export class KeelsonTarget implements Target {
   }
 
   /**
-   * Returns tombstones for the deletes that the target has missed because the source has already compacted them. Their
-   * real revisions are unknown, so they get the target's next revision. That inexact revision becomes unreadable when
-   * the target is compacted like the source.
+   * Returns tombstones for keys that the target still has but the source has deleted. The source has compacted these
+   * deletes away, so their real revisions are unknown. The tombstones get the target's next revision instead. That
+   * revision becomes unreadable when `copy` compacts the target as far as the source.
    */
   async #missedDeletes(database: EtcdDatabase): Promise<Row[]> {
     const main = this.revision + 1;

@@ -1,4 +1,7 @@
-/** Grants leases on a migration's target and keeps them alive, because clients still renew them only on the source. */
+/**
+ * During a migration, clients renew their leases only on the source cluster. So this module grants the same leases on
+ * the target cluster, and keeps them alive there.
+ */
 import { wasRefused } from "../../client/grpc-client";
 import type { LeaseId } from "../../ids";
 import type { LeaseTtls } from "./source";

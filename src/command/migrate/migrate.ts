@@ -149,7 +149,7 @@ function displayOf(flags: Flags): Display {
 
 async function betweenClusters(flags: Flags): Promise<void> {
   const from = await connectionOf("--from", { ...flags, endpoints: flags.from });
-  // Without --to-user the source's credentials are reused, so the password is prompted for only once.
+  // `user: ""` avoids a second password prompt. Without --to-user, the target reuses `from.login` below.
   const to = await connectionOf("--to", targetFlagsOf({ ...flags, user: "" }));
   const ended = new AbortController();
   let isTold = flags.cutOver === true;
@@ -181,7 +181,7 @@ async function betweenClusters(flags: Flags): Promise<void> {
   say("done: the hashes are equal. Point the clients at the target");
 }
 
-/** For this long after the cut-over prompt, terminal input is ignored. This discards keys that were pressed earlier. */
+/** For this long after the cut-over prompt, terminal input is ignored. This discards earlier keystrokes. */
 const typedAheadMs = 300;
 
 /** Calls `listener` for a line on standard input. The returned function stops reading. */

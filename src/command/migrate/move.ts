@@ -36,8 +36,8 @@ const quietMs = 2_000;
 /** How often leases and compactions are synced to the target, and progress is reported. */
 const upkeepIntervalMs = 10_000;
 /**
- * The copy is repeated if the source compacts revisions that the target still needs. The migration fails after this
- * many attempts in a row.
+ * The migration fails after this many copy attempts in a row. A new attempt is needed whenever the source compacts
+ * revisions that the target has not received yet.
  */
 const copiesMax = 3;
 
@@ -73,7 +73,8 @@ export class Move {
     } catch (error) {
       const advice =
         error instanceof HashesDiffer ? "" : ". The move is not done; the same command goes on with it";
-      // Unfreeze the source, unless the target may already accept writes.
+      // If this run froze the source, unfreeze it. But leave it frozen once `target.finish()` has been called, because
+      // both clusters could otherwise accept writes.
       if (this.#isFrozen && !wasFrozen && !isFinishing) {
         source.signal = AbortSignal.timeout(callTimeoutMs);
         this.#isFrozen = await source.freeze(false).then(
@@ -150,8 +151,8 @@ export class Move {
       const before = target.revision;
       const goal = await source.revision();
       if (goal < before) throw new Error(`--from: its revision has gone back from ${before} to ${goal}`);
-      // Keep applying until `pollMs` has passed, even if the target has reached `goal`. Otherwise the source would be
-      // asked for its revision after every write.
+      // The loop runs for at least `pollMs`, even if the target reaches `goal` sooner, unless the source is frozen.
+      // Without this minimum, `source.revision()` would be called after every write.
       for (
         let heardAtMs = askedAtMs;
         target.revision < goal || (!this.#isFrozen && performance.now() < askedAtMs + pollMs);
@@ -159,7 +160,8 @@ export class Move {
         if (await this.#applyNext(follower)) heardAtMs = changedAtMs = performance.now();
         else if (performance.now() > heardAtMs + callTimeoutMs) return undefined;
       }
-      // The cut-over blocks writers, so postpone it until catching up takes at most `quietMs`.
+      // Clients cannot write during the cut-over, so it must be short. If this round of catching up took longer than
+      // `quietMs`, do another round first.
       if (performance.now() > askedAtMs + quietMs) continue;
       this.#copies = 0;
       if (!this.#hasCaughtUp) options.following();
@@ -231,8 +233,8 @@ export class Move {
     // Forces all TTLs to be fetched again: a lease may have been revoked and granted again with the same id.
     this.#leases.clear();
     await this.#copyLeases();
-    // Sync users last, because they can change even on a frozen source. Such a change does not raise the revision, so
-    // the check below would miss it.
+    // Users and roles can change even on a frozen source, and the revision check below cannot detect that. So copy them
+    // as late as possible.
     await this.#copyAuth(async () => {
       using snapshot = await this.#snapshot();
       return snapshot.auth();

@@ -21,8 +21,8 @@ import {
 export type LeaseTtls = ReadonlyMap<LeaseId, bigint>;
 
 /**
- * If a lease no longer exists on the source, the target grants it with this TTL. The lease must stay alive there until
- * the migration has copied the deletions of its keys.
+ * The TTL that a lease gets on the target if it no longer exists on the source. The target must keep such a lease until
+ * the migration has replayed the deletions of the lease's keys.
  */
 const endedTtlSeconds = 60n;
 const downloadsMax = 3;
@@ -83,8 +83,8 @@ async function download(source: Store, path: string, progress: Progress): Promis
 }
 
 /**
- * True if the source's users and roles are certain to still match `known`. This check can save a snapshot download:
- * only a snapshot contains the password hashes.
+ * True if the source's users and roles certainly still match `known`. The migration then need not read them again.
+ * Reading them is expensive, because the password hashes are available only in a snapshot.
  */
 export async function hasSameAuth(source: Store, known: AuthContents | undefined): Promise<boolean> {
   if (known === undefined) {
@@ -131,8 +131,8 @@ export async function compactionAfter(source: Store, known: Revision): Promise<R
       if (canceled) return Number(compactRevision) || undefined;
     }
   } catch {
-    // The error is harmless. The result is used to compact the target, which only saves space. The final comparison of
-    // source and target works without that compaction.
+    // Ignore the error. Without the compacted revision the target is not compacted, which only costs disk space. The
+    // final comparison of source and target still works.
   }
   return undefined;
 }

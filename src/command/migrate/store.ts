@@ -51,8 +51,8 @@ export class Store {
   readonly client: GrpcClient;
   #hasAnswered = false;
   /**
-   * The logins to try. The first is used until the cluster rejects it. A target may reject it once the source's users
-   * have been copied there.
+   * The credentials to try, in order. The target has two: its own, and the source's. Its own may stop working when the
+   * migration replaces the target's users with those of the source.
    */
   readonly #logins: Login[];
 

@@ -20,7 +20,7 @@ export interface Display {
 export interface Target extends Disposable {
   /** The last source revision that was applied to the target. */
   readonly revision: Revision;
-  /** Whether the target preserves the source's revisions and history, so that their HashKV must match. */
+  /** True if the target preserves the source's revisions and history. Both clusters must then have the same HashKV. */
   readonly isExact: boolean;
   /** Marks the target, so that a later run recognizes the unfinished migration. */
   begin(): Promise<void>;

@@ -24,7 +24,7 @@ export interface BackupFlags extends OutputFlags {
   readonly series?: string;
 }
 
-/** Adds the `list` and `fetch` commands. Also adds the options for restoring from a backup to `restore`. */
+/** Adds the `list` and `fetch` commands, and adds the backup options to the `restore` command. */
 export function addBackupCommands(program: Command, restoring: Command): void {
   const listing = withOutputFlags(program.command("list <destination>"))
     .description("show the backups in a folder or s3://bucket/prefix, and the moments that can be restored")
@@ -81,8 +81,8 @@ function parsed(flags: string, description: string, parse: (text: string) => num
 
 /** Whether the source of `restore` is a backup folder or bucket rather than a snapshot file. */
 export function isDestination(source: string, { backup, toRevision, toTime, series }: BackupFlags): boolean {
-  // A folder that contains `member` is an etcd data directory. Treat it as a snapshot file, because the snapshot
-  // reader's error tells the user what to do.
+  // A folder with a `member` subfolder is an etcd data directory. It is passed to the snapshot file reader, which
+  // rejects it with a helpful error.
   const mayHoldBackups = isFolder(source) && !isFolder(join(source, "member"));
   return isUrl(source) || mayHoldBackups || (backup ?? toRevision ?? toTime ?? series) !== undefined;
 }

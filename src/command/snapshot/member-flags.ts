@@ -84,7 +84,7 @@ function argument<Value>(read: (text: string) => Value): (text: string) => Value
   };
 }
 
-/** The members of the new cluster. Throws when this member is not listed with its own URLs. */
+/** The members of the new cluster. Throws unless --initial-cluster lists this member with its advertised peer URLs. */
 function membersOf({
   name,
   initialCluster,

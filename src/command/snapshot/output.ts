@@ -67,7 +67,7 @@ export async function withProgress<Result>(
   unit: "bytes" | "keys" = "bytes",
 ): Promise<Result> {
   if (!progress || writeOut === "json") return work(() => {});
-  // `linewrap` keeps the bar from changing terminal modes, which would stay changed after Ctrl+C.
+  // Without `linewrap: true`, the bar turns off the terminal's line wrapping, which would stay off after Ctrl+C.
   const bar = new SingleBar({ format: "{bar} {text}", stream: process.stderr, linewrap: true });
   const startedAtMs = performance.now();
   let shownMs = 0;

@@ -19,7 +19,7 @@ const answerTimeoutDefaultMs = 30_000;
 const endingSignals = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 
 interface SaveOptions {
-  /** URLs of servers, in the form that `fetchServer` takes. The first one that answers is used. */
+  /** The URLs of the servers to try. The first server that answers is used. */
   readonly endpoints: readonly string[];
   readonly file: string;
   /** The Authorization header to send with each request. */
@@ -59,7 +59,7 @@ export async function save(options: SaveOptions, progress: Progress): Promise<Sa
   const begun = await beginAtFirst(options);
   const { rest } = begun;
   let { job } = begun;
-  // Progress has three passes over the snapshot: hashing on the member, download and verification.
+  // Each of three steps is a third of the progress: hashing on the member, downloading, and verifying.
   const third =
     (pass: number): Progress =>
     (done, total) =>
@@ -82,7 +82,7 @@ export async function save(options: SaveOptions, progress: Progress): Promise<Sa
     await download(rest, `/snapshots/${name}/content`, partial, Number(bytes), third(1));
     const facts = checkSnapshot(partial, third(2));
     renameSync(partial, options.file);
-    // Makes the file's name durable, because the member's own copy is deleted next.
+    // Sync the directory to make the rename durable, before the member's copy of the snapshot is deleted.
     systemDisk().syncDirectory(folder);
     return { ...facts, name, member };
   } finally {

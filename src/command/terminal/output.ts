@@ -25,8 +25,8 @@ export function isTerminal(descriptor: 1 | 2): boolean {
 }
 
 /**
- * Stands in for "ESC [" in our own colour codes, so that they survive when `harmless` escapes control characters. User
- * data cannot imitate it, because `textOf` never produces this lone surrogate.
+ * A placeholder for "ESC [" in our own colour codes. A real ESC would be escaped by `harmless()`, like any control
+ * character. User data cannot contain the placeholder, because `textOf()` never produces this lone surrogate.
  */
 const ownEscape = "\ud800[";
 const styles = { bold: 1, dim: 2, red: 31, green: 32, yellow: 33, cyan: 36 } as const;

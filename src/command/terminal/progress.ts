@@ -1,4 +1,4 @@
-/** A progress bar on standard error, if that is a terminal and the work takes a while. */
+/** Shows a progress bar on standard error during slow work. Shows nothing if standard error is not a terminal. */
 import { isTerminal } from "./output";
 
 const quietMs = 300;

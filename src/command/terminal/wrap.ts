@@ -9,7 +9,7 @@ export function wrap(paragraph: string, width: number): string[] {
   return lines;
 }
 
-/** Names with their descriptions beside them, for help texts. A long name gets a line of its own. */
+/** Formats names and descriptions as two columns, for help texts. A long name gets a line of its own. */
 export function describedNames(rows: readonly (readonly [name: string, description: string])[]): string[] {
   const lineWidth = 80;
   const nameWidth = Math.min(30, Math.max(...rows.map(([name]) => name.length)));

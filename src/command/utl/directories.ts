@@ -84,7 +84,10 @@ function storageVersionOf(path: string): string {
   return database.version.replace(/\.\d+$/, "") || "3.5";
 }
 
-/** Sets the storage version. The 3.5 and 3.6 schemas differ only in this meta key, which 3.5 lacks. */
+/**
+ * Sets the storage version key in the meta bucket, or removes it for version 3.5. This key is the only difference
+ * between the schemas of etcd 3.5 and 3.6.
+ */
 function withStorageVersion(source: Buckets, version: string): Buckets {
   const key = Buffer.from(metaKeys.storageVersion);
   const meta = [...source.entries(buckets.meta)].filter((entry) => !entry.key.equals(key));

@@ -45,7 +45,8 @@ function statusOf(path: string, facts: SnapshotFacts) {
     };
   }
   using database = new EtcdDatabase(path);
-  // Like etcdutl, takes the revision from the last row, and counts the empty row that --bump-revision wrote as a key.
+  // Match etcdutl: the revision is that of the last row. The keyless rows written by --bump-revision count as one extra
+  // key.
   let revision = 0;
   let totalKey = facts.keys;
   for (const { main, record } of database.rows()) {

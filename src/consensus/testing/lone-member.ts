@@ -59,7 +59,7 @@ export class LoneMember {
     );
   }
 
-  /** Processes every Ready, with disk writes that complete at once. Returns the messages that were sent. */
+  /** Processes every Ready, and completes each disk write immediately. Returns the messages that were sent. */
   settle(): Message[] {
     const before = this.sent.length;
     while (this.raft.hasReady()) {
@@ -70,7 +70,7 @@ export class LoneMember {
     return this.sent.slice(before);
   }
 
-  /** Takes one Ready and does everything except the write to disk. */
+  /** Processes one Ready, but does not complete its disk write or send its `sendAfterPersist` messages. */
   take(): Ready {
     const ready = this.raft.ready();
     this.readies.push(ready);

@@ -152,7 +152,7 @@ class RandomNetwork implements Surroundings {
     this.#messages.push(message);
   }
 
-  /** Snapshot messages that were lost. Their senders are told at some later step. */
+  /** Snapshot messages that were lost. A later step reports each loss to the sender with `reportSnapshot`. */
   #lost: Message[] = [];
 
   taken(member: SimulatedMember, ready: Parameters<NonNullable<Surroundings["taken"]>>[1]): void {
@@ -293,7 +293,7 @@ class RandomNetwork implements Surroundings {
 
   #take(member: SimulatedMember): boolean {
     this.#mirrorLast = member.mirror.lastIndex;
-    // The referee checks a newly elected leader's log before the next Ready adds that leader's own entries.
+    // If the member has just become leader, the referee must check its log now, before `takeReady` adds new entries.
     this.#watch(member);
     const ready = member.takeReady();
     this.#watch(member);
@@ -454,8 +454,7 @@ class RandomNetwork implements Surroundings {
   }
 
   /**
-   * Whether the leader with the highest term commits a new entry and all members of its configuration apply
-   * it.
+   * Proposes an entry on the leader with the highest term. Returns whether all members of its configuration apply it.
    */
   #hasConverged(): boolean {
     const leader = [...this.#members.values()]

@@ -1,6 +1,6 @@
 /**
- * A referee that checks the rules R1–R9, R13 and R15 of `../rules.md`. It is told of everything that members
- * do, and fails at the first step that breaks a rule. It looks only at what a member sends and at its disk.
+ * Checks the rules R1–R9, R13 and R15 of `consensus/rules.md` during a simulation. It sees each member's status,
+ * Readys, messages and disk, and throws at the first step that breaks a rule.
  */
 import { assert } from "../../assert";
 import type { LogIndex, MemberId, Term } from "../../ids";
@@ -82,8 +82,8 @@ export class Referee {
   }
 
   #termAt(member: SimulatedMember, status: Status, index: LogIndex): Term | undefined {
-    // `mirror` is the member's log as of its last Ready. The member appended any later entries as leader, so they have
-    // its current term.
+    // `mirror` is the member's log as of its last Ready. An entry beyond the end of `mirror` must have been appended by
+    // the member itself, as leader. So that entry has the member's current term.
     return index > member.mirror.lastIndex ? status.term : member.mirror.term(index);
   }
 

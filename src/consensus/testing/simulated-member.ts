@@ -222,8 +222,8 @@ export class SimulatedMember {
   }
 
   /**
-   * Crashes the member. The first `keep` outstanding writes reach the disk completely, and the next one in
-   * part.
+   * Crashes the member. The first `keep` pending writes reach the disk completely. The next write is torn: `part` says
+   * how much of it survives.
    */
   crash(keep: number, part: { readonly entries: number; readonly hardState: boolean }): void {
     for (const write of this.writes.slice(0, keep)) {

@@ -1,21 +1,32 @@
 /**
- * A cluster that runs the commands of a text file and reports what happened. The commands:
+ * A simulated cluster for tests. It runs the commands of a text file and reports what happened. An example of each
+ * command follows. Except in `add-nodes`, the first number is a member id.
  *
  *     add-nodes 3 [learners=4,5] [election=10] [heartbeat=1] [pre-vote=on] [check-quorum=on] [append-bytes=4096]
  *               [inflight-bytes=…] [inflight-messages=…] [tail-bytes=…]
- *     start 6 [empty]                  a member that joins: begins like the first members, or empty
- *     log 2 1,1,4,4                    replaces the log on disk by entries of these terms (member is down meanwhile)
- *     campaign 1                       timeout 1 (ticks until it campaigns)         tick 1 3
- *     propose 1 a b c                  change 1 add-voter 4 | add-learner 4 | remove 4
- *     read 1 7                         transfer 1 2
- *     ready 1 | write 1 | apply 1      one step of the driver
- *     deliver 2 [from=1] [kind=…] | drop 2 [from=1] [kind=…]
- *     stabilize [1 2 …]                runs these members (or all) until nothing is left to do
- *     cut 1-2 | cut 1>2 | heal         links, both ways or one way
- *     crash 1 [keep=2] | restart 1     keep: writes in flight that reached the disk
- *     checkpoint 1 [cut=5]             makes the state durable; cuts the log up to an index
- *     report-snapshot 1 2 ok|lost
- *     status [1]                       quiet | loud (whether stabilize reports its steps)
+ *     start 6 [empty]                starts a new member with the initial configuration, or with an empty one
+ *     log 2 1,1,4,4                  restarts the member with a log whose entries have these terms
+ *     campaign 1                     starts an election
+ *     timeout 1                      ticks until the member's role or term changes
+ *     tick 1 3                       ticks three times
+ *     propose 1 a b c                proposes three entries
+ *     change 1 add-voter 4           proposes a membership change: add-voter, add-learner or remove
+ *     read 1 7                       requests a read index with the context 7
+ *     transfer 1 2                   transfers leadership to member 2
+ *     ready 1                        takes one Ready
+ *     write 1                        completes one disk write
+ *     apply 1                        applies the committed entries
+ *     deliver 2 [from=1] [kind=…]    delivers the messages that wait for member 2
+ *     drop 2 [from=1] [kind=…]       drops the messages that wait for member 2
+ *     stabilize [1 2 …]              runs these members (or all) until nothing is left to do
+ *     cut 1-2 | cut 1>2              cuts a link in both directions, or in one
+ *     heal                           restores all links
+ *     crash 1 [keep=2]               crashes the member; `keep` says how many pending writes reach the disk
+ *     restart 1                      restarts the member
+ *     checkpoint 1 [cut=5]           makes the state durable; `cut` also compacts the log up to that index
+ *     report-snapshot 1 2 ok|lost    reports the result of a snapshot transfer to member 2
+ *     status [1]                     prints the status
+ *     quiet | loud                   sets whether `stabilize` reports its steps
  */
 import { assert } from "../../assert";
 import type { MemberId } from "../../ids";

@@ -32,7 +32,10 @@ export interface ActivityList {
   readonly title: string;
   lead?(view: ActivityView): string;
   count(view: ActivityView): number;
-  /** Renders up to `rowsMax` rows. `sorting` is given for the full-page view, which also shows the `extra` columns. */
+  /**
+   * Renders up to `rowsMax` rows. Only the full-page view passes `sorting`. The table then includes the `extra`
+   * columns.
+   */
   table(view: ActivityView, rowsMax: number, sorting?: Sorting): Html;
 }
 

@@ -122,8 +122,8 @@ function Line({ of, endDiffers }: { readonly of: DiffLine; readonly endDiffers: 
 }
 
 /**
- * One line of a diff. A changed line gets a label if it ends in CR LF or lacks the newline that the other value has.
- * Otherwise a change to the line ending alone would be invisible.
+ * Renders one line of a diff. Line endings are invisible, so a changed line gets a label in two cases: it ends in CR
+ * LF, or it lacks a final newline while the other value has one.
  */
 function LineText({
   of,

@@ -11,7 +11,7 @@ import { isFresh, nameOf, shortName } from "../words";
 
 const laneHeight = 52;
 const top = 40;
-/** A member this many entries behind is drawn at the largest distance. The scale is logarithmic. */
+/** A member that lags by this many entries is drawn furthest to the left. The scale is logarithmic. */
 const lagEntriesMax = 1_000_000;
 
 interface Frame {
@@ -24,7 +24,7 @@ interface Frame {
   /** The horizontal distance from `lineX` at which a member with the largest lag is drawn. */
   readonly lagMax: number;
   readonly nameMax: number;
-  /** The leader's name gets less space, because lines pass beside it. */
+  /** The most characters shown of the leader's name. Lower than `nameMax`, to leave room for the lines to members. */
   readonly hubNameMax: number;
 }
 

@@ -4,7 +4,7 @@ import type { IconName } from "../../../web/icons";
 import { assetPaths } from "../assets";
 import type { Html } from "../html";
 
-/** An icon. One without a `label` is decorative, so it is hidden from screen readers. */
+/** Renders an icon. Without a `label`, the icon counts as decorative and is hidden from screen readers. */
 export function Icon({
   name,
   label,

@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** Parts of a page that change. On pages with `live`, they are updated once per second. */
+/** Marks the parts of a page that are updated once per second. The page must set `live: true`. */
 import { type Child, Html, join } from "../html";
 import { jsx } from "../jsx-runtime";
 

@@ -25,8 +25,8 @@ export interface MarkdownText {
 }
 
 /**
- * The first heading becomes the title and is left out of the body. The rest is parsed on first use, because parsing the
- * whole manual would take a fifth of a member's startup time.
+ * Renders a Markdown document. Its first heading becomes `title` and is left out of `body`. The document is parsed on
+ * first use, because parsing the whole manual at startup would take a fifth of the startup time.
  */
 export function markdown(text: string): MarkdownText {
   let parsed: Omit<MarkdownText, "title" | "source"> | undefined;
@@ -151,7 +151,9 @@ const entities: Readonly<Record<string, string>> = {
   "&amp;": "&",
 };
 
-/** Undoes the HTML escaping of `marked`. Our components escape text themselves, so it would be escaped twice. */
+/**
+ * Undoes the HTML escaping of `marked`. Otherwise the text would be escaped twice, since our components escape it too.
+ */
 function plain(text: string): string {
   return text.replace(/&(?:lt|gt|quot|#39|amp);/g, (entity) => entities[entity]!);
 }

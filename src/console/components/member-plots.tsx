@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** Turns the recorded figures of members into plots. */
+/** Plots the members' recorded metrics over time. */
 import { methodKinds } from "../../service/status/activity/sampler";
 import type { ClusterView } from "../../service/status/cluster-status";
 import type { Series, SeriesName } from "../../service/status/series";
@@ -122,7 +122,7 @@ export function Plots({ inputs }: { readonly inputs: readonly PlotInput[] }): Ht
 const drawnMax = 16;
 const drawn = new Map<string, Html>();
 
-/** Caches plots until there is a new data point, because open pages are rendered every second. */
+/** Returns cached plots, and calls `draw` only if the data has changed. Open pages are re-rendered every second. */
 export function drawnOnce(
   name: string,
   view: ClusterView,

@@ -59,7 +59,7 @@ export interface PlotInput {
   readonly unit: keyof typeof formats;
   /** The threshold above which the health verdict may report a member as slow. */
   readonly limit?: number;
-  /** For each point, a bit mask of events such as elections and snapshots. */
+  /** For each data point, a bit mask of the events at that time, such as elections and snapshots. */
   readonly marks: Line["values"];
   readonly span: PlotSpan;
   /** Whether the y axis extends to the highest value. Otherwise outliers are clipped. */

@@ -8,7 +8,7 @@ import { Icon } from "./icon";
 
 export interface Column<Row> {
   readonly head: string;
-  /** Shown in the header cell instead of its text, for example a check box. */
+  /** Content to show in the header cell instead of the text `head`, such as a check box. */
   readonly headContent?: Child;
   /** Whether the column has numbers, which are aligned to the right. */
   readonly numeric?: boolean;
@@ -44,7 +44,7 @@ export function Table<Row>({
   readonly columns: readonly Column<Row>[];
   readonly rows: readonly Row[];
   readonly rowId?: (row: Row) => string | undefined;
-  /** The URL that Enter opens after the user has selected the row with the "j" and "k" shortcuts. */
+  /** The row's link. Users select a row with the "j" and "k" keys, and press Enter to open its link. */
   readonly rowHref?: (row: Row) => string | undefined;
   readonly sorting?: Sorting;
   /** Shown when there are no rows. */

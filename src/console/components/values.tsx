@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** Numbers, times, ids, keys and commands. */
+/** Components that display numbers, times, ids, keys and shell commands. */
 import type { Child, Html } from "../html";
 import { type Measured, piecesOf, shortened, spanOf, written } from "../text";
 import { Button } from "./button";
@@ -47,9 +47,9 @@ export function Fact({
 }
 
 /**
- * How long ago something was. The exact time is shown on focus. With `since` it says "3 minutes" instead of
- * "3 minutes ago". `coarse` says "just now" for the whole first minute, so that a page rendered every second
- * does not count seconds.
+ * Shows how long ago something was, such as "3 minutes ago". The exact time appears on focus.
+ * If `since` is true, the word "ago" is left out.
+ * If `coarse` is true, the text is "just now" for the whole first minute, so that it does not change every second.
  */
 export function Time({
   atMs,

@@ -198,7 +198,11 @@ function operationCard(path, method, operation) {
       {},
       element("span", { className: `method ${verb}` }, verb),
       element("code", {}, path),
-      element("span", { className: "about" }, `${operation.summary ?? ""}${path.includes("64/") ? " (base64)" : ""}`),
+      element(
+        "span",
+        { className: "about" },
+        `${operation.summary ?? ""}${path.includes("64/") ? " (base64)" : ""}`,
+      ),
     ),
     content,
   );

@@ -12,7 +12,7 @@ import { isFormOf, type Session } from "../session";
 /** The path prefix, relative to /ui, of REST calls that authenticate with the console's session. */
 export const sessionApiPath = "/api/";
 
-/** Answers a request to REST. `callerOf` may throw a Problem. */
+/** Passes a request to the REST API and returns the response. `callerOf` may throw a Problem. */
 export type AskRest = (request: PlainRequest, callerOf: () => Caller) => Promise<Answer>;
 
 /** Answers /ui/api/session, and forwards other requests to the REST API. `caller` is undefined if not signed in. */

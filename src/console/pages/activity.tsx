@@ -75,8 +75,8 @@ function wholeList(name: ListName, view: ActivityView, place: Place, query: Quer
 }
 
 /**
- * Caches the HTML of the lists. The HTML also depends on the time range and the member. They need not be in the cache
- * key, because each ActivityView is made for one such combination.
+ * Caches the HTML of the lists. The view is enough as the cache key, because each ActivityView belongs to exactly one
+ * time range and one choice of member.
  */
 const rendered = new WeakMap<ActivityView, Html>();
 
@@ -192,7 +192,9 @@ export const activity: Page = {
             {slowness && (
               <NoticeBox tone="warn" title={`Slow: ${plainText(slowness.sentence)}`}>
                 <p>{plainText(slowness.fix)}</p>
-<p class="muted">This is the situation now. The figures below cover the whole chosen period.</p>
+                <p class="muted">
+                  This is the situation now. The figures below cover the whole chosen period.
+                </p>
               </NoticeBox>
             )}
             <Summary view={view} />

@@ -109,11 +109,14 @@ export const jobPage: Page = {
   },
 };
 
-/** Shows a job's progress. Must not include session data, because a user's sessions share `<Live>` updates. */
+/**
+ * Shows a job's progress. The output must not contain session data, such as a CSRF token, because the same live update
+ * is sent to all of a user's sessions.
+ */
 export function JobFacts({ job }: { readonly job: JobView }): Html {
   const { kind, state, done, total, error } = job;
-  // Jobs that count bytes show only a percentage. They read a snapshot several times, so their byte count would exceed
-  // its size.
+  // Jobs that count bytes show only a percentage. They read a snapshot several times, so a byte count would be larger
+  // than the snapshot.
   const inBytes = kind === "snapshot" || kind === "verify" || kind === "backup";
   const percent = `${Math.floor((100 * done) / Math.max(1, total))} %`;
   return (

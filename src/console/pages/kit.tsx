@@ -1,8 +1,5 @@
 /** @jsxImportSource #console */
-/**
- * The component gallery: every component in each of its states, to check it in both
- * themes before a page uses it.
- */
+/** The component gallery. It shows every component in each of its states, for checking the design in both themes. */
 import { Disclosure, Empty, NoticeBox, Panel, Section, Skeleton } from "../components/boxes";
 import { Button, type ButtonKind, LinkButton } from "../components/button";
 import { Checkbox, Field, Form, QueryForm, Select, TextArea, TextInput } from "../components/form";

@@ -210,7 +210,7 @@ function startCommand(
 
 const unknown = <span class="unknown">not known</span>;
 
-/** Shows a figure of a member. It is greyed out when the member does not answer any more. */
+/** Greys out `content` if the member has stopped answering, because its values are then out of date. */
 function aged(shown: MemberView, content: Child): Child {
   return isFresh(shown) ? content : <span class="old">{content}</span>;
 }

@@ -34,8 +34,8 @@ export function isSilent(member: MemberView): boolean {
 }
 
 /**
- * The button to add a member. While a member is unreachable, the leader would refuse to add another. So a button to
- * replace the unreachable member is offered.
+ * The button to add a member. If a member is unreachable, a button to replace that member is offered, because the
+ * leader would refuse to add a member.
  */
 export function GrowButton({
   view,
@@ -44,7 +44,8 @@ export function GrowButton({
   readonly view: ClusterView;
   readonly isMain?: boolean;
 }): Html {
-  // Offer no replacement without a leader: it would fail, and this member may itself be the partitioned one.
+  // Offer to replace a member only while a leader is known. Without a leader, the replacement would fail. Also, the
+  // silent member may be healthy, while this member is cut off.
   const silent = view.leader === undefined ? undefined : view.members.find(isSilent);
   return (
     <Live id="grow" class="actions" still>
@@ -76,8 +77,8 @@ export function Feed({ member, view }: { readonly member: MemberView; readonly v
   const follower = followerOf(view, member.id);
   if (follower === undefined) return unknown;
   const { snapshot } = follower;
-  // `follower.state` does not reveal a dead follower. `active` alone is unreliable too, because each quorum check
-  // briefly resets it. So show "no answer" only if at least two of these three signs are true.
+  // No single sign proves that a follower is down. `follower.state` does not show it, and `follower.active` is briefly
+  // false after each quorum check. So show "no answer" only if at least two of the three `signs` are true.
   const leader = view.members.find(({ id }) => id === view.leader);
   const signs = [!follower.active, !isFresh(member), leader?.status?.roundTripsMs[member.id] === undefined];
   if (snapshot === undefined && signs.filter(Boolean).length >= 2) return <>no answer</>;
@@ -261,7 +262,8 @@ export function MembersTable({
     },
   ];
   return (
-    // The whole table is one <Live>, because rows come and go. The <Live> cells inside only highlight their changes.
+    // The whole table is a <Live> element, so that rows can be added and removed. The cells are <Live> elements too,
+    // but only so that changed values are highlighted.
     <Live id="members" as="div" still>
       <Table
         caption="Members"

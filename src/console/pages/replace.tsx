@@ -144,7 +144,7 @@ function Progress({
   const runs = joined !== undefined && isFresh(joined);
   const votes = runs && !joined.learner;
   const voters = view.members.filter(({ learner }) => !learner);
-  // Avoid the old data directory: with that data, the process would start as the removed member.
+  // Suggest a new data directory. With the old one, the replacement would start with the removed member's identity.
   const place = {
     peerUrl: next.peer,
     clientUrl: next.client,
@@ -196,7 +196,8 @@ export const replaceMember: Page = {
   async render(request) {
     const { services, query, path, call } = request;
     const isListed = () => services.status.view(call).members.some(({ id }) => id === path["id"]);
-    // The leader has answered the removal, but this member may not have applied it yet.
+    // The leader has confirmed the removal, but this member may not have applied it yet. A linearizable read waits
+    // until it has.
     if (query.has("peer") && isListed())
       await services.cluster.memberList(create(MemberListRequestSchema, { linearizable: true }), call);
     const view = services.status.view(call);

@@ -41,8 +41,10 @@ export async function readImport(file: Uint8Array): Promise<ImportFile> {
   for (const { kind, bytes, line } of jsonPieces(plainText(file), ["keys", "kvs"])) {
     await pace();
     const value = within(line, () => readJson(bytes));
-    // Recognises metadata that is not a key: the last line of an NDJSON export, the object around a list of keys, or
-    // etcdctl's output for an empty range, which has only a header.
+    // Three kinds of object are metadata instead of keys:
+    // - the last line of an NDJSON export
+    // - the object that wraps a list of keys
+    // - etcdctl's output for an empty range, which has only a header
     const isEnd =
       isObject(value) && (kind === "around" || value["end"] === true || isObject(value["header"]));
     within(line, () => (isEnd ? found.end(value) : found.add(value, kind === "item")));
@@ -50,7 +52,10 @@ export async function readImport(file: Uint8Array): Promise<ImportFile> {
   return found.file();
 }
 
-/** How the first and last lines of a YAML export begin. A file that has `yamlStart` but no `yamlEnd` is incomplete. */
+/**
+ * A YAML export's first line begins with `yamlStart`, and its last line with `yamlEnd`. A file that has only the first
+ * of these lines is incomplete.
+ */
 export const yamlStart = "# Keelson keys at revision";
 export const yamlEnd = "# End of the export:";
 

@@ -6,8 +6,8 @@
 
 interface Piece {
   /**
-   * "item" is an element of the list. "around" is the object that contains the list, without the list's
-   * elements. "value" is any other value.
+   * For `{"kvs": [1, 2]}`, the elements 1 and 2 are each an "item", and the object without them is "around". Any other
+   * JSON value is a "value".
    */
   readonly kind: "item" | "around" | "value";
   readonly bytes: Uint8Array;
@@ -17,7 +17,7 @@ interface Piece {
 
 const [newline, quote, comma, colon, backslash] = [0x0a, 0x22, 0x2c, 0x3a, 0x5c];
 const [listOpens, listCloses, objectOpens, objectCloses] = [0x5b, 0x5d, 0x7b, 0x7d];
-/** In valid JSON, a nested `{` follows one of these bytes. Anywhere else it shows that an object was left unclosed. */
+/** In valid JSON, a nested `{` follows one of these bytes. After any other byte, a `{` means that a `}` is missing. */
 const beforeObject: ReadonlySet<number> = new Set([comma, colon, listOpens]);
 
 const isSpace = (byte: number): boolean => byte === 0x20 || (byte >= 0x09 && byte <= 0x0d);
@@ -87,9 +87,9 @@ class Scan {
   }
 
   /**
-   * Skips the value that starts at `this.at` and returns false.
-   * Exception: if `mayHoldList` is set and the value is an object with an array property named in `lists`, this stops
-   * at that array's `[` and returns true.
+   * Skips the value that starts at `this.at`, and normally returns false.
+   * If `mayHoldList` is true, it stops early at a property named in `lists`, such as at the `[` of `{"kvs": [...]}`. It
+   * then returns true.
    */
   value(mayHoldList: boolean): boolean {
     const { bytes } = this;
@@ -106,7 +106,10 @@ class Scan {
     return false;
   }
 
-  /** Skips ahead until the `depth` open brackets are closed. For `mayHoldList` and the result, see {@link value}. */
+  /**
+   * Skips ahead until all open brackets are closed. `depth` is how many are open at the start. For `mayHoldList` and
+   * the result, see {@link value}.
+   */
   rest(depth: number, mayHoldList = false): boolean {
     const { bytes } = this;
     let open = depth;

@@ -24,7 +24,7 @@ export interface Diff {
   readonly lines: readonly DiffLine[];
   readonly removed: number;
   readonly added: number;
-  /** Whether the rows of a hex dump are compared, because one of the values is not text. */
+  /** True if either value is not text. The diff then compares the hex dumps of both values. */
   readonly hex: boolean;
   /**
    * True if the values are too different or too large for a line-by-line diff. Everything from the first changed line

@@ -4,8 +4,8 @@
  */
 
 /**
- * At most this many deadlines are placed in one second. The lessor can revoke 1,000 leases per second. The difference
- * is left for leases that are granted or renewed later.
+ * At most this many deadlines are placed in one second. The lessor can revoke 1,000 leases per second, which leaves
+ * room for 250 leases that are granted or renewed later.
  */
 const perSecond = 750;
 
@@ -39,7 +39,7 @@ export class DeadlineSpread {
     for (let next = this.#onwards.get(second); next !== undefined; next = this.#onwards.get(second)) {
       second = next;
     }
-    // Path compression: points every visited second at the result, so that the next search is shorter.
+    // Path compression: map each full second that was skipped directly to the result. This shortens the next search.
     for (let on = from; on !== second;) {
       const next = this.#onwards.get(on)!;
       this.#onwards.set(on, second);

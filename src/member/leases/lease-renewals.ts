@@ -1,8 +1,9 @@
 /**
- * Renews leases, and reads their remaining time, on any member. The leader does the work (`rules.md` L13–L15).
- * A leader may have lost its leadership without knowing it. So after a renewal it confirms that it still leads,
- * and only then answers. Otherwise a newer leader, which knows nothing of the renewal, could expire the lease
- * earlier than the client was told.
+ * Lets any member renew leases and read their remaining TTL, by asking the leader (`member/leases/rules.md` L13–L15).
+ *
+ * A leader may have lost its leadership without knowing it. So after a renewal it confirms that it still leads, and
+ * only then answers. Otherwise a newer leader, which knows nothing of the renewal, could expire the lease earlier than
+ * the client was told.
  */
 import { isRefusal, refuse } from "../../errors";
 import { type LeaseId, type MemberId, noMember, type Term } from "../../ids";
@@ -38,16 +39,18 @@ interface LeaseRenewalsParts {
 }
 
 /**
- * The peer calls that the leader answers. `renewMany` renews a batch of leases. `renewOne` renews one lease, and
- * may wait for log entries to be applied. `timeToLive` reads a lease's remaining TTL.
+ * Names of the requests that members send to the leader:
+ * - `renewMany` renews a batch of leases.
+ * - `renewOne` renews one lease, and may wait for log entries to be applied.
+ * - `timeToLive` reads a lease's remaining TTL.
  */
 const renewMany = "renew-leases";
 const renewOne = "renew-lease";
 const timeToLive = "lease-time-to-live";
 /**
- * In the answer to `renewMany`, this value replaces the TTL of a lease that cannot be renewed immediately. Such a
- * lease is unknown, has expired, or has a lease checkpoint. The sender retries it with `renewOne`, so that it does
- * not delay the batch.
+ * The leader answers `renewMany` with one TTL per lease. It sends this value instead if a lease is unknown, has
+ * expired, or has a lease checkpoint. Handling such a lease would delay the whole batch, so the requesting member
+ * retries it separately with `renewOne`.
  */
 const mustWait = -1n;
 
@@ -189,9 +192,9 @@ export class LeaseRenewals {
   }
 
   /**
-   * Checks a renewed lease again, because entries may have been applied while leadership was being confirmed.
-   * Returns its TTL, or 0 if it was revoked. Undefined if it was granted anew with another TTL and must be
-   * renewed again.
+   * Checks a renewed lease again, because entries may have been applied while leadership was being confirmed. Returns
+   * the lease's TTL, or 0 if the lease was revoked. Returns undefined if the same id was granted again with another
+   * TTL; the caller must then repeat the renewal.
    */
   #ttlAfterConfirmation(id: LeaseId, ttlSeconds: number): bigint | undefined {
     const now = this.#parts.lessor.ttlSeconds(id);

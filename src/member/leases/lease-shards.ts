@@ -1,6 +1,6 @@
 /**
- * A map by lease id that consists of 256 small maps. A single Map rehashes all its entries when it grows, which
- * would block the event loop for 100 ms at a million leases.
+ * A map keyed by lease id, sharded into 256 small maps. A Map rehashes all its entries when it grows. With a million
+ * leases in one Map, that would block the event loop for 100 ms.
  */
 import type { LeaseId } from "../../ids";
 

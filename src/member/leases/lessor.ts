@@ -92,20 +92,20 @@ interface Lease {
   checkpointAtMs: number;
   checkpointEntryAtMs: number;
   /**
-   * True if a checkpoint of the remaining TTL is stored or proposed. A renewal must clear it first, or a new
-   * leader would use that shorter TTL.
+   * True if a checkpoint of the remaining TTL is stored or proposed. The checkpoint must be cleared before the lease is
+   * renewed. Otherwise a new leader would use the remaining TTL from before the renewal.
    */
   checkpointed: boolean;
   /**
-   * The number of unapplied proposals to clear this lease's checkpoint. While it is above 0, no new checkpoint may be
-   * proposed. Otherwise the clearing entry would reset `checkpointed` while the new checkpoint is still in flight.
+   * The number of pending proposals to clear this lease's checkpoint. No new checkpoint may be proposed until this is
+   * 0. Otherwise, applying a pending clear would set `checkpointed` to false although a newer checkpoint is in flight.
    */
   pendingClears: number;
   /** The lease has expired and must be revoked. */
   expired: boolean;
   revoked: boolean;
   revokeProposedAtMs: number;
-  /** Calls that wait until the lease is revoked. Absent for nearly all leases, which saves memory. */
+  /** The resolvers of pending {@link Lessor.whenRevoked} calls. The array is created on demand, to save memory. */
   waiting: ((outcome: "revoked" | "notLeader") => void)[] | undefined;
 }
 
@@ -118,8 +118,8 @@ interface Recovery {
 }
 
 /**
- * Expires leases while this member leads. It is told of all grants, revokes and checkpoints when they are
- * applied, in the order of the log.
+ * Expires leases while this member is the leader. The lessor is notified, in log order, whenever a grant, a revoke or a
+ * lease checkpoint is applied.
  */
 export class Lessor {
   readonly #clock: Clock;
@@ -257,7 +257,7 @@ export class Lessor {
     this.#awaited.delete(lease);
     resolveWaiting(lease, "revoked");
     this.#prune();
-    // Proposes the next revokes later, because nothing may be proposed while an entry is being applied.
+    // Defer the next revokes. This method runs while an entry is being applied, and proposing is not allowed then.
     if (this.#expiredQueue.length === 0 || this.#revokeScheduled) return;
     this.#revokeScheduled = true;
     this.#clock.defer(() => {
@@ -273,8 +273,8 @@ export class Lessor {
     lease.checkpointed = remainingTtlSeconds > 0;
     if (lease.checkpointed) return;
     lease.pendingClears = Math.max(0, lease.pendingClears - 1);
-    // The checkpoint was cleared for a renewal, which will now be retried. Postpone the next checkpoint, so that it
-    // does not block the retry.
+    // A renewal had the checkpoint cleared, and will now be retried. Postpone the next checkpoint, because the retry
+    // would have to clear that one too.
     this.#scheduleCheckpoint(lease, this.#clock.monotonicMs());
   }
 

@@ -1,6 +1,6 @@
 /**
- * Creates the first entries of a log: the members of a new cluster. Also creates the entries with which
- * --force-new-cluster removes all other members.
+ * Creates the first log entries of a new cluster, which add its initial members. For --force-new-cluster, creates the
+ * entries that remove all other members.
  */
 import { create, toBinary } from "@bufbuild/protobuf";
 import { assert } from "../../assert";
@@ -20,8 +20,8 @@ export interface InitialMember {
   readonly name: string;
   readonly peerUrls: readonly string[];
   /**
-   * True if the other initial members do not know this name, as with DNS discovery. The name is then left out
-   * of the bootstrap entries, which must be equal on all members, and is published later.
+   * True if the other initial members do not know this member's name, as with DNS discovery. The bootstrap entries then
+   * omit the name, because they must be identical on all members. The member publishes its name later.
    */
   readonly isNameLocal?: boolean;
 }
@@ -33,8 +33,8 @@ export interface Founding {
 }
 
 /**
- * Returns the identity of the initial member `name`, and the first entries of its log. There is one configuration
- * change for each initial member, committed in term 1. As in etcd, all initial members create the same entries. Throws
+ * Bootstraps the member called `name`: returns its cluster and member ids, and the first entries of its log. Each entry
+ * adds one initial member and is committed in term 1. As in etcd, all initial members create the same entries. Throws
  * if `name` is not in `initialCluster`.
  */
 export function foundCluster(
@@ -54,8 +54,8 @@ export function foundCluster(
 }
 
 /**
- * Like {@link foundCluster}, for members whose ids are already known. The bootstrap entries get the term `term`, so the
- * first leader has a higher term.
+ * Like {@link foundCluster}, but for members whose ids are already known. `term` is the term of the bootstrap entries.
+ * The first leader will have a higher term.
  */
 export function foundingOf(
   founders: Founding["members"],
@@ -96,9 +96,9 @@ interface LogEnd {
 }
 
 /**
- * For --force-new-cluster: returns entries that remove all members except `self`. They are appended to the log,
- * in a new term. All earlier entries of the log then count as committed, because the old leader may have
- * acknowledged them to clients. Undefined if `self` is the only member already.
+ * For --force-new-cluster: returns log entries that remove all members except `self`, or undefined if there are no
+ * others. The caller appends these entries, which have a new term. This also commits all earlier entries. They must be
+ * kept, because the old leader may have acknowledged them to clients.
  */
 export function standAlone(
   self: MemberId,

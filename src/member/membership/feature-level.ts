@@ -56,7 +56,7 @@ export class FeatureLevel {
     });
   }
 
-  /** Whether this member, or one that is connected, runs a release too old for this feature level. */
+  /** Whether this member or any connected peer runs a release that is too old for feature level `level`. */
   isTooNew(level: number): boolean {
     if (this.#parts.newest < level) return true;
     return this.#others().some((id) => (this.#parts.peers.newestLevel(id) ?? level) < level);
@@ -69,8 +69,8 @@ export class FeatureLevel {
   }
 
   /**
-   * The newest level that all members support. 0 while a member is disconnected, because it may
-   * come back with an older release.
+   * The newest level that all members support. Returns 0 if any member is disconnected, because that member may come
+   * back with an older release.
    */
   #supportedByAll(): number {
     const { peers, newest } = this.#parts;

@@ -37,8 +37,10 @@ export class LeaderTransfer {
   }
 
   /**
-   * Resolves when this member sees that `to` leads. Rejects with `notLeader`, with `badLeaderTransferee` if
-   * `to` is no voter, or with etcd's timeout error if the transfer was canceled.
+   * Transfers leadership to the member `to`. Resolves when this member sees it become the leader. Rejects with:
+   * - `notLeader` if this member is not the leader.
+   * - `badLeaderTransferee` if the target is not a voter.
+   * - etcd's timeout error if the transfer was canceled.
    */
   transferTo(to: MemberId): Promise<void> {
     const { self, raft, clock, electionTimeoutMs, wake } = this.#parts;

@@ -48,9 +48,9 @@ interface MembershipParts {
   readonly observer?: Pick<WorkObserver, "promotion"> | undefined;
 }
 
-/** The call that requests a change from the leader. */
+/** The name of the peer call that asks the leader to make a membership change. */
 const method = "change-membership";
-/** The call that asks whether the leader would refuse a change. */
+/** The name of the peer call that asks the leader whether it would refuse a membership change. */
 const checkMethod = "judge-membership";
 const checkTimeoutMs = 1_000;
 /** Time between two attempts while there is no leader, or while another change is in progress. */
@@ -59,8 +59,8 @@ const retryMs = 20;
 const queuedMax = 64;
 
 /**
- * Asks the leader whether it would refuse a change now, without making it. Resolves with the reason, or with
- * undefined if the change would be accepted. Rejects if the asked member does not lead or does not answer.
+ * Asks the leader for a dry run of a membership change. Resolves with the reason for refusing the change, or with
+ * undefined if it would be accepted. Rejects if `leader` is not the leader or does not answer.
  */
 export async function refusalByLeader(
   calls: PeerCalls,
@@ -136,13 +136,13 @@ export class Membership {
   }
 
   /**
-   * Makes a membership change and resolves with the new member list. If the request definitely failed because of a
-   * leader change, it is retried until the timeout.
+   * Makes a membership change and resolves with the new member list. If a leader change makes the request fail, and the
+   * request is known to have had no effect, it is retried until the timeout.
    */
   async change(change: MembershipChange): Promise<readonly MemberRecord[]> {
     const { state } = this.#parts;
-    // The local state already matches the change, so watching the state cannot tell whether this request succeeds. Rely
-    // on the leader's answer alone. It is usually an error.
+    // Normally the request also succeeds as soon as the change shows in the local state. But if the state matches the
+    // change from the start, that proves nothing. Then wait for the leader's answer, which is usually an error.
     if (this.#isApplied(change)) return this.#requestFromLeader(change);
     const { promise, resolve: seen } = Promise.withResolvers<undefined>();
     const request = { change, seen: () => seen(undefined) };
@@ -183,8 +183,7 @@ export class Membership {
     if (this.#queued >= queuedMax) throw refuse("requestTooManyRequests");
     this.#queued++;
     const { clock, requestTimeoutMs } = this.#parts;
-    // By this deadline the caller has received a timeout. A change that is still queued then must not be
-    // proposed.
+    // The caller's request times out at `endMs`. If the change is still queued at that time, it must not be proposed.
     const endMs = clock.monotonicMs() + requestTimeoutMs;
     const mine = this.#last.then(() => this.#runObserved(change, endMs));
     this.#last = mine.catch(() => {});
@@ -224,7 +223,7 @@ export class Membership {
       if (outcome.ok) {
         wake();
         const result = await proposals.follow(outcome.firstIndex, outcome.term, clock.monotonicMs());
-        // An earlier entry in the log made this change impossible.
+        // The state machine refuses the change if an earlier log entry has made it invalid.
         if (result.kind === "refused") throw refuse(result.name);
         return state.members();
       }

@@ -57,7 +57,7 @@ export class PeerDirectory {
     return true;
   }
 
-  /** Removes the unknown members when a known one leads. Returns true if there were any. */
+  /** Forgets all unknown peers if the new leader is a known member. Returns true if any peer was forgotten. */
   leaderChanged(leader: MemberId): boolean {
     if (leader === noMember || this.#unknown.size === 0 || this.#unknown.has(leader)) return false;
     this.#unknown.clear();

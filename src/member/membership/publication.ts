@@ -34,8 +34,8 @@ const replayPollMs = 20;
  * Sets the cluster version if there is none, and publishes this member's name and client URLs. Retries until that
  * succeeds, and rejects only if the member stops.
  *
- * The member publishes only after it has received entries from a leader. So if a member has published URLs but no such
- * entries, its peers know that it has lost its data directory (`member/connect.ts`).
+ * The member publishes only after it has received entries from a leader. Its peers rely on this order: if the member
+ * later connects without any such entries, it must have lost its data directory (`member/connect.ts`).
  */
 export async function publishOnStart(
   member: PublishingMember,

@@ -45,7 +45,7 @@ export function stampedAgain(bytes: Uint8Array, leaderMs: number): Uint8Array {
   return stamped.subarray(0, behind + bytes.length - end);
 }
 
-/** Returns a number and the offset after it. Numbers above 53 bits are not exact. */
+/** Reads a varint. Returns its value and the offset after it. Values of more than 53 bits are not exact. */
 function readVarint(bytes: Uint8Array, offset: number): [value: number, end: number] {
   let value = 0;
   let at = offset;

@@ -15,15 +15,15 @@ type Append = Extract<Message, { readonly kind: "append" }>;
  */
 const holdMs = 1;
 /**
- * For this long after a follower has forwarded a request, it gets new commit indexes without delay. Its clients may be
- * waiting for a commit.
+ * A follower that has forwarded a request gets new commit indexes without delay, because its clients may be waiting for
+ * a commit. This is how long that exception lasts.
  */
 const recentRequestMs = 1_000;
 
 export class CommitNotices {
   readonly #clock: Clock;
   readonly #sendLater: (messages: readonly Message[]) => void;
-  /** The held message for each follower. A newer one replaces it. */
+  /** For each follower, the empty append that is being delayed. A newer empty append replaces it. */
   readonly #held = new Map<MemberId, Append>();
   readonly #lastRequestAtMs = new Map<MemberId, number>();
   #cancel: CancelTimer | undefined;
@@ -68,7 +68,9 @@ export class CommitNotices {
     this.#held.clear();
   }
 
-  /** Called when no message is held back any more. A timer left running would send the next held message too early. */
+  /**
+   * Call this when `#held` becomes empty. If the timer kept running, the next delayed append would be sent too early.
+   */
   #cancelTimer(): void {
     this.#cancel?.();
     this.#cancel = undefined;

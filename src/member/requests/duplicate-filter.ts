@@ -13,7 +13,7 @@ const gapsMax = 4_096;
  */
 const incarnationsMax = 64;
 
-/** The received sequence numbers of one process run of a sender. */
+/** Tracks which sequence numbers have arrived from one incarnation (process run) of a sender. */
 class Window {
   #highest = 0;
   readonly #gaps = new Set<number>();
@@ -32,7 +32,9 @@ class Window {
   }
 }
 
-/** Accepts each sequence number at most once per process run of a sender, in whatever order messages arrive. */
+/**
+ * Accepts each sequence number only once per sender and incarnation (process run). Messages may arrive in any order.
+ */
 export class DuplicateFilter {
   /** The received numbers by sender and incarnation. The newest incarnation is last. */
   readonly #windows = new Map<MemberId, Map<bigint, Window>>();

@@ -26,7 +26,7 @@ export class OlderEntries {
   readonly #wake: () => void;
   readonly #forApply: WantedRange[] = [];
   readonly #forFollowers: WantedRange[] = [];
-  /** The tokens in the bucket, in bytes. Negative after a read that was larger than what was left. */
+  /** The rate limiter's balance, in bytes. It goes negative when a read is larger than the balance. */
   #tokens = 0;
   #tokensAtMs = 0;
   #timerSet = false;
@@ -69,8 +69,8 @@ export class OlderEntries {
   }
 
   /**
-   * Reads one range of entries to apply, and one for a follower if the rate limit allows it. Each takes a
-   * millisecond or more, so further ones wait for the next turn.
+   * Runs at most two queued log reads: one for entries to apply, and one for a follower if the rate limit allows. A
+   * read takes a millisecond or more, so the other reads wait for the next turn of the consensus loop.
    */
   supply(): void {
     const apply = this.#forApply.shift();

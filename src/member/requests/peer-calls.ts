@@ -1,6 +1,6 @@
 /**
- * Calls from one member to another, for example to promote a learner or to read a lease's remaining TTL. If a
- * message is lost, the call ends with a timeout, and the caller does not know whether it had an effect.
+ * RPCs between members, for example to promote a learner or to read a lease's remaining TTL. If a message is lost, the
+ * call times out. The caller then does not know whether the call had an effect.
  */
 import { refuse, type RefusalName, refusals, StoreError } from "../../errors";
 import { hexId, type MemberId } from "../../ids";

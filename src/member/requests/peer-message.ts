@@ -15,9 +15,9 @@ export type MemberMessage = Envelope &
   (
     | {
         /**
-         * Forwards encoded commands to the leader of `term`. The leader accepts each batch at most once, and only
-         * during that term. So once the sender applies an entry of a later term, it knows that any of these commands
-         * not yet applied are lost.
+         * Forwards a batch of encoded commands to the leader of `term`. The leader accepts a batch at most once, and
+         * only during that term. So if the sender applies an entry of a later term while a command is still unapplied,
+         * that command is lost.
          */
         readonly kind: "propose";
         readonly term: Term;
@@ -43,15 +43,15 @@ export type MemberMessage = Envelope &
         readonly incarnation: bigint;
         readonly context: number;
         /**
-         * The sender's term, which can save the leader a round of heartbeats (R13). Absent while members of
-         * older releases may be in the cluster.
+         * The sender's term. If it equals the leader's term, the request counts as a heartbeat response, which can save
+         * a round of heartbeats (R13). Absent until all members support this field.
          */
         readonly term?: Term;
       }
     | {
         /**
-         * Answers a request for a read index. The read may be served when `index` is applied. Without an
-         * index the follower has to ask the next leader.
+         * Answers a request for a read index. The follower may serve the read once it has applied `index`. If `index`
+         * is undefined, the request was refused, and the follower has to ask the next leader.
          */
         readonly kind: "read-index-answer";
         readonly incarnation: bigint;

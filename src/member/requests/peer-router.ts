@@ -86,8 +86,8 @@ export class PeerRouter {
       case "call-answer":
         return this.calls.receive(message);
       case "pre-vote":
-        // The leader may have exited. Check that first, because Raft ignores pre-votes while it believes in a
-        // live leader.
+        // Raft ignores pre-votes while it thinks that the leader is alive. So first check whether the leader has
+        // exited.
         this.checkLeader();
         return raft.step(message);
       default:

@@ -29,7 +29,7 @@ export interface Proposal {
   reject(error: Error): void;
 }
 
-/** A proposal that can be proposed again if it was lost. */
+/** A proposal that goes through the queue. It keeps its payload, so that it can be proposed again if it is lost. */
 interface Queued extends Proposal {
   readonly command: Command;
   readonly payload: Uint8Array;
@@ -49,8 +49,7 @@ interface Batch {
 }
 
 /**
- * Forwards a batch of encoded commands to the leader of a term, at most once.
- * Returns false if it was not sent.
+ * Forwards a batch of encoded commands to the leader of `term`. It never resends. Returns false if nothing was sent.
  */
 export type SendBatch = (
   leader: MemberId,
@@ -67,7 +66,7 @@ export type TimeoutReason = "timeout" | "timeoutDueToLeaderFail" | "timeoutDueTo
  */
 export class Proposals {
   readonly #requestBytesMax: number;
-  /** Proposals that have not been proposed yet, and their encoded commands in the same order. */
+  /** `#queued` has the proposals that wait to be appended or forwarded. `#payloads[i]` is `#queued[i].payload`. */
   #queued: Queued[] = [];
   #payloads: Uint8Array[] = [];
   #queuedBytes = 0;
@@ -95,9 +94,9 @@ export class Proposals {
   }
 
   /**
-   * Queues a proposal, and resolves with its result when it is applied. Throws `requestTooLarge`, or
-   * `requestTooManyRequests` if the queue is full. With `onlyInTerm` it rejects with `leaderChanged` unless
-   * this member leads in that term.
+   * Queues a proposal, and resolves with its result when it is applied.
+   * Throws `requestTooLarge` if the command is too large, and `requestTooManyRequests` if the queue is full.
+   * If `onlyInTerm` is given and this member is not the leader of that term, rejects with `leaderChanged`.
    */
   submit(command: Command, nowMs: number, onlyInTerm?: Term, trace?: Trace): Promise<ApplyResult> {
     const payload = encodeCommand(command);
@@ -132,8 +131,8 @@ export class Proposals {
 
   /**
    * Registers `proposal` as waiting for the entry at `index`. An older proposal may still wait for the same index, if
-   * another leader truncated its entry. The older proposal then fails with an unknown outcome, because a member that
-   * still has its entry could be elected and commit it.
+   * its entry was truncated from this member's log. That proposal fails with an unknown outcome: another member may
+   * still have the entry, become leader, and commit it.
    */
   #track(index: LogIndex, proposal: Proposal): void {
     const displaced = proposal.term > this.#appliedTerm ? this.#appended.get(index) : undefined;
@@ -243,9 +242,7 @@ export class Proposals {
     if (batch !== undefined && --batch.pending === 0) this.#batches.delete(batch.number);
   }
 
-  /**
-   * Puts proposals back into the queue, to be retried until they time out. They must be known to have had no effect.
-   */
+  /** Queues proposals again, to be retried until they time out. Pass only proposals that certainly had no effect. */
   #requeue(dead: Queued[]): void {
     if (dead.length === 0) return;
     this.#queued = [...dead, ...this.#queued];
@@ -354,7 +351,8 @@ export class Proposals {
   }
 
   /**
-   * Called when the member stops. Proposals in the queue certainly had no effect. Others may have had one.
+   * Rejects all proposals, because the member stops. Those still in the queue certainly had no effect. For the others
+   * the outcome is unknown.
    */
   stop(): void {
     for (const proposal of [...this.#appended.values(), ...this.#forwarded.values()]) {

@@ -1,11 +1,11 @@
-/** Answers followers' ReadIndex requests. They share Raft's leadership confirmation with the leader's own reads. */
+/** Answers followers' ReadIndex requests. One heartbeat round confirms these requests and the leader's own reads. */
 import type { Raft } from "../../consensus/raft";
 import type { LogIndex, MemberId } from "../../ids";
 import type { MemberMessage } from "./peer-message";
 
 type ReadIndexRequest = Extract<MemberMessage, { kind: "read-index" }>;
 
-/** The most requests that may wait. Above that the oldest is dropped, and its sender asks again. */
+/** The limit on unanswered requests. Beyond it, the oldest request is dropped, and its follower retries. */
 const pendingMax = 4_096;
 
 interface ReadIndexRequestsParts {

@@ -10,7 +10,7 @@ import type { MemberCounters } from "../options";
 
 /** A request to the leader is sent again if there is no answer for this long, as in etcd. */
 const retryMs = 500;
-/** If a member refuses a read index request, it is asked again after this delay. */
+/** The delay before retrying a read index request that was refused because its receiver is not the leader. */
 const refusedRetryMs = 100;
 
 interface Round {
@@ -19,8 +19,8 @@ interface Round {
   readonly resolve: () => void;
   readonly reject: (error: StoreError) => void;
   /**
-   * The ids of the first and the last read index request for this round. An answer to any attempt confirms the
-   * round.
+   * The ids of the first and the latest read index request for these reads. Each retry gets a new id, and a response to
+   * any of the requests is accepted.
    */
   firstContext: number;
   lastContext: number;
@@ -50,7 +50,7 @@ export class Reads {
   #confirmed: Round[] = [];
   #appliedIndex: LogIndex;
   #failed = 0;
-  /** The number of requests that were repeated or timed out. */
+  /** The number of read index requests that were retried or timed out. */
   #slow = 0;
 
   constructor(appliedIndex: LogIndex) {
@@ -96,7 +96,10 @@ export class Reads {
     return this.#collecting.promise;
   }
 
-  /** Requests a read index for the waiting reads. If a request is already pending, only retries it when necessary. */
+  /**
+   * Requests a read index for the waiting reads. If an earlier request is still unanswered, new reads keep waiting, and
+   * the earlier request is sent again when its retry is due.
+   */
   requestIndex(raft: Raft, nowMs: number, send: SendReadIndex): void {
     if (this.#requested !== undefined) {
       this.#retry(this.#requested, raft, nowMs, send);
@@ -115,8 +118,8 @@ export class Reads {
     if (round.firstContext === 0) round.firstContext = context;
     round.lastContext = context;
     if (outcome.ok) {
-      // This member leads, so no message can be lost and no retry timer is needed. Raft always reports the read
-      // as confirmed or abandoned.
+      // This member is the leader, so the read index request did not cross the network and needs no retry timer. Raft
+      // always reports the request as confirmed or abandoned.
       round.sentTo = noMember;
       round.retryAtMs = Infinity;
       return true;

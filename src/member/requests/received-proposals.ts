@@ -44,9 +44,9 @@ export class ReceivedProposals {
 
   receive(batch: ForwardedBatch): void {
     this.#noticeLeadership();
-    // Ignore duplicates and batches for another term. They may be in the log already, and a refusal would make the
-    // sender propose them again. The sender learns the outcome, at the latest, when it applies an entry of a later
-    // term.
+    // Drop the batch silently if it is a duplicate or is meant for another term. It may be in the log already, so a
+    // refusal could make the sender propose it twice. The sender learns the outcome at the latest when it applies an
+    // entry of a later term.
     if (batch.term !== this.#ledTerm || !this.#received.accept(batch.from, batch.incarnation, batch.batch))
       return;
     if (!this.#leads()) return this.#refuse(batch, "not-leader");

@@ -1,4 +1,4 @@
-/** Chooses one of etcd's three texts for a proposal that timed out, by the same rules as etcd. */
+/** etcd has three error messages for a proposal that timed out. This module chooses one by etcd's rules. */
 import { type MemberId, noMember } from "../../ids";
 import type { Peers } from "../../ports";
 import type { TimeoutReason } from "./proposals";
@@ -15,8 +15,8 @@ export interface TimeoutFacts {
 
 /**
  * Returns the likely reason why a proposal timed out:
- * - Leader failure, if the proposal was made up to two election timeouts before the current leader became known.
- * - Lost connection, if this member has not been connected to the leader the whole time since the proposal.
+ * - Leader failure: this member learned of the current leader within two election timeouts after the proposal.
+ * - Lost connection: at some time since the proposal, this member had no connection to the leader.
  *   A leader checks its connections to a quorum instead.
  * - Otherwise, a plain timeout.
  */

@@ -1,6 +1,6 @@
 /**
- * Proposes writes, and returns their results. A member with a full disk cannot apply entries. It asks the
- * leader to propose its clients' writes and to return the results.
+ * Proposes writes and returns their results. A follower with a full disk cannot apply entries, so it cannot compute
+ * results. Such a follower asks the leader to perform each write and to send back the result.
  */
 import { assert } from "../../assert";
 import { refuse, refuseApplied } from "../../errors";
@@ -44,7 +44,9 @@ interface WritesParts {
   readonly wake: () => void;
 }
 
-/** The call by which a member that cannot apply entries asks the leader to write. */
+/**
+ * The name of the RPC with which a follower asks the leader to perform a write. Used when the follower's disk is full.
+ */
 const method = "write-for-me";
 
 export class Writes {

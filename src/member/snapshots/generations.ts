@@ -55,13 +55,13 @@ function foldersIn(dataDirectory: string, disk: Disk): number[] {
   return numbers.sort((a, b) => a - b);
 }
 
-/** Where the Raft log starts, and the last snapshot noted in it. The database's applied index must reach both. */
+/** The start of the Raft log, and the last snapshot recorded in it. The database must not be behind either of them. */
 export type LogFindings = Pick<RecoveredLog, "start" | "snapshot">;
 
 /**
- * Opens the current database. The Raft log requires a minimum applied index: the index at which it starts, or that of
- * its last snapshot, whichever is higher. The oldest `state-N` that reaches this index is current. Older folders were
- * replaced by a snapshot. A newer folder is an unfinished snapshot installation.
+ * Opens the current database. This is the oldest `state-N` from which the Raft log can continue: its applied index must
+ * be at least `start.index` and at least `snapshot.index`. Any older folder was replaced by a snapshot. Any newer
+ * folder is left over from an unfinished snapshot installation.
  */
 export function openGeneration(
   dataDirectory: string,

@@ -12,7 +12,7 @@ import type { DatabaseImage } from "../../ports";
 
 /** The version of the manifest's format, and of the database that it describes. */
 const manifestVersion = 1;
-/** The bytes to request so that a whole manifest arrives in one piece. */
+/** A follower requests this many bytes of a manifest. That is enough to get the whole manifest in one response. */
 export const manifestBytesMax = 4_096;
 
 const ManifestShape = Type.Object({

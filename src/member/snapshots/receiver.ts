@@ -2,8 +2,8 @@
  * Installs a snapshot on a follower. The snapshot is downloaded into the next `state-N` folder, verified and loaded.
  * Then a snapshot record is written to the Raft log, and the member switches to the new state.
  *
- * A crash before that record is on disk leaves the old state and log unchanged. After a later crash, the next start
- * finishes the installation (`generations.ts`).
+ * If the member crashes before the snapshot record is on disk, it restarts with the old state and log. If it crashes
+ * afterwards, the restart finishes the installation (`member/snapshots/generations.ts`).
  */
 import type { Database } from "bun:sqlite";
 import { dirname } from "node:path";
@@ -70,12 +70,15 @@ export interface ReceivingStatus {
 
 /** Time between two attempts to reach the sender. */
 const retryMs = 250;
-/** While it verifies and loads a snapshot, the follower polls the sender this often to keep the snapshot on offer. */
+/**
+ * While the follower verifies and loads a snapshot, it polls the sender at this interval. Otherwise the sender would
+ * assume that the transfer has failed.
+ */
 const touchMs = 1_000;
 /**
- * The download is synced each time this many bytes have arrived. Large syncs delay the syncs of the Raft log. Measured
- * with a 1 GB snapshot and 500 puts per second on one disk, the p99 latency of puts grew 2.1 to 2.9 times at 4 MiB, 1.4
- * to 1.6 times at 1 MiB, and 1.8 times at 512 KiB.
+ * The download is synced each time this many bytes have arrived, because one large sync would delay the syncs of the
+ * Raft log. The size was tuned with a 1 GB snapshot and 500 puts per second on one disk. With 1 MiB, the download
+ * raised the p99 latency of puts by a factor of 1.4 to 1.6. The factor was 1.8 with 512 KiB, and 2.1 to 2.9 with 4 MiB.
  */
 export const syncBytes = 1024 ** 2;
 
@@ -84,7 +87,7 @@ class StoppedError extends Error {
   override readonly name = "StoppedError";
 }
 
-/** Requests one piece of a file. Rejects if the sender stays silent. */
+/** Requests one piece of a file. Rejects if the sender does not answer within `snapshotSilenceMs`. */
 export function fetchInTime(
   { clock, peers }: { readonly clock: Clock; readonly peers: Peers },
   from: MemberId,

@@ -42,8 +42,8 @@ export class Restorer {
   }
 
   /**
-   * Starts an attempt to restore, unless one is running or backing off. Called repeatedly until the entry is
-   * applied.
+   * Starts an attempt to apply the restore entry. Does nothing during a running attempt, or during the pause after a
+   * failed one. Called repeatedly until the entry is applied.
    */
   apply(entry: RestoreEntry): void {
     if (this.attempt !== undefined || this.#pausing) return;

@@ -143,8 +143,8 @@ export class SnapshotSender {
 
   /**
    * Returns a piece of the snapshot's manifest or data file; see `PeerHandler` in `ports.ts`. May wait, to enforce the
-   * follower's rate limit. Returns no bytes if the snapshot is no longer offered. The follower can tell this from the
-   * end of the file, because the manifest gives the file's size.
+   * follower's rate limit. Returns no bytes if the snapshot is no longer offered. The follower does not mistake that
+   * for the end of the data file, because it knows the file's size from the manifest.
    */
   async readPiece(from: MemberId, name: string, offset: number, bytesMax: number): Promise<Uint8Array> {
     const offer = this.#offer;
@@ -214,8 +214,8 @@ export class SnapshotSender {
   }
 
   /**
-   * Ends the transfers that Raft no longer waits for. Also reports a transfer to Raft as failed if the follower has
-   * been silent for too long. That follower is offered a snapshot again when it next responds.
+   * Ends a follower's snapshot transfer if Raft no longer waits for it. If a follower has been silent for too long,
+   * tells Raft that its transfer failed. That follower is offered a snapshot again when it next responds.
    */
   #watchSendings(): void {
     const { raft, clock, wake } = this.#parts;

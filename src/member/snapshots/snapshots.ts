@@ -62,7 +62,7 @@ interface SnapshotsParts {
   readonly fatal: (error: unknown) => void;
 }
 
-/** Time between two checks whether a replaced state is still being read. */
+/** How often to check whether reads of the old state have finished, after a snapshot has replaced it. */
 const retiredPollMs = 100;
 const replacedReason = "a snapshot takes the place of the state";
 
@@ -75,7 +75,7 @@ export class Snapshots {
   readonly #parts: SnapshotsParts;
   readonly #pinned: PinnedSnapshots;
   #databasePath: string;
-  /** The state that the last snapshot replaced, while reads of it continue. */
+  /** The old state that the last snapshot replaced. It is kept open for reads that are still running. */
   #retired: { readonly state: RetiredState; readonly path: string; readonly cancel: CancelTimer } | undefined;
   #stopped = false;
 
@@ -117,8 +117,7 @@ export class Snapshots {
       dataDirectory,
       // `true` allows a snapshot that lacks the newest applied entries. The follower gets those from the log.
       hold: () => member.housekeeping.holdImage(true),
-      // Raft may have dropped entries that the log on disk still contains, because the
-      // log is truncated by whole files.
+      // The log on disk is truncated by whole files, so it may still contain entries that Raft has already dropped.
       firstIndex: () => Math.max(log.firstIndex, raft.status().startIndex + 1),
       wake: () => loop.wake(),
       report,
@@ -208,7 +207,7 @@ export class Snapshots {
       : Promise.resolve(staged);
   }
 
-  /** The index after which the log must keep all entries, for followers that are receiving a snapshot. */
+  /** The log must keep all entries after this index, because a follower needs them after installing a snapshot. */
   get keepFrom(): LogIndex | undefined {
     return this.sender.keepFrom;
   }
@@ -339,7 +338,7 @@ export class Snapshots {
     retired.state.close();
   }
 
-  /** Stops all transfers. The next start removes their partial files. */
+  /** Stops all snapshot transfers. Their incomplete files are removed when the member next starts. */
   stop(): void {
     this.#stopped = true;
     this.#pinned.stop();

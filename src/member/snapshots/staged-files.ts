@@ -73,7 +73,7 @@ export class StagedFiles {
     }
   }
 
-  /** Resolves when the whole file is on this member's disk. Any member that has it may send it. */
+  /** Downloads the staged file from any member that has it. Resolves when the whole file is on this member's disk. */
   async fetch(restore: Restore): Promise<void> {
     const { id } = restore;
     if (!this.#downloads.has(id) && !this.has(id, "db")) {

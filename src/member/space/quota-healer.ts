@@ -20,7 +20,10 @@ import type { SpaceGuard } from "./space-guard";
 
 /** Old history is compacted when the database reaches this fraction of the quota. */
 const compactShare = 0.8;
-/** NOSPACE is disarmed below this fraction of the quota. With 1, the next write would raise the alarm again. */
+/**
+ * NOSPACE is disarmed when the database is below this fraction of the quota. The margin keeps the next write from
+ * raising the alarm again.
+ */
 const roomShare = 0.95;
 /** The pause between compactions is a tenth of the retention time, but at most this. */
 const pauseMsMax = 60_000;
@@ -88,8 +91,8 @@ export class QuotaHealer {
   #noteAlarms(isTight: boolean): void {
     const { member, recoveredIndex } = this.#parts;
     const { state, space } = member;
-    // After a restart, this member no longer knows why its alarm was raised. It assumes the quota was the cause, so
-    // that the alarm can be disarmed: operators usually restart with a larger quota.
+    // After a restart, this member no longer knows why its alarm was raised. Assume that the quota was the cause, so
+    // that the alarm is disarmed automatically if the operator has restarted with a larger quota.
     const restarted = this.#isRecovering ? member.id : undefined;
     const isExplained = isTight || space.quotaRefusals > this.#refusalsExplained;
     if (state.appliedIndex >= recoveredIndex) this.#isRecovering = false;

@@ -36,8 +36,8 @@ const shortMethod = "short-of-room";
 const refuseMethod = "refuse-writes";
 const MemberIds = Type.Array(HexId);
 /**
- * How long a message about low disk space stays valid. One is sent every second, so losing two in a row is
- * harmless.
+ * How long a message about low disk space stays valid. The message is repeated every second, so this tolerates two lost
+ * messages in a row.
  */
 const reportValidMs = 3_500;
 const callTimeoutMs = 1_000;
@@ -135,7 +135,7 @@ export class Shortage {
 
   /** If this member leads, transfers leadership to a member that has space, if there is one. */
   async stepDown(): Promise<void> {
-    // A transfer is in progress. Choosing another member would only restart it.
+    // If a leadership transfer is already in progress, let it finish. A new target would restart the transfer.
     if (this.#parts.raft.briefStatus().transferee !== noMember) return;
     await this.#parts.leaderTransfer.stepDown((id) => this.#hasRoom(id));
   }

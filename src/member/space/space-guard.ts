@@ -36,10 +36,9 @@ interface SpaceGuardOptions {
 }
 
 /**
- * The quota is checked by the member that receives a write, not when the write is applied. The sizes of the
- * database files differ between members, but all members must apply a write with the same result. So applying
- * checks only the replicated NOSPACE alarm. The quota never refuses deletes and compactions, because they free
- * space.
+ * The member that receives a write checks the quota before it proposes the write. The state machine cannot check the
+ * quota: it must give the same result on all members, but their database files differ in size. It checks only the
+ * replicated NOSPACE alarm. The quota never refuses deletes and compactions, because they free space.
  */
 export class SpaceGuard {
   /** Counts the writes that the quota has refused. */
@@ -49,7 +48,7 @@ export class SpaceGuard {
   #spareBytes = Number.POSITIVE_INFINITY;
   /** The estimated disk space needed by the writes accepted since the last measurement (see `copiesOfWrite`). */
   #writtenBytes = 0;
-  /** `#usedBytes` is the database size as last measured. `#admittedBytes` counts the writes accepted since then. */
+  /** `#usedBytes` is the database size as last measured. `#admittedBytes` is the size of the writes accepted since. */
   #usedBytes = 0;
   #admittedBytes = 0;
   #isShort = false;
@@ -64,8 +63,8 @@ export class SpaceGuard {
   }
 
   /**
-   * Throws `noSpace` if there is no space for the write. While the Raft log's disk is full, throws it for every client
-   * write, because this member could not apply the write and return its result.
+   * Throws `noSpace` if there is no space for the write. If the Raft log's disk is full, even a client's deletes are
+   * refused. This member cannot apply any entry then, so it could not return a result.
    */
   admit(operation: Command["operation"]): void {
     if (this.#logIsFull && isFromClient(operation)) throw refuse("noSpace");
@@ -92,7 +91,7 @@ export class SpaceGuard {
     return this.#usedBytes + cost <= quotaBytes;
   }
 
-  /** Measures the free disk space and updates `#isShort`. If measuring fails, the previous value is used. */
+  /** Measures the free disk space and updates `#isShort`. If measuring fails, the last measurement is used. */
   #measureDisks(neededBytes: number): void {
     const { directories, checkpointBytes, state, warn, shortage } = this.#options;
     try {
@@ -109,7 +108,7 @@ export class SpaceGuard {
     shortage.check();
   }
 
-  /** The free bytes of the directory's disk, minus a reserve that keeps commits, deletes and restarts possible. */
+  /** Returns the free bytes of the directory's disk, minus a reserve for SQLite commits, deletes and restarts. */
   #spareOf(directory: string): number {
     const { disk } = this.#options;
     return disk.freeBytes(directory) - Math.min(diskReserveBytes, disk.sizeBytes(directory) * reserveShare);

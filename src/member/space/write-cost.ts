@@ -44,7 +44,9 @@ export function isFromClient(operation: Command["operation"]): boolean {
   }
 }
 
-/** Puts in nested transactions count too. etcd ignores them, which is a bug (#22140). */
+/**
+ * The cost of one branch of a transaction, including nested transactions. etcd omits those, which is a bug (#22140).
+ */
 function branchCost(operations: readonly RequestOp[]): number {
   let cost = 0;
   for (const { request } of operations) {

@@ -9,14 +9,14 @@ import { Reader } from "./reader";
 
 type Decoder = (reader: Reader, end: number, depth: number) => Message;
 
-/** Messages nested deeper than this are not refused here, but fall back to the protobuf library. */
+/** Messages that are nested deeper than this are left to the protobuf library. */
 const depthMax = 16;
 const decoders = new Map<DescMessage, Decoder>();
 const reader = new Reader();
 
 /**
- * Decodes a message in canonical form: only known fields, in field number order, and no singular field twice. Returns
- * undefined for other or malformed input. The `bytes` fields of the result are views of the input.
+ * Decodes a message if it is in canonical form: all fields are known and in field number order, and no singular field
+ * occurs twice. Otherwise returns undefined. The `bytes` fields of the result are views of the input.
  */
 export function decodeUsual<Schema extends DescMessage>(
   schema: Schema,

@@ -8,8 +8,8 @@ type Write = (writer: Writer, message: Message) => void;
 const writes = new Map<DescMessage, Write>();
 
 /**
- * Encoded messages share buffers, and one retained message keeps its whole buffer in memory. So use separate encoders
- * for short-lived and long-lived messages.
+ * An encoder writes many messages into one buffer. A reference to any of them keeps the whole buffer in memory. So use
+ * separate encoders for short-lived and long-lived messages.
  */
 export class Encoder {
   readonly #writer = new Writer();

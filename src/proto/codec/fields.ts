@@ -6,7 +6,7 @@ import { emptyBytes } from "../../bytes";
 export const unusual = new Error("left to the protobuf library");
 
 interface Scalar {
-  /** The method of the reader and the writer that handles this type. */
+  /** The name of the method that handles this type. It is the same in the protobuf reader and the writer. */
   readonly method: "bool" | "int31" | "int64" | "uint64" | "fixed32" | "fixed64" | "bytes" | "string";
   readonly wireType: number;
   /** Source code of the default value. */
@@ -69,9 +69,10 @@ function shapeOf(field: DescField): Field["shape"] {
 }
 
 /**
- * Compiles generated source code into a function. `source` must be derived from a schema only, never from input. It may
- * call `nested<tag>`, such as `nested10`, for the message in the field with that tag. These nested functions are
- * compiled at first use, because types may be recursive and most cases of a oneof never occur.
+ * Compiles generated source code into a function. `source` must be derived from a schema only, never from input.
+ *
+ * For each field that holds a message, `source` can call a function named after the field's tag, such as `nested10`.
+ * That function is compiled at its first call, because types may be recursive and most cases of a oneof never occur.
  */
 export function compile<Compiled>(
   source: string,

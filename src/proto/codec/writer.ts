@@ -1,8 +1,8 @@
 /**
- * Writes protobuf values for the compiled encoders. The buffer is filled back to front, so a nested message is
- * complete before its length prefix is written. Small messages share a buffer, because allocating one costs more
- * than encoding. For a rare or out-of-range value, the writer throws `unusual`, and the protobuf library takes
- * over.
+ * Writes protobuf values for the compiled encoders. The buffer is filled back to front, so the length of a nested
+ * message is known when its length prefix is written. Small messages share a buffer, because an allocation costs more
+ * than encoding them.
+ * For a rare or out-of-range value, the writer throws `unusual`. The protobuf library then encodes the message.
  */
 import { unusual } from "./fields";
 
@@ -96,7 +96,7 @@ export class Writer {
     this.#buffer[last] = low;
   }
 
-  /** Moves the current message to a buffer with room for `bytes` in front of it. */
+  /** Moves the current message to the end of a new buffer, leaving at least `bytes` free bytes before the message. */
   #grow(bytes: number): void {
     const { length } = this;
     const buffer = new Uint8Array(Math.max(sharedBytes, length + (length >> 1) + bytes + spareBytes));

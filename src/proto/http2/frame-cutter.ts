@@ -20,7 +20,10 @@ export class FrameCutter {
     this.#prefaceSeen = from === "client" ? 0 : prefaceBytes.length;
   }
 
-  /** Passes each frame that `chunk` completes to `sink`. Throws if the preface is wrong or a frame is too large. */
+  /**
+   * Splits `chunk` into frames and passes each complete frame to `sink`. Throws if the preface is wrong or a frame is
+   * too large.
+   */
   read(chunk: Buffer, sink: FrameSink): void {
     let at = 0;
     while (this.#prefaceSeen < prefaceBytes.length) {

@@ -3,7 +3,7 @@
  */
 import { decodeHuffman } from "./huffman";
 
-/** One header in a table. Each character of its strings stands for one byte. */
+/** An entry of an HPACK table. `name` and `value` are binary strings: each character is one byte. */
 export class HeaderField {
   readonly bytes: number;
   constructor(

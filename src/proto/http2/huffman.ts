@@ -57,8 +57,8 @@ function buildTree(): number[] {
  */
 let steps: Int32Array | undefined;
 /**
- * The tree nodes at which a valid string may end. A string is padded with up to seven one-bits, so these are the nodes
- * that such padding leads to from the root.
+ * The tree nodes at which a valid string may end. A string ends with up to seven bits of padding, all set to 1. So
+ * these nodes are reached from the root by following the bit 1 up to seven times.
  */
 const mayEnd = new Set<number>();
 

@@ -35,7 +35,7 @@ import { DeleteResult } from "./kv";
 const pageKeysDefault = 1_000;
 const pageKeysMax = 10_000;
 /**
- * In any order except ascending by key, all pages of a list together return at most this many keys.
+ * The most keys that a sorted list returns over all its pages. The default order, ascending by key, has no such limit.
  * Sorting by value is refused if the range contains more keys than this.
  */
 const sortedKeysMax = 10_000;
@@ -43,7 +43,7 @@ const sortedKeysMax = 10_000;
 const searchedKeysMax = 100_000;
 /** JSON is sent in pieces of about this many characters. */
 const pieceCharacters = 32 * 1024;
-/** A sorted list reads its values one by one, and yields to the event loop after this much time. */
+/** How long `listSorted` reads values before it yields to the event loop. */
 const pauseMs = 4;
 
 const query = {
@@ -175,7 +175,7 @@ async function listInOrder(request: ListRequest, plan: ListPlan, services: ApiSe
     RangeStreamResponseSchema,
     [asked],
   ).start((self) => services.kv.rangeStream(self, call));
-  // Read the first part before sending headers, so that an early error still gets its HTTP status.
+  // Read the first chunk of keys before sending headers, so that an early error can still set the HTTP status.
   const first = await stream.next();
   return {
     status: 200,

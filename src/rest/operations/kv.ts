@@ -1,4 +1,4 @@
-/** Operations on single keys. The value is the plain body, and conditions use entity tags. */
+/** REST operations on single keys. The HTTP body is the raw value. Conditional requests use ETags. */
 import { rulesOf } from "../../api/methods";
 import { create } from "@bufbuild/protobuf";
 import { Type } from "@sinclair/typebox";

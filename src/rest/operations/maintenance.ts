@@ -141,8 +141,9 @@ export const maintenanceOperations: readonly Operation[] = [
     async handle(request, { kv, jobs, store }) {
       const revision = BigInt(request.body.revision ?? store.revision);
       if (revision > int64Max) throw new Problem("bad-body", "The revision does not fit into 63 bits.");
-      // Compact inside the job, so that a request over the job limit is refused before anything is compacted.
-      // The response waits until the compaction is committed. The job then waits until the rows are removed.
+      // `jobs.start` refuses if there are too many jobs. Compacting inside the job ensures that a refused request
+      // changes nothing. The response is sent once the compaction is committed. The job runs on until the old key
+      // versions are removed.
       const agreed = Promise.withResolvers<void>();
       const job = jobs.start("compact", request.call(), async (context) => {
         const written = kv.compact(create(CompactionRequestSchema, { revision }), context);

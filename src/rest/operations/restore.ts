@@ -1,4 +1,4 @@
-/** Operations that look into a snapshot, copy keys back from it, and replace the store with it. */
+/** REST operations that browse a snapshot, restore selected keys from it, or restore the whole store. */
 import { Type } from "@sinclair/typebox";
 import { rulesOf } from "../../api/methods";
 import { basePath } from "../../api/paths";

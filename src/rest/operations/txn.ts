@@ -31,8 +31,8 @@ import { rangeOf } from "../ranges";
 import { bytesProperties, Decimal, HexIdIn, Key, named, PreviousKey, strict } from "../schemas";
 
 /**
- * A large response is written in pieces of about `pieceCharacters`. The writer yields to the event loop every
- * `pieceMs`.
+ * A large response is written in chunks of about `pieceCharacters` characters. After `pieceMs` of work, the writer
+ * yields to the event loop.
  */
 const pieceCharacters = 32 * 1024;
 const pieceMs = 4;
@@ -289,7 +289,7 @@ function oneResult(
 
 const revisionOf = ({ header }: TxnResponse): bigint => header?.revision ?? 0n;
 
-/** Writes the same JSON as {@link resultOf}, but in pieces. Each has at most one key-value. */
+/** Yields the same JSON as {@link resultOf}, in pieces. Each piece has at most one key-value. */
 function* resultPieces(response: TxnResponse, request: TxnRequest, head: object): Generator<string> {
   yield `${jsonText({ ...head, succeeded: response.succeeded }).slice(0, -1)},"results":[`;
   const branch = response.succeeded ? request.success : request.failure;

@@ -82,7 +82,8 @@ interface Start {
   readonly revision: bigint;
   readonly partsSeen: number;
   /**
-   * The query hash from the last message id that the client saw. Only ids of the form "revision.part.query" have one.
+   * A hash of the watched range and filters, taken from the last message id that the client saw. Absent if that id is a
+   * plain revision.
    */
   readonly query?: string;
 }
@@ -179,8 +180,8 @@ class RevisionMessages {
 
 /**
  * Converts the events of one revision to JSON, and splits them into parts of limited size. Clients resume by part
- * number, so the split must be the same every time. Previous values therefore do not count towards the size, because
- * compaction may remove them.
+ * number, so the split must be the same every time. That is why the size ignores the events' previous values: they may
+ * be gone after a compaction.
  */
 function partsOf(events: readonly Event[], withPrevious: boolean): string[][] {
   const parts: string[][] = [[]];

@@ -1,7 +1,7 @@
 /**
- * Writes this member's audit log, and keeps the newest entries for the console. Every change is logged. Any
- * client can cause unlimited logins and refusals, so repeats within a minute are logged as one line with a
- * count.
+ * Writes this member's audit log, and keeps the newest entries for the console. Every change is logged. Logins and
+ * refusals are deduplicated, because any client could flood the log with them: repeats within a minute become one line
+ * with a count.
  */
 import type { Audit, AuditEvent } from "../../api/audit";
 import { isDenial } from "../../api/audit";
@@ -13,7 +13,9 @@ import { hostOf } from "../login-throttle";
 import type { AuditEntry } from "./entry";
 
 const windowMs = 60_000;
-/** The maximum number of distinct failures logged per minute: per client host, and in total. */
+/**
+ * How many distinct failed requests are logged per minute. The first limit is per client host, the second is overall.
+ */
 const failuresOfHostMax = 50;
 const failuresMax = 200;
 const keptMax = 1_000;

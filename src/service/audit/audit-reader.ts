@@ -77,8 +77,8 @@ export class AuditReader {
 }
 
 /**
- * Returns the newest page of entries. The page cursor is a timestamp, so a page grows beyond `pageEntries` rather
- * than split entries with the same time.
+ * Returns the newest `pageEntries` entries, plus any that have the same timestamp as the last of them. The next page
+ * starts before that timestamp, so it would miss those entries.
  */
 function firstPage(entries: AuditEntry[]): AuditEntry[] {
   entries.sort((a, b) => (a.time < b.time ? 1 : a.time > b.time ? -1 : 0));

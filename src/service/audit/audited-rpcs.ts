@@ -6,7 +6,7 @@ import type { BoundMethod, BoundMethods, Method } from "../../api/methods";
 import { hexId } from "../../ids";
 import { type AlarmRequest, AlarmRequest_AlarmAction } from "../../proto/gen/etcd/rpc_pb";
 
-/** Root-only RPCs that are not audited here: they neither write nor return keys. MoveIn does its own auditing. */
+/** Root-only RPCs that are not audited here. MoveIn audits itself. The others change nothing and reveal no keys. */
 const harmless = new Set(["AuthStatus", "UserList", "RoleList", "Hash", "HashKV", "MoveIn"]);
 /** The request fields that may be logged. Passwords and values are deliberately absent. */
 const shownFields = new Set(

@@ -62,8 +62,8 @@ export class Backups {
         (error: unknown) => log.error("cannot follow the backup schedule", { error: messageOf(error) }),
       );
     };
-    // Apply the flags first: a restored cluster started with backups "off" must not write to the old
-    // destinations.
+    // Apply the flags before starting the scheduler. A restored cluster inherits the old cluster's schedule, and must
+    // not write to its destinations if the flags turn backups off.
     void this.#applyFlags().then(() => {
       this.#records.onChange(follow);
       follow();
@@ -185,8 +185,8 @@ export class Backups {
   }
 
   /**
-   * Archives the newest log entries and looks up a restore point. Returns a label and a function that writes the state
-   * at that point to a snapshot file. Throws if the point cannot be restored.
+   * Looks up a restore point, after trying to archive the newest log entries. The result's `fetch` function writes the
+   * state at that point to a snapshot file. Rejects if the point cannot be restored.
    */
   async find(destination: string, point: RestorePoint, _call: Call): Promise<FoundPoint> {
     const plan = await this.#using((destinations) => this.#plan(destinations, destination, point));
@@ -203,9 +203,9 @@ export class Backups {
   }
 
   /**
-   * Asks the leader to archive the newest writes, and then plans the restore. Archiving may fail, for example without a
-   * leader. A request for the newest state is then refused, because writes could be missing. The user can still restore
-   * an archived revision or time by naming it.
+   * Asks the leader to archive the newest writes, and then plans the restore. If archiving fails, for example without a
+   * leader, the archive may lack writes. Restoring the newest state is then refused, but the user can still restore to
+   * an explicit revision or time.
    */
   async #plan(destinations: Destinations, destination: string, point: RestorePoint): Promise<RestorePlan> {
     const { member } = this.parts;
@@ -228,8 +228,9 @@ export class Backups {
     const wantsNewest = point.revision === undefined && point.timeMs === undefined;
     const isOwn = plan.backup.series === storedProgress(member.state.records, destination)?.series;
     const end = endOf(plan);
-    // Compare the revisions even if the leader reported no failure. After a gap in the log archive, a new backup is
-    // needed, and the leader answers without waiting for it.
+    // The archive can lack the newest writes even if the leader reported no failure, so compare the revisions too. This
+    // happens after a gap in the archive: a new backup is then needed, and the leader answers before that backup is
+    // done.
     if (wantsNewest && isOwn && (failure !== undefined || end.revision < revision)) {
       throw new StoreError(
         GrpcCode.failedPrecondition,

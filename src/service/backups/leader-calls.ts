@@ -21,7 +21,7 @@ const ActivityShape = Type.Object({
   running: Type.Optional(Type.Object({ done: Type.Number(), total: Type.Number() })),
   archivedIndex: Type.Optional(Type.Number()),
   archivedUntilMs: Type.Optional(Type.Number()),
-  /** The name of the backup that a "back-up" call took. If the call failed, `error` is set instead. */
+  /** The name of the new backup, in the response to a "back-up" peer call. On failure, `error` is set instead. */
   backup: Type.Optional(Type.String()),
   error: Type.Optional(Type.String()),
 });

@@ -21,8 +21,8 @@ import { type Activity, type Ask, askLeader } from "./leader-calls";
 const tickMs = 1_000;
 const askIntervalMs = 5_000;
 /**
- * A member retains unarchived Raft log entries only while its log is below this size. If a destination fails for
- * longer, the entries are dropped and its archive gets a gap.
+ * A member retains unarchived Raft log entries only while its log is smaller than this. If the log reaches this size
+ * while a backup destination is failing, the entries are dropped. That destination's archive then has a gap.
  */
 const heldLogBytesMax = 1024 ** 3;
 
@@ -155,8 +155,8 @@ export class Scheduler {
         if (!leader.isCurrent()) throw refuse("leaderChanged");
       },
       async pin() {
-        // Take no backups during a CORRUPT alarm: retention would delete good backups in favour of the newer
-        // ones.
+        // Take no backups during a CORRUPT alarm. New backups may be corrupt, and they would make the retention policy
+        // delete older, good ones.
         if (member.activeAlarm() === "corrupt") throw refuse("corrupt");
         return member.snapshots.pin();
       },

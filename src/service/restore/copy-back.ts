@@ -32,7 +32,10 @@ export interface CopyOrder {
 export interface Copied {
   written: number;
   deleted: number;
-  /** The number of keys skipped because their lease is gone. Copied without a lease, a lock key would never expire. */
+  /**
+   * How many keys were skipped because their lease no longer exists. They are not copied without the lease, because a
+   * key that represents a lock would then never expire.
+   */
   expired: number;
   conflicts: number;
   readonly firstConflicts: string[];

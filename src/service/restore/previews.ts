@@ -230,8 +230,8 @@ export class Previews {
   }
 
   /**
-   * Starts a job that copies a key or prefix from the snapshot into the store. Keys written after
-   * `seenRevision`, which defaults to the current revision, are not overwritten.
+   * Starts a job that copies a key or prefix from the snapshot into the store. The job skips keys that were written
+   * after `seenRevision`. The default for `seenRevision` is the current revision.
    */
   async copy(
     id: string,
@@ -255,8 +255,8 @@ export class Previews {
         "this would delete in a protected prefix: copy without deleting, or lift the protection",
       );
     }
-    // A key counts as a conflict if its mod revision is above `seenRevision`. A full restore brings back old mod
-    // revisions. So if one ran after `seenRevision`, conflicts would go unnoticed.
+    // The copy detects a changed key by a mod revision above `seenRevision`. That fails if the whole store was restored
+    // after `seenRevision`, because restored keys keep their old mod revisions.
     if (restores.list(call).some(({ done }) => done.revision > order.seenRevision)) {
       throw new StoreError(
         GrpcCode.failedPrecondition,
@@ -375,8 +375,8 @@ export class Previews {
 }
 
 /**
- * Returns a context for phase number `part` of a job that has `parts` equal phases. For example, phase 1 of 2 reports
- * its progress as 50 % to 100 % of the job.
+ * Returns a context that reports the progress of one phase of a job. `parts` is the number of phases, and `part` is the
+ * phase's index, counted from 0. With `part` = 1 and `parts` = 2, progress runs from 50 % to 100 %.
  */
 function partOf(job: JobContext, part: number, parts: number): JobContext {
   const scale = 1_000;

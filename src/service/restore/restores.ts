@@ -42,7 +42,7 @@ export class Restores {
     new Tidy(member, this.#standings).start();
   }
 
-  /** The completed restores whose records still exist on this member, newest first. */
+  /** Lists the completed restores that this member's state still has a named record for, newest first. */
   list(_call: Call): DoneRestore[] {
     const all = storedRestores(this.#member.state.records).map(({ restore }) => restore);
     return all.filter(isDone).sort((a, b) => b.done.index - a.done.index);
@@ -94,7 +94,8 @@ export class Restores {
         await this.#offer(path, id);
         await this.#stage(restore, job);
       } catch (error) {
-        // No cleanup is needed here: `tidy.ts` removes the record and the files of an abandoned restore.
+        // No cleanup is needed here: `service/restore/tidy.ts` removes the named record and the files of an abandoned
+        // restore.
         throw unchanged(messageOf(error));
       }
       const { revision } = await this.#commit(id, version, job);
@@ -176,7 +177,10 @@ export class Restores {
     return confirmed;
   }
 
-  /** Finds a member that kept the state from before a restore. Members that caught up by snapshot do not have it. */
+  /**
+   * Finds a member that still has a copy of the store from before the restore `id`. A member that caught up by snapshot
+   * never applied the restore, so it has no such copy.
+   */
   async keptAside(
     id: string,
     _call: Call,

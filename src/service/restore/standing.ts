@@ -8,7 +8,10 @@ import { storedRestore } from "../../state/restores";
 
 const method = "restore";
 const timeoutMs = 3_000;
-/** How long a member waits for its download of the snapshot file to finish before it replies with its progress. */
+/**
+ * A member that is asked for its restore progress may still be downloading the snapshot file. It waits this long for
+ * the download to finish before it replies.
+ */
 const stageWaitMs = 250;
 
 const QuestionShape = Type.Object({ id: Type.String({ pattern: "^[0-9a-f]{16}$" }), stage: Type.Boolean() });

@@ -31,11 +31,11 @@ export class Tidy {
     this.#running = true;
     const member = this.#member;
     for (;;) {
-      // List the files before reading the restores' records. Each record is created before its restore's files, so a
-      // new file is never mistaken for an orphan.
+      // List the files first, and read the named records afterwards. A restore creates its named record before its
+      // files, so this order never mistakes a new file for an orphan.
       const files = await readdir(member.snapshots.staged.folder).catch(() => []);
       if (member.stopping || files.length + member.state.records.count(restoreKind) === 0) break;
-      // A cleanup round fails without a leader. The next one tries again.
+      // Cleanup fails while the cluster has no leader. Ignore the error; the next iteration tries again.
       await this.#round(files).catch(() => {});
       await member.pause(lookMs);
     }
@@ -50,8 +50,8 @@ export class Tidy {
       return restore === undefined || (ending === "before" ? restore.confirmed : restore.released) === true;
     };
     if (files.some(isSpare)) {
-      // Catch up before deleting. After a restart, a file may look orphaned only because this member has not applied
-      // its restore's record yet.
+      // Catch up with the leader before deleting. After a restart, a file may look orphaned only because this member
+      // has not yet applied the entry that registers the restore.
       await member.linearizable();
       for (const file of files.filter(isSpare))
         await rm(join(member.snapshots.staged.folder, file), { recursive: true, force: true });
@@ -81,7 +81,8 @@ export class Tidy {
     if (member.snapshots.firstLoggedIndex <= index) return false;
     const asked = member.state.members().map(({ ID }) => ID);
     const standings = await Promise.all(asked.map((to) => this.#standings.ask(to, id)));
-    // The member that coordinates the restore must be finished too. It reads the outcome from the restore's record.
+    // Also wait until the coordinating member has finished. It still has to read the outcome from the restore's named
+    // record.
     if (!standings.every((standing) => standing?.coordinates === false && standing.firstLoggedIndex > index))
       return false;
     // A member that joined meanwhile was not asked, and may still have the restore's entry in its log.

@@ -1,6 +1,6 @@
 /**
- * Collects the status of all members. The other members are polled once a second while the console is open,
- * and otherwise only on demand. Each member always records its own statistics of the last day.
+ * Collects the status of all members. The other members are polled once a second while the console is open, and
+ * otherwise only on demand. Even when nobody polls, each member records its own statistics and keeps them for a day.
  */
 import { Type } from "@sinclair/typebox";
 import type { Call } from "../../api/call";
@@ -76,7 +76,7 @@ const longAnswerTimeoutMs = 3_000;
  * How long `refresh` waits for the members' statuses. It does not wait for members whose last poll failed.
  */
 const refreshWaitMs = 1_000;
-/** Statuses that were requested within this time of each other count as taken at the same moment. */
+/** Two members' statuses count as simultaneous if they were requested within this time of each other. */
 const sameRoundMs = 100;
 const snapshotLookMs = 15_000;
 const snapshotWaitMs = 200;
@@ -84,7 +84,7 @@ const eventsShown = 20;
 
 interface Heard {
   status: MemberStatus;
-  /** When the status was requested, on the monotonic clock. The status is no older than that. */
+  /** When the status was requested, on the monotonic clock. The peer produced the status at this time or later. */
   atMs: number;
   skewMs: number;
   /** The local commit index at the time when the status was requested. */
@@ -234,8 +234,8 @@ export class ClusterStatus {
   }
 
   /**
-   * Polls each peer whose status is older than a second. Waits for a peer's answer only if its status is also older
-   * than `patienceMs` and its last poll succeeded. The wait ends after `refreshWaitMs` at the latest.
+   * Polls each peer whose status is older than a second, and waits up to `refreshWaitMs` for the responses. It does not
+   * wait for a peer whose last poll failed, or whose known status is at most `patienceMs` old.
    */
   async refresh(_call: Call, patienceMs = askEveryMs): Promise<void> {
     const nowMs = this.#clock.monotonicMs();
@@ -317,7 +317,7 @@ export class ClusterStatus {
       .then((body) => {
         const status = decodeJson(MemberStatusShape, body);
         const tripMs = this.#clock.monotonicMs() - askedAtMs;
-        // The peer read its clock up to `tripMs` ago. So it may seem up to `tripMs` behind without any real skew.
+        // The peer read its clock up to `tripMs` ago. So even an exact clock may seem up to `tripMs` behind ours.
         const aheadMs = status.wallMs - this.#clock.wallMs();
         const skewMs = aheadMs > 0 ? aheadMs : Math.min(0, aheadMs + tripMs);
         this.#heard.set(id, { status, atMs: askedAtMs, skewMs, commit });
@@ -340,7 +340,8 @@ export class ClusterStatus {
     const taken = this.#measures.snapshotsTaken();
     if (taken !== this.#snapshotsTaken) this.#snapshotBeganAtMs = nowMs;
     this.#snapshotsTaken = taken;
-    // Shortly after a snapshot has begun, check on every call, so that the finished file is noticed promptly.
+    // The directory is normally read once per `snapshotLookMs`. Shortly after a snapshot has begun, it is read on every
+    // call, so that the finished file is noticed promptly.
     const pauseMs = nowMs - this.#snapshotBeganAtMs < snapshotLookMs ? 0 : snapshotLookMs;
     if (nowMs - this.#snapshotsSeenAtMs < pauseMs) return;
     this.#snapshotsSeenAtMs = nowMs;

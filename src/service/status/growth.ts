@@ -43,7 +43,8 @@ export function growthOf(recorded: readonly (number | null)[], stepMs: number): 
   let newestPace: number | undefined;
   for (const spanMs of spansMs) {
     const from = last - spanMs / stepMs;
-    // Do not look back past the last compaction, unless compactions are less than a minute apart and so average out.
+    // Use only the sizes since the last compaction. Exception: if compactions are less than a minute apart, their
+    // effects average out, so older sizes can be used too.
     const isFrequent = before !== undefined && (low - before) * stepMs < spansMs[0]!;
     if (from < (isFrequent ? 0 : low)) break;
     const longer = between(from, last);

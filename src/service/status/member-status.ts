@@ -193,7 +193,7 @@ export class OwnStatus {
   #requestsPerSecond: number | undefined;
   /** The counter values at the last point of `series`, from which rates are computed. */
   readonly #counts = new Map<SeriesName, number>();
-  /** The figures of the last three five-second intervals. `#measurePace` takes their median. */
+  /** The measurements of the last three five-second intervals. `#measurePace` takes the median of each metric. */
   #recent: Figures[] = [];
   #pace: Pace | undefined;
   /** The longest event loop stall since the last point was added to `series`. */

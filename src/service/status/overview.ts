@@ -38,16 +38,13 @@ export interface Preview {
   readonly before: QuorumView;
   readonly after: QuorumView;
   /**
-   * The voters that must all stay up after the change for writes to continue. Empty if a failure can be
-   * tolerated.
+   * If the cluster cannot tolerate another failure after the change, this lists the voters that must stay up. Otherwise
+   * it is empty.
    */
   readonly needed: readonly string[];
   /** Problems that the change would cause, as far as they are known. */
   readonly problems: readonly string[];
-  /**
-   * Why the leader would refuse the change now. Absent if it would accept it,
-   * or if there is no leader to ask.
-   */
+  /** Why the leader would refuse the change now. Absent if the change is acceptable or the leader cannot be asked. */
   readonly refusal?: {
     /** The error text that a client would get, which is etcd's. */
     readonly error: string;
@@ -126,8 +123,8 @@ export function previewOf(
 }
 
 /**
- * Converts a planned change into a request for the leader's dry run. Undefined for kinds that have no dry
- * run.
+ * Converts a planned change into a request that the leader can check without applying it. Only "add", "promote" and
+ * "remove" can be checked. Other kinds give undefined.
  */
 function judgedChange(change: PlannedChange): MembershipChange | undefined {
   const { kind } = change;
@@ -227,7 +224,7 @@ export class Overview {
     return { ...preview, refusal: { error: refusals[refusal].text, instead } };
   }
 
-  /** Why the leader would refuse the change. Undefined if it would accept it, or if it cannot be asked. */
+  /** Why the leader would refuse the change. Undefined if the change is acceptable or the leader cannot be asked. */
   async #refusal(change: PlannedChange): Promise<RefusalName | undefined> {
     const { calls, leader } = this.#member;
     const judged = judgedChange(change);

@@ -31,7 +31,7 @@ export interface Observed {
   readonly snapshotsTaken: number;
   /** Number of compactions that this member triggered to stay below its quota. */
   readonly quotaCompactions: number;
-  /** The longest time in the last second that the event loop was blocked, in milliseconds. */
+  /** The longest event loop stall during the last second, in milliseconds. */
   readonly stallMs: number;
 }
 
@@ -86,7 +86,8 @@ export class RecentEvents {
     if (now.members.some(({ id, name }) => name !== "" && !earlierOf(id)?.name)) {
       this.#events = this.#events.map((event) => withNames(event, nameOf));
     }
-    // A member that is joining or has just installed a snapshot learns of old membership changes. Do not report those.
+    // Do not report membership changes if this member is joining or has just installed a snapshot. It is then only
+    // catching up on old changes.
     if (earlierOf(this.#self)?.name && now.snapshotsInstalled === before.snapshotsInstalled) {
       for (const { id, learner } of now.members) {
         const earlier = earlierOf(id);

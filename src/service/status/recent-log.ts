@@ -22,7 +22,7 @@ const LineShape = Type.Object({
 });
 export type LogLine = Static<typeof LineShape>;
 
-/** Wraps a logger to remember its last lines. Keeps only message and error, because other fields may be large. */
+/** Wraps a logger and remembers its latest lines. Fields other than `error` are not kept, because they may be large. */
 export function withRecentLines(
   log: Logger,
   wallMs: () => number,

@@ -5,7 +5,7 @@
  */
 import { Type } from "@sinclair/typebox";
 
-/** Members send each other a data point as an array of values in this order. So add new names only at the end. */
+/** The metrics of a data point. Members exchange the values in this order, so add new names only at the end. */
 export const seriesNames = [
   "requestsPerSecond",
   "requestP99Ms",
@@ -45,7 +45,7 @@ type SeriesPoint = readonly (number | null)[];
 
 /** Consecutive points, one for each step. A step for which there is no point is null. */
 interface SeriesPiece {
-  /** The number of the first point's step: milliseconds since 1970, divided by the length of a step. */
+  /** The step number of the first point: its Unix time in milliseconds, divided by `stepMs`. */
   readonly from: number;
   readonly points: readonly unknown[];
 }
@@ -162,7 +162,7 @@ export interface Buckets {
   readonly counts: ArrayLike<number>;
 }
 
-/** Counts what a histogram gained between two readings. */
+/** Counts the samples that were added to a histogram between two calls of `next`. */
 export class BucketWindow {
   #before: Float64Array | undefined;
 

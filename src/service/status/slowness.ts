@@ -30,11 +30,11 @@ export const slowFsyncMs = 100;
 export const slowStallMs = 500;
 export const slowRoundTripMs = 50;
 const busyCpuPercent = 80;
-/** A client's large requests are reported as a cause once they take this share of a member's time. */
+/** A client's large requests are blamed for slowness if they use at least this share of a member's time. */
 const suspectShare = 0.1;
 /**
- * A client that takes this share of a member's time delays all others. It is reported as soon as the p99
- * latency reaches `hoggedRequestMs`, instead of `slowRequestMs`.
+ * If one client uses at least `hogShare` of a member's time, a lower latency threshold applies. The client is then
+ * reported when the p99 latency reaches `hoggedRequestMs`, rather than `slowRequestMs`.
  */
 const hogShare = 0.3;
 const hoggedRequestMs = 20;

@@ -1,6 +1,6 @@
 /**
- * Sums up the state of the cluster in one word and one sentence. The result depends only on the given
- * figures. A member's figures that are older than three seconds count as unknown.
+ * Sums up the state of the cluster in one word and one sentence. The result depends only on the members' status reports
+ * and the other arguments. A report that is older than three seconds counts as missing.
  */
 import { fullSight, type Sight } from "./activity/sight";
 import { type Pace, type Slowness, slownessOf } from "./slowness";
@@ -33,14 +33,14 @@ export interface Verdict {
   readonly slowness?: Slowness;
 }
 
-/** What the verdict needs to know about one member. Figures are undefined if the member has not sent them. */
+/** What the verdict needs to know about one member. A value is undefined if the member has not reported it. */
 export interface JudgedMember {
   readonly id: string;
   readonly name: string;
   readonly learner: boolean;
-  /** The age of the member's figures. Undefined if it has never answered. */
+  /** The age of the member's latest status report. Undefined if the member has never answered. */
   readonly ageMs: number | undefined;
-  /** How long the member has not answered status polls. Undefined until a poll fails, and again after one succeeds. */
+  /** How long the member has been failing to answer status polls. Undefined unless the latest poll failed. */
   readonly silentMs: number | undefined;
   readonly leader?: string | undefined;
   readonly term?: number | undefined;
@@ -60,7 +60,7 @@ interface Judged {
   readonly alarms: readonly { readonly type: string; readonly member: string }[];
 }
 
-/** Figures older than this count as unknown. */
+/** A member's status report counts as missing if it is older than this. */
 export const freshMs = 3_000;
 /** If a voter is further behind than this, the cluster counts as degraded. */
 export const lagWarningMs = 5_000;
@@ -138,7 +138,7 @@ function judgeStarted({ self, members, alarms, backupOverdue }: Judged): Verdict
       ["Compare the members' data, then replace the member that differs."],
     );
   }
-  // Polling has only just resumed for these members: their status is stale, but no request has failed yet.
+  // Find members whose status is stale although no status poll has failed. This happens just after polling resumes.
   const asked = members.filter((member) => !isFresh(member) && member.silentMs === undefined);
   if (asked.length > 0) return verdict("unknown", `Waiting for ${named(asked)} to answer.`);
   const voters = members.filter(({ learner }) => !learner);

@@ -69,7 +69,7 @@ export class AuthTable {
     this.#settings = settings;
   }
 
-  /** Reads users and roles from the settings, which must be loaded. */
+  /** Reads users and roles from the `SettingsTable`. Load that table first. */
   load(): void {
     const [state, revision] = (this.#settings.get(stateName) ?? "off 1").split(" ");
     this.enabled = state === "on";

@@ -112,7 +112,7 @@ export class LeaseTable {
     this.#write(lease);
   }
 
-  /** Removes a lease. Its keys must be deleted before. */
+  /** Removes a lease. The caller must delete the lease's keys first. */
   remove(lease: Lease): void {
     this.#journal.write(64);
     const id = idBytes(lease.id);

@@ -1,4 +1,4 @@
-/** Types that describe what a revision changed. Watchers get these from the store, or later from `history.ts`. */
+/** Types that describe what a revision changed. They are the source of watch events. */
 import type { Revision } from "../../ids";
 
 /** One change of one key. Changes of a revision are ordered by `sub`. */

@@ -1,4 +1,4 @@
-/** Validates imported mvccpb.KeyValue messages, because the parser in `record.ts` assumes valid input. */
+/** Validates imported mvccpb.KeyValue messages, because the parser in `state/mvcc/record.ts` assumes valid input. */
 
 /** Tags of key, create revision, mod revision, version, value and lease. */
 const tags = [0x0a, 0x10, 0x18, 0x20, 0x2a, 0x30];
@@ -8,8 +8,8 @@ const putFields = 0b001111;
 const varintBytesMax = 10;
 
 /**
- * Classifies an encoded mvccpb.KeyValue by its fields. "key" means only a key, which is how etcd stores a delete.
- * Undefined if the message is truncated, or has fields that are unknown, zero or out of order.
+ * Classifies an encoded mvccpb.KeyValue. The result is "key" if no other field is set, which is how etcd stores a
+ * delete. Undefined if the message is truncated, or has fields that are unknown, zero or out of order.
  */
 export function kindOfRecord(record: Uint8Array): "put" | "tombstone" | "key" | undefined {
   let found = 0;

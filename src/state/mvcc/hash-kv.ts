@@ -36,7 +36,10 @@ const pageRows = 256;
 export class HashRun implements SlicedHash {
   #compacted: Revision;
   readonly #revision: Revision;
-  /** A key version at or below the compacted revision is hashed only if a read at revision `#seenAt` would see it. */
+  /**
+   * The revision that decides which old key versions are hashed. A version at or below the compacted revision is hashed
+   * only if it is still its key's current version at `#seenAt`.
+   */
   #seenAt: Revision | undefined;
   /** `#findSeenAt` resumes its search at this key. No earlier key exists at revision `upTo`. */
   #deadTo = "";
@@ -45,10 +48,13 @@ export class HashRun implements SlicedHash {
   readonly #fields = new RecordFields();
   /** The saved hash of the rows that physical compaction has processed. Cleared once it is merged into `#hash`. */
   #trail: CompactionTrail | undefined;
-  /** Revisions of the keyless records from etcd's --bump-revision that are still to be hashed; see `bumps.ts`. */
+  /**
+   * etcd's --bump-revision writes records without a key; see `state/mvcc/bumps.ts`. This lists the revisions of those
+   * records that are not hashed yet.
+   */
   readonly #bumps: Revision[];
 
-  /** With `trail`, computes the hash as it was before the last compaction; see {@link CompactionTrail}. */
+  /** If `trail` is given, the result is the store's hash before the last compaction; see {@link CompactionTrail}. */
   constructor(
     readonly store: MvccStore,
     readonly upTo: Revision,
@@ -59,7 +65,8 @@ export class HashRun implements SlicedHash {
     this.#compacted = trail?.before ?? store.compactedRevision;
     this.#revision = store.revision;
     this.#trail = trail;
-    // etcd treats all --bump-revision records as versions of a single key, and that key is never deleted.
+    // etcd treats all --bump-revision records as versions of one key that is never deleted. So the latest of these
+    // records survives compaction, and counts as an existing key for `#seenAt`.
     const written = bumps.filter((bump) => bump <= upTo);
     this.#bumps = written.filter((bump) => bump > this.#compacted || bump === written.at(-1));
     if (written.length > 0) this.#seenAt = upTo;
@@ -86,8 +93,8 @@ export class HashRun implements SlicedHash {
     if (found) return this.upTo;
     if (visited < keysMax) {
       if (this.#trail !== undefined && this.#trail.before > 0) {
-        // The hash as it was before the last compaction would need key versions that are now deleted. So hash the store
-        // as it is after that compaction.
+        // The hash from before the last compaction cannot be computed here: it needs key versions that the compaction
+        // has deleted. Hash the compacted store instead.
         this.#trail = undefined;
         this.#compacted = this.store.compactedRevision;
       }

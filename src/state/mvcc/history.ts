@@ -21,7 +21,10 @@ export interface History {
     revisionsMax: number,
     bytesMax: number,
   ): { readonly revisions: readonly RevisionChanges[]; readonly next: Revision };
-  /** The record of `key` as it was just before `revision`, or undefined when it did not exist or was compacted. */
+  /**
+   * The encoded KeyValue of `key` at `revision - 1`. Undefined if the key did not exist then, or if that revision is
+   * compacted.
+   */
   before(key: string, revision: Revision): Uint8Array | undefined;
 }
 
@@ -31,14 +34,14 @@ const bookmarksMax = 64;
 
 export class MvccHistory implements History {
   /**
-   * Maps a revision to the sequence number just before the revision's first row. A watcher that continues at that
-   * revision then needs no search.
+   * Caches where a revision starts in the `revisions` table, so that a watcher can resume there without a search. Each
+   * value is the sequence number just before the revision's first row.
    */
   readonly #bookmarks = new Map<Revision, number>();
 
   constructor(
     readonly store: MvccStore,
-    /** Below this revision rows may already be removed. */
+    /** Physical compaction may already have removed key versions below this revision. */
     readonly sweptRevision: () => Revision,
   ) {}
 

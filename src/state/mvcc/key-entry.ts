@@ -8,15 +8,16 @@ const olderBytesAt = 2;
 const firstPairAt = 3;
 
 /**
- * The newest version is stored in fields, older ones in one flat array of numbers, oldest first. So a key
- * with one version needs no array, and each further version takes 16 bytes. A version consists of its main
- * revision and the sequence number of its row, which is negative for a tombstone.
+ * The versions of one key. The newest version is stored in the fields, and older ones in a flat array of numbers,
+ * oldest first. So a key with one version needs no array. An older version takes two numbers (16 bytes): its main
+ * revision, and the sequence number of its database row. The sequence number is negated for a tombstone.
  */
 export class KeyEntry {
   /**
-   * The older versions, as [start, bytes, olderBytes, main, sequence, main, sequence, …]. The (main, sequence) pairs
-   * before index `start` were compacted. If the key has only one version, this field is just the number `bytes`. A
-   * separate field for `bytes` would cost 16 bytes per key.
+   * If the key has only one version, this is a number: the value of the `bytes` getter. Sharing the field saves 16
+   * bytes per key.
+   * Otherwise it is the array [start, bytes, olderBytes, main, sequence, main, sequence, …]. Each (main, sequence) pair
+   * is one older version. `start` is the index of the first pair that compaction has not removed.
    */
   #older: number[] | number;
 
@@ -77,9 +78,7 @@ export class KeyEntry {
     this.lease = lease;
   }
 
-  /**
-   * Returns the sequence number of the database row that a read at `revision` sees. 0 if the key did not exist then.
-   */
+  /** Returns the sequence number of the row that is visible at `revision`, or 0 if the key did not exist then. */
   sequenceAt(revision: Revision): number {
     if (this.main <= revision) return this.sequence > 0 ? this.sequence : 0;
     const older = this.#older;

@@ -42,7 +42,7 @@ export class KeyIndex {
 
   /** Returns the entry of a key. `insert`, `remove` and `adjustLive` then work on this key. */
   find(key: string): KeyEntry | undefined {
-    // Tries the previous position first: a txn that compares and then puts a key looks it up twice.
+    // Check the key of the previous `find` first. A txn often looks up one key twice: to compare it, then to put it.
     const last = this.#leaves[this.#leafAt];
     if (last !== undefined && this.#slotAt < last.keys.length && last.keys[this.#slotAt] === key)
       return last.entries[this.#slotAt];
@@ -90,8 +90,8 @@ export class KeyIndex {
   }
 
   /**
-   * Subtracts (-1) or adds (1) an entry in its leaf's statistics. To change the entry that `find` returned, subtract
-   * it, change it, and add it again.
+   * Adds an entry to its leaf's statistics (`sign` 1), or subtracts it (`sign` -1). Call this with -1 before changing
+   * the entry that `find` returned, and with 1 afterwards.
    */
   account(entry: KeyEntry, sign: 1 | -1): void {
     const leaf = this.#leaves[this.#leafAt]!;
@@ -116,7 +116,7 @@ export class KeyIndex {
     return newest;
   }
 
-  /** The space used by the keys in [low, high). For leaves fully inside the range, it adds up stored totals. */
+  /** The space used by the keys in [low, high). A leaf fully inside the range is not scanned: its total is cached. */
   usage(low: string, high: string | undefined): Usage {
     const total = new Usage();
     const first = this.#leafOf(low);
@@ -166,8 +166,8 @@ export class KeyIndex {
   }
 
   /**
-   * Like {@link walk}, but skips leaves that contain only deleted keys. This keeps reads fast after a large delete,
-   * whose keys stay in the index until physical compaction. `visit` still gets the deleted keys of other leaves.
+   * Like {@link walk}, but skips leaves that contain only deleted keys. Deleted keys stay in the index until physical
+   * compaction, so this keeps reads fast after a large delete. `visit` still gets the deleted keys of other leaves.
    */
   walkLive(low: string, high: string | undefined, visit: (key: string, entry: KeyEntry) => boolean): void {
     const last = this.#lastLeafOf(low, high);

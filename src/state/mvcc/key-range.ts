@@ -8,7 +8,7 @@ export interface KeyRange {
   readonly single: boolean;
 }
 
-/** An empty `rangeEnd` means only this key. One zero byte means all keys from this one on. */
+/** As in etcd, an empty `rangeEnd` selects only `key`, and a `rangeEnd` of "\0" selects all keys from `key` on. */
 export function keyRange(key: Uint8Array, rangeEnd: Uint8Array): KeyRange {
   const low = toBinaryString(key);
   if (rangeEnd.length === 0) return { low, high: `${low}\0`, single: true };

@@ -9,14 +9,14 @@ import { encodeRecord, parseRecord } from "./record";
 import type { MvccStore } from "./store";
 
 /**
- * Counting the keys under a prefix at an old revision stops after visiting this many keys. At the newest revision no
- * visits are needed, because the key index knows the count.
+ * The most keys that `#count` examines before it gives up and returns a lower bound. It examines only keys that have
+ * changed since the listed revision, so a count at the newest revision is always exact.
  */
 const countVisitsMax = 4_000;
 const joinedLevelsMax = 8;
 /**
- * A call of `next` stops after reading this many bytes of values. Values are read only for old versions of keys,
- * because the key index does not know their sizes.
+ * A call of `next` stops after reading this many bytes of values. A listing needs only the size of each value, but the
+ * key index knows that size only for a key's newest version. Older versions must be read from the database.
  */
 const sliceBytesMax = 4 * 1024 * 1024;
 
@@ -73,7 +73,7 @@ export interface SlicedListing {
   readonly revision: Revision;
   /** The revision that is listed. */
   readonly at: Revision;
-  /** Visits about `visitsMax` keys. */
+  /** Reads the next slice of the page. Stops after examining about `visitsMax` keys. */
   next(visitsMax: number): ListingSlice;
   close(): void;
 }
@@ -106,7 +106,7 @@ export class ListingRun {
     this.#left = rowsMax;
   }
 
-  /** Visits about `visitsMax` keys. */
+  /** Reads the next slice of the page. Stops after examining about `visitsMax` keys. */
   next(visitsMax: number): ListingSlice {
     const rows: ListedRow[] = [];
     let visited = 0;
@@ -134,8 +134,8 @@ export class ListingRun {
     if (!this.#ended && this.#high !== undefined && this.#from >= this.#high) this.#ended = true;
     if (!this.#ended && this.#left === 0) {
       const rest = this.#seek(visitsMax);
-      // The page is full, and `#seek` has looked for the next page's first key. If it gave up after `visitsMax` keys,
-      // `next` is where it stopped, and the next page may turn out empty.
+      // The page is full, so `#seek` has looked for the first key of the next page. If `#seek` gave up after
+      // `visitsMax` keys, the next page starts where the search stopped. That page may turn out to be empty.
       if (rest.key === undefined && this.#ended) return { rows, done: true, next: undefined, visited };
       return { rows, done: true, next: rest.key ?? this.#from, visited: visited + rest.visited };
     }
@@ -189,7 +189,10 @@ export class ListingRun {
     return { row, visited };
   }
 
-  /** Counts keys at the listed revision: takes the current count and corrects it for keys written since. */
+  /**
+   * Counts the keys under `prefix` at revision `at`. Starts from the current count, and corrects it for keys that were
+   * created or deleted after `at`.
+   */
   #count(prefix: string): Counted {
     const { index } = this.store;
     const high = prefixEndOf(prefix);

@@ -50,7 +50,7 @@ export interface SlicedRange {
 /** Records are read from the database in batches of up to this many keys, to save SQL statements. */
 const batchKeys = 128;
 
-/** The options of a range request, prepared for reading. */
+/** A RangeRequest, converted to the form that `RangeRun` executes. */
 interface RangePlan {
   readonly range: KeyRange;
   /** 0 = no limit. */
@@ -132,7 +132,7 @@ export class RangeRun implements SlicedRange {
   readonly #runs: SortedRuns;
   /** Database row numbers that were taken from `#runs` but did not fit into the last slice. They are read next. */
   #unread: readonly number[] = [];
-  /** True when `all` reads the range without slices. Such ranges are small, so their records are added to the cache. */
+  /** True if the range is read by `all()`, not in slices. Such a range is small, so its records are cached. */
   #atOnce = false;
 
   constructor(
@@ -218,8 +218,8 @@ export class RangeRun implements SlicedRange {
   }
 
   /**
-   * Visits the range's keys in the key index, starting at `#from`. `visit` may also get deleted keys, although most
-   * of them are skipped when the newest revision is read.
+   * Visits the range's keys in the key index, starting at `#from`. `visit` must expect deleted keys: even `walkLive`
+   * does not skip all of them.
    */
   #walk(visit: (key: string, entry: KeyEntry) => boolean): void {
     const { index, writingRevision } = this.store;
@@ -241,7 +241,9 @@ export class RangeRun implements SlicedRange {
     const sequences: number[] = [];
     /** `keys[i]` is the key stored in database row `sequences[i]`. */
     const keys: string[] = [];
-    /** Keys-only records that were built from the key index alone. The map key is the record's index in the result. */
+    /**
+     * For `keysOnly`: the results that the key index can supply without a database read, by their place in `records`.
+     */
     const made = new Map<number, Uint8Array>();
     let visited = 0;
     let last = "";
@@ -294,7 +296,7 @@ export class RangeRun implements SlicedRange {
     return this.#atOnce ? rows.readMany(sequences, true) : rows.readSome(sequences, bytesMax);
   }
 
-  /** Ends the read. The count is complete by now. */
+  /** Ends the read. Call this only when `#count` is final. */
   #finish(): void {
     const { limit, ordered, countOnly } = this.#plan;
     if (!countOnly && limit > 0) this.#more = (ordered ? this.#count : this.#gathered) > limit;
@@ -323,7 +325,10 @@ export class RangeRun implements SlicedRange {
     this.#finish();
   }
 
-  /** Collects matching keys. Takes only a few at a time when their records must be read and may be large. */
+  /**
+   * Collects the matching keys for sorting. If that requires database reads, it works in small steps, so that large
+   * values do not take it far beyond `bytesMax`.
+   */
   #gather(keysMax: number, bytesMax: number): void {
     const { rows, writingRevision } = this.store;
     const readsRecords = this.#plan.target === Target.VALUE || this.at < writingRevision;
@@ -340,7 +345,10 @@ export class RangeRun implements SlicedRange {
     const plan = this.#plan;
     const filtersCreate = plan.minCreate !== -Infinity || plan.maxCreate !== Infinity;
     const filtersMod = plan.minMod !== -Infinity || plan.maxMod !== Infinity;
-    /** Candidates that need a database read, because the key index has no values and no metadata of old versions. */
+    /**
+     * Keys that must be read from the database before they can be filtered or sorted. The key index is not enough for
+     * sorting by value, or for an old version of a key.
+     */
     const old: { readonly candidate: Candidate; readonly newest: boolean }[] = [];
     const run: Candidate[] = [];
     let visited = 0;

@@ -13,7 +13,7 @@ const versionTag = 0x20;
 const valueTag = 0x2a;
 const leaseTag = 0x30;
 
-/** Where the fields of a record are. Callers that parse many records reuse one object. */
+/** A parsed record. Key and value are given as byte offsets. Callers that parse many records reuse one object. */
 export class RecordFields {
   keyStart = 0;
   keyEnd = 0;
@@ -48,9 +48,7 @@ function writeVarint(target: Uint8Array, offset: number, value: number): number 
   return at;
 }
 
-/**
- * Encodes an int64 as a protobuf varint. A lease keeps its encoded id, so that puts need not encode it again.
- */
+/** Encodes an int64 as a protobuf varint. Used for lease ids: each lease caches the result for later puts. */
 export function encodeInt64(value: bigint): Uint8Array {
   const bytes: number[] = [];
   for (let rest = BigInt.asUintN(64, value); ; rest >>= 7n) {

@@ -40,7 +40,7 @@ export class CompactionTrail {
   sequence = 0;
 
   constructor(
-    /** The compacted revision before this compaction. */
+    /** The revision of the previous compaction. */
     readonly before: Revision,
     readonly revision: Revision,
   ) {}

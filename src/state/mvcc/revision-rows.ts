@@ -1,4 +1,4 @@
-/** The rows of the revisions table: appended once, read by sequence number, removed by compaction. */
+/** Accesses the `revisions` table. Its rows are appended, read by sequence number, and removed by compaction. */
 import type { Statement } from "bun:sqlite";
 import type { Revision } from "../../ids";
 import { emptyBytes } from "../../bytes";
@@ -135,8 +135,8 @@ export class RevisionRows {
     }
     let at = 0;
     if (missing.length >= batchRows) this.#journal.read();
-    // After a failed commit, the table lacks some rows until they are rewritten. Only single-row reads can get those
-    // rows from memory, so do not batch during that time.
+    // After a failed commit, some rows exist only in memory (`journal.lost`) until they are written again. The
+    // multi-row query would miss them, so rows are read one by one during that time.
     const batched = this.#journal.lost === undefined ? missing.length : 0;
     for (; at + batchRows <= batched; at += batchRows) {
       const places = missing.slice(at, at + batchRows);
@@ -171,8 +171,9 @@ export class RevisionRows {
   }
 
   /**
-   * Reads and verifies all rows in order, to rebuild the key index. The caller must skip the first `start` bytes of
-   * each `record`, its seal header. Cutting them off with a subarray would cost a fifth of the startup time.
+   * Reads and verifies all rows in order, to rebuild the key index. In each `record`, the KeyValue begins at offset
+   * `start`, after the encryption key id. Stripping that id here with `subarray` would cost a fifth of the startup
+   * time.
    */
   *all(): Generator<RevisionRow & { readonly start: number; readonly checksum: number }> {
     for (let last = 0; ;) {
@@ -220,7 +221,7 @@ export class RevisionRows {
     }
   }
 
-  /** Removes a row for good. Returns the bytes of its record. */
+  /** Removes a row for good. Returns the size of its record in bytes. */
   remove(sequence: number): number {
     this.#journal.write(64);
     const row = this.#remove.values(sequence)[0] as [checksum: number, bytes: number] | undefined;
@@ -231,8 +232,8 @@ export class RevisionRows {
   }
 
   /**
-   * Remembers a removal, to redo it after a failed commit. If this code were inside {@link remove}, every call there
-   * would allocate for the closure.
+   * Remembers a removal, to redo it after a failed commit. This is a separate method because it creates a closure.
+   * Inside {@link remove}, the closure would cost an allocation on every call, even when it is not needed.
    */
   #keepRemoval(sequence: number): void {
     this.#journal.kept?.removed(() => this.#remove.values(sequence));
@@ -254,9 +255,9 @@ function checked(row: RowValues | undefined, expected: number): Uint8Array {
 const heapBytesMax = 1_000;
 
 /**
- * Strips the storage header like {@link open}, but copies small records instead of taking a subarray. A subarray makes
- * the runtime move the bytes off the GC heap. For a range of 100 MB that costs a fifth more CPU time, and GC pauses
- * last 14 to 18 ms instead of 5 to 9 ms.
+ * Strips the encryption key id from a stored record, like {@link open}. Small records are copied, because `subarray`
+ * makes the runtime move their bytes off the GC heap. With `subarray`, reading a range of 100 MB takes a fifth more CPU
+ * time, and GC pauses last 14 to 18 ms instead of 5 to 9 ms.
  */
 function openOwn(sealed: Uint8Array): Uint8Array {
   return sealed.length <= heapBytesMax && sealed[0] === plainKeyId

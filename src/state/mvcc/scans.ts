@@ -9,8 +9,8 @@ import { parseRecord, recordValue } from "./record";
 import type { MvccStore } from "./store";
 
 /**
- * The work budget of one step, counted in visited index entries. It takes about a millisecond. Reading a database row
- * costs `rowVisits`, plus one visit per `bytesPerVisit` bytes.
+ * How many entries of the key index one step may visit. That takes about a millisecond. Reading a database row counts
+ * as `rowVisits` visits, plus one visit per `bytesPerVisit` bytes.
  */
 const stepVisits = 6_000;
 const rowVisits = 40;
@@ -59,7 +59,7 @@ export abstract class Scan {
   /** Processes one key. Returns false if the work is unfinished, so that the next step visits the key again. */
   protected abstract visit(store: MvccStore, key: string, entry: KeyEntry): boolean;
 
-  /** Reads a record without caching it, because a scan would evict everything else. */
+  /** Reads one key version without caching it. Otherwise a long scan would evict all other data from the cache. */
   protected read(store: MvccStore, sequence: number): Uint8Array {
     const record = store.rows.readSome([sequence], 0)[0]!;
     this.left -= rowVisits + record.length / bytesPerVisit;
@@ -184,10 +184,14 @@ export interface EventOptions extends Omit<SearchOptions, "sort"> {
   readonly only: "put" | "delete" | undefined;
 }
 
-/** Finds the events in revisions (after, until], newest first: their sort rank is the negated revision. */
+/**
+ * Finds the events in revisions (after, until]. An event's `rank` is its negated revision, so the newest sorts first.
+ */
 export class Events extends Scan {
   readonly first: FirstItems<Position>;
-  /** Set when a step ends amid the versions of one key. The next step resumes below this revision. */
+  /**
+   * Set if a step ended partway through a key's history. The next step continues with the versions below this revision.
+   */
   #below: Revision | undefined;
 
   constructor(
@@ -219,7 +223,7 @@ export class Events extends Scan {
   }
 }
 
-/** Finds the nearest revisions that changed a key range: `last` is at or before revision `at`, `next` is after it. */
+/** Finds the two changes of a key range that are nearest to revision `at`, so that `last <= at < next`. */
 export class Neighbours extends Scan {
   last = 0;
   next = Infinity;

@@ -4,7 +4,7 @@ export interface Candidate {
   readonly sequence: number;
   /** The candidate's index in key order. It breaks ties between equal ranks. */
   readonly position: number;
-  /** What the candidates are sorted by. It has the same type for all of them. */
+  /** The value to sort by. All candidates of one sort must use the same type. */
   readonly rank: number | string | Uint8Array;
 }
 
@@ -14,7 +14,7 @@ interface Run {
 }
 
 export class SortedRuns {
-  /** The runs as a binary heap, ordered by the next candidate of each. */
+  /** The sorted batches ("runs") as a binary heap. The run whose next candidate sorts first is on top. */
   readonly #heap: Run[] = [];
   #position = 0;
 

@@ -36,8 +36,8 @@ export class MvccStore {
   readonly rows: RevisionRows;
   readonly pins = new Pins();
   /**
-   * The hash of the revisions that the last compaction has processed. HashKV must still cover them after they are
-   * deleted. Undefined if no compaction was applied since the store was opened.
+   * The latest compaction hashes key versions here before it deletes them, because HashKV must still include them.
+   * Undefined if no compaction was applied since the store was opened.
    */
   trail: CompactionTrail | undefined;
   /** The changes of the write that is under way. Readers do not see them yet. */
@@ -233,7 +233,10 @@ export class MvccStore {
     });
   }
 
-  /** Makes the versions added by {@link adopt} visible. No events are returned: watchers read them from the history. */
+  /**
+   * Makes the versions added by {@link adopt} visible. Returns no events, because watchers read these versions from the
+   * stored history.
+   */
   publishAdopted(revision: Revision): void {
     this.#changes = [];
     this.journal.position.revision = revision;

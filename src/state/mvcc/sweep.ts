@@ -1,6 +1,7 @@
 /**
- * Physical compaction. It walks the rows in write order up to the compacted revision, and for each row deletes the
- * older versions of the same key. So its cost depends on the writes since the last compaction, not on the key count.
+ * Physical compaction. It visits the stored key versions in write order, up to the compacted revision. For each one it
+ * deletes the older versions of the same key. So its cost depends on the number of writes since the last compaction,
+ * not on the number of keys.
  */
 import type { Revision } from "../../ids";
 import { DamagedStateError } from "../damage";
@@ -11,15 +12,17 @@ import { parseRecord, RecordFields } from "./record";
 import type { MvccStore } from "./store";
 
 const pageRows = 128;
-/** One step stops after processing this many bytes of rows. */
+/** A step ends once it has processed this many bytes of key versions. */
 const stepBytesMax = 2 * 1024 ** 2;
-/** Copying a key version for a named moment has a fixed overhead. It counts as this many bytes of `stepBytesMax`. */
+/**
+ * The fixed cost of copying one key version for a named moment, expressed in bytes. It counts toward `stepBytesMax`.
+ */
 const keptRowBytes = 16 * 1024;
 
 export interface SweepStep {
   /** Nothing is left to remove. */
   readonly done: boolean;
-  /** A reader still needs the remaining rows. */
+  /** True if the sweep must wait, because a reader still needs the key versions that are left to remove. */
   readonly waiting: boolean;
   /** Number of rows removed. */
   readonly removed: number;
@@ -32,7 +35,7 @@ export interface SweepStep {
  */
 export class Sweep {
   readonly #fields = new RecordFields();
-  /** Versions that a read below this revision needs may already be gone. */
+  /** Reads below this revision are unsafe: the sweep may already have removed key versions that they need. */
   #reached: Revision;
   /** Counters of the current step. */
   #removed = 0;

@@ -19,7 +19,7 @@ import { libc } from "../libc";
 import { type BoltEntry, BoltReader } from "./bolt-reader";
 import { type BucketSource, planBoltFile } from "./bolt-writer";
 
-/** The operation of `flock` that takes an exclusive lock without waiting. */
+/** `LOCK_EX | LOCK_NB` for `flock`: takes an exclusive lock without waiting. */
 const lockAloneAtOnce = 2 | 4;
 
 export interface Buckets {

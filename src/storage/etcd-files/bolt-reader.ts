@@ -1,6 +1,6 @@
 /**
- * Reads a bbolt file page by page, and never writes to it. Only the two meta pages have checksums, so every
- * number in the others is checked before it is used.
+ * Reads a bbolt file page by page, and never writes to it. bbolt has checksums only for its two meta pages. So every
+ * offset, length and page number from any other page is validated before use.
  */
 import { closeSync, fstatSync, openSync, readSync } from "node:fs";
 import { BadSnapshot } from "../bad-snapshot";
@@ -21,7 +21,7 @@ import {
 } from "./bolt-layout";
 
 /**
- * A key and its value. Both point into their page's buffer, which is never reused. So keeping an entry is safe, but
+ * A key and its value. Both are views into their page's buffer, which is never reused. So an entry stays valid, but it
  * keeps the whole page in memory.
  */
 export interface BoltEntry {
@@ -102,7 +102,7 @@ export class BoltReader {
     closeSync(this.#file);
   }
 
-  /** Commits alternate between two meta pages, so one of them is whole after a crash. */
+  /** Returns the newest valid meta page. bbolt writes its two meta pages in turn, so a crash leaves one intact. */
   #newestMeta(): Buffer {
     const first = this.#metaAt(0);
     let second = first && this.#metaAt(first.readUInt32LE(metaOffsets.pageBytes));

@@ -19,7 +19,9 @@ import {
 
 const pageBytes = 4096;
 const freelistPage = 2;
-/** Target size of a `FilePart` in pages. A part may be larger, because it is not ended before it has two leaves. */
+/**
+ * Target size of a `FilePart` with leaves, in pages. It may be exceeded, for example to fit the minimum of two leaves.
+ */
 const partPages = 256;
 /**
  * When an element does not fit into a leaf, a new leaf is started. But if more than this fraction of the current leaf
@@ -55,7 +57,7 @@ export type Entry = readonly [key: Uint8Array, value: Uint8Array];
 export interface FilePart {
   readonly offset: number;
   readonly bytes: number;
-  /** Builds the pages. To avoid a costly allocation, it writes them into `room` if that buffer is large enough. */
+  /** Builds the pages. If the buffer `room` is large enough, it is reused to avoid an allocation. */
   make(room?: Buffer): Buffer;
 }
 

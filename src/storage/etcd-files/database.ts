@@ -21,8 +21,8 @@ export interface EtcdRow {
   readonly main: Revision;
   readonly sub: number;
   /**
-   * The encoded mvccpb.KeyValue. Unlike in etcd, a tombstone includes its mod revision. Empty for the placeholder
-   * without a key that a restore with `--bump-revision` writes.
+   * The encoded mvccpb.KeyValue. Unlike in etcd, a tombstone includes its mod revision. A restore with
+   * `--bump-revision` writes a placeholder row that has no key. For such a row, this buffer is empty.
    */
   readonly record: Buffer;
   /** The key's version; 0 for a delete. */
@@ -66,7 +66,7 @@ export class EtcdDatabase {
     this.bolt.close();
   }
 
-  /** The last entry of etcd's log that the database contains. */
+  /** The index of the last Raft entry that etcd applied to this database. */
   get appliedIndex(): LogIndex {
     return this.#number(buckets.meta, metaKeys.appliedIndex) ?? 0;
   }

@@ -17,7 +17,7 @@ import { EtcdDatabase, type EtcdMember, memberOf } from "./database";
 import { entryTypes, type EtcdEntry, type EtcdLog, isBehind, readLog } from "./log";
 import { askEtcd, segmentsIn } from "./log-records";
 
-/** The operation of `flock` that takes a shared lock without waiting. */
+/** `LOCK_SH | LOCK_NB` for `flock`: takes a shared lock without waiting. */
 const lockSharedAtOnce = 1 | 4;
 
 /** The cluster's membership after the log entry at `index`. */
@@ -32,7 +32,10 @@ export class EtcdDirectory {
   readonly log: EtcdLog;
   /** The log entries that etcd has not applied to its database. */
   readonly unapplied: readonly EtcdEntry[];
-  /** The last membership known to be committed, followed by one for each later membership change in the log. */
+  /**
+   * The first item is the latest membership that is known to be committed. Each later membership change in the log adds
+   * one more item.
+   */
   readonly memberships: readonly Membership[];
   readonly #members = new Map<MemberId, EtcdMember>();
   readonly #opened: DisposableStack;
@@ -65,8 +68,8 @@ export class EtcdDirectory {
     }
     const readFrom = ({ index }: Membership): EtcdLog => {
       const first = segments.findLastIndex(({ firstIndex }) => firstIndex <= index + 1);
-      // If the snapshot's index is the last entry of the previous segment, etcd may have recorded the snapshot there.
-      // Reading then starts with the previous segment.
+      // `index` is the snapshot's index. If the entry at `index` is the last one before `segments[first]`, etcd may
+      // have written its snapshot record into the preceding segment. Reading then starts one segment earlier.
       const start = first > 0 && segments[first]!.firstIndex > index ? first - 1 : Math.max(0, first);
       return readLog(segments.slice(start), this.database.appliedIndex);
     };
@@ -74,7 +77,8 @@ export class EtcdDirectory {
     this.log = readFrom(base);
     const { snapshotIndex, last, commit } = this.log;
     if (snapshotIndex > this.database.appliedIndex) {
-      // etcd stopped after receiving this database from the leader, but before renaming it into place.
+      // The log refers to a snapshot that is newer than the database. So etcd received a snapshot from the leader, but
+      // stopped before renaming that file to `db`.
       const received = join(snap, `${hex16(BigInt(snapshotIndex))}.snap.db`);
       if (!existsSync(received))
         throw new BadSnapshot(`${file} is older than the log beside it; restore a snapshot`);
@@ -97,7 +101,7 @@ export class EtcdDirectory {
     this.#opened.dispose();
   }
 
-  /** All members. Includes those that are added or removed by a log entry not known to be committed. */
+  /** All members, including those whose addition or removal is in the log but may not be committed. */
   get members(): EtcdMember[] {
     const ids = new Set(this.memberships.flatMap(({ voters, learners }) => [...voters, ...learners]));
     return Array.from(ids, (id) => this.#members.get(id) ?? { id, name: "", peerUrls: [] });
@@ -110,8 +114,8 @@ export class EtcdDirectory {
   }
 
   /**
-   * Replays the log's membership changes on top of `base`. Takes only names and URLs from the database's member list,
-   * because after a restore that list may still have the old cluster's members.
+   * Replays the log's membership changes on top of `base`. The database's member list is used only to look up names and
+   * URLs. It cannot say who is a member, because after a restore it may still list the old cluster's members.
    */
   #changed(base: Membership, commit: LogIndex): Membership[] {
     let memberships = [base];

@@ -1,4 +1,4 @@
-/** Turns a state database into etcd's buckets. The database may be in use. */
+/** Exports a state database as an etcd bbolt file. The member may keep writing to the database during the export. */
 import type { Database } from "bun:sqlite";
 import { fromBinary } from "@bufbuild/protobuf";
 import { emptyBytes } from "../../bytes";
@@ -23,7 +23,8 @@ const timePageRows = 5_000;
 
 export interface ExportFacts extends OwnFacts {
   /**
-   * The alarms active at the applied index. They are not exported, but affect how later entries are applied.
+   * The alarms that are active at the applied index. The exported file does not contain them. They are returned because
+   * they affect how later log entries are applied.
    */
   readonly alarms: readonly AlarmMember[];
 }
@@ -32,8 +33,8 @@ type LeaseRow = [id: Uint8Array, granted: number, remaining: number, checksum: n
 type SettingRow = [name: string, value: string, checksum: number];
 
 /**
- * Computes the layout of a bbolt file of the committed state. The file's bytes are built later, one `FilePart` at a
- * time. The caller must prevent physical compaction until all parts are built.
+ * Plans the export of the committed state as a bbolt file. Only the layout is computed here. The caller builds the
+ * bytes later, one `FilePart` at a time, and must prevent physical compaction until it has built them all.
  * `step` is called regularly, outside of transactions. It may block to slow the export down, or throw to cancel it.
  * @throws {DamagedStateError} when rows are missing or altered. Building a part may throw this error too.
  */
@@ -74,7 +75,10 @@ export function planExport(
   return { facts: { ...facts, alarms }, parts };
 }
 
-/** Reads the tables that are updated in place. Run it in one transaction, so that they match the applied index. */
+/**
+ * Reads the tables whose rows are updated in place. Call this inside a transaction, so that all tables are read at the
+ * same applied index.
+ */
 function copyChangingRows(database: Database) {
   const all = <Row>(sql: string) => database.query(sql).values() as Row[];
   return {
@@ -131,7 +135,10 @@ function leaseEntry([id, granted, remaining, checksum]: LeaseRow): Entry {
   return [id, Uint8Array.from(fields.flatMap((value, at) => [(at + 1) << 3, ...encodeInt64(BigInt(value))]))];
 }
 
-/** Moves users, roles and the auth state out of `settings` into etcd's buckets. The protobuf encoding is the same. */
+/**
+ * Removes users, roles and the auth state from `settings`, and returns them as etcd's buckets. Users and roles are
+ * already stored in etcd's protobuf encoding.
+ */
 function takeAuth(settings: Map<string, string>): BucketSource[] {
   const take = (prefix: string): Entry[] =>
     [...settings]
@@ -155,8 +162,8 @@ function takeAuth(settings: Map<string, string>): BucketSource[] {
 }
 
 /**
- * Yields the time marks, which tell when revisions were written. The table has one row for each second with writes, so
- * it is read in pages.
+ * Yields the (revision, write time) pairs of the `time_marks` table, up to `revision`. The table can grow by one row
+ * per second, so it is read in pages.
  */
 function* timesUpTo(database: Database, revision: Revision, step: () => void): Generator<[Revision, number]> {
   const page = database.query(

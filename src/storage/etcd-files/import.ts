@@ -36,7 +36,7 @@ export function describeEtcdDatabase(
 ): Contents {
   const { bolt, compactedRevision } = source;
   const keys = new KeyCount(compactedRevision, source.sweptRevision);
-  // The store's revision is at least the compacted revision, even if compaction left no key version that recent.
+  // Start from the compacted revision. The key versions that survived compaction may all be older than it.
   let revision = Math.max(1, compactedRevision);
   let written = 0;
   let reportedBytes = 0;
@@ -51,8 +51,8 @@ export function describeEtcdDatabase(
   }
   progress(bolt.bytes, bolt.bytes);
   const { users, roles, enabled } = source.auth();
-  // In a snapshot written by Keelson, etcd's applied index is 0 until etcdutl restores the file. The real applied index
-  // and the members are in the bucket "keelson".
+  // When Keelson writes a snapshot, it sets etcd's applied index to 0, and stores the real index and the members in the
+  // bucket "keelson". If the index is not 0, etcd or etcdutl has written the file, so that bucket is not used here.
   const own = source.appliedIndex === 0 ? ownFacts(bolt, written) : undefined;
   return {
     revision,
@@ -105,8 +105,9 @@ export function importEtcdDatabase(
 }
 
 /**
- * Counts the live keys in a history, mostly without remembering them: version 1 adds a key, and a tombstone removes
- * one. If etcd's last compaction was unfinished, the keys up to the compacted revision are tracked in a set instead.
+ * Counts the live keys while reading all key versions in revision order. Normally a counter is enough: version 1 adds a
+ * key, and a tombstone removes one. But an unfinished compaction may have removed only some of a key's old versions. In
+ * that case, keys written up to the compacted revision are tracked by name in `#unswept`.
  */
 class KeyCount {
   #count = 0;
@@ -126,7 +127,7 @@ class KeyCount {
     if (main > this.compactedRevision) {
       if (version <= 1) this.#count += version === 1 ? 1 : -1;
     } else if (this.sweptRevision === this.compactedRevision) {
-      // The compaction is finished, so each key has at most one row up to the compacted revision.
+      // etcd has finished compacting, so each key has at most one version at or below the compacted revision.
       if (version > 0) this.#count++;
     } else {
       const { keyStart, keyEnd } = parseRecord(record);

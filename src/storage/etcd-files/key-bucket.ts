@@ -15,7 +15,10 @@ import type { BucketSource, Elements } from "./bolt-writer";
 import { buckets, revisionKeyBytes, tombstoneMark } from "./buckets";
 
 const separator = "_".charCodeAt(0);
-/** How much larger a bbolt element is than the stored record: it gains the revision key and loses the seal header. */
+/**
+ * The size of a bbolt element minus the size of the row's `record` column. The element has a revision key in addition,
+ * but lacks the one-byte header with the encryption key id.
+ */
 const extraBytes = revisionKeyBytes - sealOverheadBytes;
 /** `measure` fetches the sizes of up to this many rows with one SQL statement. */
 const measuredRows = 4_096;
@@ -36,7 +39,9 @@ function writeRevision(target: Buffer, at: number, main: Revision, sub: number):
   target.writeUInt32BE(sub, at + 13);
 }
 
-/** etcd's bucket "key". {@link BucketSource} identifies elements by a `place`, here the row's sequence number. */
+/**
+ * Supplies the contents of etcd's bucket "key". A row's sequence number serves as its `place` in {@link BucketSource}.
+ */
 export class KeyBucket implements BucketSource {
   readonly name = buckets.key;
   readonly keyBytesMax = revisionKeyBytes + 1;
@@ -64,8 +69,8 @@ export class KeyBucket implements BucketSource {
     const rows = new RevisionRows(journal);
     const { nextSequence, revision, compactedRevision } = journal.position;
     const firstFrom = (main: Revision) => Math.min(rows.firstFrom(main) ?? nextSequence, nextSequence);
-    // etcd computes its current revision as the maximum of the newest record's revision and the compacted revision. If
-    // both are below `revision`, add a keyless record at `revision`.
+    // etcd derives its current revision from the newest key version or the compacted revision, whichever is higher. If
+    // both are below `revision`, add a placeholder without a key, so that etcd starts at `revision`.
     const isImplied =
       revision <= Math.max(1, compactedRevision, ...bumps) || firstFrom(revision) < nextSequence;
     this.#bumps = (isImplied ? bumps : [...bumps, revision]).map((main, at, all) => {
@@ -137,8 +142,8 @@ class RowElements implements Elements {
     const row = this.rows[at]!;
     const tombstoneEnd = this.#tombstoneEnds[at]!;
     const sealed = tombstoneEnd === 0 ? row[4] : row[4].slice(0, tombstoneEnd);
-    // The stored record begins with a one-byte seal header. Cutting it off would allocate a subarray. Instead, the
-    // header is copied too, into the last byte of the key's space, and writing the key then overwrites it.
+    // `sealed` is a one-byte header followed by the value. Stripping the header would allocate a subarray. So copy all
+    // of `sealed`, starting one byte early. The key is written next, and its last byte overwrites the header.
     const start = offset + this.keyBytes(at) - sealOverheadBytes;
     target.set(sealed, start);
     writeRevision(target, offset, row[1], row[2]);

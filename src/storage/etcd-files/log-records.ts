@@ -97,10 +97,11 @@ function decode(bytes: Uint8Array): LogRecord | undefined {
 }
 
 /**
- * Whether an invalid WAL record is a torn write: one of its sectors was never written, and only zeros follow it.
+ * Whether an invalid WAL record is a torn write. It is if one of its sectors was never written, and the file has only
+ * zeros after the record.
  *
- * A corrupt `length` could make valid records look like part of this one. So `length` decides where the zeros must
- * begin only if it matches the data length stored inside the record.
+ * `length` itself may be corrupt, and so large that it spans later, valid records. So it is checked against the data
+ * length in the record's header. If the two disagree, everything after that header must be zeros.
  */
 function isTorn(bytes: Buffer, start: number, length: number): boolean {
   const end = start + length;

@@ -69,7 +69,7 @@ export function readLog(segments: readonly Segment[], appliedIndex: LogIndex): E
     commit,
     last,
     snapshotIndex: snapshot.index,
-    // If a leader's snapshot superseded the log, stale entries after the snapshot's index are dropped.
+    // If the snapshot is more up to date than the log, `last` is the snapshot. Entries after it are stale.
     entries: entries.filter(({ index }) => index <= last.index),
   };
 }

@@ -22,7 +22,7 @@ const factsKey = Buffer.from("facts");
  * not skip.
  */
 const format = 1;
-/** A long list is split over several keys, such as `times/N`. The next key begins once a value exceeds this length. */
+/** A long list is split over numbered keys, such as `times/N`. This is the approximate size of each key's value. */
 const valueLengthMax = 256 * 1024;
 
 export interface OwnFacts {
@@ -31,7 +31,7 @@ export interface OwnFacts {
   readonly revision: Revision;
   readonly compactedRevision: Revision;
   readonly members: readonly string[];
-  /** The number of key versions in the file. `--bump-revision` adds records that have no key; they are not counted. */
+  /** The number of key versions in the file, not counting the keyless placeholders that `--bump-revision` adds. */
   readonly versions?: number;
 }
 
@@ -113,9 +113,9 @@ export function restoreOwnBucket(
   position.appliedTerm = facts.appliedTerm;
   const times = new TimeMarks(journal);
   const addResult = database.query("INSERT INTO kept_results VALUES (?1, ?2, ?3, ?4, ?5)");
-  // If etcd has compacted the file, named moments are dropped, because etcd does not keep the key versions they need.
-  // Usually a changed compacted revision reveals such a compaction. But etcd may just have finished a compaction that
-  // Keelson began. Then the only sign is that the file has fewer key versions than `facts.versions`.
+  // Moments (named revisions) are dropped if etcd has compacted this file, because their key versions may be gone.
+  // There are two signs of such a compaction. If etcd began it, the compacted revision has changed. If Keelson began it
+  // and etcd finished it, the file has fewer key versions than `facts.versions`.
   const lacksRows = position.nextSequence - 1 < (facts.versions ?? 0);
   const hasMoments = position.compactedRevision === facts.compactedRevision && !lacksRows;
   let [revision, timeMs] = [0, 0];

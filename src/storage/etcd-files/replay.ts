@@ -1,7 +1,7 @@
 /**
- * Applies the entries of etcd's log that its database lacks. The log includes requests that etcd refused, and
- * Keelson's state machine refuses the same ones. Replay fails if an outcome depends on etcd's exact release,
- * which the files do not record.
+ * Replays the entries of etcd's log that etcd had not yet applied to its database. The log also contains requests that
+ * etcd refused, and Keelson's state machine refuses them too. etcd's files do not say which exact release wrote them.
+ * So the replay fails if a request has different results in different releases.
  */
 import { create, fromBinary, type MessageInitShape } from "@bufbuild/protobuf";
 import { BinaryReader } from "@bufbuild/protobuf/wire";
@@ -29,7 +29,10 @@ type Finished = Extract<Applied, { pending: false }>;
 
 /** A protobuf field number that only requests of etcd's v2 API have. Replay skips these requests. */
 const v2Field = 2;
-/** Field numbers in etcd's InternalRaftRequest that replay skips: reads, logins, member attributes and versions. */
+/**
+ * The replay skips requests with one of these field numbers of etcd's InternalRaftRequest. They are reads, logins, and
+ * updates of member attributes or versions.
+ */
 const fieldsWithoutEffect = new Set([3, 1012, 1013, 1102, 1106, 1107, 1202, 1300, 1301, 1302, 9900]);
 /** The minimum lease TTL and the bcrypt cost of an etcd with default flags. */
 const leaseTtlSecondsMin = 2n;
@@ -65,7 +68,10 @@ export class Replay {
   constructor(
     readonly state: StateMachine,
     readonly path: string,
-    /** Whether etcd's database may already contain lease, alarm and user changes from beyond its applied index. */
+    /**
+     * True if etcd's database may be ahead of its stored applied index. It may then already contain the lease, alarm
+     * and user changes of later entries.
+     */
     readonly appliedIndexLags: boolean,
   ) {
     this.#firstAuthRevision = state.auth.revision;
@@ -91,11 +97,11 @@ export class Replay {
   #dependsOnRelease(command: Command, { result, changes }: Finished): boolean {
     const { operation, authRevision } = command;
     const { auth } = this.state;
-    // etcd's auth revision is ahead of ours, so we cannot tell which tokens etcd accepted.
+    // The request has a higher auth revision than the replayed state. We cannot tell whether etcd accepted its token.
     if (auth.enabled && authRevision > auth.revision) return true;
     if (result.kind !== "refused") {
-      // Older etcd releases refuse a LeaseRevoke if the lease has keys and the request's auth revision is stale. They
-      // refuse it even for root.
+      // Keelson accepted the request. But older etcd releases refuse a LeaseRevoke with a stale auth revision, even
+      // from root. They do so only if the lease has keys.
       return (
         auth.enabled &&
         operation.case === "leaseRevoke" &&
@@ -133,8 +139,8 @@ export class Replay {
 }
 
 /**
- * Strips a transaction of what older etcd releases do not check: nested transactions, and the `lease` and `prev_kv`
- * fields of puts.
+ * Returns the parts of a transaction that older etcd releases check before they apply it. Those releases do not check
+ * nested transactions, or the `lease` and `prev_kv` fields of puts.
  */
 function asOlderReleasesCheck(txn: TxnRequest): TxnRequest {
   const checked = (op: RequestOp): RequestOp[] => {

@@ -6,7 +6,7 @@ import type { FilePart } from "./bolt-writer";
 import { type ExportFacts, planExport } from "./export";
 
 const digestBytes = 32;
-/** Size of the buffer in which each `FilePart` is built. A part is larger only if it has values of megabyte size. */
+/** Size of the shared buffer in which each `FilePart` is built. Only parts with megabyte-sized values need more. */
 const roomBytes = 2 * 1024 ** 2;
 /**
  * `writeFile` syncs each time it has written this many bytes. One large sync at the end would stall the syncs of the

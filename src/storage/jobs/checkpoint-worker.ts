@@ -20,7 +20,7 @@ export type CheckpointJob =
       readonly kind: "checkpoint";
       readonly mode: "PASSIVE" | "RESTART";
       readonly busyTimeoutMs: number;
-      /** Additional disk space that this checkpoint may use to save old pages for images. */
+      /** Disk space that this checkpoint may use for `saveOldPages`, in addition to the pages already saved. */
       readonly roomBytes: number;
     }
   /** Creates an image, a copy-on-write view of the database file. Must directly follow a complete checkpoint. */
@@ -39,7 +39,7 @@ export interface CheckpointOutcome {
   readonly salt: string;
 }
 
-/** What is needed to read an image: the database file as it was at one checkpoint. */
+/** An image is a view of the database file as it was at one checkpoint. These fields are needed to read one. */
 export interface HeldFile {
   readonly facts: DatabaseFacts;
   /** Descriptor of the live database file. Closing it while the database is open would drop SQLite's locks. */
@@ -59,7 +59,7 @@ export interface HeldFile {
 interface Image extends HeldFile {
   /** Number of pages saved so far. */
   count: number;
-  /** How far the WAL was scanned for changed pages: its salt, and the number of frames. */
+  /** Where the next scan for changed pages resumes: after `frames` frames, if SQLite's WAL still has this `salt`. */
   salt: string;
   frames: number;
 }
@@ -191,8 +191,8 @@ function saltOfWal(): string {
 }
 
 /**
- * Copies to the scratch file those pages of the image that the next checkpoint will overwrite or truncate. If they do
- * not fit on disk, the image is invalidated. Delaying the checkpoint instead would let SQLite's WAL grow without limit.
+ * Saves the image's pages to the scratch file before the next checkpoint overwrites or truncates them. If they do not
+ * fit on disk, the image is invalidated. The checkpoint cannot wait for space: SQLite's WAL would grow without limit.
  */
 function saveOldPages(image: Image, roomBytes: number): void {
   const { places, facts, source, aside } = image;
@@ -220,8 +220,9 @@ function saveOldPages(image: Image, roomBytes: number): void {
 
 /**
  * Scans the new frames of SQLite's WAL (https://www.sqlite.org/fileformat2.html#walformat), and calls `changed` with
- * the page number of each. The next checkpoint may not copy all of these pages, which does no harm.
- * Returns the smallest size, in pages, that the database had after any commit in the scanned frames.
+ * the page number of each. This may report more pages than the next checkpoint will overwrite, which does no harm.
+ *
+ * Returns the smallest database size, in pages, of any scanned commit. A checkpoint may truncate the file to that size.
  */
 function changedPages(image: Image, changed: (page: number) => void): number {
   const header = Buffer.alloc(frameHeaderBytes);

@@ -1,7 +1,7 @@
 /**
- * Compares a snapshot with the running store. The keys of both go into a scratch database, sorted by key, with a 64-bit
- * hash of each value. Both sources are read in the order in which they were written. So refreshing the comparison reads
- * only the running store's new writes. Keys are binary strings.
+ * Compares a snapshot with the running store. The keys of both go into a sorted scratch database, with a 64-bit hash of
+ * each value. Key versions are read in write order, so a refresh only needs to read the running store's newer writes.
+ * Keys are passed as binary strings.
  */
 import { Database } from "bun:sqlite";
 import { fromBinaryString, toBinaryString } from "../../bytes";
@@ -25,7 +25,10 @@ export interface Counts {
 
 export interface LevelQuery {
   readonly prefix: string;
-  /** Works like S3's delimiter: with "/", "a/1" and "a/2" are listed as one folder "a/". "" turns grouping off. */
+  /**
+   * Groups keys into folders, like S3's delimiter. If it is "/", the keys a/1 and a/2 are listed as one folder a/. An
+   * empty delimiter turns grouping off.
+   */
   readonly delimiter: string;
   readonly from: string;
   readonly onlyDiffering: boolean;
@@ -61,7 +64,7 @@ export type Bounds = Pick<KeyRange, "low" | "high">;
 const pageRows = 512;
 const differs = "old_hash IS NOT new_hash";
 const differingKeys = "keys INDEXED BY differing";
-/** Fewer keys than this are counted again each time. */
+/** Key counts below this are not cached in `#snapshotCounts`. */
 const rememberedCountMin = 100;
 const rememberedCountsMax = 2_000;
 
@@ -70,7 +73,7 @@ export class Comparison {
   readonly #snapshot: Journal;
   readonly #rows: RevisionRows;
   readonly #step: () => void;
-  /** The number of the snapshot's keys by bounds, which never changes. */
+  /** Caches how many keys the snapshot has in each key range. The snapshot never changes, so the counts stay valid. */
   readonly #snapshotCounts = new Map<string, number>();
   /** How far the running store has been read. */
   #seen = { path: "", revision: 0, sequence: 0 };
@@ -134,7 +137,8 @@ export class Comparison {
         progress((done += page.length), all.count);
       }
     } finally {
-      // Commits even after an error, because `journal_mode = OFF` allows no rollback. Saving a row twice is harmless.
+      // Commit even after an error, because `journal_mode = OFF` allows no rollback. A retry then saves some keys
+      // again, which is harmless.
       if (this.#keys.inTransaction) this.#keys.run("COMMIT");
     }
   }
@@ -145,7 +149,10 @@ export class Comparison {
     return this.#keys.query(sql).values(...bounds) as Row[];
   }
 
-  /** Reads only the keys that differ, once the snapshot's keys within these bounds have been counted. */
+  /**
+   * Counts the same, changed, deleted and added keys within `bounds`. The snapshot's total for a large range is cached,
+   * so later calls scan only the keys that differ.
+   */
   #count(bounds: Bounds): Counts {
     const id = JSON.stringify([bounds.low, bounds.high]);
     const then = this.#snapshotCounts.get(id) ?? this.#select<[number]>("count(old_hash)", bounds)[0]![0];
@@ -162,7 +169,8 @@ export class Comparison {
   }
 
   level({ prefix, delimiter, from, onlyDiffering, rowsMax }: LevelQuery): Level {
-    // Not earlier, because all keys differ until the running store has been read.
+    // The index of differing keys is created only now. Before the running store was read, every key counted as
+    // differing.
     this.#keys.run(`CREATE INDEX IF NOT EXISTS differing ON keys (key, old_hash, new_hash) WHERE ${differs}`);
     const high = prefixEndOf(prefix);
     const wanted = onlyDiffering ? differs : "coalesce(old_hash, new_hash) IS NOT NULL";
@@ -200,7 +208,10 @@ export class Comparison {
     return row && this.#rows.read(row[0]);
   }
 
-  /** Lists the keys that differ, in key order, up to `keysMax` and `bytesMax`. The first key may exceed `bytesMax`. */
+  /**
+   * Lists the keys that differ, in key order. `keysMax` and `bytesMax` limit the list, but the first key is returned
+   * even if it exceeds `bytesMax`.
+   */
   differences(bounds: Bounds, keysMax: number, bytesMax: number): Difference[] {
     const rows = this.#select<[Uint8Array, number | null, number, number]>(
       "key, iif(old_hash IS NULL, NULL, old_at), new_hash IS NOT NULL, coalesce(new_at, 0)",

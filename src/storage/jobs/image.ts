@@ -9,7 +9,7 @@ interface HeldImageParts {
   /** A Worker for this image alone, so that a long read does not delay the readers of other images. */
   readonly worker: JobThread<PatientJob>;
   readonly checkRows: () => Promise<void>;
-  /** Called once, when the image is closed. Ends all work for it. */
+  /** Stops the image's Workers and frees its view of the database file. Called once, when the image is closed. */
   readonly release: (reason: string) => void;
 }
 

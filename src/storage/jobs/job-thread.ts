@@ -41,7 +41,7 @@ export class JobThread<Job> {
   readonly #worker: Worker;
   readonly #waiting = new Map<number, Waiting>();
   readonly #unwanted = new Int32Array(new SharedArrayBuffer(4));
-  /** Number of the last job sent to the Worker, and of the last one that it has answered. */
+  /** Jobs are numbered. `#sequence` is the last job sent to the Worker. `#answeredTo` is the last job answered. */
   #sequence = 0;
   #answeredTo = 0;
   #closed: DatabaseJobError | undefined;

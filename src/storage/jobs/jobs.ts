@@ -1,6 +1,6 @@
 /**
- * Starts the work on database files that must not run on the event loop: checkpoints, images and
- * checks.
+ * Runs slow database work in Workers, off the event loop: SQLite checkpoints, copy-on-write images of the database
+ * file, and integrity checks.
  */
 import type { Database } from "bun:sqlite";
 import { closeSync, statSync } from "node:fs";
@@ -30,8 +30,8 @@ const restartTimeoutMs = 20;
 const completeTimeoutMs = 10_000;
 
 /**
- * Starts the checkpoint Worker for the database of `state`, whose file is at `path`. `reserveBytes` is the disk space
- * that should stay free when old pages are saved for images.
+ * Starts the checkpoint Worker for the database of `state`, whose file is at `path`. While a copy-on-write image is
+ * open, checkpoints copy pages before overwriting them. These copies should leave `reserveBytes` of the disk free.
  */
 export function startDatabaseJobs(
   path: string,
@@ -53,7 +53,7 @@ class WorkerJobs implements DatabaseJobs {
   #covered: LogIndex = 0;
   #holding = false;
   #closedBecause: string | undefined;
-  /** The error of a failed checkpoint. Once it is set, no more checkpoints run. A full disk does not set it. */
+  /** The error of a failed checkpoint, unless the cause was a full disk. Once this is set, no more checkpoints run. */
   #broken: unknown = undefined;
   /** The last checkpoint queued. They run one at a time. */
   #last: Promise<unknown> = Promise.resolve();
@@ -254,8 +254,8 @@ class WorkerJobs implements DatabaseJobs {
   }
 
   /**
-   * Disk space that one checkpoint may use to save old pages for open images: the free space above `reserveBytes`, but
-   * at least a sixteenth of all free space.
+   * While an image is open, a checkpoint copies pages before overwriting them. Returns how much disk space these copies
+   * may use: the free space minus `reserveBytes`, but at least a sixteenth of the free space.
    */
   #oldPageBytesMax(): number {
     try {
@@ -269,9 +269,11 @@ class WorkerJobs implements DatabaseJobs {
 }
 
 /**
- * Makes `database.close()` also close `descriptor`, which refers to the same file and must not be closed earlier.
- * Closing any descriptor of a file drops all of the process's locks on that file, including SQLite's. Another program
- * could then consider the database unused and remove its WAL (https://www.sqlite.org/howtocorrupt.html, 2.2).
+ * Makes `database.close()` also close `descriptor`, a second descriptor of the database file.
+ *
+ * It must not be closed earlier. Closing any descriptor of a file drops all of the process's locks on that file,
+ * including SQLite's. Another program could then consider the database unused and remove its WAL
+ * (https://www.sqlite.org/howtocorrupt.html, 2.2).
  */
 function closeWith(database: Database, descriptor: number): void {
   const close = database.close.bind(database);

@@ -10,9 +10,9 @@ const restMsMax = 100;
 /** A job works for about this long and then pauses equally long, so that other threads get the CPU soon. */
 const burstMs = 1;
 /**
- * The time slice that the Worker requests from the Linux scheduler; this is the maximum. When a thread with a shorter
- * time slice wakes up, it preempts the Worker immediately. If the Worker only had a lower priority, the other thread
- * could wait up to 4 ms. The time slice does not change the Worker's share of the CPU.
+ * The Worker requests this time slice from the Linux scheduler. It is the longest allowed. Threads with a shorter time
+ * slice then preempt the Worker as soon as they wake up. A low priority alone is not enough: they could still wait up
+ * to 4 ms. The time slice does not change the Worker's share of the CPU.
  */
 const sliceNs = 100_000_000;
 

@@ -1,5 +1,6 @@
 /**
- * The Worker for long jobs that are not urgent: reading an image of a database and checking it.
+ * The Worker for long, low-priority jobs. It checks databases and reads database images. An image is a copy-on-write
+ * view of the database file at one SQLite checkpoint.
  */
 import { Database } from "bun:sqlite";
 import { readSync } from "node:fs";
@@ -12,11 +13,11 @@ import { lowerPriority, Pace } from "./pace";
 
 /** The jobs of this Worker. */
 export type PatientJob =
-  /** Reads bytes of an image. Returns fewer than asked for only at the end. */
+  /** Reads `length` bytes of a database image, or fewer if the image ends first. */
   | { readonly kind: "read"; readonly held: HeldFile; readonly offset: number; readonly length: number }
-  /** Computes the SHA-256 of an image. */
+  /** Computes the SHA-256 of a database image. */
   | { readonly kind: "digest"; readonly held: HeldFile }
-  /** Checks a database file without a WAL, and returns what it contains. */
+  /** Checks a standalone database file (one with no WAL). Returns its applied index, revision, members and hash. */
   | { readonly kind: "examine"; readonly file: string }
   /** Checks every row of a database that is in use. */
   | { readonly kind: "check-rows"; readonly path: string };
@@ -33,8 +34,9 @@ let unwanted: Int32Array = new Int32Array(1);
 const journalOffsets = [18, 19] as const;
 
 /**
- * Fills `target` with the bytes of a database image at `offset`, which must be page-aligned. Reads the live file first,
- * then replaces pages that have changed with their saved copies. {@link HeldFile.places} explains this order.
+ * Fills `target` with the bytes of a database image at `offset`, which must be page-aligned. Reads the live file first.
+ * If a page has changed since the image was taken, its saved copy is then read over it. {@link HeldFile.places}
+ * explains this order.
  */
 function readPages({ source, aside, places }: HeldFile, offset: number, target: Uint8Array): void {
   const first = offset / pageBytes + 1;
@@ -81,7 +83,7 @@ function digest(held: HeldFile, tell: ReportProgress): Uint8Array {
   return new Uint8Array(hasher.digest());
 }
 
-/** Checks a database file without a WAL, and returns what it contains. */
+/** Checks a standalone database file (one with no WAL). Returns its applied index, revision, members and hash. */
 function examine(path: string): ExaminedFile {
   const pace = new Pace(unwanted);
   const content = hashFile(path, () => pace.step());
@@ -119,14 +121,12 @@ function damageOf(database: Database): readonly string[] {
   return rows.judge(true);
 }
 
-/**
- * The longest time for a transaction that only reads. A longer one would keep SQLite from restarting its WAL.
- */
+/** The time limit for one read transaction. SQLite cannot restart its WAL while such a transaction is open. */
 const readingMs = 20;
 
 /**
- * Checks every row of a database in use, in short transactions. The number of rows and the sum of their
- * checksums are compared only if no row was removed meanwhile.
+ * Checks every row of the live database, using short transactions. Also verifies the stored row count and checksum
+ * totals, unless compaction removed rows during the check.
  */
 function checkRows(path: string): readonly string[] {
   const database = new Database(path, { create: false, readwrite: true });
@@ -188,7 +188,8 @@ class RowCheck {
    * check: the totals cannot be compared then.
    */
   judge(whole: boolean): readonly string[] {
-    // Adds the other tables to the totals. `read` has added table `revisions`. Table `position` stores the totals.
+    // `read` has covered only the table `revisions`, so add the other tables' checksums now. Skip the table `position`,
+    // which holds the expected totals.
     const others = this.database
       .query("SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT IN ('revisions', 'position')")
       .values() as [string][];

@@ -3,7 +3,7 @@ import { diskReserveBytes } from "../../limits";
 import { systemDisk } from "../disk";
 import { DatabaseFullError } from "./job-thread";
 
-/** @throws {DatabaseFullError} unless `diskReserveBytes` would stay free after writing `bytes` to the folder. */
+/** @throws {DatabaseFullError} if writing `bytes` to the folder would leave less than `diskReserveBytes` free. */
 export function refuseWithoutRoom(folder: string, bytes: number): void {
   const neededBytes = bytes + diskReserveBytes;
   const freeBytes = systemDisk().freeBytes(folder);

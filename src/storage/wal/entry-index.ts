@@ -81,9 +81,9 @@ export class EntryIndex {
   }
 
   /**
-   * Returns a function that restores the current state of this `EntryIndex`, for use if the next write fails to
-   * sync. `appendsOnly` says that the write only appends entries. If it is false, do not remove any segment while
-   * the function might still be called.
+   * Call this before a write. Returns a function that rolls this index back if the write fails to sync. Pass true for
+   * `appendsOnly` if the write only appends entries. Otherwise the rollback restores the whole segment list, so no
+   * segment may be removed while a rollback is still possible.
    */
   undo(appendsOnly: boolean): () => void {
     const { lastIndex } = this;
@@ -127,9 +127,10 @@ export class EntryIndex {
   }
 
   /**
-   * Returns how many of the oldest segments can be removed if the entries up to `index` are no longer needed. A
-   * segment can overwrite entries of older segments. Those older segments must stay as long as it does, because
-   * recovery cannot replay an overwrite that begins before the log's start.
+   * Returns how many of the oldest segments can be removed if the entries up to `index` are no longer needed.
+   *
+   * If a newer segment B overwrites entries of segment A, then A cannot be removed before B. Without A, the overwrite
+   * would begin before the log's start, and recovery could not replay it.
    */
   removable(index: LogIndex): number {
     let lowestAfter = Number.POSITIVE_INFINITY;
@@ -146,10 +147,7 @@ export class EntryIndex {
     return count;
   }
 
-  /**
-   * Removes the oldest segments, as many as {@link removable} returned. The log then begins with the next
-   * one.
-   */
+  /** Removes and returns the `count` oldest segments. `count` must come from {@link removable}. */
   removeOldest(count: number): Segment[] {
     const removed = this.segments.splice(0, count);
     const next = this.segments[0];

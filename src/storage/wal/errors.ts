@@ -39,8 +39,8 @@ export class LogFullError extends Error {
 }
 
 /**
- * A write or a sync has failed, and it is unknown what is on disk. The log refuses everything from then on,
- * and the process must end. The next start reads what is there.
+ * A write or a sync has failed, and it is unknown what is on disk. The log refuses all further operations, and the
+ * process must end. At the next start, recovery finds out which entries reached the disk.
  */
 export class LogFailedError extends Error {
   override readonly name = "LogFailedError";

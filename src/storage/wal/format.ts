@@ -22,7 +22,7 @@ export interface FrameHeader {
   readonly openings: number;
   /** Position of the frame's first byte, counted over all segments since the log was created. */
   readonly position: number;
-  /** Everything below this position was on disk when the frame was written. */
+  /** When this frame was written, the log had been synced up to this byte position (exclusive). */
   readonly synced: number;
   readonly previousChain: bigint;
   readonly bodyChecksum: bigint;
@@ -51,11 +51,11 @@ function getCounter(view: DataView, offset: number): number {
 }
 
 /**
- * The header fields that a frame's writer supplies.
- *
- * Frames form a hash chain. A frame's `chain` is the hash of its header. The header includes the frame's byte position,
- * the checksum of the body, and `previousChain`. So a frame that is stale, misplaced or from another log breaks the
- * chain. `previousChain` is not passed as the hash's seed, because the runtime's xxHash3 uses only 32 bits of a seed.
+ * The header fields that the writer of a frame must supply.
+ * Frames form a hash chain: `chain` is the hash of a frame's header, and the next frame stores it as `previousChain`.
+ * The header also contains the frame's byte position and the checksum of its body. So a frame that is stale, misplaced
+ * or from another log breaks the chain.
+ * `previousChain` is hashed as data. It cannot serve as the seed, because Bun's xxHash3 uses only 32 bits of a seed.
  */
 export interface FrameFields {
   readonly type: FrameType;
@@ -301,7 +301,7 @@ export function readRecord(bytes: Uint8Array, view: DataView, offset: number): L
   };
 }
 
-/** Size of a record in bytes, taken from its header without checking it. */
+/** Returns the size in bytes that a record's header states. Does not verify the record's checksum. */
 export function recordLength(view: DataView, offset: number): number {
   return recordHeaderBytes + view.getUint32(offset + 4, true);
 }

@@ -1,6 +1,5 @@
 /**
- * Creates and opens the durable log, which stores a member's entries and hard state. `README.md` describes
- * it.
+ * Creates and opens the durable Raft log, which stores a member's entries and hard state. See `storage/wal/README.md`.
  */
 import { assert } from "../../assert";
 import type { HardState } from "../../consensus/types";
@@ -36,11 +35,11 @@ interface OpenLogOptions {
   readonly directory: string;
   readonly disk: Disk;
   readonly segmentBytes?: number | undefined;
-  /** Size limit for the newest entries that are returned in `recovered.tail`. */
+  /** `openLog` returns the log's newest entries in `recovered.tail`. This limits their total size. */
   readonly tailBytesMax: number;
   /**
-   * The state database's durable applied index. The log must reach that far. If this is a function, it is called after
-   * the log was scanned and before any repair.
+   * The state database's durable applied index. The log must not end before this index. A function given here is called
+   * after the log is scanned, but before the log is repaired.
    */
   readonly appliedIndex: LogIndex | ((found: Pick<RecoveredLog, "start" | "snapshot">) => LogIndex);
   readonly observer?: LogObserver | undefined;

@@ -27,7 +27,7 @@ export interface PendingFrame {
   snapshot: LogBatch["snapshot"];
   /** True when the entries or the snapshot replace existing entries. */
   replaces: boolean;
-  /** Restores the state of the log as it was before the frame was written. */
+  /** Undoes the frame's changes to the log's in-memory state. Called if the sync fails. */
   undo: (() => void) | undefined;
 }
 

@@ -47,7 +47,10 @@ export interface Scan {
   readonly index: EntryIndex;
   readonly hardState: HardState;
   readonly snapshot: LogBatch["snapshot"];
-  /** Both are from the last intact frame: its chained hash, and its count of how often the log has been opened. */
+  /**
+   * These two come from the last intact frame. `chain` is its chained hash. `openings` is how many times the log had
+   * been opened when the frame was written.
+   */
   readonly chain: bigint;
   readonly openings: number;
   /** The end of the last intact frame, as a byte offset in the whole log. */
@@ -58,7 +61,7 @@ export interface Scan {
    */
   readonly certain: Boundary;
   readonly uncertain: readonly Boundary[];
-  /** The chained hash of the newest segment's first frame. The frame at `Segment.slotAt` has it as `previousChain`. */
+  /** The chained hash of the newest segment's first frame. The second frame stores this hash as its `previousChain`. */
   readonly startChain: bigint;
   /** Bytes after the last intact frame, up to the last byte that is not zero. */
   readonly garbageBytes: number;
@@ -71,7 +74,7 @@ export interface Scan {
 const windowBytes = 1024 ** 2;
 const zeros = new Uint8Array(windowBytes);
 
-/** Reads a file through a 1 MiB buffer. This avoids both one read per frame and loading the whole file. */
+/** Reads a file through a 1 MiB buffer, so that one disk read serves many frames and memory use stays small. */
 class WindowReader {
   #window = new Uint8Array(0);
   #view = viewOf(this.#window);
@@ -120,7 +123,7 @@ class WindowReader {
 interface Leftovers {
   /** The highest `synced` position in any intact frame header after the last valid frame. */
   readonly synced: number;
-  /** Number of bytes from the start of the search up to the last one that is not zero. */
+  /** The distance in bytes from the end of the last valid frame to the end of the file's non-zero data. */
   readonly bytes: number;
 }
 
@@ -198,8 +201,8 @@ class Scanner {
           throw new LogDamagedError(reader.path, 0, "its first frame is not what was written");
         }
         this.#begin(reader, sequence, start.header, start.body);
-        // Stops at the log offset where the next segment begins. An earlier recovery may have copied the frames after
-        // that offset into the next segment.
+        // Reads this segment only up to the log offset where the next one begins. The file may have more frames, which
+        // an earlier recovery has copied into the next segment.
         this.#walk(reader, files[i + 1]?.start?.header.position ?? Number.POSITIVE_INFINITY);
       }
       const last = files.at(-1)!.reader;
@@ -254,8 +257,8 @@ class Scanner {
     this.#tail = [this.#boundary(header.position, 0, header.previousChain, start.baseIndex, start.baseTerm)];
     this.#accept(header, used);
     this.#startChain = header.chain;
-    // The slot is a frame that records how far the log is synced. It is rewritten in place, so it is outside the hash
-    // chain.
+    // A segment's second frame, the "slot", records how far the log is synced. The slot is rewritten in place, so it is
+    // not part of the hash chain.
     const slot = reader.header(used);
     if (
       slot?.type === FrameType.slot &&
@@ -289,7 +292,9 @@ class Scanner {
     };
   }
 
-  /** Adds the end of `frame` to `#tail`. Drops all boundaries before the last one that is known to be synced. */
+  /**
+   * Appends the boundary after `frame` to `#tail`. Then trims `#tail`, so that it starts at the last synced boundary.
+   */
   #advance(frame: NonNullable<Boundary["frame"]>): void {
     const { lastIndex, lastTerm, segments } = this.#index!;
     this.#tail.push(

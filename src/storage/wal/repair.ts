@@ -7,7 +7,7 @@ import { type Boundary, type Scan, scanLog } from "./recovery";
 import { segmentName, startRoomBytes } from "./segment";
 import type { LogBatch } from "./types";
 
-/** Bytes that are cleared at a time. */
+/** `clearFrom` writes zeros in chunks of this size. */
 const rewriteChunkBytes = 1024 ** 2;
 /** The temporary file name of a segment that is being built. Renaming the file makes the segment part of the log. */
 export const unfinishedName = "unfinished";
@@ -51,7 +51,8 @@ export async function moveUncertain(
   const { certain, identity } = scan;
   const batches = scan.uncertain.flatMap(({ frame }) => (frame?.type === FrameType.batch ? [frame] : []));
   const bytes = batches.reduce((sum, frame) => sum + frame.bytes, segmentStartRoomBytes(certain.snapshot));
-  // If no part of the old segment is known to be synced, all of it is copied, and the copy replaces its file.
+  // Normally the new segment follows the old one. But if none of the old segment is known to be synced, the new segment
+  // is a full copy. It then takes the old segment's sequence number and replaces its file.
   const sequence = certain.position === old.position ? old.sequence : old.sequence + 1;
   const unfinished = `${directory}/${unfinishedName}`;
   if (disk.list(directory).includes(unfinishedName)) disk.remove(unfinished);
@@ -140,7 +141,7 @@ export function scanAgain(directory: string, disk: Disk, before: Scan): Scan {
   return scan;
 }
 
-/** Removes the oldest segments one at a time, so that a power cut never leaves a gap between the others. */
+/** Removes segment files one at a time, oldest first, so that a power cut never leaves a gap in the log. */
 export async function removeInOrder(directory: string, disk: Disk, paths: readonly string[]): Promise<void> {
   for (const path of paths) {
     await disk.removeLater(path).catch(unlessGone);
@@ -148,7 +149,7 @@ export async function removeInOrder(directory: string, disk: Disk, paths: readon
   }
 }
 
-/** When a removal is repeated, the file may already be gone. */
+/** Rethrows any error except "file not found", because an earlier attempt may have removed the file. */
 function unlessGone(error: unknown): void {
   if ((error as NodeJS.ErrnoException).code !== "ENOENT") throw error;
 }

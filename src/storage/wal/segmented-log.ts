@@ -36,8 +36,8 @@ const readChunkBytes = 256 * 1024;
 const markerRoomBytes = 2 * frameHeaderBytes;
 
 /**
- * Each segment reserves space (`startRoomBytes`) so that a member can restart on a full disk. One restart may use this
- * much of the reserve, so a full-size reserve lasts for over 100 restarts.
+ * How many bytes of a segment's restart reserve (`startRoomBytes`) one restart may use. The reserve lets a member
+ * restart on a full disk. With the default segment size, it lasts for over 100 restarts.
  */
 const bytesPerStartMax = 4096;
 /** The restart reserve must last for at least this many restarts. This limit matters only for small segments. */
@@ -72,7 +72,10 @@ export class SegmentedLog implements DurableLog {
   readonly #directory: string;
   readonly #segmentBytes: number;
   readonly #startRoomBytes: number;
-  /** Only the first writes after a restart may use the reserved `startRoomBytes`. They must end by this log offset. */
+  /**
+   * Writes that end at or before this log offset count as part of the restart. Only they may use the restart reserve
+   * (`startRoomBytes`).
+   */
   readonly #startEnd: number;
   readonly #observer: LogObserver;
   readonly #identity: LogIdentity;
@@ -85,7 +88,7 @@ export class SegmentedLog implements DurableLog {
   /** The next frame begins at `#end`. The log is synced up to `#synced`. Both are byte offsets in the whole log. */
   #end: number;
   #synced: number;
-  /** The chained hash of the frame that ends at `#synced`. */
+  /** The hash of the last synced frame. Frames form a hash chain: each one stores the hash of its predecessor. */
   #syncedChain: bigint;
   /**
    * True after a sync failed on a full disk. Data written since the last successful sync may be lost, and the kernel
@@ -171,8 +174,8 @@ export class SegmentedLog implements DurableLog {
   }
 
   /**
-   * Asserts that a batch leaves no gap in the log. One gap is expected: an earlier batch may have been refused on a
-   * full disk. In that case, returns the same error for this batch.
+   * Asserts that a batch leaves no gap in the log. But if an earlier batch was refused on a full disk, a gap is
+   * expected. This method then returns that batch's `LogFullError`, so that this batch is refused too.
    */
   #misfit({ entries, hardState, snapshot }: LogBatch): LogFullError | undefined {
     const start = Math.max(snapshot?.index ?? 0, this.firstIndex - 1);
@@ -232,8 +235,8 @@ export class SegmentedLog implements DurableLog {
       } catch (error) {
         if (isFull(error)) {
           this.#refusePending(fullError(error));
-          // The failed frame would have recorded that the earlier frames are synced. A small marker frame does so
-          // instead.
+          // Each frame's header records how far the log is synced. This frame did not fit on the disk, so try to record
+          // the synced offset in a sync marker, which is much smaller.
           this.#writeMarker();
           continue;
         }
@@ -243,7 +246,7 @@ export class SegmentedLog implements DurableLog {
       const refusal = await this.#sync();
       if (refusal !== undefined) this.#refuseSyncing(refusal);
       const syncing = this.#syncing;
-      // Undefined if the sync or a concurrent `cut` has failed. The frame's promise is then already rejected.
+      // `#syncing` was cleared if the sync or a concurrent `cut` failed. The frame's promise is then already rejected.
       if (syncing === undefined) continue;
       this.#syncing = undefined;
       syncing.done.resolve();
@@ -339,7 +342,7 @@ export class SegmentedLog implements DurableLog {
   #refuseSyncing(error: LogFullError): void {
     const syncing = this.#syncing;
     this.#syncing = undefined;
-    // Batches appended during the sync follow the failed frame, so they must fail too.
+    // Batches appended during the sync come after the failed frame in the log, so they must fail too.
     this.#refusePending(error);
     syncing?.undo?.();
     this.#cutUnsynced();
@@ -352,8 +355,9 @@ export class SegmentedLog implements DurableLog {
   }
 
   /**
-   * Appends a sync marker: an empty frame which records that all earlier frames are synced. Recovery uses this to tell
-   * damage from a torn write. Under load no marker is needed, because the next batch's header records the same.
+   * Appends a sync marker: an empty frame which records that all earlier frames are synced. Recovery then knows that a
+   * bad frame before the marker is corruption, not a torn write. If another batch is waiting, no marker is needed,
+   * because every frame's header records how far the log is synced.
    */
   #writeMarker(): void {
     const segment = this.#active;
@@ -569,12 +573,12 @@ export class SegmentedLog implements DurableLog {
     if (this.#failed !== undefined) throw this.#failed;
     assert(index <= this.lastIndex, () => `the log ends at ${this.lastIndex} and cannot be cut at ${index}`);
     if (this.#snapshot !== undefined && this.#snapshot.index <= index) this.#snapshot = undefined;
-    // If the frame being synced overwrites older entries, a failed sync must restore those entries. So no segment may
-    // be removed now. The next `cut` catches up.
+    // The frame being synced may overwrite older entries. If its sync fails, those entries are needed again. So
+    // removing segments is left to the next `cut`.
     if (this.#syncing?.replaces === true) return;
     const count = this.#index.removable(index);
-    // Old segments may be deleted only after the next segment's first frame is synced. That frame has a copy of the
-    // hard state.
+    // Old segments may be deleted only once the oldest remaining segment has its first frame synced. That frame holds a
+    // copy of the hard state, which could otherwise be lost.
     if (count === 0 || this.#index.segments[count]!.position >= this.#synced) return this.#removeOutdated();
     const removed = this.#index.removeOldest(count);
     for (const { file } of removed) file.close();
@@ -600,8 +604,8 @@ export class SegmentedLog implements DurableLog {
   }
 
   /**
-   * Syncs the log, and records how far it is synced in the slot, a fixed frame near the segment's start. If the end of
-   * the file is lost later, recovery can tell from the slot.
+   * Syncs the log, then writes the synced offset into the segment's slot. The slot is a frame near the segment's start
+   * that is rewritten in place. With this offset, recovery can detect that the end of the file was lost.
    */
   async claimSynced(): Promise<void> {
     if (this.#spoiled) return;
@@ -626,7 +630,7 @@ export class SegmentedLog implements DurableLog {
       segment.file.write(slotAt, frame);
       await segment.file.sync();
     } catch (error) {
-      // A full disk is tolerated: the slot only helps recovery to tell damage from a torn write.
+      // A full disk is tolerated: the slot frame is optional, and only helps recovery to detect corruption.
       if (isFull(error)) return;
       this.#fail(error);
       throw this.#failed;

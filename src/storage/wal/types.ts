@@ -28,14 +28,16 @@ export interface RecoveredLog {
   /** The newest entries, as many as fit into `tailBytesMax`. Older ones can be read with `read`. */
   readonly tail: readonly Entry[];
   readonly lastIndex: LogIndex;
-  /** Identifies the last snapshot received from a leader. Undefined once `cut` has removed that part of the log. */
+  /**
+   * Identifies the last snapshot received from a leader. Undefined once `cut` has removed the log's reference to it.
+   */
   readonly snapshot: LogBatch["snapshot"];
   /** Set if recovery has truncated unsynced data at the log's end. The member reports this. */
   readonly repaired: { readonly file: string; readonly offset: number; readonly bytes: number } | undefined;
 }
 
 export interface DurableLog {
-  /** Resolves when the batch is on disk. Batches become durable in order; those that wait share one sync. */
+  /** Resolves when the batch is on disk. Batches become durable in order. Queued batches are synced together. */
   append(batch: LogBatch): Promise<void>;
   /** Reads the entries in [low, high) from disk. Stops at about `bytesMax`, but returns at least one if any exists. */
   read(low: LogIndex, high: LogIndex, bytesMax: number): Entry[];
@@ -50,7 +52,7 @@ export interface DurableLog {
   close(): Promise<void>;
 }
 
-/** Observations for metrics; all optional. */
+/** Callbacks through which the log reports to the metrics. */
 export interface LogObserver {
   /** The clock that measures `durationMs` below. If it is absent, all durations are 0. */
   monotonicMs?(): number;

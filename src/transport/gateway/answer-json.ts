@@ -10,7 +10,7 @@ import { type Answer } from "../../api/call";
 import { EncodedMessage } from "../../proto/encoded-message";
 import { KeyValueJson } from "./key-value-json";
 
-/** Responses up to this size are converted without yielding, which takes a few hundred microseconds. */
+/** A response up to this size is converted in one step. That step takes a few hundred microseconds. */
 const onePieceBytes = 32 * 1024;
 /** A response is converted without yielding if none of its lists has more items than this. */
 const onePieceItems = 200;
@@ -115,8 +115,8 @@ function emptyOf(desc: DescMessage): Message {
 }
 
 /**
- * The location of a field's encoded values: either start and end offsets (`spans`) within one chunk, or the `parts` of
- * a single value that crosses chunk boundaries.
+ * Where a field's encoded values are. For values inside one chunk, `bytes` is the chunk and `spans` has their start and
+ * end offsets. For a single value that is split across chunks, `parts` has its fragments.
  */
 type Run =
   { readonly bytes: Uint8Array; readonly spans: number[] } | { readonly parts: readonly Uint8Array[] };
@@ -127,7 +127,7 @@ interface Places {
   readonly runs: Run[];
 }
 
-/** Where all fields of an encoded message are. */
+/** The locations of the fields in an encoded message. */
 interface Index {
   readonly nested: ReadonlyMap<number, Places>;
   /** All fields that are not messages. They are decoded together. */
@@ -135,8 +135,8 @@ interface Index {
 }
 
 /**
- * Finds where each field lies in an encoded message that is given in chunks. Undefined when a chunk ends
- * within a field that is not a nested message: the chunks must then be joined first.
+ * Locates the fields of a message that is encoded in `chunks`. Only nested messages may cross a chunk boundary. If any
+ * other field does, this returns undefined, and the caller must join the chunks first.
  */
 function* indexOf(desc: DescMessage, chunks: readonly Uint8Array[]): Generator<string, Index | undefined> {
   const nested = new Map<number, Places>();

@@ -55,9 +55,7 @@ export const answerHeaders = {
  */
 const jsonExpansionMax = 4;
 
-/**
- * The largest JSON text of a message. A longer one is refused, whatever the size of the encoded message is.
- */
+/** The size limit for a request's JSON text. Longer JSON is refused even if its protobuf encoding would be small. */
 export function bodyBytesMax({ requestBytesMax }: GatewayCore): number {
   return (requestBytesMax + grpcOverheadBytes) * jsonExpansionMax;
 }
@@ -144,8 +142,8 @@ export abstract class GatewayCall extends Cancelable implements Call, ClientMeta
   }
 
   /**
-   * Calls `begin`, usually synchronously. If this member has not yet applied the log entry that issued the call's auth
-   * token, it catches up first.
+   * Calls `begin` as soon as the call's auth token can be checked, which is usually synchronously. If this member has
+   * not yet applied the log entry that issued the token, `begin` runs after the member has caught up.
    */
   protected settled(begin: () => void): void {
     const settled = this.core.admission.settle(this);
@@ -230,8 +228,8 @@ export abstract class GatewayCall extends Cancelable implements Call, ClientMeta
   }
 
   /**
-   * Called when the answer is ready. How long the client takes to read it does not
-   * count for the measured duration or the deadline.
+   * Called when the response is ready to send. Stops the latency measurement and the deadline timer, so that a client
+   * that reads slowly affects neither.
    */
   protected answered(): void {
     this.#answeredAtMs = performance.now();
@@ -239,7 +237,8 @@ export abstract class GatewayCall extends Cancelable implements Call, ClientMeta
   }
 
   /**
-   * Removes the call from all counters and reports its status to the observer. Returns true the first time.
+   * Ends the call: removes it from all counters, and reports its status to the observer. Returns false if the call had
+   * already ended.
    */
   protected close(code: GrpcCode): boolean {
     if (this.over) return false;
@@ -254,8 +253,8 @@ export abstract class GatewayCall extends Cancelable implements Call, ClientMeta
   }
 
   /**
-   * Sets how many bytes of requests this call has in memory: `bytes` for the request that is being read, and
-   * `waitingBytes` for those that wait for the handler. Throws when that exceeds a limit.
+   * Records how much memory this call's requests use, and throws if a limit is exceeded. `bytes` is the size of the
+   * request that is being read. `waitingBytes` is the size of the requests queued for the handler.
    */
   protected hold(bytes: number, waitingBytes = 0): void {
     const more = bytes + waitingBytes - this.#held;
@@ -287,7 +286,10 @@ export abstract class GatewayCall extends Cancelable implements Call, ClientMeta
     this.cancel();
   }
 
-  /** Logs an unexpected error of a cancel listener. As in a handler, an `InvariantError` also ends the process. */
+  /**
+   * Called when a cancel listener throws. `statusOf` logs unexpected errors, and ends the process on an
+   * `InvariantError`.
+   */
   protected override listenerFailed(error: unknown): void {
     this.statusOf(error);
   }

@@ -140,8 +140,8 @@ export class JsonScanner {
   }
 
   /**
-   * Call at the end of the body. If the body ends in a top-level number, returns that number's bytes: until now, more
-   * digits could have followed. Throws when a value is incomplete.
+   * Call this at the end of the body. Throws if a value is incomplete. If the body ends in a top-level number, returns
+   * that number's bytes. `next` could not return the number, because more digits might have followed.
    */
   end(): Uint8Array | undefined {
     if (!this.#inValue) return undefined;
@@ -166,7 +166,7 @@ export class JsonScanner {
     return value;
   }
 
-  /** Moves to the end of the string, to an escape or to the end of the chunk. */
+  /** Advances through a JSON string until the closing quote, an escape sequence or the end of the chunk. */
   #skipString(): void {
     const chunk = this.#chunk;
     let position = this.#position;

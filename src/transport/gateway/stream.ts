@@ -24,7 +24,7 @@ const unreadableGraceMs = 250;
 
 /** Requests that wait for the handler. The body is not read while there are too many. */
 class RequestQueue<Item> implements AsyncIterable<Item> {
-  /** Length of the waiting requests as JSON text. */
+  /** The total size of the queued requests, in bytes of JSON. */
   bytes = 0;
   readonly #items: { readonly item: Item; readonly bytes: number }[] = [];
   #ended = false;
@@ -84,7 +84,7 @@ class RequestQueue<Item> implements AsyncIterable<Item> {
 export class StreamGatewayCall extends GatewayCall implements ServerStream<DescMessage, DescMessage> {
   declare readonly bound: Extract<BoundMethod, { kind: "stream" }>;
   readonly #queue = new RequestQueue<Message>(() => this.#resume());
-  /** Answers that wait while a large one is being written. */
+  /** Responses that are queued behind the large response that is currently being written. */
   readonly #waiting: Answer<DescMessage>[] = [];
   #writing: Promise<void> | undefined;
   /** Set while only a part of a large answer has been written. */
@@ -94,7 +94,7 @@ export class StreamGatewayCall extends GatewayCall implements ServerStream<DescM
   #began = false;
   /** How many bytes of an incomplete request have arrived. */
   #openBytes = 0;
-  /** Set when the body is no longer valid JSON. The rest of it is ignored. */
+  /** The error for an invalid or oversized request in the body. Once it is set, the rest of the body is ignored. */
   #unreadable: StoreError | undefined;
 
   get requests(): AsyncIterable<MessageShape<DescMessage>> {

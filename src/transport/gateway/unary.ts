@@ -138,7 +138,7 @@ export class UnaryGatewayCall extends GatewayCall {
 
   /**
    * Refuses a Range if its response would bring the total size of responses in flight above `answerBytesMax`. Other
-   * methods are never refused after their handler ran, because they may have changed the store.
+   * methods are exempt: their handler has already run, and may have changed the store.
    */
   #refuseBeside(bytes: number): void {
     const { answerBytes, answerBytesMax } = this.core;

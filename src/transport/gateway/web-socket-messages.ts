@@ -1,6 +1,6 @@
 /**
- * Adapts a WebSocket to the HTTP request and response that the gateway expects. The client's messages form the request
- * body, and each line of the response becomes a message.
+ * Makes a WebSocket look like an HTTP request and response to the gateway. The client's messages become the request
+ * body. Each line of the response is sent as one message.
  */
 import type { IncomingHttpHeaders } from "node:http";
 import { type Duplex, PassThrough, Writable } from "node:stream";
@@ -24,7 +24,8 @@ export class MessageBody extends PassThrough {
 
 /**
  * Sends each line of the gateway's response as one WebSocket message. A line that arrives in several chunks is sent as
- * several frames. The newest chunk waits in `#held`, because the last frame of a message must carry the FIN bit.
+ * several frames, and the last frame must carry the FIN bit. So the newest chunk waits in `#held` until it is known
+ * whether more of the line follows.
  */
 export class LineMessages extends Writable {
   statusCode = 200;

@@ -112,7 +112,7 @@ function serve(
       if (full.size === 0) socket.resume();
     });
   };
-  /** Ends the connection. What the client still sends is discarded. */
+  /** Ends the connection, and discards any further data from the client. */
   const hangUp = (code: number | undefined): void => {
     closeWith(socket, code);
     socket.removeListener("data", receive);

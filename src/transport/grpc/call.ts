@@ -207,8 +207,8 @@ export abstract class GrpcCall extends Cancelable implements Call, StreamReceive
   }
 
   /**
-   * Refuses a Range response if it would bring the server's unread response bytes above `answerBytesMax`. If no other
-   * response is unread, any size is allowed.
+   * `answerBytesMax` limits the total size of all responses that clients have not read yet. Throws if a Range response
+   * of size `bytes` would exceed that limit. If no other response is unread, any size is allowed.
    */
   protected refuseBesideUnread(bytes: number): void {
     const unread = this.core.unreadAnswerBytes();

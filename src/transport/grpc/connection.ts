@@ -59,7 +59,7 @@ export class Connection implements CallConnection, SessionHandler, ConnectionFac
     this.session.start(this);
   }
 
-  /** The user name from the client's verified certificate, if certificates authenticate users. Read at first use. */
+  /** The user name in the client's verified certificate. Undefined if certificate authentication is off. Cached. */
   get commonName(): string | undefined {
     if (this.#commonName === null) this.#commonName = this.core.settings.userOf?.(this.socket);
     return this.#commonName;

@@ -9,7 +9,7 @@ export class ServerCore {
   readonly deadlines = new Deadlines();
   readonly budget: OutputBudget;
   readonly gzip = new Gzip();
-  /** When there is no leader, ends the streams whose clients require one (header `hasleader`). */
+  /** When there is no leader, this ends the streams that were opened with the `hasleader` header. */
   readonly leaderWatch: LeaderWatch;
   /** Bytes of received requests that are incomplete or not handled yet, over all connections. */
   bufferedBytes = 0;

@@ -13,7 +13,8 @@ export const compressedFlag = 1;
 /** Throws if a message's prefix is invalid. The error texts match grpc-go's, which etcd's clients know. */
 function checkPrefix(flag: number, length: number, messageBytesMax: number, gzip: boolean): void {
   if (flag === compressedFlag && !gzip) {
-    // The client has not announced gzip. Other encodings are already refused when the headers arrive.
+    // The message is compressed, but the request's headers named no encoding. (If they had named an encoding other than
+    // gzip, the call would have been refused earlier.)
     throw new StoreError(GrpcCode.internal, "grpc: compressed flag set with identity or empty encoding");
   }
   if (flag !== 0 && flag !== compressedFlag) {
@@ -92,7 +93,8 @@ export class FrameReader {
 
   #grow(bytes: number): void {
     const held = this.heldBytes;
-    // Allocate twice the bytes needed. Cap this at the current message's full size, unless more than that is needed.
+    // Allocate twice the bytes needed. If the current message's full size lies between the two amounts, allocate
+    // exactly that size instead.
     const wanted = held >= prefixBytes ? prefixBytes + readUint32(this.#buffer, this.#start + 1) : 0;
     const doubled = 2 * bytes;
     const grown = Buffer.allocUnsafeSlow(wanted >= bytes && wanted < doubled ? wanted : doubled);

@@ -1,6 +1,6 @@
 /**
  * Compresses and decompresses messages with gzip, the only encoding that every gRPC library has. Large messages are
- * processed in the thread pool. The pool also fsyncs the Raft log, so it gets only one message at a time.
+ * processed in the thread pool, one at a time, so that threads stay free for the Raft log's fsyncs.
  */
 import { constants, createGzip, gunzip, gunzipSync, gzipSync } from "node:zlib";
 import { pipeline } from "node:stream/promises";
@@ -10,7 +10,10 @@ import { GrpcCode, messageOf, StoreError } from "../../errors";
 import { Gate } from "../../api/gate";
 import type { Call } from "../../api/call";
 
-/** Messages up to these sizes (compressed, uncompressed) are processed synchronously, in well under 1 ms. */
+/**
+ * Small messages are processed synchronously, which takes well under 1 ms. The first limit is for a message's
+ * compressed size, the second for its uncompressed size.
+ */
 const compressedAtOnceMax = 4 * 1024;
 const atOnceMax = 64 * 1024;
 

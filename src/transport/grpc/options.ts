@@ -46,8 +46,8 @@ export interface GrpcServerOptions {
   /** If a client reads nothing of a waiting answer for this long, the call is ended. Default 2 min. */
   readonly unreadAnswerMs?: number;
   /**
-   * If more bytes than this wait in sockets for slow clients, each
-   * connection gets a much smaller buffer. Default 64 MiB.
+   * A threshold for the unsent bytes in all sockets together. Above it, each connection may buffer much less output.
+   * Default 64 MiB.
    */
   readonly responseBytesInFlightMax?: number;
   readonly observer?: GrpcObserver;

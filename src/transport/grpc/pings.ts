@@ -1,7 +1,4 @@
-/**
- * Limits how often a client may ping, by the rules of grpc-go. etcd
- * sets the interval with --grpc-keepalive-min-time.
- */
+/** Limits how often a client may ping, as grpc-go does. --grpc-keepalive-min-time sets the minimum interval. */
 
 /** A client may ping too early this many times. One more early ping closes the connection. */
 const strikesMax = 2;

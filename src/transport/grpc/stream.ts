@@ -18,8 +18,8 @@ const ended: Done = { done: true, value: undefined };
 export class StreamCall extends GrpcCall implements ServerStream<DescMessage, DescMessage> {
   #started = false;
   /**
-   * Set if this member has not yet applied the login that issued the call's auth token. The handler starts after this
-   * promise resolves.
+   * The call's auth token may come from a log entry that this member has not applied yet. If so, this promise resolves
+   * when the member has caught up, and the handler waits for it.
    */
   #settled: Promise<void> | undefined;
   /**
@@ -63,7 +63,7 @@ export class StreamCall extends GrpcCall implements ServerStream<DescMessage, De
   begin(): void {
     try {
       this.#settled = this.core.settings.admission.settle(this.head);
-      // Avoids an unhandled rejection. `#run` reports the error, but is never called if no request arrives.
+      // `#run` handles a rejection of `#settled`, but may never be called. This avoids an unhandled rejection.
       this.#settled?.catch(() => {});
       if (this.#settled === undefined) this.#admit();
       if (this.row.kind !== "server_streaming") this.#run();

@@ -1,6 +1,6 @@
 /**
- * Refuses requests with fields of the wrong protobuf wire type, with etcd's error messages. The protobuf library does
- * not check wire types, so it could misread unrelated bytes as a key.
+ * Checks that each field of a request has the right protobuf wire type. The protobuf library does not check this, so it
+ * could misread unrelated bytes as a key. The error messages match etcd's.
  */
 import type { DescField, DescMessage } from "@bufbuild/protobuf";
 import { ScalarType } from "@bufbuild/protobuf";
@@ -16,10 +16,7 @@ const nestingMax = 100;
 interface FieldRule {
   readonly name: string;
   readonly wireType: number;
-  /**
-   * Whether this is a list of numbers. These may also be encoded
-   * together as one field, which protobuf calls packed.
-   */
+  /** Whether this is a repeated numeric field. Such a field may also arrive in protobuf's packed encoding. */
   readonly packable: boolean;
   readonly message: MessageRules | undefined;
 }
@@ -35,8 +32,7 @@ function rulesFor(schema: DescMessage): MessageRules {
   const known = rulesOf.get(schema.typeName);
   if (known !== undefined) return known;
   const rules: MessageRules = { name: schema.name, fields: [] };
-  // Set before the fields are visited, because a type can
-  // contain itself: a transaction may contain transactions.
+  // Cache the rules before visiting the fields. Otherwise a recursive type, such as TxnRequest, would recurse forever.
   rulesOf.set(schema.typeName, rules);
   for (const field of schema.fields) rules.fields[field.number] = ruleFor(field);
   return rules;
@@ -81,7 +77,7 @@ function scalarWireType(scalar: ScalarType): number {
   }
 }
 
-/** The first fault of an encoded message, in the words of etcd's decoder. Undefined when there is none. */
+/** Checks an encoded message. Returns etcd's error text for the first encoding error, or undefined if there is none. */
 export function wireProblem(schema: DescMessage, bytes: Uint8Array): string | undefined {
   return problemIn(rulesFor(schema), bytes, 0, bytes.length, 0);
 }
@@ -151,7 +147,7 @@ function problemIn(
         break;
       }
       default:
-        // Groups, which protobuf no longer uses, are refused as well. No client of etcd sends them.
+        // This also refuses protobuf's deprecated "group" wire types. No etcd client sends them.
         return `proto: illegal wireType ${wireType}`;
     }
     if (at > end) return "unexpected EOF";

@@ -1,8 +1,8 @@
 /**
- * Decides which requests of browsers are allowed (E5). A web page of another site must not reach this server
- * through the browser of somebody inside the network. It can try in two ways. If it calls this server
- * directly, the Origin or Sec-Fetch-Site header shows that. If it points a domain name of its own at this
- * server's address (DNS rebinding), the Host header shows that.
+ * Decides which browser requests are allowed (E5). A web page from another site must not reach this server through the
+ * browser of somebody inside the network. There are two such attacks:
+ * - The page calls this server directly. The Origin or Sec-Fetch-Site header reveals this.
+ * - The attacker points their own domain at this server's address (DNS rebinding). The Host header reveals this.
  */
 import { isIP } from "node:net";
 import type { IncomingHttpHeaders } from "node:http";
@@ -47,8 +47,8 @@ function misdirectedText(host: string): string {
 const privateSuffixes = [".localhost", ".local", ".internal", ".home.arpa", ".svc", ".lan", ".test"];
 
 /**
- * Whether a name is an IP address or does not exist in the public DNS. No other site can have such a name, so
- * DNS rebinding is not possible with it.
+ * Whether `name` is an IP address, or a host name that cannot be registered in the public DNS. An attacker cannot use
+ * such a name for DNS rebinding.
  */
 function isPrivateName(name: string): boolean {
   const lower = name.toLowerCase().replace(/\.$/, "");

@@ -49,7 +49,7 @@ export function visitorOf({ message: { headers, httpVersion, socket }, remote }:
 /** Caches the common name per connection, because parsing a certificate takes longer than serving a request. */
 const certificateNames = new WeakMap<Duplex, string | undefined>();
 
-/** The common name of the client certificate. Ignored for proxied requests, where it would identify the proxy. */
+/** The common name in the client certificate. Undefined for a proxied request, whose certificate is the proxy's. */
 function certificateNameOf(visitor: Visitor): string | undefined {
   const { socket } = visitor;
   if (socket === undefined || proxySign(visitor) !== undefined) return undefined;
@@ -69,8 +69,8 @@ function noUser(detail: string, cause?: StoreError): Problem {
 function proxySign({ httpVersion, headers }: Visitor): string | undefined {
   const header = forwardingHeaders.find((name) => headers[name] !== undefined);
   if (header !== undefined) return `it has a ${header} header`;
-  // By default, nginx before 1.29.7 proxies with HTTP/1.0 and "Connection: close". Direct clients may use one of these,
-  // but do not combine them.
+  // By default, nginx before 1.29.7 proxies with HTTP/1.0 and "Connection: close". A client that connects directly does
+  // not send this combination.
   const closes = /(?:^|,)\s*close\s*(?:,|$)/i.test(headers.connection ?? "");
   return httpVersion === "1.0" && closes
     ? "it is HTTP/1.0 with Connection: close, as nginx sends it"
@@ -215,7 +215,7 @@ export class AdminAccess {
     return this.#tokenDigest !== undefined && timingSafeEqual(digest(given), this.#tokenDigest);
   }
 
-  /** A key for signatures, derived from the admin token. Nobody can compute it without the token. */
+  /** A signing key derived from the admin token. The key is secret only if an admin token is configured. */
   signingKey(purpose: string): Buffer {
     return createHmac("sha256", this.#tokenDigest ?? "")
       .update(purpose)

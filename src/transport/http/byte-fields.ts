@@ -33,7 +33,7 @@ export function kindOf(value: unknown): string {
   return value !== null && typeof value === "object" ? "an object" : String(value);
 }
 
-/** The hint shown when a number or boolean is given instead of text. Spreadsheets and templates often cause this. */
+/** The hint shown when a number or boolean is given instead of text. */
 export const quotesFix = 'Write it in quotes: "10", "true".';
 
 /**

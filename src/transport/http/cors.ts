@@ -1,6 +1,6 @@
 /**
- * Headers that pages of allowed origins (--cors) may send and
- * read, in addition to those that browsers always allow.
+ * The CORS header lists. They say which headers a page from an allowed origin (--cors) may send and read. Browsers
+ * always allow a few more.
  */
 
 /** The headers that etcd allows, and those that REST uses. */

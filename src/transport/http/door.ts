@@ -42,7 +42,8 @@ export interface HttpDoorOptions {
    */
   readonly cors?: readonly string[] | undefined;
   /**
-   * etcd's --host-whitelist: Host names accepted over plain HTTP; "*" allows all. Default: see `access.ts`.
+   * etcd's --host-whitelist: Host names accepted over plain HTTP; "*" allows all. For the default, see
+   * `transport/http/access.ts`.
    */
   readonly hostWhitelist?: readonly string[] | undefined;
   /** The names of this server. They are accepted as Host names unless `hostWhitelist` is given. */
@@ -137,9 +138,11 @@ export function createHttpDoor(options: HttpDoorOptions): HttpDoor {
     gateway !== undefined && (path.startsWith("/v3/") || path.startsWith("/v3beta/"));
 
   /**
-   * Why a request is refused, or undefined. A gateway call without an Origin header may use any Host name, unless
-   * --host-whitelist is set. Browsers send Origin with every POST and WebSocket handshake, so a call without it cannot
-   * be a DNS rebinding attack.
+   * Checks a request's Host and Origin headers. Returns why the request is refused, or undefined.
+   *
+   * The Host check protects browsers against DNS rebinding. Browsers send Origin with every POST and WebSocket
+   * handshake. So a gateway call without Origin is not from a browser and skips the Host check, unless --host-whitelist
+   * is set.
    */
   const denialOf = (request: IncomingMessage, path: string | undefined): Denial | undefined => {
     const { method = "", headers } = request;
@@ -151,8 +154,8 @@ export function createHttpDoor(options: HttpDoorOptions): HttpDoor {
   };
 
   /**
-   * When clients have too many unread responses, refuses requests whose response may be large. Only the method and the
-   * path decide which requests those are.
+   * Refuses requests that may have a large response, while too many response bytes are waiting for slow clients.
+   * Whether a response may be large is guessed from the HTTP method and the path.
    */
   const overload = ({ method, url = "" }: IncomingMessage, path: string | undefined): Denial | undefined => {
     const mayBeLarge =

@@ -38,7 +38,7 @@ export function listedTags(header: string | undefined, name: string): "*" | read
   return tags;
 }
 
-/** The mod revisions in a header. Tags that cannot be a revision are left out, since no key has them. */
+/** Parses a header's entity tags as mod revisions. Skips tags that are not valid revisions: they match no key. */
 export function tagList(header: string | undefined, name: string): TagList | undefined {
   const listed = listedTags(header, name);
   if (listed === undefined || listed === "*") return listed;

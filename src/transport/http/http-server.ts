@@ -12,7 +12,7 @@ import type { WaitingAnswers } from "./waiting-answers";
 
 /** Handles requests that switch the connection to another protocol. */
 export interface Upgrades {
-  /** Whether to switch. Otherwise the request is answered over HTTP/1.1, which the standard allows. */
+  /** Whether to switch protocols for this request. If false, it gets a normal HTTP/1.1 response, as HTTP allows. */
   takes(request: IncomingMessage): boolean;
   /** Takes over the connection. Must not throw. */
   take(request: IncomingMessage, socket: Duplex, head: Buffer): void;
@@ -63,7 +63,7 @@ function wholeResponses({ waiting, deadlines }: HttpServerOptions) {
   };
 }
 
-/** `serve` must not throw. */
+/** Creates the HTTP server. `serve` handles each request and must not throw. */
 export function createHttpServer(
   options: HttpServerOptions,
   serve: (request: IncomingMessage, response: ServerResponse) => void,
@@ -75,7 +75,8 @@ export function createHttpServer(
     {
       ServerResponse: wholeResponses(options),
       maxHeaderSize: headerBytesMax,
-      // Disable the timeouts of `node:http`. `watchConnections` enforces ours, also on sockets accepted elsewhere.
+      // Disable the timeouts of `node:http`. `watchConnections` enforces timeouts instead, and also covers sockets that
+      // this server did not accept itself.
       requestTimeout: 0,
       headersTimeout: 0,
       keepAliveTimeout: 0,

@@ -125,12 +125,12 @@ export async function send(
   const { body, headers, status } = answer;
   if (typeof body !== "function") {
     const bytes = typeof body === "string" ? Buffer.from(body) : body;
-    // Sends headers and body in one write. A second write would
-    // cost a quarter of the time of the whole request.
+    // Corking sends headers and body in one write. A separate write for the body would cost about a quarter of the
+    // request's total time.
     const { socket } = response;
     socket?.cork();
     process.nextTick(() => socket?.uncork());
-    // A HEAD response states the content-length that GET would return. It is omitted for a stream of unknown length.
+    // A HEAD response has the content-length that GET would return. The header is omitted if GET would stream its body.
     if (status !== 204 && status !== 304 && (bytes !== undefined || message.method !== "HEAD")) {
       response.writeHead(status, { ...headers, "content-length": bytes?.length ?? 0 });
     } else response.writeHead(status, headers);

@@ -16,7 +16,7 @@ const headEnd = Buffer.from("\r\n\r\n");
  */
 const pieceBytesMin = 512;
 
-/** Splits a chunk at the ends of request headers. Small chunks stay whole, and so do most bodies. */
+/** Splits a chunk after the blank lines that end HTTP request headers. Small chunks and most bodies are not split. */
 export function cutBehindHeads(chunk: Uint8Array): Uint8Array[] {
   if (chunk.length <= pieceBytesMin) return [chunk];
   const bytes = Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length);
@@ -39,7 +39,7 @@ export function cutBehindHeads(chunk: Uint8Array): Uint8Array[] {
 export function paceReading(socket: Duplex): void {
   const { push, unshift } = socket;
   socket.push = (chunk: unknown, encoding?: BufferEncoding): boolean => {
-    // A null chunk means that the client has closed its side. A paused stream would not emit "end", so close now.
+    // A null chunk means that the client has closed its side. A paused socket does not emit "end", so close it here.
     if (chunk === null && socket.isPaused()) socket.destroy();
     if (!(chunk instanceof Uint8Array)) return push.call(socket, chunk, encoding);
     let takesMore = true;

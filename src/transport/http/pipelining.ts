@@ -9,7 +9,7 @@ import { type Duplex, Readable } from "node:stream";
 const queuedMax = 16;
 
 interface PipelinedRequest {
-  /** Absent when `begin` takes over the whole connection. */
+  /** Absent if `begin` takes over the socket, for example for a WebSocket upgrade. */
   readonly response?: ServerResponse;
   readonly begin: () => void;
 }
@@ -41,8 +41,8 @@ export class PipelinedRequests {
   }
 
   /**
-   * Calls `begin`, which takes over the connection, once all earlier requests are answered. Never calls it if
-   * the connection ends after one of these answers.
+   * Calls `begin` once all earlier requests are answered. `begin` then owns the socket, for example to upgrade it to a
+   * WebSocket. `begin` is not called if the connection ends first.
    */
   takeConnection(socket: Duplex, begin: () => void): void {
     const queue = this.#queues.get(socket);

@@ -138,7 +138,7 @@ interface ProblemDetails {
   readonly cause?: StoreError;
 }
 
-/** A request that fails in an expected way. */
+/** An expected error of an HTTP request. The client receives it as a problem document. */
 export class Problem extends Error {
   override readonly name = "Problem";
 
@@ -181,7 +181,7 @@ export function problemDocument(
   };
 }
 
-/** Overrides `kindByCode` for store errors whose gRPC code would map to a wrong or too general problem kind. */
+/** The problem kind for specific store errors. All other store errors are mapped by gRPC code, with `kindByCode`. */
 const kindOfRefusal: Partial<Record<RefusalName, ProblemKind>> = {
   emptyKey: "empty-key",
   compacted: "compacted",

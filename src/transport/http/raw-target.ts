@@ -1,5 +1,6 @@
 /**
- * Parses request targets exactly as received. Keys in paths are bytes, so every slash, dot and escape counts.
+ * Parses HTTP request targets without normalizing them. A path may contain a key, and normalizing its slashes, dots or
+ * escapes could change that key.
  */
 import { Problem } from "./problem";
 
@@ -54,8 +55,8 @@ export function percentDecode(text: string, plusIsSpace: boolean): Uint8Array | 
 }
 
 /**
- * Matches a path segment "." or "..", even when percent-encoded or next to an encoded slash: some proxies decode a path
- * before they resolve these segments.
+ * Matches a path segment "." or "..", even if its dots or slashes are percent-encoded. Encoded forms matter because
+ * some proxies decode a path before they resolve such segments.
  */
 const dotSegment = /(?:^|\/|%2[fF])(?:\.|%2[eE]){1,2}(?:\/|%2[fF]|$)/;
 

@@ -40,8 +40,8 @@ export class WaitingAnswers {
   }
 
   /**
-   * To be called after a whole answer was written. Counts the bytes still in the socket's
-   * buffer, until they are sent or the socket is closed.
+   * Call this after writing a whole response. Adds the socket's unsent bytes to the total. They are subtracted again
+   * when the socket drains or closes.
    */
   count(socket: Duplex): void {
     // Skip a socket below its high-water mark: it will not emit "drain", so its bytes would stay counted.

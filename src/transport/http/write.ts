@@ -50,7 +50,7 @@ export async function writePieces(
     if (text.length >= chunkCharacters) {
       const takesMore = response.write(text);
       text = "";
-      // With a fast client this may never wait, so the time check below is still needed to yield to the event loop.
+      // A fast client may never cause a wait here. The time check below then makes the loop yield to the event loop.
       if (!takesMore) await writableInTime(response, timeoutMs);
     }
     if (performance.now() >= sliceEndMs) {

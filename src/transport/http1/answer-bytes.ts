@@ -2,7 +2,7 @@
 import { STATUS_CODES } from "node:http";
 import { assert } from "../../assert";
 
-/** An answer as plain data. */
+/** An HTTP response whose body is completely in memory. */
 export interface LaneAnswer {
   readonly status: number;
   readonly headers: Readonly<Record<string, string>>;

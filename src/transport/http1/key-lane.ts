@@ -36,7 +36,7 @@ export interface LaneRequest {
   /** The address with its port. */
   readonly remote: string;
   readonly socket: Duplex;
-  /** The caller, if an earlier request of this connection with exactly the same headers was allowed. */
+  /** The cached caller. Set if an earlier request on this connection had identical headers and was allowed. */
   readonly caller: Caller | undefined;
   /** Remembers the caller, so that later requests of this connection with the same headers need no check. */
   admit(caller: Caller): void;
@@ -53,9 +53,7 @@ export interface LaneHandler {
 
 interface KeyLaneOptions {
   readonly handler: LaneHandler;
-  /**
-   * Whether a request with these headers is allowed. If not, Node's HTTP server answers it with the reason.
-   */
+  /** Whether a request with these headers is allowed. If not, it goes to Node's HTTP server, which sends the error. */
   readonly letsIn: (method: string, headers: IncomingHttpHeaders, encrypted: boolean) => boolean;
   /** The connections' deadlines. Must be shared with Node's HTTP server, because connections are handed over to it. */
   readonly deadlines: ConnectionDeadlines;
@@ -227,8 +225,8 @@ class LaneConnection {
   }
 
   /**
-   * Sends the last answer and closes this side. If the client does
-   * not close its side, a deadline ends the connection.
+   * Sends the last response and half-closes the connection. If the client does not close its side in time, the
+   * connection is closed anyway.
    */
   #hangUp(bytes: Uint8Array): void {
     const { lane, socket } = this;
@@ -251,8 +249,8 @@ class LaneConnection {
   #goOn(): void {
     if (this.#pending.length > 0) this.#next();
     if (this.#closed || !this.socket.isPaused()) return;
-    // If no request is being answered, `#pending` holds an incomplete request. Its body may be longer than
-    // `headBytesMax`, so keep reading.
+    // Always resume if no request is being answered. `#pending` then holds an incomplete request, which may need more
+    // than `headBytesMax` bytes because of its body.
     if (!this.#busy || this.#pending.length <= headBytesMax) this.socket.resume();
   }
 

@@ -26,8 +26,8 @@ export interface RequestHead {
 
 const requestLine = /^(GET|PUT|DELETE) (\/[\x21-\x7e]*) HTTP\/1\.1$/;
 /**
- * Each line has a name, a colon directly after it, and a value
- * without control characters. Folded lines do not match.
+ * Matches a block of header lines. Each line is `name:value`, with no space before the colon. A value must not contain
+ * control characters other than tab, or continue on the next line.
  */
 const fieldLines = /^(?:[!#$%&'*+.^_`|~0-9A-Za-z-]+:[\t\x20-\x7e\x80-\xff]*\r\n)+$/;
 /**
@@ -68,7 +68,7 @@ export function readFields(text: string): HeaderBlock | undefined {
     const colon = text.indexOf(":", at);
     const end = text.indexOf("\r\n", colon);
     const name = text.slice(at, colon).toLowerCase();
-    // A repeated header counts as unusual too, because the rules for joining the values differ by header.
+    // Leave a request with a repeated header to Node's HTTP server. The rules for joining the values differ by header.
     if (unusual.has(name) || headers[name] !== undefined) return undefined;
     headers[name] = trimmed(text, colon + 1, end);
     at = end + 2;

@@ -18,7 +18,7 @@ const grpcContentType = "application/grpc";
 const statusName = 8;
 const status200 = 0x88;
 const contentTypeName = 31;
-/** HPACK indexed fields for the newest and the second-newest entry of the client's dynamic table. */
+/** HPACK's one-byte references to the newest and the second-newest entry of the client's dynamic table. */
 const newest = 0x80 | 62;
 const second = 0x80 | 63;
 

@@ -35,7 +35,7 @@ interface ClientSessionOptions {
   readonly budget: OutputBudget;
   /** Host and port, for the header `:authority`. */
   readonly authority: string;
-  /** Called once when the connection is closed, after all open streams were abandoned. */
+  /** Called once when the connection closes, after all its open streams have been notified. */
   readonly closed: (reason: string) => void;
   /** Called when a ping sent by {@link Http2ClientSession.ping} was answered. */
   readonly pinged: () => void;
@@ -261,8 +261,8 @@ const pathName = 4;
 const schemeHttp = 0x86;
 
 /**
- * Encodes every header in full. A connection has only a few
- * requests, so compression would save next to nothing.
+ * Encodes the request headers without HPACK compression. A connection carries few requests, so compressing them would
+ * save almost nothing.
  */
 function requestBlock(method: "GET" | "POST", path: string, authority: string, headers: SentHeaders): Buffer {
   const text = (value: string): Buffer[] => [

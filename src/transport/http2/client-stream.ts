@@ -5,14 +5,14 @@ import { errorCode, frameType } from "../../proto/http2/protocol";
 export type SentHeaders = readonly (readonly [name: string, value: string])[];
 
 /**
- * Gets the events of one request. Nothing is called after
- * `onEnd`, `onAbandoned` or {@link ClientStream.cancel}.
+ * Receives the response to one request. None of its methods is called after `onEnd`, `onAbandoned` or {@link
+ * ClientStream.cancel}.
  */
 export interface ClientReceiver {
   onHeaders(status: number, headers: ReadonlyMap<string, string>): void;
   /**
-   * Bytes of the answer's body in `bytes[start, end)`. As long as they are
-   * referenced, the whole received chunk stays in memory.
+   * Receives a piece of the response body in `bytes[start, end)`. Keeping a reference to the piece keeps the whole
+   * network chunk in memory.
    */
   onData(bytes: Uint8Array, start: number, end: number): void;
   /** The answer is complete. */
@@ -56,8 +56,8 @@ export class ClientStream {
   }
 
   /**
-   * Asks for one call of `onRoom`, at the end of the turn or as
-   * soon as flow control and the socket allow sending.
+   * Requests one call of `receiver.onRoom`. The call comes at the end of this event loop turn, or later if flow control
+   * or the socket does not allow sending yet.
    */
   wantRoom(): void {
     if (this.sendWindow > 0) this.session.listStream(this);
@@ -65,7 +65,7 @@ export class ClientStream {
   }
 
   /**
-   * Sends as much of `bytes[start, end)` as flow control and the output allow. Returns the number of bytes.
+   * Sends as much of `bytes[start, end)` as flow control and the output buffer allow. Returns the number of bytes sent.
    */
   write(bytes: Uint8Array, start: number, end: number): number {
     const { session } = this;

@@ -1,7 +1,6 @@
 /**
- * What client and server have in common on an HTTP/2 connection (RFC 9113). This code checks
- * received frames, joins header blocks and keeps the flow-control windows. When it throws a
- * {@link ConnectionError}, the connection is ended.
+ * The base class for both ends of an HTTP/2 connection (RFC 9113). It validates received frames, reassembles header
+ * blocks and tracks the flow-control windows. Throwing a {@link ConnectionError} ends the connection.
  */
 import type { Duplex } from "node:stream";
 import {
@@ -32,7 +31,7 @@ import {
 /** What a connection needs from its streams. */
 interface ConnectedStream {
   readonly id: number;
-  /** How many bytes the other side allows to be sent. Negative if it has reduced its window. */
+  /** How many more bytes may be sent on this stream. Can become negative if the other side shrinks the window. */
   sendWindow: number;
   /** Bytes received since the last WINDOW_UPDATE was sent for this stream. */
   receivedBytes: number;
@@ -95,7 +94,7 @@ export abstract class Http2Connection<Stream extends ConnectedStream> implements
 
   abstract turnEnded(): void;
   protected abstract onBlock(id: number, last: boolean, bytes: Uint8Array, start: number, end: number): void;
-  /** Gets a part of a request's or answer's body in `bytes[start, end)`. It may be empty. */
+  /** Called with the payload of a DATA frame, which is in `bytes[start, end)`. The payload may be empty. */
   protected abstract onData(
     stream: Stream,
     last: boolean,

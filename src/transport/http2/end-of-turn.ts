@@ -3,8 +3,8 @@
  */
 export interface TurnEnded {
   /**
-   * If true, this object is called after all objects without the flag. Outgoing peer connections set the flag, so that
-   * responses to clients are written first.
+   * If true, this object's `turnEnded` runs after that of all objects without `last`. Outgoing peer connections set
+   * `last`, so that responses to clients are written first.
    */
   readonly last?: boolean;
   turnEnded(): void;

@@ -10,7 +10,7 @@ const closesPerTurn = 100;
 const waiting: (() => void)[] = [];
 let closedInTurn = 0;
 
-/** Calls `close` when the client ends the socket. Calls beyond `closesPerTurn` wait for a later event-loop turn. */
+/** Calls `close` when the client ends the socket. If this turn has reached `closesPerTurn`, the call is postponed. */
 export function closeWhenEnded(socket: Duplex, close: () => void): void {
   socket.on("end", () => {
     if (closedInTurn < closesPerTurn) return closeNow(close);

@@ -19,7 +19,7 @@ export class HeaderBlock {
     this.#bytesMax = listBytesMax + frameBytesDefault;
   }
 
-  /** Copies a part of the block. Throws when the block becomes too large. */
+  /** Appends a copy of one frame's fragment to the block. Throws if the block becomes too large. */
   add(bytes: Uint8Array, start: number, end: number): void {
     this.#parts.push(Buffer.from(bytes.subarray(start, end)));
     this.#bytes += end - start;

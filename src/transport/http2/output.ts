@@ -13,7 +13,7 @@ const pooledMax = 64;
 const pool: Buffer[] = [];
 const none: Buffer = Buffer.alloc(0);
 
-/** Writes to a TLS socket up to this size are copied, so that the output buffer can be reused. */
+/** The largest write that is copied before it goes to a TLS socket. Copying lets the output buffer be reused. */
 const copiedBytesMax = 4 * 1024;
 
 /** How many bytes one connection may buffer, and how many it may send per event-loop turn. */
@@ -45,7 +45,7 @@ export class Output {
   blocked = false;
   /** Bytes of DATA written in this turn. */
   turnBytes = 0;
-  /** The stream id of the last DATA frame in the buffer. 0 if there is no frame that can still be extended. */
+  /** The stream id of the last DATA frame in the buffer, or 0. `data` uses it to append to that frame. */
   #dataId = 0;
   #dataAt = 0;
   #dataBytes = 0;
@@ -165,9 +165,9 @@ export class Output {
     if (this.#ended || socket.destroyed) return;
     const more = socket.write(bytes);
     const waiting = socket.writableLength;
-    // The socket still references this buffer, so later frames must use a different buffer.
+    // If the socket still references this buffer, later frames must use a different buffer.
     if (waiting > 0 && !isCopied) this.buffer = none;
-    // If `write` has returned false, "drain" will follow, unless everything has been sent already.
+    // The socket's buffer is full, so wait for "drain". Do not wait if all bytes were sent: "drain" may then not fire.
     if (waiting > 0 && !more) {
       this.blocked = true;
       this.budget.inFlight += waiting - this.#handedOver;

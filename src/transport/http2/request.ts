@@ -1,6 +1,6 @@
 /**
- * The headers of requests. They are decoded with HPACK and checked by RFC 9113, sections 8.2 and 8.3. A block
- * that is sent again need not be decoded again.
+ * Decodes request headers with HPACK, and validates them according to RFC 9113, sections 8.2 and 8.3. Header blocks
+ * that a client repeats are served from a cache.
  */
 import { type HeaderField, HpackDecoder, type HeaderSink } from "../../proto/http2/hpack";
 
@@ -24,9 +24,9 @@ export class RequestHeaders {
   /** Set when there is a pseudo header such as `:path`. Trailers must not have any. */
   hasPseudo = false;
   malformed = false;
-  /** Set when the headers are larger than the limit. What is above the limit was dropped. */
+  /** Set if the headers exceed the size limit. The headers beyond the limit were dropped. */
   tooLong = false;
-  /** A slot for a value computed from these headers, such as gRPC's `CallHead`, so that it is cached with them. */
+  /** Caches a value that the caller computes from these headers, such as gRPC's `CallHead`. */
   derived: unknown;
   readonly #names: string[] = [];
   readonly #values: string[] = [];
@@ -84,10 +84,7 @@ interface Remembered {
   readonly headers: RequestHeaders;
 }
 
-/**
- * Decodes the header blocks of one connection. Clients send the
- * same block for many calls, so some are remembered.
- */
+/** Decodes the header blocks of one connection. Small blocks are cached, because clients repeat them for many calls. */
 export class RequestDecoder implements HeaderSink {
   readonly #hpack = new HpackDecoder();
   readonly #listBytesMax: number;

@@ -61,7 +61,7 @@ const idleFramesMax = 200_000;
 const resetIdsMax = 64;
 /** How long a closing connection stays open, so that the client can read the GOAWAY frame. */
 const lingerMs = 1_000;
-/** Messages up to this size are written directly to the output. */
+/** Messages up to this size may bypass the stream's queue and go directly into the connection's output buffer. */
 const directBytesMax = 64 * 1024;
 
 export class Http2Session extends Http2Connection<Http2Stream> implements StreamSession {
@@ -78,9 +78,9 @@ export class Http2Session extends Http2Connection<Http2Stream> implements Stream
   #lastTakenUp = 0;
   #refusing = false;
   /**
-   * Streams whose response is complete, but whose client has not sent END_STREAM yet. `#answered` has the streams of
-   * this event-loop turn, and `#answeredBefore` those of the previous turn. When a turn ends, the streams in
-   * `#answeredBefore` are reset if they are still open.
+   * Streams whose response is complete, but whose client has not sent END_STREAM yet. Such a stream is first added to
+   * `#answered`. At the end of the event-loop turn, it moves to `#answeredBefore`. If it is still open one turn later,
+   * the server sends RST_STREAM.
    */
   #answered: Http2Stream[] = [];
   #answeredBefore: Http2Stream[] = [];
@@ -97,7 +97,7 @@ export class Http2Session extends Http2Connection<Http2Stream> implements Stream
     this.answers = new AnswerHeaders(this.output);
   }
 
-  /** Takes over the socket. Nothing may have been read from it yet. */
+  /** Takes over the socket. The caller must not have read from it. */
   start(handler: SessionHandler): void {
     this.#handler = handler;
     const socket = this.socket;

@@ -1,7 +1,7 @@
 /**
- * One stream: a request and its answer. A gRPC message is written directly to the connection's
- * output if flow control and the output allow it. Otherwise it waits here, and the session
- * sends it frame by frame, in turns with other streams.
+ * One HTTP/2 stream: a request and its response. A small gRPC message is written directly to the connection's output
+ * buffer, if the buffer and the flow control windows have room. Other messages are queued in the stream. The connection
+ * sends them frame by frame, alternating between the streams that have queued data.
  */
 import { flag, frameType, readUint32, writeUint32 } from "../../proto/http2/protocol";
 import type { AnswerHeaders } from "./answer-headers";
@@ -14,8 +14,8 @@ export type HeaderList = readonly (readonly [name: string, value: string])[];
  */
 export interface StreamReceiver {
   /**
-   * Bytes of the body in `bytes[start, end)`. They never change. As long as they are
-   * referenced, the whole received chunk stays in memory.
+   * Receives a piece of the request body, in `bytes[start, end)`. The buffer is never overwritten, so the receiver may
+   * keep a view of it. Such a view keeps the whole buffer in memory.
    */
   onData(bytes: Uint8Array, start: number, end: number): void;
   /** The client has ended its side. */
@@ -76,7 +76,7 @@ export class Http2Stream {
   #queuedBytes = 0;
   /** The remaining bytes of a partly sent message. */
   #begunBytes = 0;
-  /** What ends the answer when the queue is empty: OK trailers, other trailers, or the last DATA frame. */
+  /** How the response ends once the queue is empty: with OK trailers, the last DATA frame, or the given trailers. */
   #ending: "ok" | "data" | HeaderList | undefined;
 
   constructor(
@@ -168,7 +168,7 @@ export class Http2Stream {
     if (this.#queuedBytes === 0) this.#sendTrailers(trailers);
   }
 
-  /** After `finish`: drops the rest of a partly sent message, and sends the pending trailers at once. */
+  /** Call after `finish` to stop waiting for a partly sent message. Drops the rest of it and sends the trailers. */
   finishNow(): void {
     const ending = this.#ending;
     if (this.closed || this.localClosed || typeof ending !== "object") return;

@@ -43,7 +43,8 @@ export class MessageAssembler {
       if (next > end) break;
       verify(bytes, at, next);
       if (refersToBytes(bytes, body)) {
-        // The decoded message will hold views of these bytes. Copy them, or it would keep the whole chunk in memory.
+        // The decoded message keeps views into its input. Decode from a copy, so that the rest of the chunk can be
+        // freed.
         const own = Buffer.allocUnsafeSlow(next - body);
         bytes.copy(own, 0, body, next);
         this.sink(decodeMessage(own, 0, own.length, this.from, this.to));

@@ -1,7 +1,4 @@
-/**
- * Writes the binary formats of this folder, and reads them strictly.
- * Numbers are varints, 64-bit ids have a fixed size.
- */
+/** Reads and writes the basic values of the binary peer protocol. Numbers are varints. 64-bit ids take eight bytes. */
 
 /** Thrown when received bytes violate the protocol. The stream that carried them is then closed. */
 export class Malformed extends Error {
@@ -107,8 +104,8 @@ export class ByteReader {
   }
 
   /**
-   * Reads how many items follow. Throws when there are too few
-   * bytes for them: each takes at least `bytesEach`.
+   * Reads the length of a list whose items take at least `bytesEach` bytes each. Throws if the rest of the message is
+   * too short for that many items.
    */
   count(bytesEach: number): number {
     const count = this.varint();

@@ -27,8 +27,8 @@ interface Ends {
   to: MemberId;
 }
 /**
- * Applies `Omit` to each type of a union. Without this,
- * fields that only some of the types have would be lost.
+ * A message without `from` and `to`. The conditional type applies `Omit` to each variant of the union. A plain `Omit`
+ * would keep only the fields that all variants share.
  */
 type Fields<M> = M extends unknown ? Omit<M, "from" | "to"> : never;
 
@@ -59,12 +59,12 @@ const kindNumbers: ReadonlyMap<WireKind, number> = new Map(kinds.map((kind, numb
 const refusalReasons = ["not-leader", "overloaded"] as const;
 const outcomes = ["ok", "refused", "failed"] as const;
 
-/** Message kinds that hold views of the input buffer after decoding. */
+/** A decoded message of one of these kinds still points into the input buffer, because its payload is not copied. */
 const referring: ReadonlySet<number> = new Set(
   (["append", "propose", "call", "call-answer"] as const).map((kind) => kindNumbers.get(kind)!),
 );
 
-/** Whether decoding the message at `start` yields views into `bytes`. This depends on its kind (the second byte). */
+/** Whether the message at `start` will still point into `bytes` after decoding. A message's second byte is its kind. */
 export function refersToBytes(bytes: Uint8Array, start: number): boolean {
   return referring.has(bytes[start + 1]!);
 }

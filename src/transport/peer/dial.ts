@@ -46,7 +46,7 @@ export function targetOf(peerUrl: string): PeerTarget | string {
   return { place: placeOf(peerUrl), isSecure: secure, authority: url.host };
 }
 
-/** Errors which mean that nothing listens there or that the host does not exist. */
+/** Error codes which mean that nothing listens at the peer's address, or that its host name does not exist. */
 const absences: ReadonlySet<string | undefined> = new Set([
   "ECONNREFUSED",
   "DNS_ENOTFOUND",

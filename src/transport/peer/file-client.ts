@@ -29,7 +29,10 @@ export class FileClient {
     private readonly context: PeerContext,
     private readonly from: MemberId,
     urls: readonly string[],
-    /** Returns a reverse connection (see `offers.ts`), if the other member cannot be dialed and has opened one. */
+    /**
+     * Returns a reverse connection, if there is one. The other member opens it when this member cannot dial that member
+     * (see `transport/peer/offers.ts`).
+     */
     private readonly spare: () => Duplex | undefined,
   ) {
     this.#urls = urls;

@@ -1,4 +1,4 @@
-/** Requests for pieces of files, and the answers to them. */
+/** The format of the requests and responses with which a member downloads a file from a peer, piece by piece. */
 import type { MemberId } from "../../ids";
 import type { PeerHandler } from "../../ports";
 import type { HeaderList } from "../http2/stream";

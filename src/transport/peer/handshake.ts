@@ -13,7 +13,7 @@ export const messagePaths = {
   bulk: "/keelson/peer/messages/bulk",
 } as const;
 export const filePath = "/keelson/peer/file";
-/** A member that cannot be dialed requests this path to open a reverse connection. See `offers.ts`. */
+/** A member that cannot be dialed requests this path to open a reverse connection. See `transport/peer/offers.ts`. */
 export const offerPath = "/keelson/peer/offer";
 export type LaneName = keyof typeof messagePaths;
 
@@ -35,7 +35,7 @@ export interface Hello {
 
 /** The header `keelson-peer-urls` is left out if its value would be longer than this. */
 const peerUrlBytesMax = 2_048;
-/** The form of a peer URL that fits into a header: ASCII characters only. */
+/** Matches a peer URL that can be sent in an HTTP header. Only visible ASCII characters are allowed. */
 const peerUrlForm = /^(?:http|unix)s?:\/\/[\x21-\x7e]+$/;
 
 /** The reasons for refusing a peer connection. `retry` says whether trying again may help. */
@@ -159,7 +159,7 @@ export function refusalBody(reason: RefusalReason): Buffer {
 /** The `reason` and `message` of a peer's refusal are truncated to this many characters. */
 const shownTextMax = 200;
 
-/** Parses the JSON body of a refused peer request. Any other body gives the reason "not-a-member". */
+/** Parses the JSON response with which a peer refused a request. Any other body gives the reason "not-a-member". */
 export function readRefusal(
   status: number,
   body: string,

@@ -103,8 +103,8 @@ export class IncomingConnection implements SessionHandler {
     }
     const heard = session.heard;
     session.heard = false;
-    // The peer sent data but no ping. On a slow connection, its ping may be stuck behind a large message, so it
-    // gets no reply. Ping the peer to show that this member is alive.
+    // If the peer sent data but no ping, its ping may be stuck behind a large message on a slow connection. The peer
+    // then gets no ping reply and could think that this member is dead. Send our own ping to prevent that.
     if (heard && !this.#wasPinged && this.#lane !== undefined) session.sendPing();
     this.#wasPinged = false;
     if (this.#silence.check(nowMs, heard, lateMs) <= context.deadMs) return;

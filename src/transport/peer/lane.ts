@@ -37,9 +37,9 @@ import {
 import { etcdLines } from "./etcd-log-lines";
 
 /**
- * The error text for a TLS connection that closes before any response. The likely cause is a rejected client
- * certificate. In TLS 1.3 the server checks it after the client has finished its handshake, and a member then just
- * closes the connection. The words in parentheses are copied from etcd, because scripts search for them.
+ * The error text for a TLS connection that closes before any response. Most likely the other member has rejected our
+ * client certificate. In TLS 1.3 that happens after our side of the handshake has finished, so we see only a closed
+ * connection. The words in parentheses are copied from etcd, because scripts search for them.
  */
 const certificateRefused =
   "closed without an answer, as by a member that refuses this certificate (remote error: tls: bad certificate)";
@@ -54,9 +54,9 @@ export interface LaneEvents {
   /** Called when messages were dropped here, because there is no connection or the queue is full. */
   dropped(messages: number): void;
   roundTrip(ms: number): void;
-  /** Takes an unused reverse connection that the other member has opened (see `offers.ts`), if there is one. */
+  /** Takes an unused reverse connection opened by the other member, if there is one (`transport/peer/offers.ts`). */
   spare(): Duplex | undefined;
-  /** Whether `incarnation` is an old process of the other member, and a newer process of it is connected. */
+  /** Whether the other member's process `incarnation` has been replaced by a newer process that is now connected. */
   isSuperseded(incarnation: bigint): boolean;
 }
 
@@ -126,7 +126,7 @@ export class Lane implements ClientReceiver {
     return !this.open && this.#absences >= Math.max(1, this.#urls.length);
   }
 
-  /** Whether the lane is open over a reverse connection, which the other member dialed (see `offers.ts`). */
+  /** Whether the lane is open over a reverse connection, dialed by the other member (`transport/peer/offers.ts`). */
   get isOpenBySpare(): boolean {
     return this.open && this.#bySpare;
   }
@@ -147,9 +147,11 @@ export class Lane implements ClientReceiver {
   }
 
   /**
-   * Queues a message, to be sent at the end of this event-loop turn. Returns false if the queue is full or there is no
-   * connection. While the lane is still connecting, it accepts all messages except proposals. Those would be lost if
-   * connecting failed, so the caller keeps them until the lane is open.
+   * Queues a message, to be sent at the end of this event-loop turn. Returns false if the queue is full or the lane is
+   * down.
+   *
+   * While the lane is connecting, only proposals are refused. A queued proposal would be lost if connecting failed, so
+   * the caller keeps it until the lane is open.
    */
   send(message: PeerMessage): boolean {
     if (this.#state === "waiting" || this.#state === "closed") {
@@ -180,8 +182,8 @@ export class Lane implements ClientReceiver {
   }
 
   /**
-   * Called when the other member has connected to this one. Reconnects if the lane is down, or if it is still connected
-   * to a process from before that member's restart.
+   * Called when the other member has connected to this one. Reconnects if the lane is down. Also reconnects if the
+   * other member has restarted since the lane was opened.
    */
   greeted(incarnation: bigint): void {
     if (this.#state !== "open" || (this.#incarnation ?? incarnation) === incarnation) this.kick();
@@ -199,8 +201,8 @@ export class Lane implements ClientReceiver {
   }
 
   /**
-   * If the lane is down, tries to use a connection that the other member dialed (see `offers.ts`). Returns true if it
-   * took such a connection.
+   * If the lane is down, takes an unused reverse connection that the other member has opened (see
+   * `transport/peer/offers.ts`). Returns true if one was taken.
    */
   useSpare(): boolean {
     if (this.#state !== "waiting" && this.#state !== "dialing") return false;
@@ -213,7 +215,10 @@ export class Lane implements ClientReceiver {
     return true;
   }
 
-  /** Pings the connection, or closes it if it was silent too long. `lateMs` is how late the check's timer fired. */
+  /**
+   * Sends a ping, or closes the connection if nothing has been received for too long. `lateMs` is how late the caller's
+   * timer fired.
+   */
   check(nowMs: number, lateMs: number): void {
     const session = this.#session;
     if (session === undefined || this.#silence === undefined) return;
@@ -348,8 +353,8 @@ export class Lane implements ClientReceiver {
   }
 
   /**
-   * Writes queued bytes to the stream. `wantRoom` requests this call. It comes at the end of the event-loop turn, or
-   * later if flow control or the socket blocks sending.
+   * Writes queued bytes to the stream. The HTTP/2 session calls this after `wantRoom()`: at the end of the event-loop
+   * turn, or later if flow control or the socket blocks sending.
    */
   onRoom(stream: ClientStream): void {
     this.#roomWanted = false;
@@ -418,7 +423,7 @@ export class Lane implements ClientReceiver {
     this.#empty();
     this.#state = "waiting";
     this.#urlAt++;
-    // The member's other URLs are tried after only a short pause.
+    // If the other member has more URLs to try in this round, use the shortest pause instead of backing off.
     const moreUrls = this.#urls.length > 1 && this.#urlAt % this.#urls.length !== 0;
     const longestMs = moreUrls
       ? retryFirstMs
@@ -469,7 +474,7 @@ export class Lane implements ClientReceiver {
     if (this.#ends.length > 0) this.#ends = [];
   }
 
-  /** Drops sent messages from `#ends`. Also drops their bytes from `#queue`, once they make up at least half of it. */
+  /** Drops sent messages from `#ends`. Their bytes are dropped from `#queue` once half of the queue has been sent. */
   #forgetSent(): void {
     const sent = this.#sentTo + this.#shifted;
     while (this.#firstEnd < this.#ends.length && this.#ends[this.#firstEnd]! <= sent) this.#firstEnd++;

@@ -10,14 +10,14 @@ export const queueBytesKept = 4 * 1024 ** 2;
 /** `call` and `call-answer` messages above this size use the bulk connection, so that they cannot delay heartbeats. */
 export const urgentMessageBytesMax = 16 * 1024;
 /**
- * Limit for one message: the largest request that `--max-request-bytes` can allow, and a little more for the
- * fields around it. It does not depend on the actual value of that flag. Members may have different values,
- * and a request that one of them has accepted must reach the others.
+ * The size limit for one peer message: the highest possible `--max-request-bytes`, plus room for the message's other
+ * fields. The configured value of that flag is not used, because it may differ between members. A request that one
+ * member has accepted must still reach the others.
  */
 export const messageBytesMax = 1024 ** 3 + 16 * 1024 ** 2;
 /** The HTTP/2 flow-control window for receiving on each stream from another member. */
 export const streamWindowBytes = 8 * 1024 ** 2;
-/** Peer connections share a budget of this many unsent bytes. While it is used up, each one buffers much less. */
+/** A shared limit for the unsent bytes of peer connections. Above it, each connection gets a much smaller buffer. */
 export const answerBytesInFlightMax = 64 * 1024 ** 2;
 
 /** Limits for file downloads between members: the size of one piece, and the length of a file name. */
@@ -32,13 +32,13 @@ export const fileConnectionIdleMs = 30_000;
 
 /** Limit for the connections at the peer port. Further ones are closed at once. */
 export const connectionsMax = 512;
-/** A connection is closed if no member has introduced itself on it within this time. */
+/** A connection is closed if it has not completed the peer handshake within this time. */
 export const helloTimeoutMs = 5_000;
 /** How many requests one connection may have open at the same time. */
 export const streamsPerConnectionMax = 16;
-/** How many refused or non-peer requests, such as GET /members, one connection may make before it is closed. */
+/** A connection is closed after this many requests that were refused or are not peer traffic (such as GET /members). */
 export const foreignRequestsMax = 100;
-/** Limits for a request over HTTP/1.1: the size of its head, and the time until the head has arrived. */
+/** Limits for the headers of an HTTP/1.1 request: their size, and how long they may take to arrive. */
 export const pageHeadBytesMax = 16 * 1024;
 export const pageTimeoutMs = 5_000;
 /**
@@ -47,18 +47,21 @@ export const pageTimeoutMs = 5_000;
  */
 export const pageLingerBytesMax = 1024 ** 2;
 export const pageLingerMs = 1_000;
-/** How many idle reverse connections (see `offers.ts`) this member keeps per peer. */
+/**
+ * How many idle reverse connections this member keeps per peer. On a reverse connection, one member dials and the other
+ * sends (see `transport/peer/offers.ts`).
+ */
 export const sparesMax = 3;
-/** How many reverse connections (see `offers.ts`) from this member to one other member may be in use. */
+/** This member opens no further reverse connection to a peer that is already using this many. */
 export const offersUsedMax = 4;
 /** How many pings a connection may send in 10 s. */
 export const pingsMax = 2_000;
 
 /** A connection counts as broken after being silent for the election timeout or this time, whichever is longer. */
 export const deadMsMin = 500;
-/** A connection counts as broken after `deadMs` of silence. It is checked this many times in that period. */
+/** How many liveness checks run per `deadMs`. A connection counts as broken after `deadMs` of silence. */
 export const checksPerDeadTime = 2;
-/** The shortest timeout for connecting, and for the handshake. */
+/** Connecting and the handshake time out after the election timeout or this time, whichever is longer. */
 export const dialTimeoutMsMin = 1_000;
 /** Bounds of the exponential reconnect backoff. Jitter shortens each delay by up to half. */
 export const retryFirstMs = 20;

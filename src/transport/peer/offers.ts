@@ -11,8 +11,8 @@ import { helloHeaders, offerPath } from "./handshake";
 import { offersUsedMax, pageHeadBytesMax, retryRefusedMs } from "./limits";
 
 /**
- * A reverse connection is opened after this many consecutive calls of `check` find no connection from the other member.
- * The delay gives that member time to finish dialing.
+ * If `check` finds no connection from the other member this many times in a row, a reverse connection is opened. The
+ * delay gives that member time to finish dialing.
  */
 const missedChecksMax = 2;
 
@@ -27,7 +27,7 @@ export class Offers {
   #missedChecks = 0;
   #retryAtMs = 0;
 
-  /** `take` gets each connection on which the other member begins to send. */
+  /** `take` is called with a reverse connection as soon as the member `to` starts sending on it. */
   constructor(context: PeerContext, to: MemberId, take: (socket: Socket) => void) {
     this.#context = context;
     this.#to = to;
@@ -54,8 +54,8 @@ export class Offers {
   }
 
   /**
-   * Closes a reverse connection that has stayed unused too long, so that a new one is opened. The other member or a
-   * firewall may have dropped it, which goes unnoticed without traffic.
+   * Closes a reverse connection that has been unused too long, so that a new one is opened. The other member or a
+   * firewall may have dropped the idle connection without this member noticing.
    */
   #dropUnused(): void {
     const { options, dialTimeoutMs } = this.#context;

@@ -18,8 +18,8 @@ export interface MemberPage {
 export interface PeerPages {
   readonly clusterId: bigint;
   /**
-   * Returns undefined while the list may be incomplete, because a reader would think that the missing members were
-   * removed.
+   * The cluster's members, or undefined while this member may not know all of them yet. A partial list would wrongly
+   * suggest that the missing members were removed.
    */
   members(): readonly MemberPage[] | undefined;
   versions(): { readonly etcdserver: string; readonly etcdcluster: string; readonly storage: string };
@@ -33,7 +33,7 @@ export interface PeerTransportOptions {
    * one.
    */
   readonly listenUrls: readonly string[];
-  /** How https URLs are served. */
+  /** TLS settings for listening on https URLs. */
   readonly security?: SecurityOptions;
   /** TLS settings for dialing https peer URLs. Default: the system's CAs, and no client certificate. */
   readonly outgoingTls?: OutgoingTls;
@@ -44,9 +44,12 @@ export interface PeerTransportOptions {
   readonly log: Logger;
   /** A member from which nothing is received for about this long counts as disconnected. */
   readonly electionTimeoutMs: number;
-  /** A connection is closed if no member has introduced itself on it within this time. Default 5 s. */
+  /** A connection is closed if it has not completed the peer handshake within this time. Default 5 s. */
   readonly helloTimeoutMs?: number;
-  /** Returns undefined while the member is starting. Pages are then answered with status 503. */
+  /**
+   * Returns the data for /members and /version. While the member starts, returns undefined, and those paths respond
+   * with status 503.
+   */
   readonly pages: () => PeerPages | undefined;
   readonly metrics?: Metrics["network"];
   /**
@@ -67,6 +70,6 @@ export interface PeerTransport extends Peers {
   roundTripMs(id: bigint): number | undefined;
   /** Whether another member has successfully dialed one of this member's advertised peer URLs. */
   readonly isDialed: boolean;
-  /** Whether a peer URL leads to this process. */
+  /** Whether a connection to this peer URL reaches this very process. */
   leadsHere(url: string): Promise<boolean>;
 }

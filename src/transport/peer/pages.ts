@@ -37,8 +37,8 @@ export class PeerPageServer {
   }
 
   /**
-   * Serves HTTP/1.1 connections. `offered` handles requests for reverse connections (see `offers.ts`), and returns
-   * undefined if it has taken over the socket.
+   * Creates the HTTP/1.1 server. The callback `offered` handles requests for reverse connections (see
+   * `transport/peer/offers.ts`). The callback returns undefined if it has taken over the socket.
    */
   http1(offered: (request: PageRequest) => PageAnswer | undefined): HttpServerLike {
     return createSingleRequestServer({

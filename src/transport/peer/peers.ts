@@ -36,9 +36,8 @@ interface Peer {
   readonly bulk: Lane;
   readonly files: FileClient;
   /**
-   * Reverse connections, which the receiver opens instead of the sender (see `offers.ts`). `offers` opens the
-   * connections on which the peer can send to us. `spares` are unused connections that the peer has opened so that we
-   * can send to it.
+   * A reverse connection is dialed by the member that receives on it; see `transport/peer/offers.ts`. `offers` dials
+   * such connections to this peer. `spares` are those that the peer has dialed and that we do not send on yet.
    */
   readonly offers: Offers;
   readonly spares: Duplex[];
@@ -181,7 +180,7 @@ class HttpPeers implements PeerTransport, PortHost {
     await this.#listener?.close();
   }
 
-  // The methods of `PortHost`, which the peer port calls.
+  // These methods implement `PortHost`. `#port` calls them to handle incoming connections.
 
   get context(): PeerContext | undefined {
     return this.#closed ? undefined : this.#context;
@@ -288,8 +287,8 @@ class HttpPeers implements PeerTransport, PortHost {
   }
 
   /**
-   * Checks all connections at a fixed interval. A late check means that this process was paused. That delay is not
-   * counted as time in which the other members were silent.
+   * Checks all connections at a fixed interval. If the timer fires late, this process was paused. The pause does not
+   * count towards the connections' timeouts, because the other members did not cause it.
    */
   #scheduleCheck(checkMs: number): void {
     const { clock } = this.#options;

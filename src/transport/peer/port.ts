@@ -1,6 +1,6 @@
 /**
- * The peer port. It gets connections from members, from new members that ask
- * for the member list, and from clients by mistake.
+ * Serves the peer port. Connections come from other members, from joining members that ask for the member list, and
+ * from clients that use the wrong port.
  */
 import type { Duplex } from "node:stream";
 import { commonLevel } from "../../feature-level";

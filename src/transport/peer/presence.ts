@@ -33,7 +33,7 @@ export class Presence {
     private readonly events: PresenceEvents,
   ) {}
 
-  /** The time since which both of the member's connections ("urgent" and "bulk") have been up. Otherwise undefined. */
+  /** When the second of the member's two connections ("urgent" and "bulk") came up. Undefined while either is down. */
   activeSinceMs(id: MemberId): number | undefined {
     return this.#members.get(id)?.sinceMs;
   }
@@ -47,13 +47,13 @@ export class Presence {
   isSuperseded(id: MemberId, incarnation: bigint): boolean {
     const known = this.#members.get(id);
     // Incarnation ids are random, so they cannot be ordered. The process that connected last counts as the newer one
-    // for as long as it stays connected. README.md says why.
+    // for as long as it stays connected. `transport/peer/README.md` says why.
     return known !== undefined && known.lanes.size > 0 && this.#earlier.get(id)?.has(incarnation) === true;
   }
 
   /**
-   * Registers a connection and closes the previous one of the same `lane`. If the member has restarted, also closes all
-   * connections from its old process.
+   * Registers a connection and closes the previous one of the same kind ("urgent" or "bulk"). If the member has
+   * restarted, also closes all connections from its old process.
    */
   arrived(
     { from: id, incarnation, levels }: Pick<Hello, "from" | "incarnation" | "levels">,

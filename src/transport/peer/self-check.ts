@@ -24,7 +24,7 @@ export function leadsHere(context: PeerContext, url: string): Promise<boolean> {
       const end = (): void => session.destroy("answered");
       const cancelTimer = options.clock.after(dialTimeoutMs, end);
       const receiver: ClientReceiver = {
-        // The receiver refuses this request, because it claims to come from this very member. That does not matter: the
+        // The server refuses this request, because we send it with our own member id. That does not matter: the
         // response headers still identify the process that answered.
         onHeaders(_status, headers) {
           const [from, incarnation] = ["keelson-from", "keelson-incarnation"].map((name) =>

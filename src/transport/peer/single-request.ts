@@ -14,7 +14,7 @@ export interface PageRequest {
   readonly path: string;
   readonly address: string;
   header(name: string): string | undefined;
-  /** Accepts a protocol upgrade and returns the socket. The handler then needs to return no `PageAnswer`. */
+  /** Accepts a protocol upgrade and returns the socket. After calling this, the handler must return undefined. */
   takeOver(): Duplex;
 }
 
@@ -25,14 +25,14 @@ export interface PageAnswer {
 }
 
 interface ServerParts {
-  /** Answers a request. Undefined when the connection was taken over. */
+  /** Returns the response to a request, or undefined after calling `request.takeOver()`. */
   answer(request: PageRequest): PageAnswer | undefined;
   /** Called when the first bytes are neither HTTP/2 nor HTTP/1.1. */
   malformed(address: string): void;
 }
 
 const requestLine = /^([A-Z]{1,32}) (\S+) HTTP\/1\.[01]$/;
-/** Matches the beginning of a request's first line while the line is incomplete. */
+/** Matches an incomplete request line that could still become valid, such as "GE" or "GET /mem". */
 const beginning = /^[A-Z]{1,32}(?: |$)/;
 
 export function createSingleRequestServer(parts: ServerParts): HttpServerLike {

@@ -30,7 +30,7 @@ function commonNameOf(certificate: X509Certificate): string {
   return typeof names === "string" ? names : names.at(-1)!;
 }
 
-/** The common name in the client's certificate. Undefined unless the client has a verified certificate with one. */
+/** The common name in the client's certificate. Undefined if there is no verified certificate or no common name. */
 export function clientNameOf(socket: Duplex): string | undefined {
   const { encrypted, authorized } = socket as Partial<TLSSocket>;
   if (encrypted !== true || authorized !== true) return undefined;

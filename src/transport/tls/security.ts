@@ -34,7 +34,10 @@ export function clientTlsOf(settings: TlsSettings | undefined): ClientTls {
   return { certFile, keyFile, caFile: settings.trustedCaFile, insecureSkipVerify };
 }
 
-/** TLS settings for dialing other members. As in etcd, the limits on versions, ciphers and names apply here too. */
+/**
+ * TLS settings for dialing other members. As in etcd, the peer listener's allowed TLS versions, ciphers and certificate
+ * names also apply to these outgoing connections.
+ */
 export function outgoingTls(settings: TlsSettings): OutgoingTls {
   const { ciphers, minVersion, maxVersion } = settings;
   const files = clientTlsOf(settings);

@@ -69,7 +69,7 @@ export function revocationList(...certificates: readonly (string | Buffer)[]): B
   );
 }
 
-/** Settings of a listener with this certificate, and none of the other options. */
+/** TLS settings for a listener with this certificate. Other options are off unless `more` sets them. */
 export function tlsSettings(files: PairFiles, more: Partial<TlsSettings> = {}): TlsSettings {
   return {
     ...files,

@@ -68,7 +68,7 @@ export class TlsDoor {
     });
   }
 
-  /** Queues a connection for the TLS handshake. No bytes may have been read from the socket yet. */
+  /** Queues a connection for the TLS handshake. The caller must not have read from the socket. */
   accept(socket: Socket): void {
     this.#waiting.push(socket);
     if (this.#waiting.length === 1) setImmediate(() => this.#beginSome());

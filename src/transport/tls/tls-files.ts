@@ -1,4 +1,4 @@
-/** The files of one set of TLS settings. They are read again when they have changed. */
+/** Loads the certificate, key, CA and CRL files for client TLS or peer TLS. Reloads them when they change. */
 import { X509Certificate } from "node:crypto";
 import { readFileSync, statSync } from "node:fs";
 import { createSecureContext } from "node:tls";

@@ -40,7 +40,7 @@ const replaceFix =
   "If the other members work, remove this one and join it again with an empty directory. Otherwise: keelson snapshot restore.";
 const newerFix = "Run the newer Keelson that wrote this directory.";
 
-/** Turns an error into a finding. Environment errors, such as a full TMPDIR, are not reported as corruption. */
+/** Reports corrupt data or a too new format as a finding. Rethrows other errors, such as a full TMPDIR. */
 function damage(check: string, error: unknown): Finding {
   const { name, code, cause } = error as Error & { code?: string; cause?: { code?: string } };
   const text = `${messageOf(error).split(/\. |; /, 1)[0]}.`;
@@ -63,7 +63,10 @@ async function openDatabase(path: string): Promise<Database> {
   return openTemporary((to) => copyDatabase(path, to));
 }
 
-/** Opens the oldest state database that has applied all entries dropped from the Raft log. */
+/**
+ * Opens the oldest state database that is recent enough: it must have applied every entry that was dropped from the
+ * start of the Raft log.
+ */
 async function openState(paths: readonly string[], scan: Scan | undefined): Promise<StateMachine> {
   const needed = Math.max(scan?.index.start.index ?? 0, scan?.snapshot?.index ?? 0);
   const database = await openDatabase(paths[0]!);
@@ -177,7 +180,7 @@ async function examineState(
           compactedAtMs && nowMs - compactedAtMs,
         )
       : ok("compaction", "Automatic compaction is on."),
-    // A stopped member's data cannot show whether scheduled backups are currently on time.
+    // The schedule is not checked: a stopped member's data cannot show whether backups are on time now.
     judgeBackup(last && { ageMs: nowMs - last.takenAtMs, place: last.place }, undefined),
   ];
 }
@@ -199,8 +202,8 @@ export async function examineDirectory(
   serverFlags: readonly string[],
   hasSettings: boolean,
 ): Promise<Finding[]> {
-  // Matches the environment variables to ignore. A variable that duplicates one of `serverFlags` would make the parser
-  // fail. CONFIG_FILE would override the given directory.
+  // Two kinds of environment variables must be ignored. One that repeats a flag in `serverFlags` makes the parser fail.
+  // CONFIG_FILE overrides the directory that the user asked to examine.
   const replaced = new RegExp(
     `^(?:ETCD|KEELSON)_(?:CONFIG_FILE|${serverFlags.map((flag) => flag.slice(2, flag.indexOf("=")).replace("-", "_")).join("|")})$`,
     "i",

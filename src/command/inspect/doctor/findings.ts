@@ -1,4 +1,4 @@
-/** The rules that `keelson doctor` applies to running clusters and to data directories alike. */
+/** Checks of `keelson doctor` that are used for both running clusters and data directories. */
 import { bytes, count, counted, milliseconds, percent, span } from "../screen";
 
 export interface Finding {
@@ -24,7 +24,9 @@ export const fail = (check: string, text: string, fix: string): Finding => ({
   fix,
 });
 
-/** Returns the findings that are not "ok". If there are none, returns the first finding, or `otherwise`. */
+/**
+ * Returns the findings that are not "ok". If all are "ok", returns the first. For an empty list, returns `otherwise`.
+ */
 export function problemsOr(findings: readonly Finding[], otherwise: Finding): Finding[] {
   const problems = findings.filter(({ state }) => state !== "ok");
   return problems.length > 0 ? problems : [findings[0] ?? otherwise];
@@ -117,8 +119,8 @@ export function judgeAlarm(type: string, who: string): Finding {
 }
 
 /**
- * Checks that the history gets compacted. Used when auto-compaction is off or its setting is unknown. That alone is not
- * a problem, because a client such as Kubernetes may compact.
+ * Checks that the history gets compacted. Used when auto-compaction is off or its setting is unknown. A cluster can be
+ * healthy without auto-compaction, because a client such as Kubernetes may request compactions.
  */
 export function judgeHistory(
   lead: string,

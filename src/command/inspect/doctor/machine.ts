@@ -33,7 +33,7 @@ const syncsMsMax = 2_000;
 /** The types of tmpfs and ramfs, from statfs(2). */
 const inMemory: ReadonlySet<number> = new Set([0x01021994, 0x858458f6]);
 
-/** Measures the disk by writing and syncing an unlinked file, as the Raft log would. */
+/** Measures fsync latency by writing and syncing a temporary file in the way the Raft log does. */
 export function examineDisk(directory: string): Finding {
   let file: number | undefined;
   try {
@@ -67,7 +67,7 @@ export function examineDisk(directory: string): Finding {
   }
 }
 
-/** Tries to listen on a URL, and returns the error code on failure. For a host name, it binds 0.0.0.0. */
+/** Tries to listen on a URL, and returns the error code on failure. Uses 0.0.0.0 for any host name but localhost. */
 function bindProblem(url: string): Promise<string | undefined> {
   const { hostname, port, protocol } = new URL(url);
   const address = hostname === "localhost" ? "127.0.0.1" : hostname.replace(/^\[|\]$/g, "");

@@ -1,4 +1,4 @@
-/** Writes the rows of a query as they come, so that a million of them need no more memory than a few. */
+/** Streams the rows of a query result, so that memory use does not grow with the number of rows. */
 import { counted, jsonText, safe, screenFor, table } from "../screen";
 
 export type Value = string | number | bigint | Uint8Array | null;

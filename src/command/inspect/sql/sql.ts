@@ -60,7 +60,8 @@ async function answer(database: Database, sql: string, form: string): Promise<bo
       : "";
     throw new Error(messageOf(error) + hint, { cause: error });
   }
-  // In a subquery, SQLite renames duplicate columns, which would otherwise collide in the row object.
+  // Wrap the query in a subquery, which makes SQLite rename duplicate column names. Rows are returned as objects, so
+  // columns with the same name would overwrite each other.
   using statement = database.prepare<Record<string, Value>, []>(
     /^explain/i.test(sql) ? sql : `SELECT * FROM (${sql})`,
   );

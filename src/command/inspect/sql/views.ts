@@ -20,7 +20,7 @@ const versionColumns = `key,
   (SELECT strftime('%Y-%m-%d %H:%M:%S', time_ms / 1000, 'unixepoch') FROM time_marks
     WHERE revision <= mod_revision ORDER BY revision DESC LIMIT 1) AS time`;
 
-/** Temporary views hide the stored tables of the same name. */
+/** The views that users can query. A view shadows a stored table of the same name, such as `leases`. */
 const views = {
   keys: `SELECT ${versionColumns} FROM versions v WHERE version > 0
     AND NOT EXISTS (SELECT 1 FROM versions later WHERE later.key = v.key AND later.sequence > v.sequence)`,

@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** Describes the permissions of a role as text, and has the form fields for choosing a key range. */
+/** Formats a role's permissions as text. Also provides the form fields for choosing a key range. */
 import { compareBytes, emptyBytes, prefixRangeEnd } from "../../../bytes";
 import { Permission_Type as Type } from "../../../proto/gen/etcd/auth_pb";
 import type { Grant, Keys } from "../../../service/rights";

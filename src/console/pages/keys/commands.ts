@@ -47,7 +47,7 @@ export function etcdctl(
   ...bytes: readonly Uint8Array[]
 ): Command | undefined {
   const words = bytes.map(argumentOf);
-  // A key that begins with a dash would be taken for a flag.
+  // Without "--", etcdctl would parse a key that begins with a dash as a flag.
   if (!command.endsWith(" --") && bytes.some((one) => one[0] === 0x2d)) words.unshift("--");
   if (words.includes(undefined)) return undefined;
   const text = [`etcdctl --endpoints=${origin}`, command, ...words].join(" ");
@@ -79,7 +79,7 @@ export function curlTxn(origin: string, body: object, guards: readonly string[] 
   );
 }
 
-/** The curl option that confirms a delete in the protected prefixes `guards`. It begins with a space. */
+/** The curl option that confirms deleting keys under protected prefixes (`guards`). The text begins with a space. */
 export function confirmOption(guards: readonly string[]): string {
   return guards.length === 0 ? "" : ` -H ${shellQuoted(`Keelson-Confirm: ${confirmationOf(guards)}`)}`;
 }

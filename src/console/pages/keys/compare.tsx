@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** Compares a prefix at two points in history, and undoes all of the difference or a part of it. */
+/** The page that compares the keys under a prefix at two revisions. The user can undo some or all of the changes. */
 import { emptyBytes, fromBinaryString, toBinaryString } from "../../../bytes";
 import { Problem } from "../../../transport/http/problem";
 import { Empty } from "../../components/boxes";
@@ -43,7 +43,10 @@ import { protectedAmong } from "./confirmations";
 const rowsMax = 50;
 const usualStart = "15 min ago";
 
-/** Identifies one side of the comparison in a URL. A relative time such as "5 min ago" would not stay fixed. */
+/**
+ * The URL parameter for one side of the comparison: a moment's name or a revision number. With a relative time such as
+ * "5 min ago", the link would show something else later.
+ */
 const fixed = ({ moment, revision }: Side): string => moment ?? String(revision);
 const hrefOf = ({ prefix, before, after }: Sides): string =>
   address("/ui/keys/compare", { ...parameter("prefix", prefix), from: fixed(before), to: fixed(after) });

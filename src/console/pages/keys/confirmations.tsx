@@ -14,7 +14,7 @@ import { prefixRange, type Range } from "./store";
 
 const wordOf = (prefix: string): string => plainLine(fromBinaryString(prefix)).trim() || "all keys";
 
-/** The protected prefixes that the deletion of these ranges touches, as binary strings. */
+/** Returns the protected prefixes that would be affected if `ranges` were deleted. The prefixes are binary strings. */
 export function protectedIn({ services, call }: PageRequest, ranges: readonly Range[]): string[] {
   return [
     ...new Set(ranges.flatMap(({ key, rangeEnd }) => services.protection.covering(key, rangeEnd, call))),
@@ -22,8 +22,8 @@ export function protectedIn({ services, call }: PageRequest, ranges: readonly Ra
 }
 
 /**
- * Returns the protected prefixes under which `writes` would delete a key. The store only guards these prefixes against
- * range deletes. The console also asks for confirmation when single keys are deleted.
+ * Returns the protected prefixes under which `writes` would delete a key. The console asks for confirmation even for a
+ * single key, although the store itself requires it only for range deletes.
  */
 export function protectedAmong(request: PageRequest, prefix: Uint8Array, writes: readonly Write[]): string[] {
   return protectedIn(request, [prefixRange(prefix)]).filter((guard) =>

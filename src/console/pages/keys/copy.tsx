@@ -129,8 +129,8 @@ async function preview(request: PostRequest, verb: Verb): Promise<Outcome> {
   const fresh = await services.browser.confirm(request.call);
   const { revision } = services.store;
   if ((await countSelected(request, selection, revision)) > importKeysMax) throw tooManyKeys();
-  // Collects the old and new key names of a rename. If a name is both old and new, the rename is refused, because its
-  // result would depend on the order of the writes.
+  // Collects the source and target keys of a rename. If a key is both a source and a target, the rename is refused,
+  // because the result would depend on the order of the writes.
   const names = new Set<string>();
   let renamed = 0;
   async function* wanted() {

@@ -75,7 +75,7 @@ async function planOfHits(request: PageRequest, hits: Selection, revision: numbe
   return { targets: { keys: [], prefixes: [] }, hits, revision, count: found.hits, first, fresh, guards };
 }
 
-/** Deletes the keys that matched the search at the preview's revision, but none that matched only later. */
+/** Deletes the keys that matched the search at `revision`, the preview's revision. Newer matches are kept. */
 async function deleteHits(request: PageRequest, hits: Selection, revision: number): Promise<Outcome> {
   const writes: Write[] = [];
   const pace = pacer();

@@ -139,7 +139,7 @@ function rowsFor(text: string): number {
   return Math.min(28, Math.max(8, text.split("\n").length + 1));
 }
 
-/** Hidden fields with the key and its mod revision when editing began, for detecting conflicts. */
+/** Hidden fields for detecting conflicts. They hold the key, and the mod revision that it had when editing began. */
 function Target({ keyBytes, base }: { readonly keyBytes: Uint8Array; readonly base: bigint }): Html {
   return (
     <>

@@ -65,7 +65,10 @@ export function SearchChoices({ request: { query } }: { readonly request: PageRe
   );
 }
 
-/** The input for a revision or time. If `value` could not be parsed, `read` is the Problem to show. */
+/**
+ * The input for a revision or time. `read` is the result of parsing `value`. If that result is a Problem, it is shown
+ * as the field's error.
+ */
 export function WhenField({
   request,
   name,

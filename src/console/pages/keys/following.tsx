@@ -60,7 +60,7 @@ export const stampPage: Page = {
   },
 };
 
-/** Shows the page's revision and a refresh link. With `follows`, the browser refreshes automatically. */
+/** Shows the revision at which the page was read, and a refresh link. If `follows` is true, refreshing is automatic. */
 export function Standing({
   request,
   bounds,

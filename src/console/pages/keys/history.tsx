@@ -135,7 +135,10 @@ export const keyHistory: Page = {
   },
 };
 
-/** The revision at which to read the version written at `revision`. It is never below the compacted revision. */
+/**
+ * Returns a revision at which an old version of a key can still be read. That is `revision`, where the version was
+ * written, or the compacted revision if that is higher.
+ */
 function readable({ services }: PageRequest, revision: number): number {
   return Math.max(revision, services.store.compactedRevision);
 }

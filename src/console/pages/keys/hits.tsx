@@ -6,7 +6,7 @@ import type { Html } from "../../html";
 
 const contextBytes = 40;
 
-/** The first match of each pattern, from left to right. */
+/** Returns the first match of each pattern. The matches are sorted by their start offset. */
 function matchesOf(bytes: Uint8Array, patterns: readonly RegExp[]): { start: number; end: number }[] {
   const text = toBinaryString(bytes);
   return patterns
@@ -43,7 +43,10 @@ export function Marked({
   );
 }
 
-/** The text around the first match, up to the nearest control bytes. In protobuf that is roughly one string field. */
+/**
+ * Returns a short excerpt around the first match. The excerpt stops at control bytes, so in a protobuf value it covers
+ * roughly one string field.
+ */
 export function excerptOf(value: Uint8Array, patterns: readonly RegExp[]): Html | undefined {
   const [match] = matchesOf(value, patterns);
   if (match === undefined) return undefined;

@@ -250,7 +250,7 @@ function nameCell(line: Line, place: KeysPlace, patterns: readonly RegExp[]): Ht
   const others = place.open.filter((one) => !Buffer.from(one).equals(whole));
   const open = line.open ? others : [...others, whole].slice(-openMax);
   const shown = Buffer.from(whole).subarray(line.parentBytes);
-  // The link leads back to this row instead of the top of the page.
+  // The link expands or collapses the prefix. Its URL fragment keeps the browser scrolled to this table row.
   const href = `${keysHref(place, { open, from: place.from })}#${idOf(whole)}`;
   return (
     <span class={depth}>

@@ -1,5 +1,7 @@
 /** @jsxImportSource #console */
-/** The list of keys: as a tree, flat, searched or sorted. Works at any retained revision. */
+/**
+ * The page that lists keys at any uncompacted revision. It has a tree view and a flat view, and can search and sort.
+ */
 import { emptyBytes, fromBinaryString, toBinaryString } from "../../../bytes";
 import type { Position, Progress, SortField } from "../../../service/key-scanner";
 import { patternsOf, wordsOf } from "../../../service/key-search";
@@ -51,7 +53,7 @@ interface List {
   readonly lines: readonly Line[];
   readonly next: Position | undefined;
   readonly count: number | undefined;
-  /** The scan's progress, if the list requires reading all keys below the prefix. */
+  /** The progress of the key scan. Set only if building the list requires reading all keys with the prefix. */
   readonly scan?: Progress;
 }
 

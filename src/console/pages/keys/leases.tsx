@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** Leases with their countdown, keys and holder. They can be granted and revoked. */
+/** The pages that show, grant and revoke leases. */
 import { create } from "@bufbuild/protobuf";
 import { fromBinaryString } from "../../../bytes";
 import { hex16 } from "../../../ids";

@@ -22,7 +22,10 @@ export interface KeysPlace {
   /** Separates the levels of the tree. Empty for a flat list. */
   readonly delimiter: Uint8Array;
   readonly search: SearchText | undefined;
-  /** "keys" and "bytes" sort the prefix's direct children by key count or size. The others give a flat, sorted list. */
+  /**
+   * "keys" sorts the prefix's direct children by their number of keys, and "bytes" by their size. Any other order shows
+   * a flat list of keys instead of the tree.
+   */
   readonly sort: (typeof sorts)[number] | undefined;
   readonly ascending: boolean;
   /** Where this page of the list begins. */

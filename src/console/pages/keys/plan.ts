@@ -88,8 +88,8 @@ export interface Work {
   /** The text for the success message, such as "renamed from a/ to b/". */
   readonly done: string;
   /**
-   * The URL to redirect to after the writes ran as one transaction.
-   * Without this URL, the writes always run as a background job.
+   * Where to redirect if the writes ran as a single transaction. If this is absent, the writes always run as a
+   * background job.
    */
   readonly to?: string;
 }

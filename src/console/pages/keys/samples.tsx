@@ -49,9 +49,9 @@ export function KeySamples({ request }: { readonly request: PageRequest }): Html
           <DiffView of={diffOf(after, after)} label="Of equal values" />
         </div>
       </Section>
-<Section title="Differences of bytes">
-          <DiffView of={diffOf(binary, binary.with(3, 0))} label="Of bytes" />
-</Section>
+      <Section title="Differences of bytes">
+        <DiffView of={diffOf(binary, binary.with(3, 0))} label="Of bytes" />
+      </Section>
       <Section title="The past, and what may be old">
         <PastBanner request={request} revision={1} now={2} href={() => "/ui/kit"} />
         <StaleNotice request={request} />

@@ -1,6 +1,6 @@
 /**
- * The old and new side of a comparison of keys. Each is an uncompacted revision, or a moment: a named revision that
- * stays readable after compaction.
+ * Reads and compares keys at two revisions, called the "sides": `before` and `after`. A compacted revision can be a
+ * side only if it was saved as a moment, which is a named revision that survives compaction.
  */
 import { fromBinaryString, toBinaryString } from "../../../bytes";
 import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
@@ -19,7 +19,7 @@ const heldBytesMax = 64 * 1024 ** 2;
 
 export interface Side {
   readonly revision: number;
-  /** Set if `revision` was compacted: the name of the moment (a named revision) that still keeps its keys. */
+  /** Set only if `revision` was compacted. Names the moment (a saved revision) from which the keys are read instead. */
   readonly moment?: string;
 }
 
@@ -32,7 +32,7 @@ export interface Sides {
 interface Difference {
   readonly key: string;
   readonly kind: ChangeKind;
-  /** The key's KeyValue on the `before` side, if already read. It is kept because reading from a moment is slow. */
+  /** Caches the key's KeyValue at `before`, if the comparison has already read it. Reading it again would be slow. */
   readonly old?: KeyValue | undefined;
 }
 

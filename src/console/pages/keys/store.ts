@@ -39,8 +39,8 @@ interface Found {
 }
 
 /**
- * Reads a key from this member. The value may be out of date. Where that matters, call `browser.confirm()`
- * first.
+ * Reads a key with a serializable read, so the value may be stale. To let this member catch up first, call `confirm` in
+ * `service/key-browser.ts`.
  */
 export async function getKey({ services, call }: StoreAccess, key: Uint8Array, revision = 0): Promise<Found> {
   const request = create(RangeRequestSchema, { key, revision: BigInt(revision), serializable: true });
@@ -64,7 +64,7 @@ export async function countKeys(
   return Number(answer.count);
 }
 
-/** A condition: the key was last changed at this revision. With 0: the key does not exist. */
+/** A transaction condition: the key was last changed at `modRevision`. Pass 0 to require that the key is absent. */
 export function unchanged(key: Uint8Array, modRevision: bigint): Compare {
   return create(CompareSchema, {
     key,
@@ -74,7 +74,7 @@ export function unchanged(key: Uint8Array, modRevision: bigint): Compare {
   });
 }
 
-/** A condition: no key in the range was written after this revision. It does not notice deletions. */
+/** A transaction condition: no key in the range was written after `revision`. It does not detect deletions. */
 export function quietSince({ key, rangeEnd }: Range, revision: bigint): Compare {
   return create(CompareSchema, {
     key,

@@ -154,8 +154,8 @@ function lineOf(row: Row): string | undefined {
 }
 
 /**
- * Returns the shell commands that are equivalent to the transaction. `guards` are protected prefixes whose deletion
- * must be confirmed. etcdctl cannot send that confirmation, so only curl is offered then.
+ * Returns the shell commands that are equivalent to the transaction. `guards` lists the protected prefixes in which the
+ * transaction deletes a range. If there are any, only curl is offered, because etcdctl cannot confirm such a deletion.
  */
 export function commandsOf(origin: string, rows: readonly Row[], guards: readonly string[]): Command[] {
   const [compare, success, failure] = parts.map((part) => rowsIn(rows, part).map(jsonOf));

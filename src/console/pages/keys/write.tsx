@@ -47,7 +47,10 @@ function operationJson({ key, value, lease }: Write): { readonly put?: object; r
   };
 }
 
-/** Shell commands for the writes. They do not compare mod revisions, which will have changed when the script runs. */
+/**
+ * Returns shell commands that make these writes. The commands do not check the keys' mod revisions, because these will
+ * have changed by the time the script runs.
+ */
 export function scriptOf(origin: string, writes: readonly Write[]): string {
   if (!fitsCommand(writes))
     return `# Left out, as too large or secret: the writes to ${plural(writes.length, "key")}`;

@@ -30,7 +30,7 @@ function momentOf({ services, query, call }: PageRequest): MomentInfo {
   return services.moments.get(query.text("name") ?? "", call);
 }
 
-/** Renders the page of a named moment. `badUntil` is a rejected expiry time to show again. */
+/** Renders the page of a moment. If the user entered an invalid expiry time, `badUntil` puts it back in the form. */
 async function content(request: PageRequest, moment: MomentInfo, badUntil?: string): Promise<PageContent> {
   const { nowMs, may, query } = request;
   const asked = queryBytes(query, "prefix") ?? emptyBytes;

@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** The first step of a restore: choosing a snapshot, which is then opened. */
+/** The first step of a restore: the user chooses a snapshot to preview. */
 import type { Preview } from "../../../service/restore/previews";
 import { Problem } from "../../../transport/http/problem";
 import { Section } from "../../components/boxes";

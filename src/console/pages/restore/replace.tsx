@@ -139,7 +139,9 @@ export function Unconfirmed({ request }: { readonly request: PageRequest }): Htm
         >
           <p>
             With <Mono text={source} charactersMax={60} />
-            </p><p>{`The store went on at revision ${done.revision}. Members keep the state of revision ${done.revisionBefore} on their disks until you confirm.`}
+          </p>
+          <p>
+            {`The store went on at revision ${done.revision}. Members keep the state of revision ${done.revisionBefore} on their disks until you confirm.`}
           </p>
           <div class="actions">
             <LinkButton href={`/ui/restores/${id}/confirm`} icon="check">

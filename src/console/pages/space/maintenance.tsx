@@ -18,10 +18,12 @@ import { curlJson } from "../curl-json";
 import { curl, etcdctl } from "../keys/commands";
 import { revisionOfText } from "../keys/when";
 
-/** How long rendering waits for the space scan. Later results arrive as live updates. */
+/**
+ * How long a page waits for the scan of space usage before it renders. A slower scan's result is sent as a live update.
+ */
 export const patienceMs = 30;
 const trail = [{ text: "Space", href: "/ui/space" }];
-/** Default times to compact up to. The preview picks the first one that would remove any history. */
+/** Candidates for the form's default compaction point. The preview picks the first that would remove any history. */
 const suggestions = ["1 h ago", "5 min ago", "now"];
 
 export function Counting(): Html {

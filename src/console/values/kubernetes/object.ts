@@ -65,7 +65,10 @@ function managerOf(entry: Readonly<Record<string, unknown>>): Manager {
   };
 }
 
-/** In FieldsV1, "f:" names a field. "k:", "v:" and "i:" name an item by its keys, value or index. */
+/**
+ * Lists the field paths in a Kubernetes FieldsV1 set. There, the prefix "f:" marks a field name. A list item is
+ * identified by its keys ("k:"), its value ("v:") or its index ("i:").
+ */
 function pathsOf(set: unknown, path: string, depth: number): string[] {
   const children =
     isRecord(set) && depth < depthMax ? Object.entries(set).filter(([name]) => name !== ".") : [];

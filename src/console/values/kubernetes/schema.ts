@@ -1,6 +1,9 @@
 /** The types of `schemas.json.gz`, which describes the protobuf messages of Kubernetes. */
 
-/** Field types with their own JSON form. The first four are protobuf scalars; the others are wrapper messages. */
+/**
+ * Field types that are converted to JSON without a message schema. "string", "bool", "int" and "bytes" are protobuf
+ * scalars. The others are messages that wrap a single JSON value.
+ */
 export type PlainType =
   | "string"
   | "bool"

@@ -2,8 +2,8 @@
 import { Tally } from "./tally";
 
 /**
- * A period has tables of request counts by method, client, prefix and key. Each table keeps only its top rows.
- * The current period keeps more rows than an ended one, so that a new row has time to reach the top.
+ * Row limits for the tables of a period, which count requests by method, client, prefix and key. Only the busiest rows
+ * are kept. The current period has a higher limit, so that a new row is not dropped before its count can grow.
  */
 const endedRowsMax = 48;
 const openRowsMax = 192;
@@ -29,8 +29,8 @@ export class Periods {
   }
 
   /**
-   * Returns the tally of the period that contains `atMs` in tier `level`. If this starts a new period, the previous
-   * period is added to the next coarser tier.
+   * Returns the tally of the period in `#tiers[level]` that contains `atMs`. Creates that period if it is new. The
+   * counts of the previous period are then added to the next tier, which has longer periods.
    */
   #open(level: number, atMs: number): Tally {
     const { periodMs, keptMs, periods } = this.#tiers[level]!;

@@ -10,12 +10,12 @@ const client = {
   agent: Type.Optional(Type.String()),
 };
 
-/** What requests are grouped by in the statistics: method, client, key or prefix. `key` is a binary string. */
+/** Identifies a group of requests in the statistics, by method, client, key or prefix. `key` is a binary string. */
 const SubjectShape = Type.Object({
   method: Type.Optional(Type.String()),
   ...client,
   ...span,
-  /** True if these were single-key requests under the prefix, rather than range requests. */
+  /** True if each request in this group was for a single key under the prefix, rather than for a range. */
   oneByOne: Type.Optional(Type.Boolean()),
 });
 export type Subject = Readonly<Static<typeof SubjectShape>>;

@@ -1,6 +1,6 @@
 /**
- * Counts the requests of all APIs, and samples some in detail. An unsampled request costs one subtraction and
- * three comparisons. See `README.md` in this folder for the sampling rules.
+ * Counts the requests of all APIs, and samples some in detail. An unsampled request costs one subtraction and three
+ * comparisons. See `service/status/activity/README.md` for the sampling rules.
  */
 import type { TracedCall } from "../../../api/call";
 import type { Clock } from "../../../ports";
@@ -12,7 +12,7 @@ import type { Row, SlowRequest, Subject } from "./report";
 /** Each method gets this many samples per second, plus one for every `requestsPerExtraSample` requests. */
 const samplesPerSecond = 20;
 const requestsPerExtraSample = 500;
-/** Requests with this much processing time are always sampled, which adds less than 1 % to their cost. */
+/** A request that takes at least this much processing time is always sampled. Sampling adds under 1 % to its cost. */
 const costlyMs = 1;
 const slowPerSecondMax = 4;
 const nameCharactersMax = 64;
@@ -60,7 +60,7 @@ interface SamplerOptions {
 
 export class Sampler {
   readonly slowMs: number;
-  /** Requests since the start, up to the last {@link tick}. */
+  /** The total number of requests of each kind, as of the last {@link tick}. */
   readonly requests: Record<MethodKind, number> = { range: 0, put: 0, txn: 0, delete: 0, other: 0 };
   readonly periods = new Periods();
   readonly #options: SamplerOptions;
@@ -142,14 +142,11 @@ export class Sampler {
       responseBytes: sizes.answerBytes + trace.streamedBytes,
       ...(error === undefined ? {} : { error }),
     });
-    // Under overload all requests are slow, so raise the threshold for recording them.
+    // Under overload, every request is slow. So once enough are recorded in this second, record only even slower ones.
     if (this.#slow.length >= slowPerSecondMax) this.#slowFloorMs = 1.25 * durationMs;
   }
 
-  /**
-   * Adds the pending samples to the current period, and adjusts each method's sampling rate. Called once a
-   * second.
-   */
+  /** Called once a second. Moves the collected samples into `periods`, and adjusts each method's sampling rate. */
   tick(): void {
     const sinceMs = this.#tickedAtMs;
     this.#tickedAtMs = this.#options.clock.monotonicMs() - this.#startedAtMs;
@@ -175,16 +172,18 @@ export class Sampler {
     this.#slowCount = this.#slowFloorMs = 0;
   }
 
-  /** The request statistics of the `windowMs` before the last {@link tick}. */
+  /**
+   * Sums the request statistics over a time window. The window is `windowMs` long and ends at the last {@link tick}.
+   */
   sum(windowMs: number): ReturnType<Periods["sum"]> {
     return this.periods.sum(windowMs, this.#tickedAtMs);
   }
 }
 
-/** The first word of a User-Agent header. Clients choose it, so only a few harmless characters are kept. */
+/** The first word of a User-Agent header. The header is untrusted, so length and character set are restricted. */
 export function agentName(header: string | undefined): string {
   const word = /^[\w.+/-]{1,40}/.exec(header ?? "")?.[0] ?? "";
-  // Copy the word from a long header, because a substring would keep the whole header in memory.
+  // If the header is long, copy the word. A plain substring keeps the whole header in memory.
   return header !== undefined && header.length > 256 ? Buffer.from(word).toString() : word;
 }
 

@@ -9,8 +9,8 @@ export interface Sight {
   /** True for root, and for everybody while authentication is off. */
   readonly seesAll: boolean;
   /**
-   * Whether the caller may see activity of this client or key. A non-root caller sees only their own user's clients,
-   * and only keys they may read.
+   * Whether the caller may see the activity of this client or key. A non-root user sees only clients that are logged in
+   * as that user, and only keys that the user may read.
    */
   sees(subject: Subject): boolean;
 }

@@ -25,7 +25,7 @@ export function emptyRow(of: Subject = {}): Row {
   };
 }
 
-/** Adds `row` to `sum` with the weight `times`. `samples` and `longestMs` are not weighted. */
+/** Adds the counters of `row` to `sum`, multiplied by `times`. `samples` and `longestMs` are not multiplied. */
 export function addRow(sum: Row, row: Row, times = 1): void {
   sum.requests += row.requests * times;
   sum.samples += row.samples;
