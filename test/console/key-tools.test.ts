@@ -269,7 +269,7 @@ test("history names the writer, and its command begins at its oldest row", async
   const { text } = await visitor.get("/ui/key/history?k=/registry/pods/shop/web");
   expect(text).toMatch(/\d\d:\d\d:\d\d UTC 127\.0\.0\.1/);
   expect(text).toContain('spec.containers[0].image "web:1" → "web:2"');
-  expect(text.replaceAll(/<\/?span[^>]*>/g, "")).toContain(`watch --rev=${first} `);
+  expect(text).toContain(`watch --rev=${first} `);
   const object = (await visitor.get("/ui/key?k=/registry/pods/shop/web")).text;
   expect(object).toMatch(/kind : Pod .* kubectl-edit Update .*UTC spec\.containers\[name=app\]\.image/);
   expect(object).not.toContain("generateName");

@@ -189,7 +189,7 @@ export function Commands({
 /** Keeps the browser from wrapping a line at the hyphens of a flag. */
 function withWholeFlags(command: string): Child {
   return command
-    .split(/(?<= )(--[a-z-]{1,32})/)
+    .split(/(?<= )(--[\w=-]{1,32})(?= |$)/)
     .map((part, at) => (at % 2 === 0 ? part : <span class="nowrap">{part}</span>));
 }
 
