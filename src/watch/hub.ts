@@ -398,8 +398,7 @@ export class WatchHub implements StreamHub {
     const { chunks, bytes } = payloadOf(pending, group.synced.size > 1);
     // Watchers with the same watch id get identical responses, so they share one message object. This is common: ids
     // are per stream, and most clients have only one watcher per stream.
-    let shared: EncodedMessage | undefined;
-    let sharedId: bigint | undefined;
+    const shared: (EncodedMessage | undefined)[] = [];
     for (const watcher of group.synced) {
       const { stream } = watcher;
       if (watcher.floor > first) {
@@ -412,13 +411,15 @@ export class WatchHub implements StreamHub {
       } else if (watcher.fragment && bytes >= this.#fragmentBytes) {
         this.#sendEvents(watcher, header, pending);
       } else {
-        if (shared === undefined || sharedId !== watcher.id) {
-          shared = new EncodedMessage([responsePrefix(header, watcher.idField), ...chunks]);
-          sharedId = watcher.id;
+        const { smallId } = watcher;
+        let message = smallId === undefined ? undefined : shared[smallId];
+        if (message === undefined) {
+          message = new EncodedMessage([responsePrefix(header, watcher.idField), ...chunks]);
+          if (smallId !== undefined) shared[smallId] = message;
         }
         watcher.quiet = false;
         this.#eventsSent += pending.length;
-        stream.send(shared);
+        stream.send(message);
       }
     }
   }

@@ -53,6 +53,8 @@ export class Group {
 }
 
 export class Watcher {
+  /** The watch id as an array index. Undefined if the id is negative or large. */
+  readonly smallId: number | undefined;
   /** The revision to continue from. Valid only while the watcher is unsynced. */
   next: Revision;
   synced = false;
@@ -71,6 +73,8 @@ export class Watcher {
     readonly fragment: boolean,
     readonly progressNotify: boolean,
   ) {
+    this.smallId = id >= 0n && id < 256n ? Number(id) : undefined;
+
     this.next = floor;
   }
 }
