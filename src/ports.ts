@@ -48,6 +48,8 @@ export interface DiskFile {
    * disk. The new bytes read as zero.
    */
   allocate(size: number): void;
+  /** Asks the operating system to drop this file from its page cache. The content does not change. */
+  dropCache?(): void;
   size(): number;
   close(): void;
 }

@@ -9,6 +9,7 @@ export function wrapSyncs(disk: Disk, around: (sync: () => Promise<void>) => Pro
     sync: () => around(() => file.sync()),
     truncate: (size) => file.truncate(size),
     allocate: (size) => file.allocate(size),
+    dropCache: () => file.dropCache?.(),
     size: () => file.size(),
     close: () => file.close(),
   });

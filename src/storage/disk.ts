@@ -24,6 +24,8 @@ import { type Libc, libc, systemError } from "./libc";
 
 /** Where `posix_fallocate` is unsupported, files are extended by writing zeros in chunks of this size. */
 const zeroChunkBytes = 1024 ** 2;
+/** POSIX_FADV_DONTNEED on Linux. */
+const adviceDontNeed = 4;
 const fileMode = 0o600;
 const directoryMode = 0o700;
 
@@ -92,6 +94,10 @@ class SystemFile implements DiskFile {
     for (let offset = present; offset < size; offset += zeros.length) {
       this.write(offset, zeros.subarray(0, Math.min(zeros.length, size - offset)));
     }
+  }
+
+  dropCache(): void {
+    this.#library()?.posix_fadvise?.(this.#descriptor, 0, 0, adviceDontNeed);
   }
 
   size(): number {

@@ -8,6 +8,8 @@ export interface Libc {
   flock(descriptor: number, operation: number): number;
   /** Returns an error number: EOPNOTSUPP where the system or the file system cannot reserve space. */
   posix_fallocate(descriptor: number, offset: number, length: number): number;
+  /** Missing on macOS. */
+  posix_fadvise?(descriptor: number, offset: number, length: number, advice: number): number;
   /** Address of the calling thread's error number (`errno`). */
   errorAddress(): Pointer | bigint | null;
 }
@@ -17,6 +19,7 @@ const pointer = { args: [], returns: "ptr" } as const;
 const linuxCalls = {
   flock,
   posix_fallocate: { args: ["i32", "i64", "i64"], returns: "i32" },
+  posix_fadvise: { args: ["i32", "i64", "i64", "i32"], returns: "i32" },
   __errno_location: pointer,
 } as const;
 const darwinCalls = { flock, __error: pointer } as const;

@@ -167,6 +167,9 @@ export async function openLog(
       snapshot,
       repaired,
     };
+    // The scan has read the segment that is written next, so Linux caches it in units of up to 2 MiB (large folios).
+    // A small write and sync within such a unit takes a quarter more CPU time.
+    index.segments.at(-1)!.file.dropCache?.();
     return { log, recovered };
   } catch (error) {
     for (const { file } of scan.index.segments) file.close();
