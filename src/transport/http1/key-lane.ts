@@ -8,6 +8,7 @@ import type { Duplex } from "node:stream";
 import type { Caller } from "../../api/caller";
 import type { ConnectionDeadlines } from "../http/connection-deadlines";
 import type { WaitingAnswers } from "../http/waiting-answers";
+import { writeSocket } from "../write-socket";
 import { answerBytes, type LaneAnswer } from "./answer-bytes";
 import { type HeaderBlock, headBytesMax, readHead, type RequestHead } from "./request-head";
 import { remoteAddress as addressOf } from "../remote-address";
@@ -215,7 +216,7 @@ class LaneConnection {
       this.#hangUp(bytes);
       return;
     }
-    this.#blocked = !this.socket.write(bytes);
+    this.#blocked = !writeSocket(this.socket, bytes);
     const { deadlines } = this.lane;
     if (this.#blocked) {
       deadlines.set(this.socket, deadlines.timeouts.idleMs);

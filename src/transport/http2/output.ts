@@ -4,6 +4,7 @@
  */
 import type { Duplex } from "node:stream";
 import { isEncrypted } from "../is-encrypted";
+import { writeSocket } from "../write-socket";
 import { atEndOfTurn, type TurnEnded } from "./end-of-turn";
 import { frameBytesDefault, frameHeaderBytes, frameType, writeFrameHeader } from "../../proto/http2/protocol";
 
@@ -158,12 +159,12 @@ export class Output {
   #write(): void {
     const socket = this.socket;
     const isCopied = this.#keepsBytes && this.end <= copiedBytesMax;
-    const own = this.buffer.subarray(0, this.end);
-    const bytes = isCopied ? Buffer.from(own) : own;
+    const length = this.end;
+    const bytes = isCopied ? Buffer.from(this.buffer.subarray(0, length)) : this.buffer;
     this.end = 0;
     this.#dataId = 0;
     if (this.#ended || socket.destroyed) return;
-    const more = socket.write(bytes);
+    const more = writeSocket(socket, bytes, length);
     const waiting = socket.writableLength;
     // If the socket still references this buffer, later frames must use a different buffer.
     if (waiting > 0 && !isCopied) this.buffer = none;
