@@ -1,6 +1,7 @@
 /** The REST API at /api/v1. Elysia routes the requests to the operations. See README.md in this folder. */
 import { Elysia, type ElysiaAdapter, NotFoundError } from "elysia";
 import { WebStandardAdapter } from "elysia/adapter/web-standard";
+import { ChurnMap } from "../churn-map";
 import { InvariantError } from "../assert";
 import { StoreError } from "../errors";
 import { requestBytesMaxDefault } from "../limits";
@@ -82,7 +83,7 @@ export class RestApi {
   readonly #options: RestOptions;
   readonly #app: { fetch(request: Request): Response | Promise<Response> };
   readonly #admission: Admission;
-  readonly #open = new Set<Exchange>();
+  readonly #open = new ChurnMap<Exchange, true>();
   #streams = 0;
   #requests = 0;
   #stopping = false;
@@ -185,7 +186,7 @@ export class RestApi {
     if (this.#open.size >= (this.#options.requestsMax ?? requestsMaxDefault) + this.#streams) {
       throw new Problem("too-many-requests", "Too many requests are being answered.");
     }
-    this.#open.add(exchange);
+    this.#open.set(exchange, true);
     return exchange.read(operation, this.#options.requestBytesMax ?? requestBytesMaxDefault);
   }
 
@@ -284,7 +285,7 @@ export class RestApi {
   /** Cancels streams and refuses new requests. Resolves when no request is open. */
   async stop(): Promise<void> {
     this.#stopping = true;
-    for (const exchange of this.#open)
+    for (const [exchange] of this.#open)
       if (exchange.streaming || exchange.operation?.endless === true) exchange.cancel();
     while (this.#open.size > 0) await new Promise((resolve) => setTimeout(resolve, 10));
   }

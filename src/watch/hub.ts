@@ -2,6 +2,7 @@
  * The watch hub of a member: it sends events to watchers. `README.md` draws how events flow, `rules.md` lists
  * what clients can rely on.
  */
+import { ChurnMap } from "../churn-map";
 import { assert } from "../assert";
 import { toBinaryString } from "../bytes";
 import { isRefusal, refusals } from "../errors";
@@ -103,7 +104,7 @@ export class WatchHub implements StreamHub {
   #pendingEvents = 0;
   #pendingBytes = 0;
   /** Caches encoded response headers by revision. Each flush clears the cache, because the term may have changed. */
-  readonly #flushHeaders = new Map<Revision, Uint8Array>();
+  readonly #flushHeaders = new ChurnMap<Revision, Uint8Array>();
   #watchers = 0;
   #eventsSent = 0;
   /** True while the member keeps calling {@link work}. Set when the hub calls `wake`; cleared when no work is left. */
@@ -397,7 +398,7 @@ export class WatchHub implements StreamHub {
     }
     const { chunks, bytes } = payloadOf(pending, group.synced.size > 1);
     // Watchers with the same watch id get identical responses, so they share one message object. This is common: ids
-    // are per stream, and most clients have only one watcher per stream.
+    // count from 0 in each stream.
     const shared: (EncodedMessage | undefined)[] = [];
     for (const watcher of group.synced) {
       const { stream } = watcher;

@@ -74,7 +74,6 @@ export class Watcher {
     readonly progressNotify: boolean,
   ) {
     this.smallId = id >= 0n && id < 256n ? Number(id) : undefined;
-
     this.next = floor;
   }
 }

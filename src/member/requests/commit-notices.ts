@@ -3,6 +3,7 @@
  * carries the commit index too, and the empty append is dropped. With a single writing client, this halves the number
  * of messages between members.
  */
+import { ChurnMap } from "../../churn-map";
 import type { Message } from "../../consensus/types";
 import type { MemberId } from "../../ids";
 import type { CancelTimer, Clock } from "../../ports";
@@ -24,7 +25,7 @@ export class CommitNotices {
   readonly #clock: Clock;
   readonly #sendLater: (messages: readonly Message[]) => void;
   /** For each follower, the empty append that is being delayed. A newer empty append replaces it. */
-  readonly #held = new Map<MemberId, Append>();
+  readonly #held = new ChurnMap<MemberId, Append>();
   readonly #lastRequestAtMs = new Map<MemberId, number>();
   #cancel: CancelTimer | undefined;
 

@@ -5,6 +5,7 @@
  * The caller gets the result when the entry is applied. Otherwise the caller gets one of two kinds of error: the
  * proposal certainly had no effect, or its outcome is unknown.
  */
+import { ChurnMap } from "../../churn-map";
 import type { Raft } from "../../consensus/raft";
 import { refuse, type RefusalName } from "../../errors";
 import { type LogIndex, type MemberId, noMember, type Term } from "../../ids";
@@ -73,10 +74,10 @@ export class Proposals {
   /** True if the queue may contain proposals with `onlyInTerm`. */
   #anyBound = false;
   /** Proposals in the log of this member, by index. */
-  readonly #appended = new Map<LogIndex, Proposal>();
+  readonly #appended = new ChurnMap<LogIndex, Proposal>();
   /** Proposals that were forwarded to the leader, by the sequence number of their request id. */
-  readonly #forwarded = new Map<bigint, Queued>();
-  readonly #batches = new Map<number, Batch>();
+  readonly #forwarded = new ChurnMap<bigint, Queued>();
+  readonly #batches = new ChurnMap<number, Batch>();
   /** The size of the forwarded commands that have no result yet. */
   #forwardedBytes = 0;
   #lastBatch = 0;

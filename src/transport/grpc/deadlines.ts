@@ -2,6 +2,8 @@
  * Tracks the deadlines of many calls with one timer. Nearly every call has a deadline but few expire, so adding and
  * removing one must be cheap. Calls are grouped by deadline into buckets of `tickMs`.
  */
+import { ChurnMap } from "../../churn-map";
+
 interface Expiring {
   expire(): void;
 }
@@ -12,7 +14,7 @@ const sleepTicksMax = 200;
 
 export class Deadlines {
   readonly #nowMs: () => number;
-  readonly #ticks = new Map<number, Set<Expiring>>();
+  readonly #ticks = new ChurnMap<number, Set<Expiring>>();
   #armed = 0;
   #lastTick = 0;
   #timer: ReturnType<typeof setTimeout> | undefined;
@@ -77,7 +79,7 @@ export class Deadlines {
     }
     if (this.#armed === 0) return this.close();
     let next = upTo + 1;
-    while (next < upTo + sleepTicksMax && !this.#ticks.has(next)) next++;
+    while (next < upTo + sleepTicksMax && this.#ticks.get(next) === undefined) next++;
     this.#wakeAt(next);
   }
 }

@@ -3,6 +3,7 @@
  * blocks and tracks the flow-control windows. Throwing a {@link ConnectionError} ends the connection.
  */
 import type { Duplex } from "node:stream";
+import { ChurnMap } from "../../churn-map";
 import {
   ConnectionError,
   requireLength,
@@ -64,7 +65,7 @@ export abstract class Http2Connection<Stream extends ConnectedStream> implements
   /** Set when the connection is ending or has ended. Nothing more is read then. */
   closing = false;
   protected readonly cutter: FrameCutter;
-  protected readonly byId = new Map<number, Stream>();
+  protected readonly byId = new ChurnMap<number, Stream>();
   /** The stream of the last frame. The next frame is nearly always for the same one. */
   protected recent: Stream | undefined;
   /** Streams with data to send, in round-robin order. */
