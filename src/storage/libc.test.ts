@@ -17,7 +17,7 @@ function system(library: string, calls: readonly string[]): { open: typeof dlope
 }
 
 test("Linux and macOS each have the calls that a member needs", () => {
-  const linux = system("libc.so.6", ["flock", "posix_fallocate", "__errno_location"]);
+  const linux = system("libc.so.6", ["flock", "posix_fallocate", "posix_fadvise", "__errno_location"]);
   expect(openLibc("linux", linux.open).posix_fallocate(3, 0, 1)).toBe(7);
   // macOS cannot reserve space this way; the disk then writes zeros.
   const macos = openLibc("darwin", system("/usr/lib/libSystem.B.dylib", ["flock", "__error"]).open);
