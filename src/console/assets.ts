@@ -90,12 +90,6 @@ export const assetPaths = {
   monoFont: fonts["geist-mono.woff2"],
 } as const;
 
-/** A hash that changes when any asset changes. Pages carry it in the attribute `data-assets`. */
-export const assetsVersion = createHash("sha256")
-  .update([...files.keys()].join("\n"))
-  .digest("base64url")
-  .slice(0, 10);
-
 const gzipped = promisify(gzip);
 const brotli = promisify(brotliCompress);
 

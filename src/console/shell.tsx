@@ -3,7 +3,7 @@
 import type { IconName } from "../../web/icons";
 import type { ClusterView } from "../service/status/cluster-status";
 import { keelsonVersion } from "../version";
-import { assetPaths, assetsVersion } from "./assets";
+import { assetPaths } from "./assets";
 import { NoticeBox } from "./components/boxes";
 import { Form } from "./components/form";
 import { Icon } from "./components/icon";
@@ -53,7 +53,7 @@ export function document(input: ShellInput): Html {
   const { request, content, section, live, notice, view, bootId } = input;
   const liveTarget = content.liveFrom ?? (live ? withoutNotice(request.target) : stripTarget);
   const markup = (
-    <html lang="en" data-theme={request.theme} data-assets={assetsVersion} data-boot={bootId}>
+    <html lang="en" data-theme={request.theme} data-boot={bootId}>
       <head>
         <meta charset="utf-8" />
         <meta name="viewport" content="width=device-width, initial-scale=1" />
