@@ -44,10 +44,9 @@ export function open(sealed: Uint8Array): Uint8Array {
 }
 
 /**
- * Encodes a protobuf message for storage. Unlike {@link seal}, this stores an unencrypted message without a key id, as
- * the first release did.
- * The first byte still shows that the message is unencrypted. That byte is a field tag, and the tags of fields 1 to 15
- * are below {@link firstKeyId}.
+ * Encodes a protobuf message for storage. Unlike {@link seal}, this puts no key id before an unencrypted message.
+ * A reader can still tell: encrypted data begins with a key id of at least {@link firstKeyId}, and a plain message
+ * begins with a smaller byte, the tag of one of its fields 1 to 15.
  */
 export function sealMessage(message: Uint8Array): Uint8Array {
   assert((message[0] ?? 0) < firstKeyId, "a stored message begins like one that is sealed with a key");

@@ -28,7 +28,10 @@ interface DataDirectoryOptions {
   readonly initialClusterState: "new" | "existing";
   /** How a member without data joins a running cluster. Absent if it founds a new one. */
   readonly joining?: JoinPlan;
-  /** --force-new-cluster: removes all other members. This needs no quorum. Ignored if an earlier start had the flag. */
+  /**
+   * --force-new-cluster: removes all other members, without a quorum. It leaves a marker file in the data directory,
+   * and is ignored as long as that file exists.
+   */
   readonly forceNewCluster?: boolean;
   /** `name` and `initialCluster` matter only to a member without data. Later, names and URLs come from the log. */
   readonly name: string;

@@ -26,7 +26,10 @@ export interface MemberOptions {
   readonly clusterToken: string;
   /** How a member without data joins a running cluster. Absent if it founds a new one. */
   readonly joining?: JoinPlan;
-  /** --force-new-cluster: removes all other members. This needs no quorum. Ignored if an earlier start had the flag. */
+  /**
+   * --force-new-cluster: removes all other members, without a quorum. It leaves a marker file in the data directory,
+   * and is ignored as long as that file exists.
+   */
   readonly forceNewCluster?: boolean;
   readonly heartbeatIntervalMs: number;
   readonly electionTimeoutMs: number;

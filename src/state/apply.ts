@@ -307,7 +307,7 @@ function* inKeyOrder(
   for (let from = 0; from < keys.length; from += slice.keys) {
     const part = keys.slice(from, from + slice.keys);
     sorted.add(part.map((rank, at) => ({ sequence: from + at, position: from + at, rank })));
-    // Sorting a key is cheaper than deleting it, so each sorted key is charged as a quarter of a key.
+    // A slice's budget is counted in deleted keys. Sorting four keys costs about as much as deleting one.
     yield* spend(slice, Math.ceil(part.length / 4));
   }
   return { keys, sorted };

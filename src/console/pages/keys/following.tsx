@@ -19,7 +19,7 @@ export function boundsOf(prefix: Uint8Array, exact = false): Bounds {
   return (exact ? keyBounds : prefixBounds)(toBinaryString(prefix));
 }
 
-/** The URL of a small live page that reports when these keys last changed. Key pages use it as their `liveFrom`. */
+/** The URL of a small page that reports when these keys last changed. Key pages subscribe to it to notice changes. */
 export function stampHref(prefix: Uint8Array, exact = false): string | undefined {
   const href = address("/ui/keys/stamp", { ...parameter("prefix", prefix), exact });
   // `console/live.ts` rejects very long URLs. So a page with a very long key or prefix gets no live updates.
