@@ -15,7 +15,7 @@ import { enableUsers, passwordOf } from "../tools/users";
 import { accessFindings, TestBrowser } from "./browser";
 import { clickThrough, pressThrough, visit } from "./navigation";
 import { fillRegistry, pod } from "./registry";
-import { unescaped, type Visited, Visitor } from "./visitor";
+import { type Visited, Visitor } from "./visitor";
 
 let server: RestHarness;
 let client: GrpcClient;
@@ -71,8 +71,8 @@ async function below(prefix: string): Promise<Record<string, string>> {
 }
 
 /** Runs one of the commands that a page shows. */
-async function runShown({ html }: Visited, at: number): Promise<string> {
-  const text = unescaped([...html.matchAll(/<pre tabindex="0"><code>(.*?)<\/code>/gs)][at]![1]!);
+async function runShown({ commands }: Visited, at: number): Promise<string> {
+  const text = commands[at]!;
   const shell = Bun.spawn(["bash", "-c", text], {
     cwd: folder,
     env: { PATH: `${dirname(etcdctl.path)}:${process.env["PATH"]}` },

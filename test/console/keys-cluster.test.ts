@@ -5,7 +5,7 @@ import { chmodSync, existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Cluster, startCluster } from "../tools/cluster";
 import { freePorts, keelsonCommand, scratchDir, startKeelson } from "../tools/server";
-import { unescaped, Visitor, type Visited } from "./visitor";
+import { Visitor, type Visited } from "./visitor";
 
 let cluster: Cluster;
 
@@ -13,13 +13,6 @@ beforeAll(async () => {
   cluster = await startCluster({ size: 3, kind: "keelson" });
 }, 120_000);
 afterAll(() => cluster.kill());
-
-/** What a page offers to copy, by tool. */
-function commandsOf({ html }: Visited): string[] {
-  return [...html.matchAll(/<pre tabindex="0"><code>([\s\S]*?)<\/code><\/pre>/g)].map(([, text]) =>
-    unescaped(text!),
-  );
-}
 
 test("keys are written and read on leader and followers alike", async () => {
   for (const { clientUrl, name } of cluster.members) {
@@ -57,7 +50,7 @@ test("a snapshot taken on another member is downloaded, checked and restored by 
   writeFileSync(join(folder, "keelson"), `#!/bin/sh\nexec ${keelsonCommand().join(" ")} "$@"\n`);
   chmodSync(join(folder, "keelson"), 0o755);
   const environment = { ...process.env, PATH: `${folder}:${process.env["PATH"] ?? ""}` };
-  const [download, status, restore, start] = commandsOf(one).slice(-4);
+  const [download, status, restore, start] = one.commands.slice(-4);
   for (const command of [download!, status!, restore!]) {
     const ran = spawnSync("sh", ["-c", command], { cwd: folder, env: environment, encoding: "utf8" });
     expect([command, ran.status, ran.stderr.includes("keelson snapshot:")]).toEqual([command, 0, false]);

@@ -77,6 +77,12 @@ export class Visited {
     const main = /<main\b[\s\S]*<\/main>/.exec(this.html)?.[0] ?? this.html;
     return unescaped(main.replace(/<[^>]*>/g, " ").replace(/\s+/g, " "));
   }
+  /** The shell commands that the page shows. */
+  get commands(): string[] {
+    return [...this.html.matchAll(/<pre tabindex="0"><code>(.*?)<\/code>/gs)].map(([, html]) =>
+      unescaped(html!.replace(/<[^>]*>/g, "")),
+    );
+  }
   get links(): string[] {
     return [...this.html.matchAll(/<a\b[^>]*?\shref="([^"]*)"/g)].map(([, href]) => unescaped(href!));
   }
