@@ -7,6 +7,7 @@ import { utlTree } from "../../src/command/utl/etcdutl";
 import { startCluster } from "../tools/cluster";
 import { ensureEtcd } from "../tools/etcd";
 import { freePorts, type ServerKind } from "../tools/server";
+import { until } from "../tools/until";
 import { differences } from "./comparison";
 import { shell } from "./programs";
 
@@ -21,6 +22,13 @@ async function differencesOn(kind: ServerKind, script: string): Promise<string[]
   const closed = `127.0.0.1:${(await freePorts(1))[0]}`;
   return differences(script, async (run) => {
     if (!member.running) await member.start();
+    // etcd sets its storage version up to four seconds after its start, and some commands print it.
+    const versions = async () => (await fetch(`${member.clientUrl}/version`)).text();
+    await until(
+      "the storage version is set",
+      async () => (await versions()).includes('"storage":"3.6.0"'),
+      30_000,
+    );
     await run({ endpoint: `127.0.0.1:${member.clientPort}`, closed }).finally(() => member.kill());
     rmSync(member.dataDir, { recursive: true });
   });
