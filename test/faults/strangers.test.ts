@@ -115,15 +115,21 @@ test("malformed permissions and huge passwords", async () => {
 }, 60_000);
 
 test("1,000 bad logins per second, while the same user logs in from the same address", async () => {
-  const stop = guessPasswords(leader.clientPort, "alice");
+  const answers = new Map<string, number>();
+  const stop = guessPasswords(leader.clientPort, "alice", answers);
   try {
     await until("logins are throttled", () => leader.server!.log().includes(refusals.tooManyLogins.text));
+    // The throttle prefers the connection with the fewest attempts. At its first, a guesser looks like a good client.
+    await until(
+      "all guessers have tried often",
+      () => (answers.get(refusals.tooManyLogins.text) ?? 0) >= 200,
+      60_000,
+    );
     for (let round = 0; round < 50; round++) await put();
   } finally {
     await stop();
   }
   expect(leader.server!.log()).not.toMatch(/Auth\/Authenticate.*"code":[1-9].*request stats/);
-  const answers = await stop();
   expect([...answers.keys()].sort()).toEqual([refusals.authFailed.text, refusals.tooManyLogins.text]);
   expect(answers.get(refusals.authFailed.text)! * 20).toBeLessThan(answers.get(refusals.tooManyLogins.text)!);
   expect(leader.server!.log().match(/"user":"alice".*"refused"/g)!.length).toBeLessThan(10);

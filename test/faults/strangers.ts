@@ -7,9 +7,12 @@ import { GrpcClient } from "../tools/grpc-client";
 const host = "127.0.0.1";
 
 /** Sends 1,000 logins per second, each with another wrong password. The result stops that and counts the answers. */
-export function guessPasswords(port: number, name: string): () => Promise<Map<string, number>> {
+export function guessPasswords(
+  port: number,
+  name: string,
+  answers = new Map<string, number>(),
+): () => Promise<Map<string, number>> {
   const clients = Array.from({ length: 8 }, () => new GrpcClient(`http://${host}:${port}`));
-  const answers = new Map<string, number>();
   const calls: Promise<unknown>[] = [];
   let sentUntilMs = performance.now();
   let open = 0;
