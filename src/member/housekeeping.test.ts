@@ -1,0 +1,25 @@
+import { expect, test } from "bun:test";
+import { create } from "@bufbuild/protobuf";
+import { World } from "../../test/sim/world";
+import { CompactionRequestSchema, PutRequestSchema } from "../proto/gen/etcd/rpc_pb";
+import type { WorkObserver } from "./work-observer";
+import type { ApplyObserver } from "./applier";
+
+test("the database is checkpointed while a long compaction runs", () => {
+  const events: (string | symbol)[] = [];
+  const observer = new Proxy({} as WorkObserver & ApplyObserver, {
+    get: (_, name) => () => events.push(name),
+  });
+  const world = new World();
+  const member = world.start({ observer });
+  const put = create(PutRequestSchema, { key: Buffer.from("a") });
+  for (let batch = 0; batch < 8; batch++)
+    world.clock.settle(
+      Promise.all(Array.from({ length: 1_000 }, () => member.write({ case: "put", value: put }))),
+    );
+  expect(events).not.toContain("checkpointEnded");
+  const value = create(CompactionRequestSchema, { revision: BigInt(member.revision) });
+  world.clock.settle(member.write({ case: "compaction", value }));
+  world.clock.settle(member.housekeeping.compactionFinished());
+  expect(events.includes("checkpointEnded")).toBe(true);
+});
