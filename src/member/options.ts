@@ -43,7 +43,7 @@ export interface MemberOptions {
   readonly compactionBatchRows: number;
   readonly compactionPauseMs: number;
   readonly applyCommitIntervalMs: number;
-  /** A SQLite checkpoint is due after this many applied entries (etcd's --snapshot-count). */
+  /** The Raft log is cut after this many applied entries (etcd's --snapshot-count). */
   readonly checkpointEntries: number;
   /** The number of entries that stay in the log after a checkpoint, for followers that are behind. */
   readonly catchupEntries: number;
@@ -85,7 +85,7 @@ export interface MemberOptions {
 }
 
 export interface MemberBounds {
-  /** The minimum time between two database checkpoints that `checkpointEntries` triggers. */
+  /** The minimum time between two cuts of the Raft log that `checkpointEntries` triggers. */
   readonly checkpointPauseMs: number;
   /**
    * The size of a placeholder file whose space is released at startup, so that the member can start on a full
