@@ -5,14 +5,19 @@ import { startIdleCollector } from "./idle-collector";
  * Counts the garbage collections. Each element is the processor time that the event loop
  * used in one interval of 100 ms.
  */
-function collectionsAfter(cpuOfLooks: readonly number[]): number[] {
+function collectionsAfter(
+  cpuOfLooks: readonly number[],
+  only?: "full",
+  heapAt = (_at: number) => 100,
+): number[] {
   let cpuMs = 100;
   let look = (): void => {};
   const collectedAt: number[] = [];
   let at = 0;
   startIdleCollector({
     cpuMs: () => cpuMs,
-    collect: () => collectedAt.push(at),
+    heapBytes: () => heapAt(at),
+    collect: (scope) => void (scope === (only ?? scope) && collectedAt.push(at)),
     every: (_intervalMs, work) => {
       look = work;
       return () => {};
@@ -46,4 +51,13 @@ test("nothing is collected under load, in a short pause, or after little work", 
 
 test("a steady light load is not interrupted by collections", () => {
   expect(collectionsAfter(Array.from({ length: 3_000 }, (_, at) => (at % 50 === 0 ? 30 : 12)))).toEqual([]);
+});
+
+test("a full collection follows only a load that grew the heap, and only in a quiet moment", () => {
+  const grownOnce = (at: number) => (at < 10 ? 100 : 200);
+  const twice = (restMs: number) => [1, 2].flatMap(() => [...load, ...Array<number>(40).fill(restMs)]);
+  expect(collectionsAfter(twice(5), "full")).toEqual([]);
+  expect(collectionsAfter(twice(5), "full", grownOnce)).toEqual([26]);
+  expect(collectionsAfter(twice(5), "full", (at) => at)).toEqual([26, 81]);
+  expect(collectionsAfter(twice(15), "full", grownOnce)).toEqual([]);
 });

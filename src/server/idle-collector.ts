@@ -3,13 +3,16 @@
  * program allocates memory, so up to half of an idle process's heap could remain garbage. The collection runs in the
  * background; with a million keys it blocks the event loop for a few milliseconds at a time.
  */
+import { heapBytes, startFullCollection } from "./full-collection";
 
 /** The system calls that this module needs. */
 interface IdleCollectorPorts {
   /** Processor time used by the event loop's thread, in milliseconds. */
   cpuMs(): number;
-  /** Starts a full garbage collection in the background. */
-  collect(): void;
+  /** The heap's size after the last collection. */
+  heapBytes(): number;
+  /** Starts a garbage collection in the background. */
+  collect(scope: "young" | "full"): void;
   /** Calls `work` at this interval until the returned function is called. */
   every(intervalMs: number, work: () => void): () => void;
 }
@@ -33,15 +36,37 @@ const workMs = 300;
 /** While the event loop is idle, each check multiplies `busyMs` by this factor. That halves it every seven seconds. */
 const forgetting = 0.99;
 
+/**
+ * The second collection is a full one if the heap has grown by this factor since the last full one. A full collection
+ * visits every key, which is too costly to repeat after each burst of reads.
+ */
+const fullGrowth = 1.25;
+/** A full collection is forced only below this share of a processor, because it ends with a pause of about 10 ms. */
+const quietShare = 0.08;
+/** The heap is measured this many checks after a full collection began, when it has ended. */
+const measureAfterChecks = 20;
+
 /** Starts the checks. The returned function stops them. */
 export function startIdleCollector(ports: IdleCollectorPorts = systemPorts): () => void {
   let lastMs = ports.cpuMs();
   let busyMs = 0;
   let idle = 0;
   let repeatIn = 0;
+  let liveBytes = ports.heapBytes();
+  let measureIn = 0;
+  const collectAgain = (share: number): void => {
+    const bytes = ports.heapBytes();
+    liveBytes = Math.min(liveBytes, bytes);
+    const isFullDue = share < quietShare && measureIn === 0 && bytes > liveBytes * fullGrowth;
+    if (!isFullDue) return ports.collect("young");
+    measureIn = measureAfterChecks;
+    ports.collect("full");
+  };
   return ports.every(checkIntervalMs, () => {
+    if (measureIn > 0 && --measureIn === 0) liveBytes = ports.heapBytes();
     const nowMs = ports.cpuMs();
-    idle = nowMs - lastMs < idleShare * checkIntervalMs ? idle + 1 : 0;
+    const share = (nowMs - lastMs) / checkIntervalMs;
+    idle = share < idleShare ? idle + 1 : 0;
     if (idle === 0) busyMs += nowMs - lastMs;
     // Decay the busy time, so that short bursts of a light load do not add up to a forced collection.
     else if (idle > idleChecksMin) busyMs *= forgetting;
@@ -50,8 +75,8 @@ export function startIdleCollector(ports: IdleCollectorPorts = systemPorts): () 
     else if (busyMs >= workMs) {
       busyMs = 0;
       repeatIn = repeatAfterChecks;
-      ports.collect();
-    } else if (repeatIn > 0 && --repeatIn === 0) ports.collect();
+      ports.collect("young");
+    } else if (repeatIn > 0 && --repeatIn === 0) collectAgain(share);
   });
 }
 
@@ -60,7 +85,8 @@ const systemPorts: IdleCollectorPorts = {
     const { user, system } = process.threadCpuUsage();
     return (user + system) / 1_000;
   },
-  collect: () => Bun.gc(false),
+  heapBytes,
+  collect: (scope) => void (scope === "full" ? startFullCollection() : Bun.gc(false)),
   every: (intervalMs, work) => {
     const timer = setInterval(work, intervalMs);
     timer.unref();

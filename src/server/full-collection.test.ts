@@ -1,0 +1,23 @@
+import { expect, test } from "bun:test";
+
+// This depends on how the runtime schedules collections, so it runs in a process with a known heap.
+const program = `
+  import { heapBytes, startFullCollection } from ${JSON.stringify(`${import.meta.dir}/full-collection`)};
+  const make = () => Array.from({ length: 1_000 }, (_, at) => ({ at, key: "key" + at }));
+  globalThis.objects = Array.from({ length: 1_500 }, make);
+  Bun.gc(true);
+  const before = { heap: heapBytes(), resident: process.memoryUsage.rss() };
+  objects.length = 1_000;
+  const started = startFullCollection();
+  const resident = process.memoryUsage.rss();
+  await started;
+  // A collection ends only when the event loop wakes up, as a server's does all the time.
+  for (let waitedMs = 0; waitedMs < 5_000 && heapBytes() > 0.8 * before.heap; waitedMs += 20) await Bun.sleep(20);
+  console.log(JSON.stringify({ heap: heapBytes() / before.heap, resident: resident / before.resident }));
+`;
+
+test("old garbage is freed, and the ballast takes no memory", async () => {
+  const { heap, resident } = await Bun.$`${process.execPath} -e ${program}`.json();
+  expect(heap).toBeLessThan(0.8);
+  expect(resident).toBeLessThan(1.3);
+}, 30_000);
