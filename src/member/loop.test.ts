@@ -4,6 +4,7 @@ import type { Entry, Ready } from "../consensus/types";
 import type { DurableLog } from "../storage/wal/types";
 import { ConsensusLoop, type LoopHost } from "./loop";
 import type { Clock, Peers } from "../ports";
+import { systemClock } from "./system";
 
 const nothing: Ready = {
   hardState: undefined,
@@ -54,4 +55,17 @@ test("entries that each take long to apply let other work in after a few", () =>
   for (let turn = turns.shift(); turn !== undefined; turn = turns.shift()) turn();
   expect(applied).toEqual(Array.from({ length: 20 }, (_, i) => 2 * (i + 1)));
   expect(loop.backlog).toBe(0);
+});
+
+test("the write of new entries begins before committed ones are applied", async () => {
+  const entry = (index: number): Entry => ({ term: 1, index, kind: "command", data: new Uint8Array(1) });
+  const readies = [{ ...nothing, committed: [entry(1)], entries: [entry(2)], persist: {} }];
+  const raft = { hasReady: () => readies.length > 0, ready: () => readies.shift(), appliedTo() {} };
+  const events: string[] = [];
+  const log = { append: () => new Promise(() => queueMicrotask(() => events.push("write"))) };
+  const peers = { flush: () => events.push("send") };
+  const host = { submitQueued() {}, apply: () => "done", applied: () => events.push("apply") };
+  new ConsensusLoop(raft as never, log as never, systemClock, peers as never, host as never).wake();
+  await new Promise(setImmediate);
+  expect(events).toEqual(["send", "write", "apply"]);
 });

@@ -67,7 +67,7 @@ export class ConsensusLoop {
   readonly #host: LoopHost;
   readonly #commitNotices: CommitNotices;
   #scheduled = false;
-  /** True if messages must be flushed to the sockets at the end of this turn. */
+  /** True if messages must be flushed to the sockets once all Readys are taken. */
   #flushDue = false;
   #stopped = false;
   /** Batches that were passed to the log and are not on disk yet, oldest first. */
@@ -123,18 +123,32 @@ export class ConsensusLoop {
     if (this.#stopped) return;
     try {
       this.#host.submitQueued();
-      while (this.#raft.hasReady()) this.#take(this.#raft.ready());
+      this.#takeAll();
+    } catch (error) {
+      return this.#host.fatal(error);
+    }
+    // The log begins a write in a microtask. Apply after that, so that entries are applied while the disk works.
+    if (this.backlog > 0 && this.#unpersisted.length > 0) void Promise.resolve().then(this.#finishTurn);
+    else this.#finishTurn();
+  };
+
+  readonly #finishTurn = (): void => {
+    if (this.#stopped) return;
+    try {
       this.#applyQueued();
       this.#olderEntries.supply();
-      while (this.#raft.hasReady()) this.#take(this.#raft.ready());
-      if (this.#flushDue) {
-        this.#flushDue = false;
-        this.#peers.flush?.();
-      }
+      this.#takeAll();
     } catch (error) {
       this.#host.fatal(error);
     }
   };
+
+  #takeAll(): void {
+    while (this.#raft.hasReady()) this.#take(this.#raft.ready());
+    if (!this.#flushDue) return;
+    this.#flushDue = false;
+    this.#peers.flush?.();
+  }
 
   /**
    * Notes that a follower has forwarded a proposal or a read. For a while, the leader sends new commit indexes to that
