@@ -37,7 +37,7 @@ function stage() {
 test("checkpoints are small, and only a few of them cut the log", async () => {
   const { seen, commit } = stage();
   for (let i = 0; i < 130; i++) await commit(1);
-  expect(seen).toEqual({ checkpoints: 65, cuts: [64, 128] });
+  expect(seen).toEqual({ checkpoints: 16, cuts: [64, 128] });
 });
 
 test("a compaction causes checkpoints although it logs nothing", async () => {
@@ -51,21 +51,21 @@ test("a compaction causes checkpoints although it logs nothing", async () => {
 
 test("after a load the log is cut once, even if a checkpoint has covered everything already", async () => {
   const { clock, seen, checkpoints, commit } = stage();
-  await commit(2);
+  await commit(8);
   for (let second = 0; second < 200; second++) {
     clock.run(1_000);
     checkpoints.tick();
     await checkpoints.running;
   }
-  expect(seen).toEqual({ checkpoints: 2, cuts: [2] });
+  expect(seen).toEqual({ checkpoints: 2, cuts: [8] });
 });
 
 test("a cut that becomes due during a checkpoint follows the next one", async () => {
   const { clock, seen, checkpoints, commit } = stage();
   clock.run(60_000);
-  const running = commit(2);
+  const running = commit(8);
   checkpoints.tick();
   await running;
-  await commit(2);
-  expect(seen.cuts).toEqual([4]);
+  await commit(8);
+  expect(seen.cuts).toEqual([16]);
 });

@@ -22,10 +22,12 @@ interface CheckpointsParts {
 }
 
 /**
- * A checkpoint is made when about this many bytes were written to the database. Kept small, because a sync of the
- * Raft log waits while the disk writes a checkpoint's pages.
+ * A checkpoint is made when this many bytes were logged. A sync of the Raft log waits while the disk writes a
+ * checkpoint's pages. So larger checkpoints delay writes for longer, and smaller ones delay them more often.
  */
-const checkpointBytes = 2 * 1024 ** 2;
+const checkpointLoggedBytes = 8 * 1024 ** 2;
+/** The same for compaction and defragmentation. They cause many checkpoints in a row, so only the size matters. */
+const checkpointRewrittenBytes = 2 * 1024 ** 2;
 /**
  * The Raft log is truncated ("cut") each time it has grown by this many bytes. If it were cut after every checkpoint, a
  * follower would need a snapshot after even a brief absence.
@@ -68,7 +70,10 @@ export class Checkpoints {
   committed(): void {
     const loggedBytes = this.#parts.loggedBytes();
     this.#isCutDue ||= loggedBytes - this.#cutAtBytes >= cutBytes;
-    if (loggedBytes - this.#checkpointedAtBytes + this.#rewrittenBytes >= checkpointBytes) this.#start();
+    const isDue =
+      loggedBytes - this.#checkpointedAtBytes >= checkpointLoggedBytes ||
+      this.#rewrittenBytes >= checkpointRewrittenBytes;
+    if (isDue) this.#start();
   }
 
   /** Call this once a second. */

@@ -60,8 +60,11 @@ const removedRowBytes = 1024;
 /** How many free pages one defragmentation step releases to the file system. */
 const vacuumPages = 64;
 const vacuumPauseMs = 1;
-/** How many rows one step of physical compaction scans. A step takes about 0.2 ms. */
-const compactionStepRows = 64;
+/**
+ * How many rows one step of physical compaction scans. With the default options, a pause of 1 ms follows. Smaller steps
+ * would miss the configured rate, because no timer is shorter.
+ */
+const compactionStepRows = 100;
 /** How long physical compaction pauses while an open read still needs the rows that it would remove. */
 const pinnedPauseMs = 200;
 /** How long compaction and defragmentation pause when the disk is too full to commit the database. */
