@@ -1,7 +1,11 @@
 /** Protobuf encoding primitives for hot paths that bypass the protobuf library. */
 
+/** Up to this value, integer instructions are used. They are several times faster than a floating-point division. */
+const int32Max = 0x7fff_ffff;
+
 /** Number of bytes of a non-negative integer as a varint. */
 export function varintSize(value: number): number {
+  if (value <= int32Max) return ((38 - Math.clz32(value | 1)) / 7) | 0;
   let size = 1;
   for (let rest = value; rest >= 128; rest = Math.floor(rest / 128)) size++;
   return size;
@@ -11,10 +15,8 @@ export function varintSize(value: number): number {
 export function writeVarint(target: Uint8Array, offset: number, value: number): number {
   let rest = value;
   let at = offset;
-  while (rest >= 128) {
-    target[at++] = (rest % 128) | 128;
-    rest = Math.floor(rest / 128);
-  }
+  for (; rest > int32Max; rest = Math.floor(rest / 128)) target[at++] = (rest % 128) | 128;
+  for (; rest >= 128; rest >>>= 7) target[at++] = (rest & 127) | 128;
   target[at++] = rest;
   return at;
 }

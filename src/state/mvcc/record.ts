@@ -5,6 +5,7 @@
  */
 import { assert } from "../../assert";
 import { emptyBytes } from "../../bytes";
+import { varintSize, writeVarint } from "../../proto/wire";
 
 const keyTag = 0x0a;
 const createTag = 0x10;
@@ -24,28 +25,6 @@ export class RecordFields {
   valueStart = 0;
   valueEnd = 0;
   lease = 0n;
-}
-
-function varintSize(value: number): number {
-  let size = 1;
-  for (let rest = value; rest >= 0x80; rest = Math.floor(rest / 0x80)) size++;
-  return size;
-}
-
-/** Writes a non-negative integer below 2^53. Returns the offset after it. */
-function writeVarint(target: Uint8Array, offset: number, value: number): number {
-  let rest = value;
-  let at = offset;
-  while (rest > 0x7fffffff) {
-    target[at++] = (rest % 0x80) | 0x80;
-    rest = Math.floor(rest / 0x80);
-  }
-  while (rest >= 0x80) {
-    target[at++] = (rest & 0x7f) | 0x80;
-    rest >>>= 7;
-  }
-  target[at++] = rest;
-  return at;
 }
 
 /** Encodes an int64 as a protobuf varint. Used for lease ids: each lease caches the result for later puts. */
