@@ -38,9 +38,13 @@ export class RevisionRows {
   constructor(journal: Journal) {
     this.#journal = journal;
     const { database } = journal;
-    const one = `SELECT ${columns} FROM revisions WHERE sequence = ?`;
-    this.#one = database.prepare(one);
-    this.#many = database.prepare(Array.from({ length: batchRows }, () => one).join(" UNION ALL "));
+    this.#one = database.prepare(`SELECT ${columns} FROM revisions WHERE sequence = ?`);
+    // SQLite never reorders a CROSS JOIN, so rows come in the order asked for. All lookups share one cursor, which
+    // finds a neighbouring row without searching from the root.
+    const wanted = Array.from({ length: batchRows }, () => "(?)").join();
+    this.#many = database.prepare(
+      `SELECT ${columns} FROM (VALUES ${wanted}) CROSS JOIN revisions ON sequence = column1`,
+    );
     this.#page = database.prepare(
       `SELECT ${columns} FROM revisions WHERE sequence > ?1 ORDER BY sequence LIMIT ?2`,
     );
@@ -123,7 +127,7 @@ export class RevisionRows {
 
   /**
    * Reads the records of existing rows in the given order. The returned bytes must not be changed. If `keep` is false,
-   * records fetched by multi-row queries are not cached. This keeps large ranges from evicting hot records.
+   * the records are not cached. This keeps large ranges from evicting hot records.
    */
   readMany(sequences: readonly number[], keep: boolean): Uint8Array[] {
     const records: Uint8Array[] = [];
@@ -148,7 +152,10 @@ export class RevisionRows {
         records[place] = record;
       }
     }
-    for (; at < missing.length; at++) records[missing[at]!] = this.read(sequences[missing[at]!]!);
+    for (; at < missing.length; at++) {
+      const place = missing[at]!;
+      records[place] = keep ? this.read(sequences[place]!) : this.#readRow(sequences[place]!);
+    }
     return records;
   }
 

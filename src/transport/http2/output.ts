@@ -119,6 +119,15 @@ export class Output {
     this.end += bytes.length;
   }
 
+  /**
+   * Appends `length` bytes from `offset`. After a `subarray`, the garbage collector would count the array's size twice,
+   * so a large response would cause a full collection.
+   */
+  appendPart(bytes: Uint8Array, offset: number, length: number): void {
+    Buffer.prototype.copy.call(bytes, this.buffer, this.end, offset, offset + length);
+    this.end += length;
+  }
+
   /** The owner has to call this at the end of each turn. */
   turnEnded(): void {
     this.#due = false;

@@ -278,7 +278,8 @@ export class Http2Stream {
           this.#ending === "data" ? this.#queuedBytes + bytes : messagePrefixBytes + readUint32(chunk, 1);
       }
       const taken = Math.min(chunk.length - this.#offset, left);
-      output.append(taken === chunk.length ? chunk : chunk.subarray(this.#offset, this.#offset + taken));
+      if (taken === chunk.length) output.append(chunk);
+      else output.appendPart(chunk, this.#offset, taken);
       left -= taken;
       this.#begunBytes -= taken;
       this.#offset += taken;
