@@ -52,8 +52,9 @@ async function lone3(bench: Bench): Promise<Outcome> {
   const cluster = await warmCluster(bench);
   const leader = await cluster.leader();
   const follower = cluster.members.find((member) => member !== leader)!;
-  // Some 12,000 puts first: by then the members and the generator have compiled what is hot. With what the compilers
-  // of six seconds take, p99 is a third higher.
+  // Code is compiled after a number of calls, so the members warm up by count, however slow the machine is. While
+  // the compilers work, p99 is a third higher. `--warm-up` is for the generator, which is a new process each time.
+  const warmUp = `put --clients 1 --no-probe --total ${bench.quick ? 1_000 : 12_000}`.split(" ");
   const argv = `put --clients 1 --no-probe --warm-up 6s --duration ${bench.quick ? "3s" : "6s"}`.split(" ");
   const measures: Record<string, { value: number; serverCpuMicroseconds?: number }> = {};
   const failures: string[] = [];
@@ -61,6 +62,7 @@ async function lone3(bench: Bench): Promise<Outcome> {
     ["leader", leader],
     ["follower", follower],
   ] as const) {
+    failures.push(...(await runBench(member.server!, warmUp)).failures);
     const result = await withClusterCpu(cluster, () => runBench(member.server!, argv));
     failures.push(...result.failures);
     const { p50, p99 } = result.latencyMs!;
