@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { availableParallelism } from "node:os";
 
 // This depends on how the runtime schedules collections, so it runs in a process with a known heap.
 const program = `
@@ -17,7 +18,8 @@ const program = `
 `;
 
 test("old garbage is freed, and the ballast takes no memory", async () => {
-  const { heap, resident } = await Bun.$`${process.execPath} -e ${program}`.json();
-  expect(heap).toBeLessThan(0.8);
+  // With `-e`, the runtime would start no thread for marking.
+  const { heap, resident } = await Bun.$`${process.execPath} run - < ${Buffer.from(program)}`.json();
+  expect(heap).toBeLessThan(availableParallelism() < 2 ? 1.1 : 0.8);
   expect(resident).toBeLessThan(1.3);
 }, 30_000);

@@ -2,6 +2,7 @@
  * Starts a full garbage collection in the background. The runtime has no call for that: `Bun.gc(true)` blocks until the
  * whole heap is marked, and `Bun.gc(false)` usually collects only young objects.
  */
+import { availableParallelism } from "node:os";
 
 /** An idle process finishes a collection of young objects well within this time. */
 const youngCollectionMs = 20;
@@ -21,6 +22,8 @@ export function heapBytes(): number {
  * three times the live size. A ballast buffer causes that. Its pages are never touched, so it takes no memory.
  */
 export async function startFullCollection(): Promise<void> {
+  // With one processor the runtime has no thread for marking. The event loop would have to do it.
+  if (availableParallelism() < 2) return;
   let ballast: ArrayBuffer;
   try {
     // `new ArrayBuffer` would fill reused memory with zeros, which can block for a second.
