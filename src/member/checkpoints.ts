@@ -26,7 +26,7 @@ interface CheckpointsParts {
  * checkpoint's pages. So larger checkpoints delay writes for longer, and smaller ones delay them more often.
  */
 const checkpointLoggedBytes = 8 * 1024 ** 2;
-/** The same for compaction and defragmentation. They cause many checkpoints in a row, so only the size matters. */
+/** A checkpoint is also made when compaction or defragmentation has rewritten about this many bytes. */
 const checkpointRewrittenBytes = 2 * 1024 ** 2;
 /**
  * The Raft log is truncated ("cut") each time it has grown by this many bytes. If it were cut after every checkpoint, a

@@ -62,7 +62,7 @@ const vacuumPages = 64;
 const vacuumPauseMs = 1;
 /**
  * How many rows one step of physical compaction scans. With the default options, a pause of 1 ms follows. Smaller steps
- * would miss the configured rate, because no timer is shorter.
+ * would miss the configured rate, because timers cannot wait less than 1 ms.
  */
 const compactionStepRows = 100;
 /** How long physical compaction pauses while an open read still needs the rows that it would remove. */

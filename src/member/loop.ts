@@ -67,7 +67,7 @@ export class ConsensusLoop {
   readonly #host: LoopHost;
   readonly #commitNotices: CommitNotices;
   #scheduled = false;
-  /** True if messages must be flushed to the sockets once all Readys are taken. */
+  /** True if `#takeAll` must flush the buffered Raft messages to the peers. */
   #flushDue = false;
   #stopped = false;
   /** Batches that were passed to the log and are not on disk yet, oldest first. */
@@ -127,7 +127,7 @@ export class ConsensusLoop {
     } catch (error) {
       return this.#host.fatal(error);
     }
-    // The log begins a write in a microtask. Apply after that, so that entries are applied while the disk works.
+    // `log.append` starts its write in a microtask. Queue the apply behind it, so that applying overlaps the fsync.
     if (this.backlog > 0 && this.#unpersisted.length > 0) void Promise.resolve().then(this.#finishTurn);
     else this.#finishTurn();
   };

@@ -18,7 +18,7 @@ const program = `
 `;
 
 test("old garbage is freed, and the ballast takes no memory", async () => {
-  // With `-e`, the runtime would start no thread for marking.
+  // The program comes from stdin, because `bun -e` does not collect garbage in the background.
   const { heap, resident } = await Bun.$`${process.execPath} run - < ${Buffer.from(program)}`.json();
   expect(heap).toBeLessThan(availableParallelism() < 2 ? 1.1 : 0.8);
   expect(resident).toBeLessThan(1.3);

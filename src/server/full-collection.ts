@@ -19,10 +19,11 @@ export function heapBytes(): number {
 
 /**
  * The runtime makes its next collection a full one when the previous one left the heap near its limit, which is at most
- * three times the live size. A ballast buffer causes that. Its pages are never touched, so it takes no memory.
+ * three times the live size. So this function briefly inflates the heap with a large buffer, the ballast. Its pages are
+ * never touched, so it takes no physical memory.
  */
 export async function startFullCollection(): Promise<void> {
-  // With one processor the runtime has no thread for marking. The event loop would have to do it.
+  // On a single CPU the garbage collector has no background thread, so a full collection would block the event loop.
   if (availableParallelism() < 2) return;
   let ballast: ArrayBuffer;
   try {

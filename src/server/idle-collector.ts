@@ -41,9 +41,9 @@ const forgetting = 0.99;
  * visits every key, which is too costly to repeat after each burst of reads.
  */
 const fullGrowth = 1.25;
-/** A full collection is forced only below this share of a processor, because it ends with a pause of about 10 ms. */
+/** A full collection pauses requests for about 10 ms, so it is forced only while CPU usage is below this fraction. */
 const quietShare = 0.08;
-/** The heap is measured this many checks after a full collection began, when it has ended. */
+/** The runtime does not report the end of a collection. It is assumed to be over after this many checks. */
 const measureAfterChecks = 20;
 
 /** Starts the checks. The returned function stops them. */

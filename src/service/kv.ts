@@ -49,8 +49,8 @@ const turnBytesMax = 2 * 1024 ** 2;
 const sliceKeysMax = 256;
 const sliceBytesMax = 512 * 1024;
 /**
- * A large range is read for this long, slice by slice, before it yields to the event loop. A put needs several turns of
- * the loop, and waits this long in each.
+ * A large range is read for this long, slice by slice, before it yields to the event loop. A concurrent put takes several
+ * event-loop turns, so it is delayed by a multiple of this time.
  */
 const sliceMs = 1.5;
 /** How many large ranges are read at the same time. Further ones wait. */

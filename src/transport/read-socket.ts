@@ -2,8 +2,8 @@
 import type { Readable } from "node:stream";
 
 /**
- * Does the same as `socket.on("data", receive)`, for a socket's only reader. The stream would schedule a tick and
- * another `read` after every chunk. Everything unusual still goes through it: a pause, buffered bytes and the end.
+ * Like `socket.on("data", receive)`, but saves the stream's `nextTick` and `read` call for each chunk. Other "data"
+ * listeners miss those chunks. While the socket is paused or has buffered bytes, chunks go through the stream as usual.
  */
 export function readSocket(socket: Readable, receive: (chunk: Buffer) => void): void {
   const push = socket.push.bind(socket);

@@ -52,8 +52,8 @@ async function lone3(bench: Bench): Promise<Outcome> {
   const cluster = await warmCluster(bench);
   const leader = await cluster.leader();
   const follower = cluster.members.find((member) => member !== leader)!;
-  // Code is compiled after a number of calls, so the members warm up by count, however slow the machine is. While
-  // the compilers work, p99 is a third higher. `--warm-up` is for the generator, which is a new process each time.
+  // JIT compilation raises p99, and is triggered by call counts. So warm up the members with a fixed number of puts.
+  // The measured run starts a new generator process, which needs its own `--warm-up`.
   const warmUp = `put --clients 1 --no-probe --total ${bench.quick ? 1_000 : 12_000}`.split(" ");
   const argv = `put --clients 1 --no-probe --warm-up 6s --duration ${bench.quick ? "3s" : "6s"}`.split(" ");
   const measures: Record<string, { value: number; serverCpuMicroseconds?: number }> = {};
