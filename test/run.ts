@@ -4,13 +4,10 @@
  *
  * With arguments, only the test files whose path contains one of them are run.
  */
-import { spawn } from "node:child_process";
-import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join, relative } from "node:path";
 import { ensureEtcd } from "./tools/etcd";
 import { ensureH2load, ensureStrace, progress, repositoryDir } from "./tools/install";
-import { addTally, emptyTally, type Tally, tallyOf } from "./tools/junit";
+import { addTally, emptyTally, type Tally } from "./tools/junit";
+import { runTestProcess } from "./tools/test-process";
 
 interface Group {
   readonly name: string;
@@ -41,37 +38,16 @@ function testFiles(): string[] {
 }
 
 async function runGroup(group: Group): Promise<Tally> {
-  const scratch = mkdtempSync(join(tmpdir(), "keelson-test-"));
-  const report = join(scratch, "report.xml");
   const startedAt = performance.now();
   console.log(`\n--- ${group.name}: ${group.files.length} files`);
-  const child = spawn(
-    process.execPath,
-    [
-      "test",
-      ...(group.parallel > 1 ? [`--parallel=${group.parallel}`] : []),
-      `--timeout=${group.timeoutMs}`,
-      "--reporter=junit",
-      `--reporter-outfile=${report}`,
-      ...group.files.map((file) => `./${relative(repositoryDir, join(repositoryDir, file))}`),
-    ],
-    { cwd: repositoryDir, stdio: ["ignore", "inherit", "inherit"] },
-  );
-  const { promise, resolve } = Promise.withResolvers<number>();
-  child.once("error", () => resolve(-1));
-  child.once("close", (code) => resolve(code ?? -1));
-  const code = await promise;
-  const tally = existsSync(report) ? tallyOf(readFileSync(report, "utf8")) : emptyTally();
-  rmSync(scratch, { recursive: true, force: true });
-  const refuse = (why: string, count = 1): void => {
-    tally.failed += count;
-    tally.failures.push(`${group.name}: ${why}`);
-  };
-  if (tally.passed + tally.failed === 0) refuse(`no test ran (exit code ${code})`);
-  else if (code !== 0 && tally.failed === 0) refuse(`ended with exit code ${code} although no test failed`);
-  if (tally.skipped > 0 && process.env["CI"] === "true") {
-    refuse(`${tally.skipped} tests were skipped, which CI does not allow`, tally.skipped);
-  }
+  const timeout = `--timeout=${group.timeoutMs}`;
+  // A process for each file frees the disk after each file. Together they write about 20 GB.
+  const processes =
+    group.parallel === 1
+      ? group.files.map((file) => ({ name: file, files: [file], flags: [timeout] }))
+      : [{ name: group.name, files: group.files, flags: [timeout, `--parallel=${group.parallel}`] }];
+  const tally = emptyTally();
+  for (const each of processes) addTally(tally, await runTestProcess(each));
   const seconds = ((performance.now() - startedAt) / 1000).toFixed(1);
   console.log(`--- ${group.name}: ${tally.passed} passed, ${tally.failed} failed in ${seconds} s`);
   return tally;
@@ -114,7 +90,7 @@ async function main(): Promise<void> {
   }
   // Said once more at the end, where whoever reads only that finds it.
   for (const failure of total.failures) console.log(`\nFAILED ${failure}`);
-  if (groups.length === 0) total.failed++;
+  if (total.passed + total.failed === 0) total.failed++;
   console.log(`${total.passed} passed, ${total.failed} failed`);
   process.exit(total.failed === 0 ? 0 : 1);
 }

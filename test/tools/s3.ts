@@ -3,6 +3,7 @@ import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { killAtExit } from "./children";
 import { cacheDirs, ensureDebianProgram, progress, runToEnd, which, writableCacheDir } from "./install";
 import { freePorts, scratchDir } from "./server";
 import { untilAnswered } from "./until";
@@ -58,7 +59,7 @@ export async function startS3() {
     },
   );
   const stop = () => void child.kill("SIGKILL");
-  process.on("exit", stop);
+  killAtExit(child);
   await untilAnswered("MinIO serves", async () => (await fetch(`${endpoint}/minio/health/cluster`)).ok);
   const signed = ["--aws-sigv4", "aws:amz:us-east-1:s3", "--user", `${accessKeyId}:${secretAccessKey}`];
   runToEnd([

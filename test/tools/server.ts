@@ -7,6 +7,7 @@ import { appendFileSync, existsSync, mkdtempSync, readFileSync, rmSync } from "n
 import { type AddressInfo, createServer, type Server as NetServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { killAtExit } from "./children";
 import { ensureEtcd } from "./etcd";
 import { repositoryDir } from "./install";
 
@@ -41,9 +42,11 @@ export interface ExitStatus {
 }
 
 const scratchDirs = new Set<string>();
-const running = new Set<Server>();
 
-/** Creates a new folder for temporary files. It is removed when the process ends successfully. */
+/**
+ * Creates a new folder for temporary files. It is removed when the process ends successfully: for a tool by the
+ * listener below, for a test by `test-process.ts`.
+ */
 export function scratchDir(purpose: string): string {
   const dir = mkdtempSync(join(tmpdir(), `keelson-${purpose}-`));
   scratchDirs.add(dir);
@@ -51,7 +54,6 @@ export function scratchDir(purpose: string): string {
 }
 
 process.on("exit", (code) => {
-  for (const server of running) server.signal("SIGKILL");
   if (code === 0 && process.env["KEELSON_TEST_KEEP"] === undefined) {
     for (const dir of scratchDirs) rmSync(dir, { recursive: true, force: true });
   } else if (scratchDirs.size > 0) {
@@ -122,7 +124,6 @@ export class Server {
     this.#exit = promise;
     const over = (status: ExitStatus): void => {
       this.#exited = status;
-      running.delete(this);
       resolve(status);
     };
     this.#child.once("error", (error) => {
@@ -130,7 +131,7 @@ export class Server {
       over({ code: -1, signal: null });
     });
     this.#child.once("close", (code, signal) => over({ code, signal }));
-    running.add(this);
+    killAtExit(this.#child);
   }
 
   /** The client URL, such as http://127.0.0.1:34567. */

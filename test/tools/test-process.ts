@@ -1,0 +1,46 @@
+/** Runs test files in one `bun test` process, and removes their temporary files if they pass. */
+import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import { repositoryDir } from "./install";
+import { emptyTally, type Tally, tallyOf } from "./junit";
+
+export interface TestProcess {
+  /** Names the process in failures that belong to no single test. */
+  readonly name: string;
+  readonly files: readonly string[];
+  /** Further flags of `bun test`. */
+  readonly flags: readonly string[];
+}
+
+export async function runTestProcess({ name, files, flags }: TestProcess): Promise<Tally> {
+  // A short name, because the path of a Unix socket has at most 104 bytes.
+  const scratch = mkdtempSync(join(tmpdir(), "keelson-"));
+  // Some tests run programs as another user.
+  chmodSync(scratch, 0o711);
+  const report = join(scratch, "report.xml");
+  const paths = files.map((file) => resolve(repositoryDir, file));
+  const code = await Bun.spawn(
+    [process.execPath, "test", ...flags, "--reporter=junit", `--reporter-outfile=${report}`, ...paths],
+    { cwd: repositoryDir, env: { ...process.env, TMPDIR: scratch }, stdio: ["ignore", "inherit", "inherit"] },
+  ).exited;
+
+  const tally = existsSync(report) ? tallyOf(readFileSync(report, "utf8")) : emptyTally();
+  const refuse = (why: string, count = 1): void => {
+    tally.failed += count;
+    tally.failures.push(`${name}: ${why}`);
+  };
+  if (tally.passed + tally.failed + tally.skipped === 0) refuse(`no test ran (exit code ${code})`);
+  else if (code !== 0 && tally.failed === 0) refuse(`ended with exit code ${code} although no test failed`);
+  if (tally.skipped > 0 && process.env["CI"] === "true") {
+    refuse(`${tally.skipped} tests were skipped, which CI does not allow`, tally.skipped);
+  }
+
+  if (tally.failed > 0 || process.env["KEELSON_TEST_KEEP"] !== undefined) {
+    console.log(`kept for inspection: ${scratch}`);
+  } else {
+    // A server that was just killed may still finish a write.
+    rmSync(scratch, { recursive: true, force: true, maxRetries: 5 });
+  }
+  return tally;
+}
