@@ -46,7 +46,8 @@ export class KeyIndex {
     const last = this.#leaves[this.#leafAt];
     if (last !== undefined && this.#slotAt < last.keys.length && last.keys[this.#slotAt] === key)
       return last.entries[this.#slotAt];
-    this.#leafAt = this.#leafOf(key);
+    // Keys that are written together often lie in the same leaf.
+    if (last === undefined || !this.#belongsIn(this.#leafAt, key)) this.#leafAt = this.#leafOf(key);
     const leaf = this.#leaves[this.#leafAt]!;
     this.#slotAt = lowerBound(leaf.keys, key);
     return leaf.keys[this.#slotAt] === key ? leaf.entries[this.#slotAt] : undefined;
@@ -203,6 +204,11 @@ export class KeyIndex {
   #lastLeafOf(low: string, high: string | undefined): number {
     if (high === undefined) return this.#leaves.length - 1;
     return high <= low ? -1 : this.#leafOf(high);
+  }
+
+  #belongsIn(leaf: number, key: string): boolean {
+    const firsts = this.#firsts;
+    return firsts[leaf]! <= key && (leaf + 1 === firsts.length || key < firsts[leaf + 1]!);
   }
 
   /** The leaf in which a key is, or would be. */

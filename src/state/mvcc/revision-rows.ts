@@ -22,6 +22,8 @@ const columns = "sequence, main, sub, checksum, record";
 const batchRows = 32;
 /** Byte limit for one page of rows. A row count alone is not enough, because a row can have a megabyte. */
 const pageBytesMax = 1024 ** 2;
+/** {@link RevisionRows.all} reads pages of this many rows. */
+const loadPageRows = 128;
 
 export class RevisionRows {
   readonly #journal: Journal;
@@ -31,6 +33,7 @@ export class RevisionRows {
   readonly #many: Statement;
   readonly #page: Statement;
   readonly #pageBytes: Statement;
+  readonly #loadPage: Statement;
   readonly #next: Statement;
   readonly #mains: Statement;
   readonly #remove: Statement;
@@ -51,6 +54,11 @@ export class RevisionRows {
     // This query is cheap: SQLite gets `length(record)` from the row header, without reading the record.
     this.#pageBytes = database.prepare(
       "SELECT total(bytes) FROM (SELECT length(record) AS bytes FROM revisions WHERE sequence > ?1 ORDER BY sequence LIMIT ?2)",
+    );
+    // Large records are left out and read singly. That limits the page's size without a query that measures it first.
+    this.#loadPage = database.prepare(
+      `SELECT sequence, main, sub, checksum, iif(length(record) <= ${pageBytesMax / loadPageRows}, record, NULL)
+        FROM revisions WHERE sequence > ?1 ORDER BY sequence LIMIT ${loadPageRows}`,
     );
     this.#next = database.prepare(
       "SELECT sequence, main FROM revisions WHERE sequence >= ?1 ORDER BY sequence LIMIT 1",
@@ -184,10 +192,12 @@ export class RevisionRows {
    */
   *all(): Generator<RevisionRow & { readonly start: number; readonly checksum: number }> {
     for (let last = 0; ;) {
-      const rows = this.#pageValues(last, 1000);
-      for (const row of rows) {
-        const [sequence, main, sub, checksum, sealed] = row;
+      const rows = this.#loadPage.values(last) as RowValues[];
+      for (const found of rows) {
+        const sequence = found[0];
+        const row = found[4] === null ? (this.#one.values(sequence)[0] as RowValues | undefined) : found;
         verify(row, sequence);
+        const { 1: main, 2: sub, 3: checksum, 4: sealed } = row;
         const plain = sealed[0] === plainKeyId;
         const record = plain ? sealed : open(sealed);
         this.#longestBytes = Math.max(this.#longestBytes, sealed.length);
@@ -253,7 +263,6 @@ function fromValues(row: RowValues): RevisionRow {
 
 /** Verifies a row's sequence number and checksum, and returns its record. */
 function checked(row: RowValues | undefined, expected: number): Uint8Array {
-  if (row === undefined) throw new DamagedStateError(`row ${expected} is missing`);
   verify(row, expected);
   return openOwn(row[4]);
 }
@@ -272,7 +281,10 @@ function openOwn(sealed: Uint8Array): Uint8Array {
     : open(sealed);
 }
 
-function verify([sequence, main, sub, checksum, sealed]: RowValues, expected: number): void {
+function verify(row: RowValues | undefined, expected: number): asserts row is RowValues {
+  if (row === undefined) throw new DamagedStateError(`row ${expected} is missing`);
+  // An array pattern would go through an iterator, which is slower.
+  const { 0: sequence, 1: main, 2: sub, 3: checksum, 4: sealed } = row;
   if (sequence !== expected || rowChecksum(sealed, sequence, main, sub) !== checksum) {
     throw new DamagedStateError(`row ${expected} does not match its checksum`);
   }
