@@ -129,7 +129,8 @@ async function catchup(bench: Bench): Promise<Outcome> {
     failures.push(...result.failures);
     return result;
   };
-  await steady("2s");
+  // The fill's last data reach the disk up to 30 s later. That must not count as the latency before the snapshot.
+  await steady(bench.quick ? "2s" : "32s");
   const before = await steady(bench.quick ? "4s" : "8s");
   const caughtUp = Promise.withResolvers<void>();
   const during = steady("10m", caughtUp.promise);
