@@ -1,6 +1,6 @@
 /** Starts the APIs through which clients use a member, and stops them again. */
 import type { ServerOptions } from "../server-options";
-import { startBackgroundThreads } from "./background-threads";
+import { startBackgroundThreads } from "../storage/background-threads";
 import { startIdleCollector } from "./idle-collector";
 import { type Logger } from "../log";
 import { Member } from "../member/member";

@@ -14,6 +14,7 @@ import { type BenchOptions, type Workload, workloads } from "./options";
 import { type ProfileName, profiles } from "./profiles";
 import { jsonReport, passed, textReport } from "./report";
 import { type Progress, runBenchmark, warmingUp } from "./run";
+import { startBackgroundThreads } from "../../storage/background-threads";
 import { messageOf } from "../../errors";
 
 /** Either signal ends the benchmark early. The report is still printed. */
@@ -310,6 +311,8 @@ export async function runBench(
     process.exit(128 + constants.signals[signal]);
   };
   for (const signal of endingSignals) process.on(signal, interrupt);
+  // Otherwise requests wait behind this process's compiler threads, and that counts as the server's latency.
+  const stopBackgroundThreads = startBackgroundThreads();
   try {
     const result = await runBenchmark(options, bar.show, interrupted.signal);
     bar.stop();
@@ -320,6 +323,7 @@ export async function runBench(
     output.error(`keelson bench: ${messageOf(error)}\n`);
     return 1;
   } finally {
+    stopBackgroundThreads();
     for (const signal of endingSignals) process.off(signal, interrupt);
   }
 }

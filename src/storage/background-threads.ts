@@ -5,7 +5,7 @@
  */
 import { readdirSync, readFileSync } from "node:fs";
 import { getPriority } from "node:os";
-import { scheduleThread, type ThreadSchedule } from "../storage/thread-schedule";
+import { scheduleThread, type ThreadSchedule } from "./thread-schedule";
 
 /** The system calls that this module needs. */
 export interface ThreadPorts {
