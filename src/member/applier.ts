@@ -26,6 +26,8 @@ interface ApplierHost {
   compacted(): void;
   /** A membership change was applied, or the name or the URLs of a member changed. */
   configurationChanged(): void;
+  /** A member has published its name and client URLs, as each does when it starts. */
+  published(): void;
   /** Users, roles or permissions changed, or somebody logged in. */
   authChanged(result: AuthResult): void;
   /** Starts or continues replacing the state with a restored one. Wakes the consensus loop when that is done. */
@@ -247,6 +249,8 @@ export class Applier {
         return result.batch && this.#moved(result.batch);
       case "member-update":
         return host.configurationChanged();
+      case "publish":
+        return host.published();
       case "auth":
       case "login":
         return host.authChanged(result);

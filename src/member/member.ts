@@ -253,6 +253,7 @@ export class Member {
         restore: (entry) => this.snapshots.restore(entry),
         compacted: () => this.housekeeping.compact(),
         configurationChanged: () => this.#configurationChanged(),
+        published: () => this.#featureLevel.check(),
         authChanged: (result) => this.#authChanged(result),
         slow: (fields) => events.log("warn", "apply request took too long", fields),
       },

@@ -1,6 +1,6 @@
 import { create } from "@bufbuild/protobuf";
 import { expect, test } from "bun:test";
-import { Cluster, type Node } from "../../../test/sim/cluster";
+import { Cluster, type Node, peerUrl } from "../../../test/sim/cluster";
 import { World } from "../../../test/sim/world";
 import { firstLevel, newestLevel } from "../../feature-level";
 import { PutRequestSchema } from "../../proto/gen/etcd/rpc_pb";
@@ -24,14 +24,40 @@ function levels(cluster: Cluster): number[] {
   return cluster.running().map(({ state }) => state.featureLevel);
 }
 
-test("a member that is alone raises the level within seconds", () => {
+test("a member that is alone raises the level when it starts", () => {
   const world = new World();
   const member = world.start();
-  expect(member.state.featureLevel).toBe(firstLevel);
-  world.clock.run(2_000);
+  world.clock.run(50);
   expect(member.state.featureLevel).toBe(newestLevel);
   world.crash();
   expect(world.start().state.featureLevel).toBe(newestLevel);
+});
+
+test.each([1, 2, 3, 4, 5])(
+  "a new cluster that loses a follower at once has the newest level (seed %d)",
+  (seed) => {
+    const cluster = new Cluster(3, seed).start();
+    cluster.crash(cluster.node(cluster.followers()[0]!.id));
+    cluster.clock.run(5_000);
+    expect(levels(cluster)).toEqual([newestLevel, newestLevel]);
+  },
+);
+
+test("a leader that replays its log does not overlook a member that was added later in it", () => {
+  const cluster = new Cluster(1, 1, released).start();
+  const [only] = cluster.nodes as [Node];
+  // Wait for a checkpoint. Then only the addition is missing from the database after the crash.
+  cluster.clock.run(65_000);
+  cluster.clock.settle(only.member!.addMember({ peerUrls: [peerUrl("m2")], isLearner: true }));
+  cluster.crash(only);
+  const release = only.world.holdApply();
+  const member = (only.member = only.world.open({ ...only.options, newestLevel }));
+  cluster.clock.run(2_000);
+  expect([member.isLeader, member.state.members().length]).toEqual([true, 1]);
+  release();
+  cluster.clock.run(5_000);
+  expect(member.state.members()).toHaveLength(2);
+  expect(levels(cluster)).toEqual([firstLevel]);
 });
 
 test("as long as a member is of the first release everybody writes what it knows, and members may go back to it", () => {
@@ -66,7 +92,9 @@ test("as long as a member is of the first release everybody writes what it knows
 });
 
 test("once the level is raised, a member of the first release gets nothing more, and the others go on", () => {
-  const cluster = new Cluster(3).start();
+  const cluster = new Cluster(3, 1, released).start();
+  for (const node of cluster.nodes) restart(cluster, node, { newestLevel });
+  // The crash comes before the member has stored that the raise is committed, so the first release still starts.
   cluster.until(() => levels(cluster).every((level) => level === newestLevel));
   const [gone, ...others] = cluster.nodes as [Node, Node, Node];
   cluster.crash(gone);
@@ -75,6 +103,6 @@ test("once the level is raised, a member of the first release gets nothing more,
   cluster.clock.run(10_000);
   expect(cluster.nodes.map(({ member }) => member!.state.revision)).toEqual([1, 3, 3]);
   expect(cluster.fatal()).toEqual([]);
-  restart(cluster, gone);
+  restart(cluster, gone, { newestLevel });
   cluster.until(() => gone.member!.state.revision === 3);
 });

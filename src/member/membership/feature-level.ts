@@ -6,6 +6,7 @@
 import type { Raft } from "../../consensus/raft";
 import type { MemberId, Term } from "../../ids";
 import type { Command } from "../../proto/gen/keelson/command_pb";
+import type { StateMachine } from "../../state/state-machine";
 import { etcdClusterVersion } from "../../version";
 import type { Peers } from "../../ports";
 
@@ -15,7 +16,7 @@ interface FeatureLevelParts {
   readonly peers: Pick<Peers, "newestLevel">;
   /** The newest level that this member supports. */
   readonly newest: number;
-  readonly state: { readonly featureLevel: number; readonly clusterVersion: string | undefined };
+  readonly state: Pick<StateMachine, "featureLevel" | "clusterVersion" | "appliedTerm">;
   readonly report: (message: string, fields: Record<string, unknown>) => void;
   /** Proposes an operation that is only valid in this term. Never rejects. */
   readonly propose: (operation: Command["operation"], onlyInTerm: Term) => Promise<void>;
@@ -31,7 +32,10 @@ export class FeatureLevel {
     this.#reported = parts.state.featureLevel;
   }
 
-  /** Must be called every second. */
+  /**
+   * Must be called every second, and when a member has started. Without the latter, a new cluster that loses a member
+   * in its first second would have neither users nor restores until that member is back.
+   */
   check(): void {
     const { raft, state, newest, propose, report } = this.#parts;
     if (state.featureLevel > this.#reported) {
@@ -45,7 +49,8 @@ export class FeatureLevel {
     }
     if (this.#raising || state.featureLevel >= newest) return;
     const { role, term } = raft.briefStatus();
-    if (role !== "leader") return;
+    // Until the leader has applied the entries of earlier terms, it may not know all members.
+    if (role !== "leader" || state.appliedTerm !== term) return;
     const featureLevel = this.#supportedByAll();
     if (featureLevel <= state.featureLevel) return;
     this.#raising = true;

@@ -196,6 +196,8 @@ test("a state that is still read goes all the same when the one after it is repl
     cluster.clock.run(3_000);
     cluster.network.heal();
     cluster.until(() => lines(node, installed) === round);
+    // Until the leader hears of the install, it keeps its log for this follower.
+    cluster.clock.run(500);
     cluster.network.part(
       [follower.id],
       others.map(({ id }) => id),
