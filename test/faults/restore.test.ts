@@ -1,5 +1,5 @@
 /** The store of three real members is replaced while they are written to, lag, lose their leader and crash. */
-import { afterAll, beforeAll, expect, test } from "bun:test";
+import { afterAll, beforeAll, beforeEach, expect, test } from "bun:test";
 import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Cluster, type ClusterMember, startCluster } from "../tools/cluster";
@@ -21,6 +21,10 @@ beforeAll(async () => {
   await api.run("/snapshots");
   await api.send("DELETE", "/leases/5");
 }, 60_000);
+// A test that fails may leave a member down, which would fail all later tests too.
+beforeEach(() =>
+  Promise.all(cluster.members.filter(({ running }) => !running).map((member) => member.start())),
+);
 afterAll(() => cluster.kill());
 
 function filesOf({ dataDir }: ClusterMember, ending = ""): string[] {
