@@ -19,6 +19,7 @@ import { migrationScenario } from "./migration-scenario";
 import { againstBuild, compared, rowResult, type RowResult, shown, type Side, tableOf } from "./results";
 import { basicScenarios, type Bench, type Outcome, type Row, type Scenario } from "./scenarios";
 import { snapshotScenarios } from "./snapshot-scenarios";
+import { readCpuTicks, stealShare } from "./steal";
 import { messageOf } from "../../src/errors";
 
 const usualScenarios = [
@@ -195,20 +196,24 @@ const failures: string[] = [];
 const stalls: Partial<Record<Side, number>> = {};
 for (const scenario of chosen) {
   const outcomes: Record<Side, Outcome[]> = { ours: [], theirs: [] };
-  const repetitions = pairs ?? (values.quick || scenario.heavy ? 1 : 5);
+  // Two builds differ by less than two runs do, so one pair of them would say nothing.
+  const runsOnce = values.quick || (scenario.heavy && values.against === undefined);
+  const repetitions = pairs ?? (runsOnce ? 1 : 5);
   for (let pair = 0; pair < repetitions; pair++) {
     // Whoever goes first meets a quieter disk; they take turns.
     for (const side of pair % 2 === 0 ? sides : sides.toReversed()) {
       const { name } = subjects[side];
       process.stderr.write(`${scenario.name} ${pair + 1}/${repetitions}: ${name} ...`);
       try {
+        const before = readCpuTicks();
         const outcome = await sample(scenario, subjects[side], values.quick);
+        const stealPercent = Math.round(100 * stealShare(before, readCpuTicks()));
         outcomes[side].push(outcome);
         // Rows without a probe report 0.
         if (outcome.stallMs > 0) stalls[side] = Math.max(stalls[side] ?? 0, outcome.stallMs);
         for (const failure of outcome.failures) failures.push(`${scenario.name}, ${name}: ${failure}`);
         const said = Object.values(outcome.measures).map(({ value }) => shown(value));
-        process.stderr.write(` ${said.join(" ")}\n`);
+        process.stderr.write(` ${said.join(" ")} (steal ${stealPercent} %)\n`);
       } catch (error) {
         failures.push(`${scenario.name}, ${name}: ${messageOf(error)}`);
         process.stderr.write(" failed\n");

@@ -57,7 +57,7 @@ export interface Bench {
 export interface Scenario {
   readonly name: string;
   readonly rows: readonly Row[];
-  /** Takes long, and runs only once unless asked for more. */
+  /** Takes long. Beside etcd it runs only once, unless asked for more. */
   readonly heavy?: true;
   run(bench: Bench): Promise<Outcome>;
 }
