@@ -196,7 +196,7 @@ const failures: string[] = [];
 const stalls: Partial<Record<Side, number>> = {};
 for (const scenario of chosen) {
   const outcomes: Record<Side, Outcome[]> = { ours: [], theirs: [] };
-  // Two builds differ by less than two runs do, so one pair of them would say nothing.
+  // The noise between runs can exceed the difference between two builds, so one pair is not enough.
   const runsOnce = values.quick || (scenario.heavy && values.against === undefined);
   const repetitions = pairs ?? (runsOnce ? 1 : 5);
   for (let pair = 0; pair < repetitions; pair++) {

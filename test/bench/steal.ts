@@ -8,7 +8,7 @@ interface CpuTicks {
 
 /** Reads the first line of /proc/stat, which sums all processors. */
 export function readCpuTicks(stat = readFileSync("/proc/stat", "latin1")): CpuTicks {
-  // Steal is the eighth figure. The two behind it repeat parts of the first two.
+  // Steal is the eighth field. The guest fields after it are left out: "user" and "nice" include them.
   const ticks = stat.split(/\s+/, 9).slice(1).map(Number);
   return { total: ticks.reduce((sum, each) => sum + each, 0), steal: ticks[7]! };
 }

@@ -46,7 +46,7 @@ test.each([1, 2, 3, 4, 5])(
 test("a leader that replays its log does not overlook a member that was added later in it", () => {
   const cluster = new Cluster(1, 1, released).start();
   const [only] = cluster.nodes as [Node];
-  // Wait for a checkpoint. Then only the addition is missing from the database after the crash.
+  // Wait for a checkpoint, so that after the crash the database lacks only the learner added below.
   cluster.clock.run(65_000);
   cluster.clock.settle(only.member!.addMember({ peerUrls: [peerUrl("m2")], isLearner: true }));
   cluster.crash(only);
@@ -94,7 +94,7 @@ test("as long as a member is of the first release everybody writes what it knows
 test("once the level is raised, a member of the first release gets nothing more, and the others go on", () => {
   const cluster = new Cluster(3, 1, released).start();
   for (const node of cluster.nodes) restart(cluster, node, { newestLevel });
-  // The crash comes before the member has stored that the raise is committed, so the first release still starts.
+  // The member crashes before it stores the commit index of the new level. So the first release can open its data.
   cluster.until(() => levels(cluster).every((level) => level === newestLevel));
   const [gone, ...others] = cluster.nodes as [Node, Node, Node];
   cluster.crash(gone);
