@@ -1,5 +1,5 @@
 import type { Database } from "bun:sqlite";
-import { afterEach, beforeEach, expect, test } from "bun:test";
+import { afterEach, beforeEach, expect, spyOn, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
 import {
   existsSync,
@@ -18,6 +18,8 @@ import { ensureSqliteShell } from "../../../test/tools/install";
 import type { DatabaseImage, DatabaseJobs } from "../../ports";
 import { type Command, CommandSchema } from "../../proto/gen/keelson/command_pb";
 import { StateMachine } from "../../state/state-machine";
+import { systemDisk } from "../disk";
+import { openLibrary } from "../libc";
 import { openStateDatabase } from "../sqlite";
 import { DatabaseFullError, startDatabaseJobs } from "./jobs";
 import { beginSnapshot } from "./pinned-snapshot";
@@ -102,6 +104,52 @@ test("an image stays what it was while rows are written, compacted and given bac
   expect(existsSync(`${path}-wal`)).toBe(false);
   image.close();
 }, 20_000);
+
+async function imageOfRandomValues(): Promise<DatabaseImage> {
+  for (let i = 0; i < 400; i++) put(`k${i}`, crypto.getRandomValues(new Uint8Array(20_000)));
+  return jobs.holdImage();
+}
+
+test("reads that are sent at once each get their own bytes", async () => {
+  const image = await imageOfRandomValues();
+  const reads = Array.from({ length: Math.ceil(image.bytes / 8_192) }, (_, at) =>
+    image.read(at * 8_192, 8_192),
+  );
+  expect(sha256(Buffer.concat(await Promise.all(reads)))).toBe(Buffer.from(await image.digest()).toHex());
+});
+
+test("the table of saved pages goes to the Worker once, not with every read", async () => {
+  const posted = spyOn(Worker.prototype, "postMessage");
+  try {
+    const image = await imageOfRandomValues();
+    await image.digest();
+    await contentOf(image);
+    const withTable = posted.mock.calls.filter(([request]) => JSON.stringify(request).includes('"places"'));
+    expect(withTable).toHaveLength(1);
+  } finally {
+    posted.mockRestore();
+  }
+});
+
+/** How much of the file is in the page cache. */
+function cachedBytes(path: string): number {
+  const { mincore } = openLibrary({ mincore: { args: ["ptr", "u64", "ptr"], returns: "i32" } });
+  const mapped = Bun.mmap(path);
+  const pages = new Uint8Array(Math.ceil(mapped.length / 4096));
+  expect(mincore(mapped, mapped.length, pages)).toBe(0);
+  return pages.filter((page) => page & 1).length * 4096;
+}
+
+test.if(process.platform === "linux")("an image takes from the disk only what is read", async () => {
+  const image = await imageOfRandomValues();
+  const path = join(directory, "state.db");
+  const file = systemDisk().open(path, "open");
+  file.dropCache!();
+  file.close();
+  const beforeBytes = cachedBytes(path);
+  for (let at = 0; at < 4; at++) await image.read(at * 65_536, 65_536);
+  expect(cachedBytes(path) - beforeBytes).toBeLessThanOrEqual(4 * 65_536);
+});
 
 test("several images are held at once, each of its own moment", async () => {
   const images: DatabaseImage[] = [];

@@ -30,16 +30,16 @@ export class HeldImage implements DatabaseImage {
     this.appliedTerm = appliedTerm;
     this.revision = revision;
     this.members = members;
+    // This fails only if the Worker has ended. Then every read fails too, with the same reason.
+    parts.worker.run({ kind: "open-image", held: parts.held }).catch(() => {});
   }
 
   read(offset: number, length: number): Promise<Uint8Array> {
-    const { worker, held } = this.#parts;
-    return worker.run({ kind: "read", held, offset, length });
+    return this.#parts.worker.run({ kind: "read", offset, length });
   }
 
   digest(progress?: ReportProgress): Promise<Uint8Array> {
-    const { worker, held } = this.#parts;
-    return worker.run({ kind: "digest", held }, progress);
+    return this.#parts.worker.run({ kind: "digest" }, progress);
   }
 
   async checkRows(): Promise<void> {

@@ -132,7 +132,9 @@ export function answerJobs<Job>(
       answer({ sequence, progress: { done, total } });
     };
     try {
-      const outcome = await perform(job, tell, unwanted);
+      const result = perform(job, tell, unwanted);
+      // A synchronous job is answered before the next one can start, so that jobs may reuse a buffer.
+      const outcome: unknown = result instanceof Promise ? await result : result;
       if (outcome instanceof Moved)
         answer({ sequence, ok: true, outcome: outcome.bytes }, [outcome.bytes.buffer]);
       else answer({ sequence, ok: true, outcome });

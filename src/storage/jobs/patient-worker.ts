@@ -6,6 +6,7 @@ import { Database } from "bun:sqlite";
 import { readSync } from "node:fs";
 import type { ReportProgress, SnapshotFile } from "../../ports";
 import { rowChecksum, RowSum } from "../../row-sum";
+import { libc } from "../libc";
 import type { HeldFile } from "./checkpoint-worker";
 import { hashFile } from "./hash-file";
 import { answerJobs, NoRoomError } from "./job-thread";
@@ -13,10 +14,15 @@ import { lowerPriority, Pace } from "./pace";
 
 /** The jobs of this Worker. */
 export type PatientJob =
-  /** Reads `length` bytes of a database image, or fewer if the image ends first. */
-  | { readonly kind: "read"; readonly held: HeldFile; readonly offset: number; readonly length: number }
-  /** Computes the SHA-256 of a database image. */
-  | { readonly kind: "digest"; readonly held: HeldFile }
+  /**
+   * Gives the Worker the database image for `read` and `digest`. It is sent only once: the runtime counts its shared
+   * memory as newly allocated in every message, and would collect garbage dozens of times a second.
+   */
+  | { readonly kind: "open-image"; readonly held: HeldFile }
+  /** Reads `length` bytes of the image, or fewer if the image ends first. */
+  | { readonly kind: "read"; readonly offset: number; readonly length: number }
+  /** Computes the SHA-256 of the image. */
+  | { readonly kind: "digest" }
   /** Checks a standalone database file (one with no WAL). Returns its applied index, revision, members and hash. */
   | { readonly kind: "examine"; readonly file: string }
   /** Checks every row of a database that is in use. */
@@ -26,12 +32,23 @@ export type ExaminedFile = Omit<SnapshotFile, "path">;
 
 const pageBytes = 4096;
 const chunkBytes = 256 * 1024;
+/** POSIX_FADV_RANDOM on Linux. It turns read-ahead off for one descriptor. */
+const adviceRandom = 1;
 
 /** `unwanted[0]` is 1 once the current job is cancelled. */
 let unwanted: Int32Array = new Int32Array(1);
+let image: HeldFile | undefined;
+/** Reads of the same length share this buffer, so they leave no garbage. Their answers are copies. */
+let pages = new Uint8Array(0);
 
 /** Offsets of two bytes in SQLite's file header. Both bytes are 2 in WAL mode, and 1 otherwise. */
 const journalOffsets = [18, 19] as const;
+
+function openImage(held: HeldFile): void {
+  image = held;
+  // Read-ahead would keep the disk busy during a job's pauses, and syncs of the Raft log would wait for it.
+  libc()?.posix_fadvise?.(held.source, 0, 0, adviceRandom);
+}
 
 /**
  * Fills `target` with the bytes of a database image at `offset`, which must be page-aligned. Reads the live file first.
@@ -56,7 +73,8 @@ function read(held: HeldFile, offset: number, length: number): Uint8Array {
   const end = Math.min(held.facts.bytes, offset + length);
   if (offset >= end) return new Uint8Array(0);
   const begin = offset - (offset % pageBytes);
-  const pages = new Uint8Array(Math.ceil((end - begin) / pageBytes) * pageBytes);
+  const bytes = Math.ceil((end - begin) / pageBytes) * pageBytes;
+  if (pages.length !== bytes) pages = new Uint8Array(bytes);
   readPages(held, begin, pages);
   return pages.subarray(offset - begin, end - begin);
 }
@@ -218,10 +236,12 @@ interface Row {
 
 function perform(job: PatientJob, tell: ReportProgress): unknown {
   switch (job.kind) {
+    case "open-image":
+      return openImage(job.held);
     case "read":
-      return read(job.held, job.offset, job.length);
+      return read(image!, job.offset, job.length);
     case "digest":
-      return digest(job.held, tell);
+      return digest(image!, tell);
     case "examine":
       return examine(job.file);
     case "check-rows":
