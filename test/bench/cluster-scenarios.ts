@@ -131,7 +131,7 @@ async function catchup(bench: Bench): Promise<Outcome> {
   };
   // The fill's last data reach the disk up to 30 s later. That must not count as the latency before the snapshot.
   await steady(bench.quick ? "2s" : "32s");
-  // The members cut their logs every 30 s. A shorter window would meet a cut only in some samples.
+  // Members checkpoint and truncate their logs every 30 s. Measure a whole period, so that each sample includes that.
   const before = await steady(bench.quick ? "4s" : "30s");
   const caughtUp = Promise.withResolvers<void>();
   const during = steady("10m", caughtUp.promise);

@@ -110,7 +110,7 @@ async function imageOfRandomValues(): Promise<DatabaseImage> {
   return jobs.holdImage();
 }
 
-test("reads that are sent at once each get their own bytes", async () => {
+test("concurrent reads do not overwrite each other's results", async () => {
   const image = await imageOfRandomValues();
   const reads = Array.from({ length: Math.ceil(image.bytes / 8_192) }, (_, at) =>
     image.read(at * 8_192, 8_192),
@@ -140,7 +140,7 @@ function cachedBytes(path: string): number {
   return pages.filter((page) => page & 1).length * 4096;
 }
 
-test.if(process.platform === "linux")("an image takes from the disk only what is read", async () => {
+test.if(process.platform === "linux")("an image is read without read-ahead", async () => {
   const image = await imageOfRandomValues();
   const path = join(directory, "state.db");
   const file = systemDisk().open(path, "open");

@@ -30,7 +30,8 @@ export class HeldImage implements DatabaseImage {
     this.appliedTerm = appliedTerm;
     this.revision = revision;
     this.members = members;
-    // This fails only if the Worker has ended. Then every read fails too, with the same reason.
+    // Not awaited, so that checkpoints need not wait for the Worker to start. The job fails only if the Worker has
+    // ended, and `read` and `digest` then report the same error.
     parts.worker.run({ kind: "open-image", held: parts.held }).catch(() => {});
   }
 

@@ -133,7 +133,7 @@ export function answerJobs<Job>(
     };
     try {
       const result = perform(job, tell, unwanted);
-      // A synchronous job is answered before the next one can start, so that jobs may reuse a buffer.
+      // Post a synchronous result without yielding: it may be a view of a buffer that the next job overwrites.
       const outcome: unknown = result instanceof Promise ? await result : result;
       if (outcome instanceof Moved)
         answer({ sequence, ok: true, outcome: outcome.bytes }, [outcome.bytes.buffer]);

@@ -15,8 +15,8 @@ import { lowerPriority, Pace } from "./pace";
 /** The jobs of this Worker. */
 export type PatientJob =
   /**
-   * Gives the Worker the database image for `read` and `digest`. It is sent only once: the runtime counts its shared
-   * memory as newly allocated in every message, and would collect garbage dozens of times a second.
+   * Gives the Worker the database image for `read` and `digest`. It is sent only once, because the runtime counts
+   * `held.places` as a new allocation in every message. Sending it with each read triggers dozens of GCs per second.
    */
   | { readonly kind: "open-image"; readonly held: HeldFile }
   /** Reads `length` bytes of the image, or fewer if the image ends first. */
@@ -38,7 +38,7 @@ const adviceRandom = 1;
 /** `unwanted[0]` is 1 once the current job is cancelled. */
 let unwanted: Int32Array = new Int32Array(1);
 let image: HeldFile | undefined;
-/** Reads of the same length share this buffer, so they leave no garbage. Their answers are copies. */
+/** Reused by `read` to avoid an allocation per call. This is safe because `postMessage` copies the result. */
 let pages = new Uint8Array(0);
 
 /** Offsets of two bytes in SQLite's file header. Both bytes are 2 in WAL mode, and 1 otherwise. */
