@@ -1,7 +1,7 @@
-import { describe, expect, test } from "bun:test";
+import { describe, expect, spyOn, test } from "bun:test";
 import { GrpcCode } from "../errors";
 import { methods } from "../api/methods";
-import { doublingBounds, goNumber, Histogram } from "./instruments";
+import { doublingBounds, goNumber, Histogram, Labelled } from "./instruments";
 import { createMetrics } from "./metrics";
 import { parseLimit, parseNetwork, parseStat } from "./process";
 import { startStallMonitor } from "./stall-monitor";
@@ -142,26 +142,23 @@ describe("instruments", () => {
     expect(texts).toEqual(["0.0001", "1e-05", "0.5", "1", "524288", "1.048576e+06", "1.6777216e+07"]);
   });
 
-  test("counting a call costs less than 0.3 microseconds", () => {
+  test("labels are looked up for the first call, and never for those that follow", async () => {
     const metrics = createMetrics({ extensive: true });
     const put = methods.find((method) => method.path === "/etcdserverpb.KV/Put")!;
-    const rounds = 200_000;
-    const measure = (): number => {
-      const began = performance.now();
-      for (let i = 0; i < rounds; i++) {
-        metrics.grpc.started(put);
-        metrics.grpc.received(put, 300);
-        metrics.grpc.clientRequest("unary", "3.6");
-        metrics.mvcc.puts.inc();
-        metrics.wal.fsync.observe(0.0002);
-        metrics.grpc.sent(put, 30);
-        metrics.grpc.handled(put, GrpcCode.ok, 0.4);
-      }
-      return ((performance.now() - began) * 1000) / rounds;
-    };
-    // The shortest of several runs, because other load on the machine can only make a run slower.
-    const bestMicros = Math.min(...Array.from({ length: 8 }, measure));
-    expect(bestMicros).toBeLessThan(0.3);
+    using lookups = spyOn(Labelled.prototype, "of");
+    for (let call = 0; call < 1_000; call++) {
+      metrics.grpc.started(put);
+      metrics.grpc.received(put, 300);
+      metrics.grpc.clientRequest("unary", "3.6");
+      metrics.mvcc.puts.inc();
+      metrics.wal.fsync.observe(0.0002);
+      metrics.grpc.sent(put, 30);
+      metrics.grpc.handled(put, GrpcCode.ok, 0.4);
+    }
+    expect(lookups).toHaveBeenCalledTimes(1);
+    expect(await metrics.text()).toContain(
+      'client_requests_total{client_api_version="3.6",type="unary"} 1000\n',
+    );
   });
 });
 

@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import { Losses, loggerOver, lostLogLines } from "../log";
 import { LineWriter } from "./line-writer";
+import { withinDeadline } from "../../test/tools/deadline";
 
 /** A fake file or pipe that takes a limited number of bytes. */
 class Place {
@@ -90,15 +91,15 @@ test("a reader that goes away takes what waited with it", () => {
   expect(losses.take()).toEqual({ lines: 3, error: "EPIPE: write" });
 });
 
-test("the last lines are waited for, but not for ever", () => {
+test("the last lines are waited for, but not for ever", async () => {
   const place = new Place();
   const { writer } = over(place);
   place.refusal = "EAGAIN";
   place.room = 0;
   writer.write("last\n");
   const startedAt = performance.now();
-  writer.finish();
-  expect(performance.now() - startedAt).toBeWithin(900, 5000);
+  await withinDeadline(5_000, () => writer.finish());
+  expect(performance.now() - startedAt).toBeGreaterThanOrEqual(900);
   place.room = Infinity;
   writer.finish();
   expect(place.text).toBe("last\n");

@@ -10,6 +10,7 @@ import {
 } from "../proto/gen/etcd/rpc_pb";
 import { bytes } from "./testing";
 import { checkDeleteRange, checkPut, checkRange, checkTxn, isReadOnlyTxn } from "./validate";
+import { withinDeadline } from "../../test/tools/deadline";
 
 type Op = MessageInitShape<typeof RequestOpSchema>;
 type Txn = MessageInitShape<typeof TxnRequestSchema>;
@@ -100,15 +101,14 @@ test("a txn of ranges only is read-only; one that nests goes through the log eve
   expect(readOnly({ success: [nest([read("a")])] })).toBe(false);
 });
 
-test("the check of a txn takes time in proportion to its size, however it mixes deletes and puts", () => {
+test("the check of a txn takes time in proportion to its size, however it mixes deletes and puts", async () => {
   const names = (count: number, prefix: string) => Array.from({ length: count }, (_, at) => `${prefix}${at}`);
   const leaf = (ops: Op[]) => nest(ops.slice(0, 40), ops.slice(40));
   const tree = (prefix: string, op: (key: string) => Op) =>
     names(12, prefix).map((top) =>
       nest(names(40, `${top}/`).map((leafName) => leaf(names(80, `${leafName}/`).map(op)))),
     );
-  const startedAtMs = performance.now();
-  check({ success: [...tree("d", (key) => del(key)), ...tree("p", put)] });
+  const txn = create(TxnRequestSchema, { success: [...tree("d", (key) => del(key)), ...tree("p", put)] });
   // 40,000 puts and 40,000 deletes of other keys: comparing each pair would take more than a billion steps.
-  expect(performance.now() - startedAtMs).toBeLessThan(3_000);
+  expect(await withinDeadline(3_000, () => checkTxn(txn, 128))).toBeUndefined();
 });

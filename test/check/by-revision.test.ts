@@ -14,6 +14,7 @@ import { courseModel, registerKey, registerModel, searchOrder } from "./by-searc
 import type { History, Operation } from "./history";
 import { KvTimeline } from "./kv-state";
 import { logOf, randomHistory, withOneLie } from "./random-history";
+import { withinDeadline } from "../tools/deadline";
 
 const large = { operations: 400, clients: 6, keys: 5, unknownOneIn: 12 };
 const small = { operations: 9, clients: 3, keys: 2, unknownOneIn: 6 };
@@ -70,7 +71,7 @@ test("a lie in a large history is found unless nobody could see it", () => {
   expect(found).toBeGreaterThan(runs * 0.7);
 });
 
-test("a large history is judged quickly", () => {
+test("a large history is judged quickly", async () => {
   const history = randomHistory(new SeededRng(5), {
     operations: 1_500,
     clients: 20,
@@ -78,9 +79,10 @@ test("a large history is judged quickly", () => {
     unknownOneIn: 20,
   });
   // The model that makes the history is slow; the same operations again and again are as much work for the checker.
-  const beginMs = performance.now();
-  for (let round = 0; round < 10; round++) checkByRevision(history);
-  expect(performance.now() - beginMs).toBeLessThan(5_000);
+  const verdicts = await withinDeadline(5_000, () =>
+    Array.from({ length: 10 }, () => checkByRevision(history)),
+  );
+  for (const verdict of verdicts) expect(verdict.problems).toEqual([]);
 });
 
 /** Hand-made operations on the key "a", with values that name their revision. */

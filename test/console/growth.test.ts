@@ -11,6 +11,7 @@ import { keelsonCommand, scratchDir, Server } from "../tools/server";
 import { TestBrowser } from "./browser";
 import { clickThrough, visit } from "./navigation";
 import { untilAnswered } from "../tools/until";
+import { withinDeadline } from "../tools/deadline";
 
 let cluster: Cluster;
 let browser: TestBrowser;
@@ -53,13 +54,11 @@ async function pagesAnswer(at: ClusterMember): Promise<void> {
     "/snapshots /metrics /help";
   const failed: string[] = [];
   for (const path of paths.split(" ")) {
-    const startedAtMs = performance.now();
-    const answer = await fetch(`${at.clientUrl}/ui${path}`, { headers: { accept: "text/html" } });
-    const text = await answer.text();
-    const tookMs = performance.now() - startedAtMs;
-    if (answer.status !== 200 || !text.includes("<h1>") || tookMs > 4_000) {
-      failed.push(`${path}: ${answer.status} after ${tookMs.toFixed(0)} ms`);
-    }
+    const [status, text] = await withinDeadline(4_000, async () => {
+      const answer = await fetch(`${at.clientUrl}/ui${path}`, { headers: { accept: "text/html" } });
+      return [answer.status, await answer.text()] as const;
+    }).catch((error: unknown) => [String(error), ""] as const);
+    if (status !== 200 || !text.includes("<h1>")) failed.push(`${path}: ${status}`);
   }
   expect(failed).toEqual([]);
 }

@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { type Cluster, startCluster } from "../tools/cluster";
 import { freePorts, keelsonCommand, scratchDir, startKeelson } from "../tools/server";
 import { Visitor, type Visited } from "./visitor";
+import { withinDeadline } from "../tools/deadline";
 
 let cluster: Cluster;
 
@@ -93,9 +94,8 @@ test("without a leader reading goes on, with the age of what is shown, and writi
   await Bun.sleep(4_000);
   await visitor.get("/ui/");
   for (const path of ["/ui/key?k=any/m1", "/ui/key/history?k=any/m1", "/ui/snapshots", "/ui/help"]) {
-    const startedAt = performance.now();
-    expect([path, (await visitor.get(path)).status]).toEqual([path, 200]);
-    expect([path, performance.now() - startedAt < 2_500]).toEqual([path, true]);
+    const { status } = await withinDeadline(2_500, () => visitor.get(path));
+    expect([path, status]).toEqual([path, 200]);
   }
   for (const path of ["/ui/watch", "/ui/leases", "/ui/locks", "/ui/keys/compare", "/ui/keys?find=m1"]) {
     expect((await visitor.finished(path)).text).toContain("No leader answers");

@@ -8,6 +8,7 @@ import { waitingRangesMax } from "../../src/limits";
 import { KV, RangeRequestSchema } from "../../src/proto/gen/etcd/rpc_pb";
 import { frame, GrpcClient, methodPath, refusal } from "../tools/grpc-client";
 import { type Server, startKeelson } from "../tools/server";
+import { withinDeadline } from "../tools/deadline";
 
 const keys = 30_000;
 const valueBytes = 2_000;
@@ -38,12 +39,10 @@ afterAll(async () => {
 interface List {
   readonly status: string;
   readonly bytes: number;
-  readonly tookMs: number;
 }
 
 /** A list whose answer is counted, not kept. */
 function list(session = client.session, keysOnly = false): Promise<List> {
-  const startedAtMs = performance.now();
   const { promise, resolve } = Promise.withResolvers<List>();
   const stream = session.request({
     ":method": "POST",
@@ -61,16 +60,15 @@ function list(session = client.session, keysOnly = false): Promise<List> {
   stream.on("trailers", read);
   stream.on("data", (chunk: Buffer) => (bytes += chunk.length));
   stream.on("error", () => {});
-  stream.on("close", () => resolve({ status, bytes, tookMs: performance.now() - startedAtMs }));
+  stream.on("close", () => resolve({ status, bytes }));
   stream.end(frame(toBinary(RangeRequestSchema, create(RangeRequestSchema, { ...all, keysOnly }))));
   return promise;
 }
 
 async function answersPromptly(): Promise<void> {
-  const { status, bytes, tookMs } = await list();
+  const { status, bytes } = await withinDeadline(5_000, list);
   expect(status).toBe("0");
   expect(bytes).toBeGreaterThan(keys * valueBytes);
-  expect(tookMs).toBeLessThan(5_000);
 }
 
 /** Resident memory after the collector had its time. */
@@ -109,14 +107,11 @@ test("of more lists than may wait some are refused at once; half a second later 
   crowd.on("error", () => {});
   const answers = Array.from({ length: waitingRangesMax + 1_000 }, () => list(crowd, true));
   const { code, text } = refusal("overloaded");
-  const refused = await Promise.race(
-    answers.map(async (answer) => {
-      const { status, tookMs } = await answer;
-      return status === "0" ? new Promise<never>(() => {}) : { status, tookMs };
-    }),
-  );
-  expect(refused.status).toBe(`${code} ${text}`);
-  expect(refused.tookMs).toBeLessThan(5_000);
+  const refused = answers.map(async (answer) => {
+    const { status } = await answer;
+    return status === "0" ? new Promise<never>(() => {}) : status;
+  });
+  expect(await withinDeadline(5_000, () => Promise.race(refused))).toBe(`${code} ${text}`);
   crowd.destroy();
   await Bun.sleep(500);
   await answersPromptly();

@@ -6,6 +6,8 @@ import { GrpcClient } from "../tools/grpc-client";
 import { repositoryDir } from "../tools/install";
 import { freePorts, keelsonCommand, keelsonFlags, startKeelson } from "../tools/server";
 import { Load } from "./load";
+import { withinDeadline } from "../tools/deadline";
+import { until } from "../tools/until";
 
 const calibrating = process.env["KEELSON_TEST_SUBJECT"] === "etcd";
 const utf8 = (text: string): Uint8Array => Buffer.from(text);
@@ -38,21 +40,17 @@ test("SIGTERM under load ends the process within 10 s, loses nothing, and leaves
 
   const writers = 8;
   const writing = load.run(server.url, { writers, seed: 1, stop: () => false });
-  await Bun.sleep(700);
-  const askedAt = performance.now();
-  const status = await server.stop(20_000);
-  const tookMs = performance.now() - askedAt;
+  await until("the writers are at work", () => load.acknowledged > 500);
+  const status = await withinDeadline(10_000, () => server.stop(20_000));
   await writing;
   expect(status.signal).not.toBe("SIGKILL");
   if (!calibrating) expect(status.code).toBe(0);
-  expect(tookMs).toBeLessThan(10_000);
 
   // The stream has been ended by the server, not forgotten.
   await watch.ended();
   idle.close();
 
   // Requests in flight were finished: those without an answer were sent after the doors closed.
-  expect(load.acknowledged).toBeGreaterThan(100);
   expect(load.unknown).toBeLessThanOrEqual(writers);
 
   server = await startKeelson({ dataDir: server.dataDir });

@@ -143,15 +143,14 @@ test("a server that hangs does not keep the next from being asked", async () => 
   });
 }, 20_000);
 
-test("a full disk is named at once, and what was written there is removed", async () => {
+test("a full disk is named without a retry, and what was written there is removed", async () => {
   const disk = SmallDisk.mount(join(root, "small"), 1);
   try {
     disk.fill(16 * 1024);
-    const startedAtMs = performance.now();
     const refused = await run(join(disk.path, "saved.db")).then(() => "saved", String);
     expect(refused).toContain("ENOSPC");
     expect(refused).toContain("saved.db.part cannot be written");
-    expect(performance.now() - startedAtMs).toBeLessThan(1_000);
+    expect(asked.filter((request) => request.endsWith("/content"))).toHaveLength(1);
     expect(readdirSync(disk.path)).toEqual(["ballast"]);
     expect(asked.at(-1)).toBe("DELETE /api/v1/snapshots/n");
   } finally {

@@ -44,12 +44,16 @@ test("far equal lines are folded, and bytes are compared as hex", () => {
   expect(diffOf(Buffer.from([0, 1]), Buffer.from([0, 2]))).toMatchObject({ hex: true, removed: 1, added: 1 });
 });
 
-test("large values that have nothing in common are answered soon", () => {
+test("the search for common lines, whose cost is quadratic, gives up after 200 changed lines", () => {
+  const make = (lines: number, line: string): Buffer => Buffer.from(`${line}\n`.repeat(lines));
+  expect(diffOf(make(100, "a"), make(100, "b")).coarse).toBe(false);
+  expect(diffOf(make(100, "a"), make(101, "b")).coarse).toBe(true);
+});
+
+test("large values that have nothing in common get a coarse diff of limited length", () => {
   const make = (salt: number): Buffer =>
     Buffer.from(Array.from({ length: 9_000 }, (_, at) => `${at * salt}x\n`).join(""));
-  const startedAt = performance.now();
   const diff = diffOf(make(3), make(7));
-  expect(performance.now() - startedAt).toBeLessThan(2_000);
   expect(diff.coarse).toBe(true);
   expect(diff.lines.length).toBe(2_000);
   expect(diff.cut).toBeGreaterThan(0);

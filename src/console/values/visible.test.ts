@@ -26,12 +26,12 @@ test("large and small ways to show bytes agree", () => {
   );
 });
 
-test("characters are not cut in two, and a mebibyte is shown soon", () => {
+test("characters are not cut in two, and of a large value only the start is converted", () => {
   expect(visible(Buffer.from("aé"), 2)).toEqual({ pieces: [{ text: "a", named: false }], bytes: 1 });
-  const startedAt = performance.now();
-  visible(Buffer.alloc(1024 * 1024, "\u202eabc"), 64 * 1024);
-  visible(Buffer.alloc(1024 * 1024, 0xff), 64 * 1024);
-  expect(performance.now() - startedAt).toBeLessThan(200);
+  const text = visible(Buffer.alloc(1024 * 1024, "\u202eabcde"), 64 * 1024);
+  expect([text.bytes, text.pieces.length]).toEqual([64 * 1024, 16 * 1024]);
+  const binary = visible(Buffer.alloc(1024 * 1024, 0xff), 64 * 1024);
+  expect(binary).toEqual({ bytes: 8 * 1024, pieces: piecesOf(Buffer.alloc(8 * 1024, 0xff), true) });
 });
 
 test("a line names what cannot be seen, and a field takes only what it gives back", () => {

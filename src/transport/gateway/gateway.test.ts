@@ -25,6 +25,7 @@ import type { Services } from "../../api/methods";
 import type { GatewayCall } from "./call";
 import { jsonPieces, jsonText } from "./answer-json";
 import { parseGatewayTimeout } from "./headers";
+import { withinDeadline } from "../../../test/tools/deadline";
 
 const header = {
   clusterId: 14841639068965178418n,
@@ -385,7 +386,7 @@ describe("calls with one answer", () => {
     expect(text).toEndWith("\r\n0\r\n\r\n");
     expect(text.length).toBeGreaterThan(60_000_000);
     expect(durations).toHaveLength(1);
-    expect(durations[0]).toBeLessThan(performance.now() - beganMs - 2_000);
+    expect(performance.now() - beganMs).toBeGreaterThan(durations[0]! + 2_000);
     await own.close();
   }, 20_000);
 
@@ -407,9 +408,10 @@ describe("calls with one answer", () => {
 
   test("a body that never ends is cut", async () => {
     const began = performance.now();
-    await door.raw("POST /v3/kv/range HTTP/1.1\r\nHost: x\r\nContent-Length: 10\r\n\r\n{");
+    await withinDeadline(2_500, () =>
+      door.raw("POST /v3/kv/range HTTP/1.1\r\nHost: x\r\nContent-Length: 10\r\n\r\n{"),
+    );
     expect(performance.now() - began).toBeGreaterThan(250);
-    expect(performance.now() - began).toBeLessThan(2_500);
     expect(door.gateway.counts().calls).toBe(0);
   });
 });

@@ -6,6 +6,7 @@ import { silentLogger } from "../../log";
 import type { Gateway } from "./gateway";
 import { Opcode } from "./web-socket-frames";
 import { webSockets } from "./web-socket";
+import { withinDeadline } from "../../../test/tools/deadline";
 
 /** A socket whose client reads either everything or nothing. */
 class ClientSocket extends Duplex {
@@ -69,7 +70,7 @@ test("one that broke the protocol is hung up on, whatever it sends further", asy
   expect(socket.destroyed).toBe(true);
 });
 
-test("a list of a hundred spaces and more in its protocols is read at once", () => {
+test("a list of a hundred spaces and more in its protocols is read at once", async () => {
   const socket = new ClientSocket(true);
   const headers = {
     "sec-websocket-key": key,
@@ -78,10 +79,9 @@ test("a list of a hundred spaces and more in its protocols is read at once", () 
   };
   const request = { url: "/v3/watch", headers } as unknown as IncomingMessage;
   const gateway = { handle: () => {}, bodyBytesMax: 1_000 } as unknown as Gateway;
-  const beganMs = performance.now();
-  webSockets({ gateway, log: silentLogger, denial: () => undefined }).take(request, socket, Buffer.alloc(0));
+  const sockets = webSockets({ gateway, log: silentLogger, denial: () => undefined });
   // A regular expression that starts again at each space would need tens of seconds.
-  expect(performance.now() - beganMs).toBeLessThan(2_000);
+  await withinDeadline(2_000, () => sockets.take(request, socket, Buffer.alloc(0)));
   expect(socket.taken).toBeGreaterThan(0);
 });
 

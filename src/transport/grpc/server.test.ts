@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { afterAll, beforeAll, describe, expect, spyOn, test } from "bun:test";
 import { create, toBinary } from "@bufbuild/protobuf";
 import * as grpc from "@grpc/grpc-js";
 import { InvariantError } from "../../assert";
@@ -18,9 +18,11 @@ import { bindMethods } from "../../api/methods";
 import { ReflectionService } from "../../service/reflection";
 import { Admission } from "../../api/admission";
 import { nobody } from "../../api/caller";
+import { Output } from "../http2/output";
 import type { Running } from "./testing";
 import { grpcHeaders, message, raw, session, start, tcp, wireFrames } from "./testing";
 import { until } from "../../../test/tools/until";
+import { withinDeadline } from "../../../test/tools/deadline";
 
 const rangePath = "/etcdserverpb.KV/Range";
 const putPath = "/etcdserverpb.KV/Put";
@@ -180,22 +182,25 @@ describe("unary calls", () => {
     expect((await raised).code).toBe(GrpcCode.deadlineExceeded);
   });
 
-  test("a large answer arrives whole, in order, and without long stalls", async () => {
-    let worstMs = 0;
-    let last = performance.now();
-    const timer = setInterval(() => {
-      worstMs = Math.max(worstMs, performance.now() - last);
-      last = performance.now();
-    }, 1);
+  test("a large answer arrives whole, in order, and is sent over many turns of the event loop", async () => {
+    const turnBytes: number[] = [];
+    const { turnEnded } = Output.prototype;
+    using turns = spyOn(Output.prototype, "turnEnded");
+    turns.mockImplementation(function (this: Output) {
+      turnBytes.push(this.turnBytes);
+      turnEnded.call(this);
+    });
+    // The windows have room for the whole answer, so only the server itself can slice it.
+    const windowBytes = 32 * 1024 ** 2;
     const raw16 = session(running.url);
+    await new Promise((resolve) => raw16.settings({ initialWindowSize: windowBytes }, resolve));
+    raw16.setLocalWindowSize(windowBytes);
     const answer = await raw(raw16, grpcHeaders(rangePath), [message(keyed("large"))]);
-    clearInterval(timer);
     raw16.destroy();
     expect(answer.status).toBe(0);
     expect(Buffer.compare(answer.body.subarray(5), Buffer.concat(largeChunks))).toBe(0);
     expect(running.server.counts().responseBytesInFlight).toBe(0);
-    // The client runs in the same process, so the limit is generous.
-    expect(worstMs).toBeLessThan(100);
+    expect(Math.max(...turnBytes)).toBeWithin(largeChunkBytes, 2 * largeChunkBytes + 1);
   });
 
   test("many large requests on one connection all get through", async () => {
@@ -654,9 +659,7 @@ describe("stopping", () => {
     const http2 = session(own.url);
     const waiting = raw(http2, grpcHeaders(putPath), [message(put("wait"))]);
     await until("the put waits", () => kv.waiting.length === 1);
-    const began = performance.now();
-    await own.server.stop(50);
-    expect(performance.now() - began).toBeLessThan(1_000);
+    await withinDeadline(2_000, () => own.server.stop(50));
     expect([14, undefined]).toContain((await waiting).status as number);
     expect(kv.waiting.pop()!.call.canceled).toBe(true);
     await own.listener.close();

@@ -8,6 +8,7 @@ import { shownCommandLine } from "./debug-vars";
 import { createHttpDoor } from "./door";
 import { FakeHealth, runDoor, type RunningDoor } from "./door-fixture";
 import { splitTarget } from "./target";
+import { withinDeadline } from "../../../test/tools/deadline";
 
 let door: RunningDoor;
 
@@ -460,13 +461,13 @@ describe("clients that misbehave", () => {
 
   test("a request whose headers never end, and a silent connection, are cut", async () => {
     const strict = await runDoor({}, { timeouts: { headersMs: 100, idleMs: 150, bodyMs: 200 } });
-    const began = performance.now();
-    const [slow, idle, body] = await Promise.all([
-      strict.raw("GET /health HTTP/1.1\r\nHost:"),
-      strict.raw("GET /version HTTP/1.1\r\nHost: x\r\n\r\n"),
-      strict.raw("POST /v3/kv/range HTTP/1.1\r\nHost: x\r\nContent-Length: 10\r\n\r\n{"),
-    ]);
-    expect(performance.now() - began).toBeLessThan(2_000);
+    const [slow, idle, body] = await withinDeadline(2_000, () =>
+      Promise.all([
+        strict.raw("GET /health HTTP/1.1\r\nHost:"),
+        strict.raw("GET /version HTTP/1.1\r\nHost: x\r\n\r\n"),
+        strict.raw("POST /v3/kv/range HTTP/1.1\r\nHost: x\r\nContent-Length: 10\r\n\r\n{"),
+      ]),
+    );
     expect(slow).toBe("");
     expect(idle).toStartWith("HTTP/1.1 200 ");
     expect(body).not.toContain("200 OK");

@@ -10,6 +10,8 @@ import { WaitingAnswers } from "../http/waiting-answers";
 import { answerBytes } from "./answer-bytes";
 import { KeyLane, type LaneHandler } from "./key-lane";
 import { headBytesMax, readFields, readHead } from "./request-head";
+import { withinDeadline } from "../../../test/tools/deadline";
+import { until } from "../../../test/tools/until";
 
 /** What both servers answer: the request as they understood it. So the test notices when they disagree. */
 const understood = (method: string, target: string, host: string, body: string): string =>
@@ -279,13 +281,13 @@ describe("requests that are not plain", () => {
 
 describe("clients that hold or flood", () => {
   test("heads and bodies that do not arrive, and silence, are cut", async () => {
-    const beganMs = performance.now();
-    const [head, body, silent] = await Promise.all([
-      short.raw("GET /api/v1/kv/a HTTP/1.1\r\nHo"),
-      short.raw("PUT /api/v1/kv/a HTTP/1.1\r\nHost: localhost\r\nContent-Length: 5\r\n\r\nab"),
-      short.raw(get()),
-    ]);
-    expect(performance.now() - beganMs).toBeLessThan(3_000);
+    const [head, body, silent] = await withinDeadline(3_000, () =>
+      Promise.all([
+        short.raw("GET /api/v1/kv/a HTTP/1.1\r\nHo"),
+        short.raw("PUT /api/v1/kv/a HTTP/1.1\r\nHost: localhost\r\nContent-Length: 5\r\n\r\nab"),
+        short.raw(get()),
+      ]),
+    );
     expect([head, body]).toEqual(["", ""]);
     expect(silent).toStartWith("HTTP/1.1 200 ");
   });
@@ -299,12 +301,12 @@ describe("clients that hold or flood", () => {
     socket.write(get(close));
     const begunMs = performance.now();
     // A closed connection answers further bytes with a reset, by which the test notices the end.
-    while (!client.gone && performance.now() - begunMs < 4_000) {
-      await Bun.sleep(50);
+    const isGone = (): boolean => {
       if (text.includes('"method"') && !socket.destroyed) socket.write("x");
-    }
+      return client.gone;
+    };
+    await until("the connection is reset", isGone, 4_000);
     expect(essence(text).statuses).toEqual(["200"]);
-    expect(client.gone).toBe(true);
     expect(performance.now() - begunMs).toBeGreaterThan(200);
     socket.destroy();
   });
@@ -382,15 +384,11 @@ describe("clients that hold or flood", () => {
 });
 
 describe("heads", () => {
-  test("values are trimmed of tabs and spaces alone, however many there are", () => {
+  test("values are trimmed of tabs and spaces alone, however many there are", async () => {
     const value = `a${" \t".repeat(100_000)}b\xa0`;
-    const beganMs = performance.now();
-    expect(readFields(`Host:\t x \t\r\nX-Wide: ${value} \r\n`)?.headers).toEqual({
-      host: "x",
-      "x-wide": value,
-    });
     // A regular expression for this needed twenty seconds.
-    expect(performance.now() - beganMs).toBeLessThan(2_000);
+    const fields = await withinDeadline(2_000, () => readFields(`Host:\t x \t\r\nX-Wide: ${value} \r\n`));
+    expect(fields?.headers).toEqual({ host: "x", "x-wide": value });
   });
 
   test("are read or left alone", () => {

@@ -56,45 +56,23 @@ describe("pieces", () => {
     expect(piece.length).toBe(pieceBytesMax);
   });
 
-  test("of 100 MB pass beside heartbeats, which do not wait for them", async () => {
+  test("of 100 MB pass beside heartbeats, which overtake them", async () => {
     const file = fileOf(100 * 1024 ** 2);
-    const sentAtMs: number[] = [];
-    const delaysMs: number[] = [];
-    const one = await TestMember.open(1n, {
-      handler: {
-        receive(message) {
-          if (message.kind === "heartbeat") {
-            delaysMs.push(performance.now() - sentAtMs[message.readRound]!);
-          }
-        },
+    let pieces = 0;
+    const [one, two] = await pair({
+      readPiece(_from, _name, offset, bytesMax) {
+        // One turn later, the piece is on its way and the heartbeat is behind it.
+        const heartbeat = two.heartbeat(one, ++pieces);
+        setImmediate(() => two.transport.send([heartbeat]));
+        return Promise.resolve(file.subarray(offset, offset + bytesMax));
       },
     });
-    const two = await TestMember.open(2n, { handler: piecesOf(file) });
-    members.push(one, two);
-    one.start(two);
-    two.start(one);
-    await until("both are connected", () => one.connected(two) && two.connected(one));
-    const timer = setInterval(() => {
-      two.transport.send([two.heartbeat(one, sentAtMs.length)]);
-      sentAtMs.push(performance.now());
-    }, 5);
-    const got = Buffer.alloc(file.length);
-    try {
-      for (let offset = 0; ;) {
-        const piece = await one.transport.fetchPiece(2n, "state-7 copy", offset, 1024 ** 2);
-        if (piece.length === 0) break;
-        got.set(piece, offset);
-        offset += piece.length;
-      }
-    } finally {
-      clearInterval(timer);
+    for (let offset = 0; offset < file.length; offset += pieceBytesMax) {
+      const piece = await one.transport.fetchPiece(2n, "state-7 copy", offset, pieceBytesMax);
+      expect(file.subarray(offset, offset + pieceBytesMax).equals(piece)).toBe(true);
+      expect(one.rounds).toHaveLength(pieces);
     }
-    expect(got.equals(file)).toBe(true);
-    await until("the last heartbeat", () => delaysMs.length === sentAtMs.length);
-    expect(delaysMs.length).toBeGreaterThan(10);
-    delaysMs.sort((a, b) => a - b);
-    expect(delaysMs[Math.floor(delaysMs.length / 2)]).toBeLessThan(20);
-    expect(delaysMs.at(-1)).toBeLessThan(250);
+    expect(pieces).toBe(25);
   }, 20_000);
 
   test("go on after the connection was lost", async () => {

@@ -2,7 +2,7 @@
  * Tests of the peer port with connections that do not come from
  * members, and of members that reach something else.
  */
-import { afterEach, describe, expect, test } from "bun:test";
+import { afterEach, describe, expect, mock, test } from "bun:test";
 import { type ClientHttp2Session, connect as connectHttp2, constants } from "node:http2";
 import { createServer, type Server, type Socket } from "node:net";
 import fc from "fast-check";
@@ -14,6 +14,7 @@ import { encodeMessage } from "./codec";
 import { connectionsMax } from "./limits";
 import { clusterId, TestMember, type TestMemberOptions } from "./testing";
 import { until } from "../../../test/tools/until";
+import { withinDeadline } from "../../../test/tools/deadline";
 
 const members: TestMember[] = [];
 const servers: Server[] = [];
@@ -183,14 +184,14 @@ describe("the peer port", () => {
     expect(member.logged("the peer port refused a connection", "neither")).toBe(1);
   });
 
-  test("answers one page of ten thousand that are sent ahead, and goes on at once", async () => {
-    const member = await alone();
+  test("answers one page of ten thousand that are sent ahead, and makes none for the others", async () => {
+    const listed = mock(pages.members);
+    const member = await alone({ pages: { ...pages, members: listed } });
     const requests = "GET /members HTTP/1.1\r\nHost: a\r\n\r\n".repeat(10_000);
     const { socket, text } = await raw(member);
-    const startedMs = performance.now();
     socket.write(requests);
-    await until("the connection ends", () => socket.closed);
-    expect(performance.now() - startedMs).toBeLessThan(1_000);
+    await withinDeadline(2_000, () => until("the connection ends", () => socket.closed));
+    expect(listed).toHaveBeenCalledTimes(1);
     expect(text().match(/HTTP\/1\.1 /g)).toHaveLength(1);
     expect(text()).toContain("connection: close\r\n");
     expect(text()).toEndWith("]\n");

@@ -4,10 +4,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { createMetrics } from "../../metrics/metrics";
+import type { Clock } from "../../ports";
 import { helloHeaders, offerPath } from "./handshake";
-import { queueBytesMax, settledMs, sparesMax } from "./limits";
-import { clusterId, TestMember, type TestMemberOptions, unusedUrl } from "./testing";
+import { queueBytesMax, retryFirstMs, settledMs, sparesMax } from "./limits";
+import { clusterId, realClock, TestMember, type TestMemberOptions, unusedUrl } from "./testing";
 import { until } from "../../../test/tools/until";
+import { withinDeadline } from "../../../test/tools/deadline";
 
 // The time is for busy machines. Each test takes less than two seconds when it runs alone.
 setDefaultTimeout(20_000);
@@ -59,10 +61,8 @@ class Relay {
       relay.#pairs.add(both);
       for (const [from, to] of [both, [far, near] as const]) {
         from.on("data", (chunk: Buffer) => {
-          to.write(chunk);
-          if (from !== near || relay.bytesPerSecond === Infinity) return;
-          from.pause();
-          setTimeout(() => from.resume(), (chunk.length / relay.bytesPerSecond) * 1000);
+          if (from !== near || relay.bytesPerSecond === Infinity) to.write(chunk);
+          else void relay.#trickle(chunk, from, to);
         });
         from.on("error", () => {});
         from.on("close", () => {
@@ -77,6 +77,18 @@ class Relay {
     servers.push(server);
     relay.url = `http://127.0.0.1:${(server.address() as { port: number }).port}`;
     return relay;
+  }
+
+  /** A chunk can have 512 KiB. Sent in one piece, it would be followed by a silence that no slow line has. */
+  async #trickle(chunk: Buffer, from: Socket, to: Socket): Promise<void> {
+    const sliceBytes = 32 * 1024;
+    from.pause();
+    for (let at = 0; at < chunk.length; at += sliceBytes) {
+      const slice = chunk.subarray(at, at + sliceBytes);
+      to.write(slice);
+      await Bun.sleep((slice.length / this.bytesPerSecond) * 1000);
+    }
+    from.resume();
   }
 
   /** Behaves like a stopped process or a broken cable: nothing is read, and nothing is closed. */
@@ -196,19 +208,24 @@ describe("two members", () => {
   });
 
   test("find each other again at once when one of them restarts", async () => {
-    const [one, two] = await pair();
+    let dropsLongTimers = false;
+    const after: Clock["after"] = (delayMs, callback) =>
+      realClock.after(delayMs, () => {
+        if (!dropsLongTimers || delayMs <= retryFirstMs) callback();
+      });
+    const clock = { ...realClock, after };
+    const [one, two] = await pair({ clock });
     const port = new URL(two.url).port;
     await two.transport.close();
     members.splice(members.indexOf(two), 1);
     await until("it is missed", () => one.transport.activeSinceMs(2n) === undefined);
     one.transport.send([one.heartbeat(two, 1)]);
     await Bun.sleep(1200);
-    const again = await open(2n, { listenUrl: `http://127.0.0.1:${port}`, incarnation: 2n });
+    // The backoff is long by now. Its timer never fires, so only the greeting of the new process can end it.
+    dropsLongTimers = true;
+    const again = await open(2n, { listenUrl: `http://127.0.0.1:${port}`, incarnation: 2n, clock });
     again.start(one);
-    const startedMs = performance.now();
-    await connected(one, again);
-    // This takes about 10 ms on an idle machine. Waiting for the next attempt would take 0.5 to 1 s by now.
-    expect(performance.now() - startedMs).toBeLessThan(400);
+    await connected(one, again).finally(() => (dropsLongTimers = false));
     one.transport.send([one.heartbeat(again, 2)]);
     await until("a heartbeat", () => again.rounds.length === 1);
     expect(again.rounds).toEqual([2]);
@@ -225,13 +242,14 @@ describe("two members", () => {
     two.start(one);
     await connected(one, two);
     relay.pause();
-    const pausedMs = performance.now();
     await until(
       "both ends notice",
       () => two.transport.activeSinceMs(1n) === undefined && one.transport.roundTripMs(2n) === undefined,
       3000,
     );
-    expect(performance.now() - pausedMs).toBeLessThan(1500);
+    // The member's own measure leaves out the time in which the machine did not let it run.
+    const silentMs = /nothing was heard for (\d+) ms/.exec(JSON.stringify(one.log.lines))?.[1];
+    expect(Number(silentMs)).toBeWithin(500, 1_000);
     one.transport.send([one.heartbeat(two, 1)]);
     relay.resume();
     await until("they are connected again", () => one.connected(two) && two.connected(one), 4000);
@@ -517,9 +535,7 @@ describe("a member whose address changed", () => {
 
   test("is sent messages and files over connections of its own", async () => {
     const { one, two } = await moved();
-    const startedMs = performance.now();
-    await connected(one, two);
-    expect(performance.now() - startedMs).toBeLessThan(2_000);
+    await withinDeadline(2_000, () => connected(one, two));
     for (let round = 1; round <= 100; round++) {
       two.transport.send([two.heartbeat(one, round), two.append(one, round, 10_000)]);
       one.transport.send([one.heartbeat(two, round)]);

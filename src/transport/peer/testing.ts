@@ -14,7 +14,7 @@ import { createPeers } from "./peers";
 
 export const clusterId = 0xec78_35e4_33d9_e2c0n;
 
-const realClock: Clock = {
+export const realClock: Clock = {
   monotonicMs: () => performance.now(),
   wallMs: () => Date.now(),
   after(delayMs, callback) {
@@ -32,6 +32,7 @@ export interface StubMemberOptions {
 
 export interface TestMemberOptions extends StubMemberOptions {
   readonly listenUrl?: string;
+  readonly clock?: Clock;
   readonly electionTimeoutMs?: number;
   readonly helloTimeoutMs?: number;
   readonly metrics?: Metrics["network"];
@@ -147,7 +148,7 @@ export class TestMember extends StubMember {
     super(id, options);
     this.transport = createPeers({
       listenUrls: [options.listenUrl ?? "http://127.0.0.1:0"],
-      clock: realClock,
+      clock: options.clock ?? realClock,
       rng: options.rng ?? new SeededRng(Number(id)),
       log: this.log,
       electionTimeoutMs: options.electionTimeoutMs ?? 1000,
