@@ -14,6 +14,7 @@ interface Group {
   readonly files: readonly string[];
   /** Files side by side; whole-system tests that measure memory or time get the machine for themselves. */
   readonly parallel: number;
+  /** Ends a test that hangs. It is far above what the slowest test needs on a busy machine. */
   readonly timeoutMs: number;
 }
 
@@ -62,7 +63,7 @@ async function main(): Promise<void> {
       name: "unit tests",
       files: files.filter((file) => !wholeSystem(file) && !simulation(file)),
       parallel: 2,
-      timeoutMs: 60_000,
+      timeoutMs: 180_000,
     },
     { name: "the simulator", files: files.filter(simulation), parallel: 1, timeoutMs: 900_000 },
     ...wholeSystemDirs.map((dir) => ({

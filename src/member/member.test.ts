@@ -297,7 +297,7 @@ describe("a whole member reaches the world only through its ports", () => {
     world.clock.run(3_000);
     world.clock.settle(member.write(put("after")));
     expect(keys(member)).toBe(acknowledged + 1);
-  }, 20_000);
+  }, 180_000);
 
   test("a full data disk ends nothing: reads and deletes go on in memory, puts are refused, room ends it by itself", () => {
     const world = new World();

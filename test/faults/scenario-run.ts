@@ -61,8 +61,8 @@ export interface RunResult {
   readonly directories: readonly string[];
 }
 
-/** Fewer successes a second than this show nothing. */
-const informativePerSecond = 100;
+/** A run with fewer successes than this shows nothing. */
+const informativeSuccessesMin = 500;
 
 export class ScenarioRun {
   readonly network = new Network();
@@ -355,7 +355,7 @@ export class ScenarioRun {
     } catch (error) {
       this.problems.push(error instanceof Error ? (error.stack ?? error.message) : String(error));
     }
-    const judgement = await this.#judge(states, perSecond);
+    const judgement = await this.#judge(states);
     await this.#end();
     const seconds = (performance.now() - this.#beginAt) / 1000;
     return {
@@ -381,7 +381,7 @@ export class ScenarioRun {
     return Promise.all(alive.map((member) => memberState(member, revision)));
   }
 
-  async #judge(states: readonly MemberState[], perSecond: number): Promise<Judgement> {
+  async #judge(states: readonly MemberState[]): Promise<Judgement> {
     const deadline = performance.now() + 8_000;
     for (;;) {
       const judgement = judge({
@@ -400,7 +400,7 @@ export class ScenarioRun {
         await Bun.sleep(500);
         continue;
       }
-      const uninformative = perSecond < informativePerSecond;
+      const uninformative = this.recorder.succeeded < informativeSuccessesMin;
       return { ...judgement, uninformative };
     }
   }

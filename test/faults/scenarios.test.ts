@@ -39,9 +39,9 @@ test.each(
 )(
   "%s: three members lose nothing and lie to nobody",
   async (_, scenario) => {
-    // What is too slow to show anything gets a second chance: other work may have had the machine.
+    // A run with too few successes to show anything is repeated with a longer fault: the machine may be slow.
     for (let attempt = 1; ; attempt++) {
-      const run = new ScenarioRun(scenario, { subject, seed, seconds });
+      const run = new ScenarioRun(scenario, { subject, seed, seconds: seconds * attempt ** 2 });
       const result = await run.run();
       const { problems, uninformative, counts } = result.judgement;
       console.log(

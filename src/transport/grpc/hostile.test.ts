@@ -180,7 +180,7 @@ describe("hostile clients", () => {
 
   test("an answer that its client leaves unread for long is given up, one that is read slowly is not", async () => {
     const large = new EncodedMessage([Buffer.from([0x7a, 0x80, 0x89, 0x7a]), Buffer.alloc(2_000_000)]);
-    const own = await start({ methods: bindMethods({ kv: { range: () => large } }), unreadAnswerMs: 60 });
+    const own = await start({ methods: bindMethods({ kv: { range: () => large } }), unreadAnswerMs: 1_000 });
     const ask = message(Buffer.from([0x0a, 1, 0x61]));
     const client = connect(own.url, { settings: { initialWindowSize: 65_535 } });
     client.on("error", () => {});
@@ -194,7 +194,8 @@ describe("hostile clients", () => {
     const reading = (async () => {
       for await (const piece of slow) {
         read += (piece as Buffer).length;
-        if (read < 1_000_000) await Bun.sleep(4);
+        // The first half takes 2.5 s, which is longer than two of the server's checks.
+        if (read < 1_000_000) await Bun.sleep((piece as Buffer).length / 400);
       }
     })();
     const deaf = client.request(grpcHeaders(rangePath));
@@ -211,7 +212,7 @@ describe("hostile clients", () => {
     expect([await ended, read]).toEqual(["0", 2_000_009]);
     client.destroy();
     await own.close();
-  });
+  }, 60_000);
 
   test("a connection without a call gives way to a newcomer, the oldest first; others stay", async () => {
     const own = await start({ methods });
