@@ -129,6 +129,23 @@ test("no markers of unfinished work, no silenced checks", () => {
   expect(sources.filter(({ text }) => marker.test(text)).map(({ path }) => path)).toEqual([]);
 });
 
+/** Why: a limit on a measured duration tests the machine (`test/README.md`, "Time in tests"). */
+test("no test limits a duration that it measured itself", () => {
+  const measures = /(?:performance\.now|Date\.now|Bun\.nanoseconds)\(\) - [a-zA-Z_]+|\bhrtime\b|\bcpuUsage\b/;
+  const isHarmless = /\btoBeGreaterThan|new Date\(/;
+  // This one prints its durations and judges none.
+  const tests = sources.filter(
+    ({ path }) => /\.test\.tsx?$/.test(path) && path !== "test/faults/catch-up.test.ts",
+  );
+  const found = tests.flatMap(({ path, text }) =>
+    text
+      .split("\n")
+      .filter((line) => measures.test(line) && !isHarmless.test(line))
+      .map((line) => `${path}: ${line.trim()}`),
+  );
+  expect(found).toEqual([]);
+});
+
 /** Why: bun reads tsconfig.json where it is started, so that a server started elsewhere would not know our JSX. */
 test("every file with markup says whose JSX it is", () => {
   const markup = sources.filter(({ path }) => path.endsWith(".tsx"));
