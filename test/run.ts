@@ -14,7 +14,7 @@ interface Group {
   readonly files: readonly string[];
   /** Files side by side; whole-system tests that measure memory or time get the machine for themselves. */
   readonly parallel: number;
-  /** Ends a test that hangs. It is far above what the slowest test needs on a busy machine. */
+  /** Timeout per test. It only detects hangs, so it is generous. */
   readonly timeoutMs: number;
 }
 

@@ -129,11 +129,11 @@ test("no markers of unfinished work, no silenced checks", () => {
   expect(sources.filter(({ text }) => marker.test(text)).map(({ path }) => path)).toEqual([]);
 });
 
-/** Why: a limit on a measured duration tests the machine (`test/README.md`, "Time in tests"). */
+/** Why: assertions on elapsed time are flaky on slow machines (`test/README.md`, "Time in tests"). */
 test("no test limits a duration that it measured itself", () => {
   const measures = /(?:performance\.now|Date\.now|Bun\.nanoseconds)\(\) - [a-zA-Z_]+|\bhrtime\b|\bcpuUsage\b/;
   const isHarmless = /\btoBeGreaterThan|new Date\(/;
-  // This one prints its durations and judges none.
+  // The catch-up test is exempt: it only logs its durations.
   const tests = sources.filter(
     ({ path }) => /\.test\.tsx?$/.test(path) && path !== "test/faults/catch-up.test.ts",
   );

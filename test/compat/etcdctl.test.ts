@@ -303,8 +303,8 @@ describe.each(["plain text", "TLS"])("over %s, etcdctl says the same of Keelson 
     await Promise.all([second.interrupt(), observer.interrupt()]);
   }, 60_000);
 
-  // Each load takes a minute. Its verdicts are speed thresholds, so they are asked for by name and are not part of CI.
-  // `test/terminal/scripts/loads.txt` shows that the command works.
+  // Opt-in, because `check perf` fails on a slow machine and takes a minute per load.
+  // CI runs the command without checking its speed, in `test/terminal/scripts/loads.txt`.
   const loads = process.env["KEELSON_CHECK_PERF_LOADS"]?.split(",") ?? [];
   for (const load of way === "TLS" ? [] : loads) {
     test(`check perf with load ${load} passes`, async () => {

@@ -61,7 +61,7 @@ export interface RunResult {
   readonly directories: readonly string[];
 }
 
-/** A run with fewer successes than this shows nothing. */
+/** The minimum number of successful requests. A shorter history is unlikely to reveal a violation. */
 const informativeSuccessesMin = 500;
 
 export class ScenarioRun {

@@ -39,7 +39,7 @@ test.each(
 )(
   "%s: three members lose nothing and lie to nobody",
   async (_, scenario) => {
-    // A run with too few successes to show anything is repeated with a longer fault: the machine may be slow.
+    // On a slow machine, too few requests may succeed. In that case retry once, with a longer fault.
     for (let attempt = 1; ; attempt++) {
       const run = new ScenarioRun(scenario, { subject, seed, seconds: seconds * attempt ** 2 });
       const result = await run.run();

@@ -1,9 +1,9 @@
-/** The one way in which a test limits real time from above (`test/README.md`, "Time in tests"). */
+/** Asserts an upper bound on elapsed time. `test/README.md`, "Time in tests", says when to use it. */
 
-/** A busy machine can hold any process for a second or so. A shorter deadline would test the machine. */
+/** A busy machine can pause a process for about a second, so shorter deadlines are flaky. */
 const deadlineMsMin = 2_000;
 
-/** Runs `work` to its end and returns its result. Rejects if that took longer than `deadlineMs`. */
+/** Returns the result of `work`, or rejects if it took longer than `deadlineMs`. Does not cancel `work`. */
 export async function withinDeadline<Result>(
   deadlineMs: number,
   work: () => Promise<Result> | Result,

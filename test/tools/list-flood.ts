@@ -1,7 +1,6 @@
 /**
  * Simulates a faulty client: `bun test/tools/list-flood.ts URL CONNECTIONS MILLISECONDS` requests lists of
- * all keys and resets each call at once. Goes on for longer on a machine that is too slow to send `askedMin` requests in
- * that time. Prints the number of requests.
+ * all keys and resets each call at once. Prints the number of requests.
  */
 import { create, type DescMethod, toBinary } from "@bufbuild/protobuf";
 import { type ClientHttp2Session, connect, constants } from "node:http2";
@@ -10,6 +9,7 @@ import { frame, methodPath } from "./grpc-client";
 
 /** The number of calls that are sent before the responses are read. */
 const burst = 20;
+/** The flood continues past its duration until this many requests were sent. */
 const askedMin = 6_000;
 
 const all = Buffer.of(0);

@@ -194,7 +194,7 @@ describe("hostile clients", () => {
     const reading = (async () => {
       for await (const piece of slow) {
         read += (piece as Buffer).length;
-        // The first half takes 2.5 s, which is longer than two of the server's checks.
+        // Read the first half over 2.5 s, so that the server checks at least twice for unread responses meanwhile.
         if (read < 1_000_000) await Bun.sleep((piece as Buffer).length / 400);
       }
     })();

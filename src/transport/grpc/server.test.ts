@@ -190,7 +190,7 @@ describe("unary calls", () => {
       turnBytes.push(this.turnBytes);
       turnEnded.call(this);
     });
-    // The windows have room for the whole answer, so only the server itself can slice it.
+    // Use flow-control windows larger than the response, so that only the server's per-turn limit splits it.
     const windowBytes = 32 * 1024 ** 2;
     const raw16 = session(running.url);
     await new Promise((resolve) => raw16.settings({ initialWindowSize: windowBytes }, resolve));

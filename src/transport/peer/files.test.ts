@@ -61,7 +61,7 @@ describe("pieces", () => {
     let pieces = 0;
     const [one, two] = await pair({
       readPiece(_from, _name, offset, bytesMax) {
-        // One turn later, the piece is on its way and the heartbeat is behind it.
+        // Send the heartbeat in the next event-loop turn, after the transfer of the piece has started.
         const heartbeat = two.heartbeat(one, ++pieces);
         setImmediate(() => two.transport.send([heartbeat]));
         return Promise.resolve(file.subarray(offset, offset + bytesMax));

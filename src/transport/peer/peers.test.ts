@@ -79,7 +79,7 @@ class Relay {
     return relay;
   }
 
-  /** A chunk can have 512 KiB. Sent in one piece, it would be followed by a silence that no slow line has. */
+  /** Forwards a chunk in small slices. Pausing once per 512 KiB chunk would look like a dead connection. */
   async #trickle(chunk: Buffer, from: Socket, to: Socket): Promise<void> {
     const sliceBytes = 32 * 1024;
     from.pause();
@@ -221,7 +221,7 @@ describe("two members", () => {
     await until("it is missed", () => one.transport.activeSinceMs(2n) === undefined);
     one.transport.send([one.heartbeat(two, 1)]);
     await Bun.sleep(1200);
-    // The backoff is long by now. Its timer never fires, so only the greeting of the new process can end it.
+    // Disable the reconnect backoff timer. The lane must reconnect because the restarted peer connects to us.
     dropsLongTimers = true;
     const again = await open(2n, { listenUrl: `http://127.0.0.1:${port}`, incarnation: 2n, clock });
     again.start(one);
@@ -247,7 +247,7 @@ describe("two members", () => {
       () => two.transport.activeSinceMs(1n) === undefined && one.transport.roundTripMs(2n) === undefined,
       3000,
     );
-    // The member's own measure leaves out the time in which the machine did not let it run.
+    // Check the logged duration instead of wall time, because it excludes scheduling delays.
     const silentMs = /nothing was heard for (\d+) ms/.exec(JSON.stringify(one.log.lines))?.[1];
     expect(Number(silentMs)).toBeWithin(500, 1_000);
     one.transport.send([one.heartbeat(two, 1)]);
