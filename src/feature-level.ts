@@ -22,9 +22,11 @@ export const usersLevel = 3;
 export const recordsLevel = 4;
 /** From this level, a request for a read index carries the follower's term (`member/requests/peer-router.ts`). */
 export const readsWithTermLevel = 4;
+/** The level of release 0.3.0. `state/README.md` lists the commands that are applied differently from this level on. */
+export const hardeningLevel = 5;
 
 /** The newest level that this build knows. */
-export const newestLevel = 4;
+export const newestLevel = 5;
 
 /**
  * The feature levels that a member can work with: from its cluster's current level to the newest it knows.

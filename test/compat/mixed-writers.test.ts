@@ -5,7 +5,7 @@ import { type ClusterMember, startCluster } from "../tools/cluster";
 import { ensureReleased } from "../tools/released";
 
 test("the release reads entries and databases with writers, and its own writes are nobody's", async () => {
-  const release = ensureReleased();
+  const release = ensureReleased("0.1.0");
   const options = { size: 2, kind: "keelson" as const, executable: release };
   const cluster = await startCluster(options);
   const [one, other] = cluster.members as [ClusterMember, ClusterMember];

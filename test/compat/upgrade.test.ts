@@ -20,7 +20,7 @@ const heldMsMax = 2 * electionTimeoutMs;
 const builds = { release: "", own: process.env["KEELSON_BINARY"] ?? "" };
 
 beforeAll(() => {
-  builds.release = ensureReleased();
+  builds.release = ensureReleased("0.1.0");
   if (builds.own !== "") return;
   runToEnd([process.execPath, join(repositoryDir, "src/build.ts")]);
   builds.own = join(repositoryDir, "dist/keelson");
