@@ -2,4 +2,7 @@
 import { afterAll } from "bun:test";
 import { killChildren } from "./children";
 
+// No test may ask a cloud metadata service for credentials. Tests of instance roles use a mock on loopback.
+process.env["AWS_EC2_METADATA_DISABLED"] = "true";
+
 afterAll(killChildren);

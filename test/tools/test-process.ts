@@ -22,7 +22,11 @@ export async function runTestProcess({ name, files, flags }: TestProcess): Promi
   const paths = files.map((file) => resolve(repositoryDir, file));
   const code = await Bun.spawn(
     [process.execPath, "test", ...flags, "--reporter=junit", `--reporter-outfile=${report}`, ...paths],
-    { cwd: repositoryDir, env: { ...process.env, TMPDIR: scratch }, stdio: ["ignore", "inherit", "inherit"] },
+    {
+      cwd: repositoryDir,
+      env: { ...process.env, TMPDIR: scratch, AWS_EC2_METADATA_DISABLED: "true" },
+      stdio: ["ignore", "inherit", "inherit"],
+    },
   ).exited;
 
   const tally = existsSync(report) ? tallyOf(readFileSync(report, "utf8")) : emptyTally();
