@@ -100,6 +100,16 @@ describe("the periodic comparison", () => {
     expect(corruptAlarms(leader)).toEqual([]);
   });
 
+  test("a check that a compaction overtakes is skipped, and the next one runs", () => {
+    const { cluster, leader, node } = clusterOf(3);
+    const value = { $typeName: "etcdserverpb.CompactionRequest", revision: 15n, physical: false } as const;
+    cluster.clock.settle(leader.write({ case: "compaction", value }));
+    expect(cluster.clock.settle(leader.consistency.compare(10))).toBe(false);
+    expect(lines(node(leader), "skipped a hash check: the revision has been compacted")).toBe(1);
+    expect(cluster.clock.settle(leader.consistency.compare(15))).toBe(true);
+    expect(cluster.fatal()).toEqual([]);
+  });
+
   test("[P20] a follower with other rows is named, writes end, and it no longer answers from its data", () => {
     const { cluster, leader } = clusterOf(3, checking);
     const wrong = cluster.followers()[0]!;

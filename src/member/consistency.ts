@@ -181,9 +181,19 @@ export class Consistency {
 
   /**
    * Compares all members at a revision, by default the newest, and raises alarms. Resolves with true if all
-   * members could be compared and are equal.
+   * members could be compared and are equal. The check is skipped if a compaction or a restore removes the revision.
    */
   async compare(revision?: Revision): Promise<boolean> {
+    try {
+      return await this.#compare(revision);
+    } catch (error) {
+      if (!isRefusal(error, "compacted")) throw error;
+      this.#parts.report("info", "skipped a hash check: the revision has been compacted", { revision });
+      return false;
+    }
+  }
+
+  async #compare(revision: Revision | undefined): Promise<boolean> {
     const { member, report } = this.#parts;
     const members = member.state.members().length;
     if (members < 2) return true;
@@ -286,21 +296,20 @@ export class Consistency {
 
   async #hashes(revision: Revision): Promise<MemberHash[]> {
     const { member, report } = this.#parts;
-    const own = this.#hash(revision);
     const others = member.state.members().filter(({ ID }) => ID !== member.id);
-    const answers = await Promise.all(
-      others.map(({ ID }) =>
-        this.#ask(ID, revision, answerTimeoutMs).catch((error: unknown) => {
-          report("warn", "a member's data could not be compared", {
-            member: hexId(ID),
-            revision,
-            error: String(error),
-          });
-          return undefined;
-        }),
-      ),
-    );
-    return [{ id: member.id, ...(await own) }, ...answers.filter((answer) => answer !== undefined)];
+    const askOther = ({ ID }: { ID: MemberId }): Promise<MemberHash | undefined> =>
+      this.#ask(ID, revision, answerTimeoutMs).catch((error: unknown) => {
+        if (isRefusal(error, "compacted")) return undefined;
+        report("warn", "a member's data could not be compared", {
+          member: hexId(ID),
+          revision,
+          error: String(error),
+        });
+        return undefined;
+      });
+    // Await all promises together: the local hash may fail before the other members have answered.
+    const [own, answers] = await Promise.all([this.#hash(revision), Promise.all(others.map(askOther))]);
+    return [{ id: member.id, ...own }, ...answers.filter((answer) => answer !== undefined)];
   }
 
   async #ask(id: MemberId, revision: Revision, timeoutMs: number): Promise<MemberHash> {

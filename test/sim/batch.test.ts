@@ -65,6 +65,7 @@ test("100 seeds of a virtual minute keep every promise, and what they should mee
     "fault: remove",
     "consensus: installs",
     "consensus: configurationChanges",
+    "hash check: overtaken by a compaction",
     "lease: expired",
     "lease: ignored",
     "lease: handedOver",
@@ -97,6 +98,7 @@ const quick = [
   "follower-read-without-quorum",
   "applied-index-apart-from-rows",
   "watch-resumes-late",
+  "hash-awaited-late",
   "progress-before-queued-events",
 ];
 

@@ -119,6 +119,8 @@ export interface SimulationOptions {
   readonly users: boolean;
   /** Whether there are protected prefixes, moments and rollbacks. Only counts in runs without users. */
   readonly safeguards: boolean;
+  /** Whether the leader checks the members' hashes often, and compactions overtake these checks. */
+  readonly hashChecks: boolean;
   readonly workload: WorkloadOptions;
 }
 
@@ -208,6 +210,7 @@ export function drawOptions(seed: number, seconds: number, overrides: Overrides 
     // This option was added later too.
     users: new SeededRng(seed).fork(81).below(3) === 0,
     safeguards: new SeededRng(seed).fork(93).below(3) === 0,
+    hashChecks: new SeededRng(seed).fork(195).below(4) === 0,
     workload: {
       operationsPerSecond: 320 + rng.below(60),
       clients: pick([16, 32, 64, 128]),

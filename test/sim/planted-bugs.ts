@@ -442,6 +442,20 @@ export const plantedBugs: readonly PlantedBug[] = [
     ],
   },
   {
+    name: "hash-awaited-late",
+    what: "the leader awaits its own hash only after those of the others, so a compaction causes an unhandled rejection",
+    seed: 9,
+    needs: ({ hashChecks, voters }) => hashChecks && voters > 1,
+    patches: [
+      {
+        file: "src/member/consistency.ts",
+        find: "const [own, answers] = await Promise.all([this.#hash(revision), Promise.all(others.map(askOther))]);",
+        replace:
+          "const hashing = this.#hash(revision); const answers = await Promise.all(others.map(askOther)); const own = await hashing;",
+      },
+    ],
+  },
+  {
     name: "snapshot-offered-without-end",
     what: "a leader offers what its consensus has cut behind, over and over; found by this simulator",
     seed: 5,

@@ -16,6 +16,7 @@ import { LogFullError } from "../../src/storage/wal/errors";
 import { checkByRevision } from "../check/by-revision";
 import { VirtualClock } from "./clock";
 import { Faults } from "./faults";
+import { frequentHashChecks, HashChecks } from "./hash-checks";
 import { SimulatedHost } from "./host";
 import { LeaseJudge } from "./lease-judge";
 import { Links } from "./links";
@@ -32,7 +33,7 @@ import { Recorder } from "./recorder";
 import { Referee } from "./referee";
 import { listen } from "./taps";
 import { Safeguards } from "./safeguards";
-import { setTraps } from "./traps";
+import { emitUnhandledRejections, setTraps } from "./traps";
 import { type Step, Truth } from "./truth";
 import { claim, Violation } from "./violation";
 import { loggedIn, Users } from "./users";
@@ -71,6 +72,8 @@ const historyEvery = 8;
 const eventsPerSecondMax = 2_000_000;
 /** The interval at which the hashes of members are compared. */
 const hashIntervalMs = 10_000;
+/** Unhandled rejections are looked for once in this many events. After every event it would slow down the runs. */
+const rejectionCheckEvents = 8;
 
 /** Runs one seed. Meanwhile any use of real time, randomness or files is an error. */
 export function runSeed(seed: number, options: RunOptions): RunResult {
@@ -102,6 +105,7 @@ export class Simulation {
   readonly #clientRng: SeededRng;
   readonly #traceLine: ((line: string) => void) | undefined;
   readonly #recorder: Recorder | undefined;
+  readonly #hashChecks: HashChecks | undefined;
   /** The host whose event is being handled. */
   #current: SimulatedHost | undefined;
   #failure: { readonly error: unknown; readonly atMs: number } | undefined;
@@ -185,6 +189,9 @@ export class Simulation {
       serving: () => this.#serving(),
       fail: (error) => this.fail(error),
     });
+    // The recorded history must contain every compaction, so those runs get no extra ones.
+    if (options.hashChecks && this.#recorder === undefined)
+      this.#hashChecks = new HashChecks(new SeededRng(options.seed).fork(196), (error) => this.fail(error));
     this.#addFounders();
   }
 
@@ -212,6 +219,7 @@ export class Simulation {
         ...(joining === undefined ? {} : { joining }),
         member: {
           ...memberDefaults,
+          ...(this.#hashChecks === undefined ? {} : frequentHashChecks),
           ...options,
           clientUrls: [`http://${options.name}:2379`],
           initialClusterState: joining === undefined ? "new" : "existing",
@@ -284,7 +292,7 @@ export class Simulation {
   #step(untilMs: number): boolean {
     this.#current = undefined;
     if (!this.clock.step(untilMs)) return false;
-    this.#events++;
+    if (++this.#events % rejectionCheckEvents === 0) emitUnhandledRejections();
     const second = Math.floor(this.clock.monotonicMs() / 1_000);
     if (second !== this.#second) {
       this.#second = second;
@@ -397,6 +405,7 @@ export class Simulation {
     const propose = member.propose.bind(member);
     let sequence = 0n;
     if (this.#hasUsers) this.#actAsRoot(member);
+    this.#hashChecks?.disturb(member);
     member.propose = (operation, author) => {
       if (operation.case === "leaseRevoke" && operation.value.expiredInTerm !== 0n) {
         const { id, expiredInTerm } = operation.value;
@@ -663,6 +672,9 @@ export class Simulation {
   run(): RunResult {
     const stopListening = this.#listen();
     let violation: string | undefined;
+    const unhandled = (error: unknown): void =>
+      this.fail(new Violation(`unhandled promise rejection: ${textOf(error)}`));
+    process.on("unhandledRejection", unhandled);
     try {
       for (const host of this.hosts) this.startHost(host);
       this.#warmUp();
@@ -678,6 +690,8 @@ export class Simulation {
       violation = at + textOf(error);
       this.trace(undefined, `VIOLATION ${textOf(error)}`);
     } finally {
+      emitUnhandledRejections();
+      process.off("unhandledRejection", unhandled);
       this.watchers.close();
       for (const host of this.hosts) host.dispose();
       stopListening();
@@ -804,6 +818,7 @@ export class Simulation {
     this.#loaded = false;
     this.users.stop();
     this.safeguards.stop();
+    this.#hashChecks?.stop();
     this.watchers.stop();
     this.trace(
       undefined,
@@ -904,6 +919,7 @@ export class Simulation {
     add("consensus", { ...this.referee.counts });
     add("users", this.users.counts);
     add("safeguards", this.safeguards.counts);
+    add("hash check", this.#hashChecks?.counts ?? {});
     add("watch", this.watchers.counts);
     add("lease", this.leases.counts);
     add("history", this.#judged);

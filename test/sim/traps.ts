@@ -3,7 +3,7 @@
  * cannot depend on them unnoticed.
  */
 import * as fs from "node:fs";
-import { spyOn } from "bun:test";
+import { expect, spyOn } from "bun:test";
 
 function trap(name: string): () => never {
   return () => {
@@ -40,6 +40,17 @@ const files = [
   "fdatasync",
   "fsync",
 ] as const;
+
+function nothing(): void {}
+
+/**
+ * Makes the runtime emit `unhandledRejection` now for each rejected promise without a handler. It normally does so at
+ * the end of an event-loop turn, and a whole simulated run is one turn. `toThrow` has this side effect; the planted bug
+ * `hash-awaited-late` is no longer found if that changes.
+ */
+export function emitUnhandledRejections(): void {
+  expect(nothing).not.toThrow();
+}
 
 /** Sets the traps, and returns a function that removes them. */
 export function setTraps(): () => void {
