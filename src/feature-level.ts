@@ -25,6 +25,13 @@ export const readsWithTermLevel = 4;
 /** The level of release 0.3.0. `state/README.md` lists the commands that are applied differently from this level on. */
 export const hardeningLevel = 5;
 
+/**
+ * The format number that a database gets once its cluster has reached `hardeningLevel`. The schema is that of format 2.
+ * The number alone makes older releases refuse the database: 0.1.0 does not read the feature level, and would serve all keys
+ * without authentication.
+ */
+export const hardeningFormat = 3;
+
 /** The newest level that this build knows. */
 export const newestLevel = 5;
 

@@ -1,7 +1,7 @@
 import { create } from "@bufbuild/protobuf";
 import type { Database } from "bun:sqlite";
 import { beforeEach, expect, test } from "bun:test";
-import { firstLevel, newestLevel, timeGoesBackLevel } from "../feature-level";
+import { firstLevel, hardeningLevel, newestLevel, recordsLevel, timeGoesBackLevel } from "../feature-level";
 import { CommandSchema } from "../proto/gen/keelson/command_pb";
 import { openStateDatabase } from "../storage/sqlite";
 import { rebaseState } from "./rebase";
@@ -97,4 +97,13 @@ test("a restored snapshot begins at the first level: whoever restores it may run
   apply(newestLevel, raise(newestLevel));
   state.flush();
   expect(StateMachine.open(database).featureLevel).toBe(newestLevel);
+});
+
+test("the database keeps the format of older releases until the level is raised past them", () => {
+  const formatAt = (level: number) => {
+    apply(firstLevel, raise(level));
+    state.flush();
+    return database.query("PRAGMA user_version").values()[0]![0];
+  };
+  expect([formatAt(recordsLevel), formatAt(hardeningLevel)]).toEqual([2, 3]);
 });

@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { hardeningFormat, hardeningLevel } from "../feature-level";
 import { openStateDatabase } from "../storage/sqlite";
 import { graftState } from "./graft";
 import { StateMachine } from "./state-machine";
@@ -8,23 +9,32 @@ const open = () => StateMachine.open(openStateDatabase(":memory:"));
 const movePart = (state: StateMachine, step: bigint) =>
   apply(state, { case: "moveIn", value: { source: 7n, step, data: bytes("part"), hasMore: true } }).result;
 
+const restore = {
+  id: "1",
+  coordinator: "1",
+  source: "",
+  snapshotRevision: 2,
+  bytes: 0,
+  sha256: "",
+  withUsers: false,
+};
+
 test("a restore ends a move: the store takes writes, and no further step", () => {
   const [snapshot, running] = [open(), open()];
   put(snapshot, "a");
   movePart(running, 0n);
   expect(running.isMoving).toBe(true);
   for (const state of [snapshot, running]) state.close();
-  const restore = {
-    id: "1",
-    coordinator: "1",
-    source: "",
-    snapshotRevision: 2,
-    bytes: 0,
-    sha256: "",
-    withUsers: false,
-  };
   graftState(snapshot.database, running.database, { restore, index: 2, term: 1, atMs: 1_000 });
   const restored = StateMachine.open(snapshot.database);
   expect(put(restored, "b")).toMatchObject({ kind: "put" });
   expect(movePart(restored, 1n)).toMatchObject({ name: "moveOutOfStep" });
+});
+
+test("a restore keeps the format number by which older releases refuse the database", () => {
+  const [snapshot, running] = [open(), open()];
+  apply(running, { case: "clusterVersion", value: { version: "3.7.0", featureLevel: hardeningLevel } });
+  for (const state of [snapshot, running]) state.close();
+  graftState(snapshot.database, running.database, { restore, index: 2, term: 1, atMs: 1_000 });
+  expect(snapshot.database.query("PRAGMA user_version").values()).toEqual([[hardeningFormat]]);
 });

@@ -41,11 +41,12 @@ export function graftState(
   running: Database,
   { restore, index, term, atMs }: RestoreEntry,
 ): void {
-  const before = new Journal(running).position;
+  const { position: before, format } = new Journal(running);
   assert(before.appliedIndex === index - 1, `entry ${index} does not follow ${before.appliedIndex}`);
   const journal = new Journal(snapshot);
   const { position } = journal;
   journal.write(0);
+  journal.raiseFormat(format);
   const replaced = restore.withUsers ? `NOT ${usersSettings}` : "true";
   for (const table of ["members", "alarms", "kept_results"]) {
     removeRows(journal, table, "true");

@@ -83,6 +83,9 @@ export class Journal {
   readonly #save: Statement;
   readonly #append: Statement;
   #retired = false;
+  /** The database's format number as committed, and as the next commit must leave it. */
+  #committedFormat: number;
+  #format: number;
 
   constructor(readonly database: Database) {
     this.#beginRead = database.prepare("BEGIN");
@@ -95,7 +98,19 @@ export class Journal {
         swept_revision = ?6, next_sequence = ?7, row_count = ?8, row_sum = ?9, row_mix = ?10, checksum = ?11`,
     );
     this.#append = database.prepare("INSERT INTO revisions VALUES (?1, ?2, ?3, ?4, ?5)");
+    this.#committedFormat = Number(database.query("PRAGMA user_version").values()[0]![0]);
+    this.#format = this.#committedFormat;
     this.#load();
+  }
+
+  /** The database's format number, including a raise that is not yet committed. */
+  get format(): number {
+    return this.#format;
+  }
+
+  /** Raises the database's format number in the next commit. A lower number changes nothing. */
+  raiseFormat(format: number): void {
+    this.#format = Math.max(this.#format, format);
   }
 
   #load(): void {
@@ -125,7 +140,11 @@ export class Journal {
 
   /** True if a commit would write anything, even if only database pages that a vacuum has moved. */
   get writes(): boolean {
-    return this.#state === "writing" || this.committedIndex !== this.position.appliedIndex;
+    return (
+      this.#state === "writing" ||
+      this.committedIndex !== this.position.appliedIndex ||
+      this.#format !== this.#committedFormat
+    );
   }
 
   /** Call this before reading rows. */
@@ -220,6 +239,7 @@ export class Journal {
     }
     this.write(0);
     assert(at.appliedIndex >= this.committedIndex, "the applied index never goes back");
+    if (this.#format !== this.#committedFormat) this.database.run(`PRAGMA user_version = ${this.#format}`);
     this.#save.run(
       at.appliedIndex,
       at.appliedTerm,
@@ -244,6 +264,7 @@ export class Journal {
     this.#kept = undefined;
     this.refused = false;
     this.bytes = 0;
+    this.#committedFormat = this.#format;
     this.committedIndex = at.appliedIndex;
   }
 

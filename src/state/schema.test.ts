@@ -4,7 +4,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Database } from "bun:sqlite";
-import { openStateDatabase, StateDatabaseError, stateFormat } from "../storage/sqlite";
+import { newestStateFormat, openStateDatabase, StateDatabaseError } from "../storage/sqlite";
 import * as schema from "./schema";
 
 test("the migrated database has exactly drizzle's tables", () => {
@@ -42,7 +42,7 @@ test("a newer format and another program's database are refused with advice, and
     expect(first.query<unknown, []>("PRAGMA journal_mode").values()[0]).toEqual(["wal"]);
     expect(first.query<unknown, []>("PRAGMA auto_vacuum").values()[0]).toEqual([2]);
     expect(first.query<unknown, []>("PRAGMA synchronous").values()[0]).toEqual([1]);
-    first.run(`PRAGMA user_version = ${stateFormat + 1}`);
+    first.run(`PRAGMA user_version = ${newestStateFormat + 1}`);
     first.close();
     expect(() => openStateDatabase(path)).toThrow("start the newer version again");
     const other = join(directory, "other.db");

@@ -9,6 +9,8 @@ import type { Configuration, ConfigurationChange } from "../consensus/types";
 import { type RefusalName, refuse } from "../errors";
 import {
   firstLevel,
+  hardeningFormat,
+  hardeningLevel,
   newestLevel,
   recordsLevel,
   timeGoesBackLevel,
@@ -181,7 +183,7 @@ export class StateMachine {
   get unflushedBytes(): number {
     return this.#now.journal.bytes;
   }
-  /** The size of the data written in the open SQLite transaction. */
+  /** Index of the last entry committed to the database. */
   get flushedIndex(): LogIndex {
     return this.#now.journal.committedIndex;
   }
@@ -277,6 +279,7 @@ export class StateMachine {
     if (this.writesAgain || (journal.refused && !guard.mayTry())) return;
     this.#now.writers.save();
     this.#now.moments.save();
+    if (this.featureLevel >= hardeningLevel) journal.raiseFormat(hardeningFormat);
     if (!journal.writes) return journal.commit();
     if (this.#aroundCommit === undefined) journal.commit(guard.isRefusal);
     else this.#aroundCommit(() => journal.commit(guard.isRefusal));

@@ -22,7 +22,7 @@ import { BadSnapshot } from "./bad-snapshot";
 import { boltMagic, metaOffsets } from "./etcd-files/bolt-layout";
 import { EtcdDatabase } from "./etcd-files/database";
 import { type Contents, describeEtcdDatabase, importEtcdDatabase, type Progress } from "./etcd-files/import";
-import { openStateDatabase, stateFormat } from "./sqlite";
+import { newestStateFormat, openStateDatabase, stateFormat } from "./sqlite";
 
 export { BadSnapshot, type Progress };
 
@@ -233,9 +233,9 @@ function kindOf(path: string, header: Buffer): Pick<WholeFile, "format" | "layou
   }
   const format = header.readUInt32BE(formatOffset);
   if (format === 0) throw new BadSnapshot(`${path} was altered: there is no format 0`);
-  if (format > stateFormat) {
+  if (format > newestStateFormat) {
     throw new BadSnapshot(
-      `${path} has format ${format}, written by a newer Keelson; this build knows formats up to ${stateFormat}: use the newer version`,
+      `${path} has format ${format}, written by a newer Keelson; this build knows formats up to ${newestStateFormat}: use the newer version`,
     );
   }
   return { format, layout: "sqlite" };

@@ -1,5 +1,6 @@
 /** The one place that opens the state database and decides its pragmas, format and schema. */
 import { Database } from "bun:sqlite";
+import { hardeningFormat } from "../feature-level";
 import first from "../state/migrations/0000_first.sql" with { type: "text" };
 import idempotencyAndTime from "../state/migrations/0001_idempotency-and-time.sql" with { type: "text" };
 
@@ -14,11 +15,15 @@ export class StateDatabaseError extends Error {
 /**
  * The SQL scripts that migrate the database from each format to the next. drizzle-kit generates them from the schema
  * (see `storage/README.md`). They are embedded in the executable. Never change the script of a released format.
+ * Format 3 has no script (`hardeningFormat`), so the next migration must be listed after an empty one.
  */
 const migrations: readonly string[] = [first, idempotencyAndTime];
 
-/** The format that this build writes. Older databases are migrated to it, newer ones are refused. */
+/** The format of a new database. Older databases are migrated to it. */
 export const stateFormat = migrations.length;
+
+/** The newest format that this build opens. The state machine sets it when the feature level is raised. */
+export const newestStateFormat = Math.max(stateFormat, hardeningFormat);
 
 /** Size of a database that has its schema and no keys. */
 export const emptyStateBytes = 64 * 1024;
@@ -99,10 +104,10 @@ function ownFormat(database: Database, path: string): number {
   if (owner !== applicationId && tables !== null && tables.count > 0) {
     throw new StateDatabaseError(`${path} is a database of another program; point --data-dir elsewhere`);
   }
-  if (format > stateFormat) {
+  if (format > newestStateFormat) {
     throw new StateDatabaseError(
       `the state database ${path} has format ${format}, written by a newer Keelson; this build knows formats ` +
-        `up to ${stateFormat}: start the newer version again`,
+        `up to ${newestStateFormat}: start the newer version again`,
     );
   }
   return format;

@@ -1,8 +1,8 @@
-/** From the last release to this build without a pause: one member after the other, under load. */
+/** From each earlier release to this build without a pause: one member after the other, under load. */
 import { beforeAll, expect, test } from "bun:test";
 import { join } from "node:path";
 import { refusals } from "../../src/errors";
-import { newestLevel } from "../../src/feature-level";
+import { newestLevel, usersLevel } from "../../src/feature-level";
 import { Auth } from "../../src/proto/gen/etcd/rpc_pb";
 import { slowestWrite } from "../faults/hard-day";
 import { writeReport } from "../faults/report";
@@ -10,7 +10,8 @@ import { type Scenario, ScenarioRun } from "../faults/scenario-run";
 import type { ClusterMember } from "../tools/cluster";
 import { GrpcClient, statusOfReply } from "../tools/grpc-client";
 import { repositoryDir, runToEnd } from "../tools/install";
-import { ensureReleased } from "../tools/released";
+import { startKeelson } from "../tools/server";
+import { ensureReleased, type Release, releases } from "../tools/released";
 
 /** Longer than by default: what waits for processors of a busy machine is not what is measured here. */
 const electionTimeoutMs = 3_000;
@@ -20,7 +21,6 @@ const heldMsMax = 2 * electionTimeoutMs;
 const builds = { release: "", own: process.env["KEELSON_BINARY"] ?? "" };
 
 beforeAll(() => {
-  builds.release = ensureReleased("0.1.0");
   if (builds.own !== "") return;
   runToEnd([process.execPath, join(repositoryDir, "src/build.ts")]);
   builds.own = join(repositoryDir, "dist/keelson");
@@ -48,7 +48,7 @@ async function knowsNoUsersYet(run: ScenarioRun, member: ClusterMember): Promise
   run.require(text === refusals.noUsers.text, `a user was added in a mixed cluster: "${text}"`);
 }
 
-/** Once all are upgraded, a member of the release is told so, and does no harm. */
+/** Once all are upgraded, the release refuses a member's data directory, and does no harm. */
 async function refusedFromNowOn(run: ScenarioRun, member: ClusterMember): Promise<void> {
   const upgraded = new RegExp(`"featureLevel":${newestLevel},"msg":"all members know a newer feature level`);
   while (!upgraded.test(member.server!.log())) await run.sleep(0.1);
@@ -56,14 +56,16 @@ async function refusedFromNowOn(run: ScenarioRun, member: ClusterMember): Promis
   startWith("release");
   const { length } = member.server!.log();
   await member.launch({ begin: [] });
-  const advice = "start the newer release on both";
-  while (!member.server!.log().slice(length).includes(advice)) await run.sleep(0.1);
+  const exit = await Promise.race([member.server!.exit(), run.sleep(20)]);
+  const said = member.server!.log().slice(length);
+  run.require(exit !== undefined && exit.code !== 0, `the release did not refuse the directory: ${said}`);
+  run.require(said.includes("start the newer version again"), `the release gave no advice: ${said}`);
   await member.stop();
   startWith("own");
   await run.start(member, { begin: [] });
 }
 
-const upgrade: Scenario = {
+const upgradeFrom = (release: Release): Scenario => ({
   name: "upgrade",
   title: "three members of the release become this build one after the other, and one goes back in between",
   flags: [`--election-timeout=${electionTimeoutMs}`, "--heartbeat-interval=300"],
@@ -73,7 +75,7 @@ const upgrade: Scenario = {
     const [first, second] = await run.followers();
     const replacing = (async () => {
       await replace(run, first!, "own");
-      await knowsNoUsersYet(run, first!);
+      if (releases[release].featureLevel < usersLevel) await knowsNoUsersYet(run, first!);
       await replace(run, second!, "own");
       // As long as one member is of the release, the others can go back to it.
       await replace(run, second!, "release");
@@ -85,16 +87,42 @@ const upgrade: Scenario = {
     run.note(`the slowest write took ${worst.toFixed(0)} ms`);
     run.require(worst <= heldMsMax, `writes were held up for ${worst.toFixed(0)} ms`);
   },
-};
+});
 
-test("a rolling upgrade loses nothing and holds nobody up for longer than an election", async () => {
-  startWith("release");
-  const run = new ScenarioRun(upgrade, { subject: "keelson", seed: 1, seconds: 1 });
-  const result = await run.run();
-  const { problems, counts } = result.judgement;
-  console.log(
-    `${result.perSecond.toFixed(0)} successes/s, ${counts["changes"]} changes; ${result.notes.join("; ")}`,
-  );
-  if (problems.length > 0) throw new Error(`${writeReport(run, result)}\n${problems.slice(0, 4).join("\n")}`);
-  expect(counts["changes"]).toBeGreaterThan(200);
-}, 180_000);
+test.each(Object.keys(releases) as Release[])(
+  "a rolling upgrade from %s loses nothing and holds nobody up for longer than an election",
+  async (release) => {
+    builds.release = ensureReleased(release);
+    startWith("release");
+    const run = new ScenarioRun(upgradeFrom(release), { subject: "keelson", seed: 1, seconds: 1 });
+    const result = await run.run();
+    const { problems, counts } = result.judgement;
+    console.log(
+      `${result.perSecond.toFixed(0)} successes/s, ${counts["changes"]} changes; ${result.notes.join("; ")}`,
+    );
+    if (problems.length > 0)
+      throw new Error(`${writeReport(run, result)}\n${problems.slice(0, 4).join("\n")}`);
+    expect(counts["changes"]).toBeGreaterThan(200);
+  },
+  180_000,
+);
+
+test("every earlier release refuses a directory with users, also after a kill", async () => {
+  startWith("own");
+  const server = await startKeelson();
+  const ctl = (words: string) =>
+    runToEnd([builds.own, "ctl", "--endpoints", server.url, ...words.split(" ")]);
+  for (const words of ["put k secret", "user add root:pw", "user grant-role root root", "auth enable"])
+    ctl(words);
+  await server.kill();
+  for (const release of Object.keys(releases) as Release[]) {
+    const started = startKeelson({ executable: ensureReleased(release), dataDir: server.dataDir });
+    await expect(started).rejects.toThrow(/start (the|a) newer/);
+  }
+  const again = await startKeelson({ dataDir: server.dataDir });
+  const answer = await fetch(`${again.url}/api/v1/kv/k`, {
+    headers: { authorization: `Basic ${btoa("root:pw")}` },
+  });
+  expect(await answer.text()).toBe("secret");
+  await again.stop();
+});

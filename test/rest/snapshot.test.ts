@@ -5,6 +5,7 @@ import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { makeSnapshot } from "../../src/command/snapshot/test-support";
+import { newestStateFormat } from "../../src/storage/sqlite";
 import { freePorts, keelsonCommand, scratchDir } from "../tools/server";
 import { at, RestHarness } from "./harness";
 
@@ -198,7 +199,7 @@ describe("keelson snapshot", () => {
     bad.push(["newer", forged(bytes, '"format":1', '"format":2'), "newer Keelson"]);
     const older = readFileSync(await makeSnapshot(scratchDir("older")));
     const newer = Buffer.from(older);
-    newer.writeUInt32BE(newer.readUInt32BE(60) + 1, 60);
+    newer.writeUInt32BE(newestStateFormat + 1, 60);
     bad.push(["newer database", newer, "newer Keelson"]);
     // In a file of the first release each row has a checksum of its own. etcd's format has only the digest.
     bad.push(["forged", forged(older, "*\x01v", "*\x01V"), "damaged"]);

@@ -12,7 +12,7 @@ import { lastSnapshotIn, newest, placed, scheduledBackups } from "../../../servi
 import { StateMachine } from "../../../state/state-machine";
 import { systemDisk } from "../../../storage/disk";
 import { isLocked } from "../../../storage/lock";
-import { stateFormat } from "../../../storage/sqlite";
+import { newestStateFormat, stateFormat } from "../../../storage/sqlite";
 import { checkReach, logExists } from "../../../storage/wal/open-log";
 import { type Scan, scanLog } from "../../../storage/wal/recovery";
 import { keelsonVersion } from "../../../version";
@@ -57,7 +57,8 @@ async function openDatabase(path: string): Promise<Database> {
       `${pathToFileURL(path).href}?immutable=1`,
       constants.SQLITE_OPEN_READONLY | constants.SQLITE_OPEN_URI,
     );
-    if (database.query("PRAGMA user_version").values()[0]?.[0] === stateFormat) return database;
+    const format = Number(database.query("PRAGMA user_version").values()[0]?.[0]);
+    if (format >= stateFormat && format <= newestStateFormat) return database;
     database.close();
   }
   return openTemporary((to) => copyDatabase(path, to));
