@@ -2,6 +2,7 @@
 import { basename } from "node:path";
 
 import type { ServerOptions } from "../server-options";
+import { newestLevel } from "../feature-level";
 import { etcdLevel, keelsonVersion } from "../version";
 import { readArguments } from "./arguments";
 import { type CommandName, commandNamed, commands } from "./commands";
@@ -120,7 +121,12 @@ function parseVersion(rest: readonly string[], programName: string): ParsedComma
 /** Prints the versions. If the program is run as `etcd`, the "etcd Version" line comes first, as scripts expect. */
 function printVersion(programName: string, writeOut: Setting | undefined): ParsedCommand {
   if (isJson(writeOut)) {
-    const versions = { keelson: keelsonVersion, etcd: etcdLevel, bun: Bun.version };
+    const versions = {
+      keelson: keelsonVersion,
+      etcd: etcdLevel,
+      bun: Bun.version,
+      featureLevel: newestLevel,
+    };
     return { kind: "print", text: `${JSON.stringify(versions)}\n` };
   }
   const own = `keelson Version: ${keelsonVersion}`;
@@ -128,6 +134,7 @@ function printVersion(programName: string, writeOut: Setting | undefined): Parse
   const lines = [
     ...(programName === "etcd" ? [etcd, own] : [own, etcd]),
     `etcd API Version: ${etcdLevel}`,
+    `Feature Level: ${newestLevel}`,
     `Bun Version: ${Bun.version}`,
     `OS/Arch: ${process.platform}/${process.arch}`,
   ];

@@ -9,7 +9,8 @@ import type { PageContent, PageRequest } from "./page";
 /** The console shows this advice for these problems, instead of the advice that the REST API gives. */
 const fixesHere: Partial<Record<ProblemKind, string>> = {
   "no-space": "The overview has the cure step by step. Writes go on by themselves once there is room.",
-  corrupt: "The overview names the member that differs, and the cure step by step.",
+  corrupt:
+    "The overview says whether a member differs or a migration has frozen the cluster, and what to do.",
 };
 
 const tokenCommands = [

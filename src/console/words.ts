@@ -22,6 +22,12 @@ export function nameOfId(view: ClusterView, id: string): string {
   return member === undefined ? id.slice(0, 8) : nameOf(member);
 }
 
+/** A member's version with its newest feature level. The level tells apart releases that report the same version. */
+export function releaseOf({ status, newestLevel }: MemberView): string | undefined {
+  if (status === undefined) return undefined;
+  return `${plainText(status.version)}${newestLevel === undefined ? "" : `, level ${newestLevel}`}`;
+}
+
 /** Whether a member has reported its status recently. */
 export function isFresh({ ageMs }: MemberView): boolean {
   return ageMs !== undefined && ageMs <= freshMs;
@@ -40,6 +46,8 @@ export function memberState(member: MemberView): StateWord {
   }
   if (member.status.receiving !== undefined) return { tone: "warn", word: "Installing snapshot" };
   if (member.status.leader === undefined) return { tone: "warn", word: "No leader" };
+  if (member.status.stall !== undefined)
+    return { tone: "warn", word: member.status.stall.cause === "restore" ? "Restoring" : "Stalled" };
   if ((member.lagMs ?? 0) >= 5_000) return { tone: "warn", word: "Behind" };
   return { tone: "ok", word: "In step" };
 }

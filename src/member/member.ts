@@ -47,6 +47,8 @@ import { Shortage } from "./space/shortage";
 import { Snapshots } from "./snapshots/snapshots";
 import { SpaceGuard } from "./space/space-guard";
 import { timeoutReason } from "./requests/timeout-reason";
+import { storedRestores } from "../state/restores";
+import { StallDetector } from "./stall-detector";
 import { Timers } from "./timers";
 import { watchHubOf } from "./watch-feed";
 import { Writes } from "./requests/writes";
@@ -76,6 +78,7 @@ export class Member {
   readonly requestTimeoutMs: number;
   /** Counted for metrics. */
   leaderChanges = 0;
+  readonly stalls = new StallDetector();
   readonly #ports: Ports;
   readonly #events: MemberEvents;
   readonly #log: DurableLog;
@@ -345,6 +348,7 @@ export class Member {
       this.healer.check();
       this.#shortage.check();
       this.#featureLevel.check();
+      this.#checkStalls();
     });
     this.space.measure();
     this.housekeeping.start();
@@ -625,6 +629,17 @@ export class Member {
     if (this.isLeader && !this.#isOnlyVoter) void this.#shortage.stepDown();
   }
 
+  #checkStalls(): void {
+    const { state, isLeader } = this;
+    this.stalls.check({
+      ...this.#raft.status(),
+      applied: state.appliedIndex,
+      isLeader,
+      isDiskFull: this.isStuck,
+      hasPendingRestore: storedRestores(state.records).some(({ restore }) => restore.done === undefined),
+    });
+  }
+
   #logFull(full: boolean): void {
     this.space.logFull(full);
     this.#shortage.check();
@@ -655,6 +670,10 @@ export class Member {
   }
   get isLearner(): boolean {
     return this.#learner;
+  }
+  /** The newest feature level that a member's release supports. Undefined if that member is not connected. */
+  newestLevelOf(id: MemberId): number | undefined {
+    return id === this.id ? (this.options.newestLevel ?? newestLevel) : this.#ports.peers.newestLevel(id);
   }
   get revision(): Revision {
     return this.state.revision;

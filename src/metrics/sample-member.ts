@@ -2,6 +2,8 @@
 import { hexId } from "../ids";
 import type { ApplyObserver } from "../member/applier";
 import type { Member } from "../member/member";
+import { stallCauses } from "../member/stall-detector";
+import { freezeMemberId } from "../migration-freeze";
 import { AlarmType } from "../proto/gen/etcd/rpc_pb";
 import type { LogObserver } from "../storage/wal/types";
 import { etcdLevel, keelsonVersion } from "../version";
@@ -103,6 +105,7 @@ export function sampleMember(metrics: Metrics, member: Member): void {
       { labels: {}, value: member.healer.done[field] },
     ]);
   }
+  sampleWritability(metrics, member);
   let eventsSeen = 0;
   metrics.onScrape(() => {
     server.authRevision.set(Number(member.state.auth.revision));
@@ -146,6 +149,26 @@ export function sampleMember(metrics: Metrics, member: Member): void {
     for (const { memberID, alarm } of member.alarms()) {
       server.alarms.of(hexId(memberID), AlarmType[alarm] ?? String(alarm)).set(1);
     }
+  });
+}
+
+function sampleWritability({ catalogue }: Metrics, member: Member): void {
+  catalogue.series("keelson_read_only", "gauge", "1 while writes are rejected for this reason.", () => {
+    const alarms = member.alarms();
+    const corrupt = alarms.filter(({ alarm }) => alarm === AlarmType.CORRUPT);
+    return Object.entries({
+      corrupt: corrupt.some(({ memberID }) => memberID !== freezeMemberId),
+      frozen: corrupt.some(({ memberID }) => memberID === freezeMemberId),
+      migration: member.state.isMoving,
+      nospace: alarms.some(({ alarm }) => alarm === AlarmType.NOSPACE),
+    }).map(([reason, holds]) => ({ labels: { reason }, value: Number(holds) }));
+  });
+  catalogue.series("keelson_write_stall_seconds", "gauge", "How long writes have made no progress.", () => {
+    const stall = member.stalls.current;
+    return stallCauses.map((cause) => ({
+      labels: { cause },
+      value: stall?.cause === cause ? stall.seconds : 0,
+    }));
   });
 }
 

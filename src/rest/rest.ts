@@ -6,6 +6,8 @@ import { InvariantError } from "../assert";
 import { StoreError } from "../errors";
 import { requestBytesMaxDefault } from "../limits";
 import type { Logger } from "../log";
+import { freezeMemberId, unfreezeAdvice } from "../migration-freeze";
+import { type AlarmMember, AlarmType } from "../proto/gen/etcd/rpc_pb";
 import { Admission } from "../api/admission";
 import type { HttpObserver } from "../api/observer";
 import { type Caller, nobody } from "../api/caller";
@@ -33,6 +35,8 @@ interface RestOptions {
   /** Decides which calls are served. Absent in tests of a single voter. */
   readonly admission?: Admission;
   readonly audit?: Audit;
+  /** The active alarms, to tell a frozen cluster from a corrupt one. */
+  readonly alarms?: () => readonly AlarmMember[];
   /** The size limit of a body, etcd's --max-request-bytes. */
   readonly requestBytesMax?: number;
   readonly requestsMax?: number;
@@ -71,6 +75,11 @@ const keyPath = `${basePath}/kv/`;
 
 function onlyReads({ method }: PlainRequest): boolean {
   return method === "GET" || method === "HEAD";
+}
+
+function isOnlyFrozen(alarms: readonly AlarmMember[]): boolean {
+  const corrupt = alarms.filter(({ alarm }) => alarm === AlarmType.CORRUPT);
+  return corrupt.length === 1 && corrupt[0]!.memberID === freezeMemberId;
 }
 
 const auditedFields = ["name", "id", "member", "to", "peerUrls", "learner", "revision", "prefix", "dryRun"];
@@ -263,6 +272,10 @@ export class RestApi {
     if (problem.kind === "compacted" && problem.details.more?.["oldestRevision"] === undefined) {
       const oldestRevision = String(Math.max(1, this.#options.services.store.compactedRevision));
       problem = new Problem("compacted", problem.message, { ...problem.details, more: { oldestRevision } });
+    }
+    if (problem.kind === "corrupt" && isOnlyFrozen(this.#options.alarms?.() ?? [])) {
+      const fix = `The data is intact: the cluster is frozen by a migration. ${unfreezeAdvice}`;
+      problem = new Problem("corrupt", problem.message, { ...problem.details, fix });
     }
     if (deniesAccess(problem) || (operation !== undefined && isAudited(operation)))
       this.#report(exchange, problem);

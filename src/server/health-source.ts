@@ -17,6 +17,13 @@ export function healthSource(member: Member): HealthSource {
         type: AlarmType[alarm] ?? String(alarm),
         memberId: memberID,
       })),
+    isMigrationTarget: () => member.state.isMoving,
+    writeStall() {
+      // The other stalls fail the linearizable read, or raise NOSPACE.
+      const cause = member.stalls.current?.cause;
+      if (cause === "log-sync") return "an fsync of the log does not return";
+      return cause === "commit" ? "the leader cannot commit" : undefined;
+    },
     hasLeader: () => member.leader !== 0n,
     isLearner: () => member.isLearner,
     serializableRead: async () => readKey(),

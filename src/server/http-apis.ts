@@ -113,6 +113,7 @@ export function createHttpApis(parts: HttpApiParts) {
     new RestApi({
       services: restServices,
       audit: parts.audit,
+      alarms: () => member.alarms(),
       log,
       admission,
       requestBytesMax: options.requestBytesMax,

@@ -308,6 +308,7 @@ test("with members down: exit codes 1 and 2, and doctor reads their directories 
     2,
     "fail: No answer from m2, m3. 1 of 3 voters left: too few to write.",
   ]);
+  expect(down.out).toMatch(/^No quorum: Writes fail\.[^]*Start m2 and m3[^]*--force-new-cluster/);
   await first!.kill();
 
   using _squatter = Bun.listen({ hostname: "127.0.0.1", port: third!.peerPort, socket: { data() {} } });

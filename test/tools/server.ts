@@ -202,8 +202,8 @@ export class Server {
         const answer = await fetch(this.url + page, { signal: AbortSignal.timeout(1_000) });
         if (when === "serving" && answer.ok) return;
         const body = (await answer.json()) as { health?: string; reason?: string };
-        // With an alarm the server is unhealthy, but it serves.
-        if (body.health === "true" || /alarm/i.test(body.reason ?? "")) return;
+        // With an alarm, or as the target of a migration, the server is unhealthy, but it serves.
+        if (body.health === "true" || /alarm|migration/i.test(body.reason ?? "")) return;
       } catch {
         // The server does not listen yet.
       }

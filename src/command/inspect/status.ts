@@ -1,4 +1,5 @@
 /** The command `keelson status`. It shows the cluster's health, its members, alarms and the last backup. */
+import { isFreezeAlarm } from "../../migration-freeze";
 import type { OverviewJson } from "../../rest/operations/overview";
 import { exitCodes, Failure, program, runProgram, withConnection } from "./program";
 import { canWrite, Remote, type RemoteFlags, type Survey } from "./remote";
@@ -95,11 +96,12 @@ function memberColumns({ leader }: OverviewJson): Column<Member>[] {
       style: ({ id, figures }) => (figures === null ? "bad" : id === leader ? "accent" : undefined),
     },
     figure("LAG", ({ lagEntries }) => count(lagEntries), false),
+    figure("VERSION", ({ version }) => safe(version)),
+    figure("LEVEL", ({ featureLevel }) => count(featureLevel)),
     figure("REQ/S", ({ requestsPerSecond }) => rate(requestsPerSecond)),
     figure("p99", ({ requestP99Ms }) => milliseconds(requestP99Ms)),
     figure("FSYNC", ({ fsyncP99Ms }) => milliseconds(fsyncP99Ms)),
     figure("SIZE", ({ databaseBytes }) => bytes(databaseBytes)),
-    figure("VERSION", ({ version }) => safe(version)),
     figure("UP", ({ uptimeSeconds }) => span(1_000 * uptimeSeconds)),
     { head: "ENDPOINT", optional: true, cell: ({ clientUrls }) => safe(clientUrls[0] ?? "-") },
     { head: "ID", optional: true, cell: ({ id }) => safe(id) },
@@ -114,8 +116,11 @@ export function statusLines(overview: OverviewJson, screen: Screen): string[] {
   const size = own
     ? `, ${counted(own.keys, "key")}, ${bytes(own.databaseBytes)}${own.quotaBytes ? ` of ${bytes(own.quotaBytes)}` : ""}`
     : "";
-  const raised = alarms.map(
-    ({ type, member }) => `${safe(type.toUpperCase())} on ${nameOfId(overview, member)}`,
+  const level = overview.featureLevel === undefined ? "" : `, feature level ${overview.featureLevel}`;
+  const raised = alarms.map((alarm) =>
+    isFreezeAlarm(alarm)
+      ? "frozen by a migration"
+      : `${safe(alarm.type.toUpperCase())} on ${nameOfId(overview, alarm.member)}`,
   );
   const backup =
     lastBackup &&
@@ -123,13 +128,15 @@ export function statusLines(overview: OverviewJson, screen: Screen): string[] {
   const head = verdictLines(overview, screen);
   const rest = [
     ...table(memberColumns(overview), members, screen),
-    ...fact("Data", safe(`revision ${overview.revision}${size}`)),
+    ...fact("Data", safe(`revision ${overview.revision}${size}${level}`)),
     ...fact("Alarms", raised.length === 0 ? "none" : screen.paint("bad", raised.join(", "))),
     ...fact("Backup", safe(backup ?? "none known")),
   ];
   for (const reason of verdict.reasons) {
     const lines = hanging("  ", safe(reason), screen);
-    if (head.length + lines.length + rest.length <= linesMax) head.push(...lines);
+    // Advice is never left out while clients cannot work.
+    const isUrgent = !canWrite(overview) || verdict.cause !== undefined;
+    if (isUrgent || head.length + lines.length + rest.length <= linesMax) head.push(...lines);
   }
   return [...head, ...rest];
 }

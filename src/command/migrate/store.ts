@@ -11,6 +11,7 @@ import {
 } from "../../client/grpc-client";
 import { GrpcCode, messageOf, StoreError } from "../../errors";
 import type { LeaseId, Revision } from "../../ids";
+import { freezeMemberId } from "../../migration-freeze";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
 import { AlarmRequest_AlarmAction as AlarmAction, AlarmType } from "../../proto/gen/etcd/rpc_pb";
 
@@ -24,8 +25,8 @@ export const hashTimeoutMs = 600_000;
 const retryMs = 200;
 const pageBytes = 4 * 1024 ** 2;
 const pageKeysMax = 10_000;
-/** The alarm that blocks writes to the source. Its member id, "keelson" in ASCII, sets it apart from real alarms. */
-const freezeAlarm = { memberID: 0x6b65656c736f6en, alarm: AlarmType.CORRUPT };
+/** The alarm that blocks writes to the source. */
+const freezeAlarm = { memberID: freezeMemberId, alarm: AlarmType.CORRUPT };
 
 /** A failed call. The message says whether the source or the target failed. `cause` is the server's error. */
 export class CallFailed extends Error {

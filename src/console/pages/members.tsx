@@ -12,7 +12,17 @@ import { Amount, Meter } from "../components/values";
 import type { Child, Html } from "../html";
 import type { Page } from "../page";
 import { bytesOf, countOf, millisecondsOf, plural } from "../text";
-import { isFresh, freeName, lagOf, memberState, nameOf, roleOf, shortName, silence } from "../words";
+import {
+  isFresh,
+  freeName,
+  lagOf,
+  memberState,
+  nameOf,
+  releaseOf,
+  roleOf,
+  shortName,
+  silence,
+} from "../words";
 import { JoinCommands } from "../components/join";
 
 export const unknown = <span class="unknown">–</span>;
@@ -161,6 +171,8 @@ function QuorumWords({ view }: { readonly view: ClusterView }): Html {
   const learners = view.members.length - voters.length;
   const answering = voters.filter(isFresh).length;
   const quorum = Math.floor(voters.length / 2) + 1;
+  const newest = Math.max(...view.members.map(({ newestLevel }) => newestLevel ?? 0));
+  const pending = view.members.filter(({ newestLevel }) => (newestLevel ?? newest) < newest);
   return (
     <>
       <p class="verdict-sentence">
@@ -168,6 +180,10 @@ function QuorumWords({ view }: { readonly view: ClusterView }): Html {
         {learners > 0 && `, ${plural(learners, "learner")}`}
       </p>
       <p class="muted">{`${answering} of ${voters.length} ${voters.length === 1 ? "answers" : "answer"}, ${quorum} ${quorum === 1 ? "is" : "are"} needed to write.`}</p>
+      <p class="muted">
+        {`Cluster feature level: ${view.featureLevel}.`}
+        {pending.length > 0 && ` Not upgraded yet: ${pending.map(nameOf).join(", ")}.`}
+      </p>
       {answering < voters.length && (
         <p>
           <State tone={answering < quorum ? "bad" : "warn"}>
@@ -309,11 +325,16 @@ function columnsOf(view: ClusterView): readonly Column<MemberView>[] {
       },
     },
     {
-      head: "Applied, as reported",
+      head: "Applied",
       numeric: true,
       priority: 3,
       cell: (member) =>
         memberCell(member, "applied", member.status === undefined ? unknown : countOf(member.status.applied)),
+    },
+    {
+      head: "Version",
+      cell: (member) =>
+        memberCell(member, "version", <span class="nowrap">{releaseOf(member) ?? unknown}</span>),
     },
     {
       head: "Peer URL",

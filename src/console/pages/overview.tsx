@@ -1,5 +1,6 @@
 /** @jsxImportSource #console */
 /** The console's home page. It shows the cluster's health and explains any problems. */
+import { isFreezeAlarm } from "../../migration-freeze";
 import type { ClusterView, MemberView } from "../../service/status/cluster-status";
 import type { Posture } from "../../service/status/member-status";
 import { Empty, NoticeBox, Section } from "../components/boxes";
@@ -13,7 +14,7 @@ import { Amount, Commands, Fact, Facts, Meter, Mono, Time } from "../components/
 import type { Child, Html } from "../html";
 import type { Page, PageRequest } from "../page";
 import { bytesOf, countOf, millisecondsOf, plural, spanOf, written } from "../text";
-import { nameOf, nameOfId, plainText } from "../words";
+import { isFresh, nameOf, nameOfId, plainText, releaseOf } from "../words";
 import { FullIn } from "./space/forecast";
 import { GrowButton, lagColumn, memberCell, MembersTable, unknown } from "./members";
 import { JoinCommands } from "../components/join";
@@ -117,11 +118,28 @@ function VerdictWords({ view, nowMs }: { readonly view: ClusterView; readonly no
   );
 }
 
+/** Whether the usual steps for an alarm would be wrong. The verdict then has the right ones. */
+function needsOnlyVerdict({ verdict, members }: ClusterView, type: string, member: string): boolean {
+  if (type === "nospace") return verdict.cause === "disk-full" || verdict.cause === "alarm";
+  return !members.some(({ id }) => id === member);
+}
+
 function Alarms({ view, origin }: { readonly view: ClusterView; readonly origin: string }): Html {
   return (
     <>
       {view.alarms.map(({ type, member }) =>
-        type === "nospace" ? (
+        isFreezeAlarm({ type, member }) ? (
+          <NoticeBox tone="warn" title="Before you unfreeze this cluster">
+            <p>
+              It lacks every write that the target has accepted since the cut-over.{" "}
+              <a href="/ui/help/moving">More in the manual</a>
+            </p>
+            <Commands
+              title="Unfreeze"
+              of={[{ tool: "etcdctl", text: `etcdctl --endpoints ${origin} alarm disarm` }]}
+            />
+          </NoticeBox>
+        ) : needsOnlyVerdict(view, type, member) ? undefined : type === "nospace" ? (
           <NoticeBox
             tone="bad"
             title={`Alarm NOSPACE: the database of ${nameOfId(view, member)} has no room`}
@@ -368,10 +386,13 @@ function ClusterFacts({
           <Live id="versions">
             {shared(
               view,
-              ({ status }) => status?.version,
+              (member) => (isFresh(member) ? releaseOf(member) : undefined),
               (version) => (view.members.length === 1 ? version : `${version} on all`),
             )}
           </Live>
+        </Fact>
+        <Fact label="Feature level">
+          <Live id="level">{view.featureLevel}</Live>
         </Fact>
         <Fact label="Settings">
           <Live id="settings">

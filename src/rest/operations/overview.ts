@@ -1,6 +1,7 @@
 /** The cluster's health and the status of all members, for `keelson status` and `keelson doctor`. */
 import { type Static, type TSchema, Type } from "@sinclair/typebox";
 import type { ClusterView, MemberView } from "../../service/status/cluster-status";
+import { verdictCauses } from "../../service/status/judged";
 import type { Machine } from "../../service/status/member-status";
 import { causes } from "../../service/status/slowness";
 import { freshMs, verdictKinds } from "../../service/status/verdict";
@@ -25,6 +26,7 @@ const MemberShape = named("OverviewMember", {
   figures: orNull(
     named("MemberFigures", {
       version: Type.String(),
+      featureLevel: Type.Optional(Type.Integer({ description: "The newest that its release supports." })),
       settingsHash: Type.String({ description: "Of the settings that should be the same on all members." }),
       uptimeSeconds: Type.Number(),
       lagEntries: Type.Number(),
@@ -60,6 +62,9 @@ const OverviewShape = named("Overview", {
   leader: orNull(HexId),
   term: Decimal,
   revision: Decimal,
+  featureLevel: Type.Optional(
+    Type.Integer({ description: "Of the cluster. It rises when all members support a newer one." }),
+  ),
   compactedRevision: orNull(Decimal),
   compactedAt: orNull(Time, "When that revision was written, if it is known."),
   verdict: named("Verdict", {
@@ -67,6 +72,7 @@ const OverviewShape = named("Overview", {
     word: Type.String(),
     sentence: Type.String(),
     reasons: Texts,
+    cause: Type.Optional(oneOf(verdictCauses)),
     slowness: Type.Optional(
       named("Slowness", { cause: oneOf(causes), member: HexId, sentence: Type.String(), fix: Type.String() }),
     ),
@@ -95,6 +101,7 @@ function memberJson(member: MemberView, machine: Machine | undefined): Static<ty
         ? null
         : {
             version: status.version,
+            ...(member.newestLevel !== undefined && { featureLevel: member.newestLevel }),
             settingsHash: status.settingsHash,
             uptimeSeconds: Math.round(status.uptimeMs / 1_000),
             lagEntries: member.lagEntries ?? 0,
@@ -133,6 +140,7 @@ function overviewJson(
     leader: view.leader ?? null,
     term: String(view.term),
     revision: String(view.revision),
+    featureLevel: view.featureLevel,
     compactedRevision: compacted < 0 ? null : String(compacted),
     compactedAt: compactedAtMs === undefined ? null : iso(compactedAtMs),
     verdict: { ...verdict, reasons: [...verdict.reasons] },

@@ -33,6 +33,8 @@ export interface MemberView {
   readonly learner: boolean;
   readonly peerUrls: readonly string[];
   readonly clientUrls: readonly string[];
+  /** The newest feature level that the member's release supports. Undefined while it is not connected. */
+  readonly newestLevel: number | undefined;
   /** The last status that the member sent. */
   readonly status: MemberStatus | undefined;
   /** The age of `status`. Undefined if the member has never sent one. */
@@ -54,6 +56,7 @@ export interface ClusterView {
   readonly leader: string | undefined;
   readonly term: number;
   readonly revision: number;
+  readonly featureLevel: number;
   readonly members: readonly MemberView[];
   readonly alarms: readonly { readonly type: "nospace" | "corrupt"; readonly member: string }[];
   readonly verdict: Verdict;
@@ -180,6 +183,7 @@ export class ClusterStatus {
         learner: record.isLearner,
         peerUrls: record.peerURLs,
         clientUrls: record.clientURLs,
+        newestLevel: this.#member.newestLevelOf(record.ID),
         status: heard?.status,
         ageMs: heard === undefined ? undefined : nowMs - heard.atMs,
         silentMs: own || silentSinceMs === undefined ? undefined : nowMs - silentSinceMs,
@@ -196,6 +200,7 @@ export class ClusterStatus {
         self,
         alarms,
         backupOverdue,
+        isMigrationTarget: state.isMoving,
         members: members.map(({ status, ...member }) => ({
           ...member,
           leader: status?.leader,
@@ -204,6 +209,8 @@ export class ClusterStatus {
           databaseBytes: status?.databaseBytes,
           quotaBytes: status?.quotaBytes,
           pace: status?.pace,
+          isDiskFull: status?.isDiskFull,
+          stall: status?.stall,
         })),
       },
       sightOf(state.auth, call.caller),
@@ -224,6 +231,7 @@ export class ClusterStatus {
       leader: known,
       term,
       revision,
+      featureLevel: state.featureLevel,
       members,
       alarms,
       verdict,

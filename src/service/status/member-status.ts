@@ -8,6 +8,7 @@ import { etcdLevel, keelsonVersion } from "../../version";
 import { CommitTimes } from "./commit-times";
 import { type Growth, growthOf } from "./growth";
 import { oneOf } from "../../member/requests/peer-json";
+import { stallCauses } from "../../member/stall-detector";
 import { ClusterEventShape, RecentEvents } from "./recent-events";
 import {
   type Buckets,
@@ -86,6 +87,8 @@ export const MemberStatusShape = Type.Object({
   /** The time over which the growth was measured. Absent while it is not known. */
   growthSpanMs: Type.Optional(Type.Number()),
   diskFreeBytes: Type.Optional(Type.Number()),
+  isDiskFull: Type.Optional(Type.Boolean()),
+  stall: Type.Optional(Type.Object({ cause: oneOf(...stallCauses), seconds: Type.Number() })),
   logBytes: Type.Number(),
   fsyncP99Ms: Type.Optional(Type.Number()),
   requestP99Ms: Type.Optional(Type.Number()),
@@ -386,6 +389,8 @@ export class OwnStatus {
       ...present("growthBytesPerDay", this.#growth()?.bytesPerDay || undefined),
       ...present("growthSpanMs", this.#growth()?.spanMs),
       ...present("diskFreeBytes", measures.diskFreeBytes()),
+      isDiskFull: member.space.isShort || member.isStuck,
+      ...present("stall", member.stalls.current),
       logBytes: member.counters().logBytes,
       ...present("fsyncP99Ms", this.#fsyncs.p99Ms(measures.fsyncs())),
       ...present("requestP99Ms", this.#requests.p99Ms(measures.requests())),

@@ -1,5 +1,7 @@
 import { expect, test } from "bun:test";
-import { judge, type JudgedMember } from "./verdict";
+import type { StallCause } from "../../member/stall-detector";
+import type { JudgedMember } from "./judged";
+import { judge } from "./verdict";
 
 const member = (id: string, more: Partial<JudgedMember> = {}): JudgedMember => ({
   id,
@@ -39,7 +41,7 @@ test("members that do not answer cost spare, then the quorum", () => {
     "degraded: n4 and n5 do not answer; the next failure stops writes.",
   );
   expect(of([member("1"), member("2", gone), member("3", gone)])).toBe(
-    "no-quorum: 1 of 3 voters answer; 2 are needed to write.",
+    "no-quorum: Writes fail. 1 of 3 voters reachable, 2 needed.",
   );
 });
 
@@ -74,9 +76,15 @@ test("members that were only just asked are not called silent", () => {
   );
 });
 
-test("a member that reaches nobody and knows no leader is isolated", () => {
+test("the last of three members reports no quorum and what to do; a removed member is isolated", () => {
   const alone = [member("1", { leader: undefined }), member("2", gone), member("3", gone)];
-  expect(of(alone)).toBe("isolated: This member reaches none of the 2 others.");
+  const { kind, word, sentence, reasons } = judge({ self: "1", members: alone, alarms: [] });
+  expect([kind, word, sentence]).toEqual([
+    "no-quorum",
+    "No quorum",
+    "Writes fail. 1 of 3 voters reachable, 2 needed.",
+  ]);
+  expect(reasons.join(" ")).toMatch(/Start n2 and n3.*lost for good.*--force-new-cluster.*stale/);
   expect(of([member("2"), member("3")])).toStartWith("isolated: This member is not in the cluster's list");
 });
 
@@ -104,4 +112,48 @@ test("what will break soon is said before it does", () => {
   expect(of([member("1", { databaseBytes: 81, quotaBytes: 100 }), member("2"), member("3")])).toBe(
     "at-risk: n1 uses 81 % of its quota.",
   );
+});
+
+test("NOSPACE is blamed on the quota, the disk or the alarm itself", () => {
+  const causeWith = (more: Partial<JudgedMember>, alarmed = "1") =>
+    judge({
+      self: "1",
+      members: [member("1", { isDiskFull: false, databaseBytes: 1, quotaBytes: 100, ...more })],
+      alarms: [{ type: "nospace", member: alarmed }],
+    }).cause;
+  expect(causeWith({ databaseBytes: 100 })).toBe("quota");
+  expect(causeWith({ isDiskFull: true })).toBe("disk-full");
+  expect(causeWith({})).toBe("alarm");
+  expect(causeWith({ databaseBytes: 100 }, "9")).toBe("alarm");
+});
+
+test("a CORRUPT alarm of a removed member does not ask to replace a member", () => {
+  expect(of(three, [{ type: "corrupt", member: "9" }])).toContain("not in the cluster");
+  expect(of(three, [{ type: "corrupt", member: "0" }])).toStartWith("corrupt: A member differs");
+});
+
+test("a stalled member degrades the cluster; writes stop if all are stalled or nothing commits", () => {
+  const stalled = (id: string, cause: StallCause) => member(id, { stall: { cause, seconds: 6 } });
+  expect(of([member("1"), stalled("2", "disk-full"), member("3")])).toBe(
+    "degraded: n2 has been waiting for disk space for 6 s.",
+  );
+  expect(of([stalled("1", "apply")])).toBe("read-only: n1 has applied no committed entry for 6 s.");
+  expect(of([stalled("1", "commit"), member("2"), member("3")])).toStartWith(
+    "read-only: n1 is the leader but",
+  );
+  expect(of([stalled("1", "commit"), stalled("2", "log-sync"), member("3", gone)])).toStartWith(
+    "read-only: n2 has been waiting for an fsync",
+  );
+  const members = three.map(({ id }) => stalled(id, "restore"));
+  expect(judge({ self: "1", members, alarms: [] })).toMatchObject({
+    kind: "read-only",
+    word: "Restore in progress",
+  });
+});
+
+test("a learner says that it does not serve writes", () => {
+  const members = [...three, member("4", { learner: true })];
+  expect(judge({ self: "4", members, alarms: [] }).reasons).toEqual([
+    "n4 is a learner: it serves only serializable reads.",
+  ]);
 });

@@ -2,8 +2,11 @@
  * Sums up the state of the cluster in one word and one sentence. The result depends only on the members' status reports
  * and the other arguments. A report that is older than three seconds counts as missing.
  */
+import { isFreezeAlarm } from "../../migration-freeze";
 import { fullSight, type Sight } from "./activity/sight";
-import { type Pace, type Slowness, slownessOf } from "./slowness";
+import { blockedWrites, stallOf } from "./blocked-writes";
+import { type JudgedAlarm, type JudgedMember, named, type Obstacle, type VerdictCause } from "./judged";
+import { type Slowness, slownessOf } from "./slowness";
 
 export const verdictKinds = [
   "healthy",
@@ -20,7 +23,7 @@ export type VerdictKind = (typeof verdictKinds)[number];
 
 export interface Verdict {
   readonly kind: VerdictKind;
-  /** The state in one or two words, such as "Healthy". */
+  /** The state in a few words, such as "Healthy". */
   readonly word: string;
   /** A one-sentence summary, such as "Can lose 1 of 3." */
   readonly sentence: string;
@@ -31,25 +34,8 @@ export interface Verdict {
    * slow.
    */
   readonly slowness?: Slowness;
-}
-
-/** What the verdict needs to know about one member. A value is undefined if the member has not reported it. */
-export interface JudgedMember {
-  readonly id: string;
-  readonly name: string;
-  readonly learner: boolean;
-  /** The age of the member's latest status report. Undefined if the member has never answered. */
-  readonly ageMs: number | undefined;
-  /** How long the member has been failing to answer status polls. Undefined unless the latest poll failed. */
-  readonly silentMs: number | undefined;
-  readonly leader?: string | undefined;
-  readonly term?: number | undefined;
-  /** The age of the oldest committed entry that the member has not applied yet. */
-  readonly lagMs?: number | undefined;
-  readonly diskFreeBytes?: number | undefined;
-  readonly databaseBytes?: number | undefined;
-  readonly quotaBytes?: number | undefined;
-  readonly pace?: Pace | undefined;
+  /** Why clients cannot work, if the kind does not say it. */
+  readonly cause?: VerdictCause;
 }
 
 interface Judged {
@@ -57,7 +43,8 @@ interface Judged {
   readonly self: string;
   readonly members: readonly JudgedMember[];
   readonly backupOverdue?: boolean | undefined;
-  readonly alarms: readonly { readonly type: string; readonly member: string }[];
+  readonly alarms: readonly JudgedAlarm[];
+  readonly isMigrationTarget?: boolean;
 }
 
 /** A member's status report counts as missing if it is older than this. */
@@ -83,12 +70,11 @@ function verdict(kind: VerdictKind, sentence: string, reasons: readonly string[]
   return { kind, word: words[kind], sentence, reasons };
 }
 
-const isFresh = ({ ageMs }: JudgedMember): boolean => ageMs !== undefined && ageMs <= freshMs;
-
-function named(members: readonly JudgedMember[]): string {
-  const names = members.map(({ name, id }) => name || id);
-  return names.length < 2 ? names.join("") : `${names.slice(0, -1).join(", ")} and ${names.at(-1)!}`;
+function obstructed(kind: VerdictKind, obstacle: Obstacle, further: readonly string[]): Verdict {
+  return { kind, ...obstacle, reasons: [...obstacle.reasons, ...further] };
 }
+
+const isFresh = ({ ageMs }: JudgedMember): boolean => ageMs !== undefined && ageMs <= freshMs;
 
 /** Returns "1 voter" or "3 voters". */
 function counted(count: number, noun: string): string {
@@ -106,12 +92,12 @@ export function judge({ members, ...cluster }: Judged, sight: Sight = fullSight)
     judgeStarted({ ...cluster, members: started }),
     slownessOf(started.filter(isFresh), sight),
   );
-  if (awaited.length === 0) return found;
-  const sentence =
-    awaited.length === 1
-      ? "A learner that was added has not been started yet."
-      : `${awaited.length} learners that were added have not been started yet.`;
-  return { ...found, reasons: [...found.reasons, sentence] };
+  const notes: string[] = [];
+  if (awaited.length === 1) notes.push("A learner that was added has not been started yet.");
+  if (awaited.length > 1) notes.push(`${awaited.length} learners that were added have not been started yet.`);
+  const own = members.find(({ id }) => id === cluster.self);
+  if (own?.learner === true) notes.push(`${named([own])} is a learner: it serves only serializable reads.`);
+  return { ...found, reasons: [...found.reasons, ...notes] };
 }
 
 /** If the cluster is slow, "healthy" and "at-risk" become "slow", and "degraded" gets one more reason. */
@@ -125,13 +111,19 @@ function withSpeed(found: Verdict, [slowness, ...further]: readonly Slowness[]):
   return { ...verdict("slow", slowness.sentence, reasons), slowness };
 }
 
-function judgeStarted({ self, members, alarms, backupOverdue }: Judged): Verdict {
+function judgeStarted({ self, members, alarms, backupOverdue, isMigrationTarget = false }: Judged): Verdict {
   const own = members.find(({ id }) => id === self);
   if (own === undefined) return verdict("isolated", "This member is not in the cluster's list of members.");
   if (!isFresh(own)) return verdict("unknown", "This member has not measured itself yet.");
-  const corrupt = alarms.filter(({ type }) => type === "corrupt");
+  const corrupt = alarms.filter((alarm) => alarm.type === "corrupt" && !isFreezeAlarm(alarm));
   if (corrupt.length > 0) {
     const who = members.filter(({ id }) => corrupt.some(({ member }) => member === id));
+    // etcd raises the alarm with the id 0 if it cannot tell which member differs.
+    if (who.length === 0 && corrupt.every(({ member }) => !/^0+$/.test(member))) {
+      return verdict("corrupt", "A CORRUPT alarm for a member that is not in the cluster rejects writes.", [
+        "If keelson ctl endpoint hashkv --cluster shows equal hashes, run: keelson ctl alarm disarm",
+      ]);
+    }
     return verdict(
       "corrupt",
       `${who.length === 0 ? "A member" : named(who)} differs from the others; writes are refused.`,
@@ -148,16 +140,15 @@ function judgeStarted({ self, members, alarms, backupOverdue }: Judged): Verdict
   const spare = answering.length - quorum;
   const reasons = silent.map(({ name, id }) => `${name || id} does not answer.`);
   if (spare < 0) {
-    const alone = members.length > 1 && silent.length === members.length - 1;
-    if (alone && own.leader === undefined) {
-      return verdict("isolated", `This member reaches none of the ${members.length - 1} others.`, [
-        "What it shows is what it held when it lost them; the others may go on without it.",
-      ]);
-    }
+    const down = named(voters.filter((voter) => !isFresh(voter)));
     return verdict(
       "no-quorum",
-      `${answering.length} of ${counted(voters.length, "voter")} answer; ${quorum} are needed to write.`,
-      reasons,
+      `Writes fail. ${answering.length} of ${counted(voters.length, "voter")} reachable, ${quorum} needed.`,
+      [
+        `Start ${down}, or fix the network if they are running; writes then resume.`,
+        "If they are lost for good, restart one survivor with --force-new-cluster, or restore a backup.",
+        "Data may be stale: if only the network is down, the other members may still accept writes.",
+      ],
     );
   }
   // The members reach each other but none of them knows a leader, so an election is in progress.
@@ -165,14 +156,13 @@ function judgeStarted({ self, members, alarms, backupOverdue }: Judged): Verdict
     return verdict("no-quorum", "There is no leader; an election is under way.", reasons);
   }
   if (own.leader === undefined) reasons.push("This member knows no leader, others do.");
-  if (alarms.some(({ type }) => type === "nospace")) {
-    return verdict("read-only", "The database is full: reads and deletes go on, puts are refused.", [
-      "Delete keys and compact, or make room on a full disk. The alarm then ends by itself.",
-      ...reasons,
-    ]);
-  }
+  const blocked = blockedWrites(members.filter(isFresh), alarms, isMigrationTarget);
+  if (blocked !== undefined) return obstructed("read-only", blocked, reasons);
   const dangers = dangersOf(members.filter(isFresh));
   if (backupOverdue === true) dangers.push("The scheduled backup is overdue.");
+  const stall = stallOf(answering);
+  if (stall !== undefined)
+    return obstructed("degraded", { ...stall, word: words.degraded }, [...reasons, ...dangers]);
   if (silent.length > 0) {
     const left = spare === 0 ? "the next failure stops writes" : `can lose ${spare} more`;
     return verdict(

@@ -2,7 +2,8 @@
 import type { Logger } from "../../log";
 import { OncePerMinute } from "../../log";
 import type { Metrics } from "../../metrics/metrics";
-import type { HealthSource } from "./health-source";
+import { freezeMemberId } from "../../migration-freeze";
+import type { Alarm, HealthSource } from "./health-source";
 import { messageOf } from "../../errors";
 
 /** An answer to the client. */
@@ -40,6 +41,15 @@ export const checksOf = {
 
 export type CheckType = keyof typeof checksOf;
 
+/** A check of /readyz that etcd lacks. It is listed only when it fails, so that a healthy response equals etcd's. */
+const writeCheck = "write_progress";
+
+/** Says that CORRUPT does not mean corruption, if a migration has raised the only such alarm. */
+function freezeNote(alarms: readonly Alarm[]): string {
+  const isFreeze = alarms.every(({ type, memberId }) => type !== "CORRUPT" || memberId === freezeMemberId);
+  return isFreeze ? " (frozen by a migration; the data is intact)" : "";
+}
+
 /** Waits for a read. Rejects when it takes too long, so that a health probe always gets an answer. */
 function within(timeoutMs: number, read: Promise<void>): Promise<void> {
   return new Promise((resolve, reject) => {
@@ -61,7 +71,7 @@ export class HealthChecks {
     this.#checks = {
       data_corruption: async () => {
         if (source.alarms().some((alarm) => alarm.type === "CORRUPT"))
-          throw new Error("alarm activated: CORRUPT");
+          throw new Error(`alarm activated: CORRUPT${freezeNote(source.alarms())}`);
       },
       serializable_read: () => within(timeoutMs, source.serializableRead()),
       linearizable_read: () => within(timeoutMs, source.linearizableRead()),
@@ -91,13 +101,16 @@ export class HealthChecks {
     const chosen = names.filter((name) => (only === undefined ? !excluded.has(name) : name === only));
     if (only === undefined) {
       for (const name of excluded) {
-        if (!names.includes(name as CheckName))
+        if (!names.includes(name as CheckName) && name !== writeCheck)
           this.#warn("a health check to exclude does not exist", { type, name });
       }
     }
-    const results = await Promise.all(
+    const results: (readonly [string, string | undefined])[] = await Promise.all(
       chosen.map(async (name) => [name, await this.#result(type, name)] as const),
     );
+    const checksWrites = type === "readyz" && only === undefined && !excluded.has(writeCheck);
+    const stall = checksWrites ? this.source.writeStall?.() : undefined;
+    if (stall !== undefined) results.push([writeCheck, stall]);
     const failed = results.some(([, problem]) => problem !== undefined);
     const lines = results
       .map(([name, problem]) =>
@@ -112,11 +125,18 @@ export class HealthChecks {
     const excluded = new Set(query.getAll("exclude"));
     for (const alarm of this.source.alarms()) {
       if (excluded.has(alarm.type)) continue;
-      const known = alarm.type === "NOSPACE" || alarm.type === "CORRUPT";
-      return `ALARM ${known ? alarm.type : "UNKNOWN"}`;
+      if (alarm.type === "CORRUPT") return `ALARM CORRUPT${freezeNote(this.source.alarms())}`;
+      return `ALARM ${alarm.type === "NOSPACE" ? alarm.type : "UNKNOWN"}`;
     }
     const serializable = query.get("serializable") === "true";
     if (!serializable && !this.source.hasLeader()) return "RAFT NO LEADER";
+    // Liveness probes set `serializable`. A restart would help in neither case.
+    if (!serializable) {
+      const stall = this.source.writeStall?.();
+      if (stall !== undefined) return `WRITES STALLED: ${stall}`;
+      if (this.source.isMigrationTarget?.() === true && !excluded.has("MIGRATION"))
+        return "MIGRATION IN PROGRESS: read-only until cut-over";
+    }
     try {
       await within(
         this.timeoutMs,

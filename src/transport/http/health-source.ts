@@ -18,6 +18,10 @@ export interface Versions {
 export interface HealthSource {
   /** All active alarms of the cluster. */
   alarms(): readonly Alarm[];
+  /** True while a migration into this cluster makes it reject writes. */
+  isMigrationTarget?(): boolean;
+  /** Why writes make no progress although reads may work. Undefined if they do. */
+  writeStall?(): string | undefined;
   hasLeader(): boolean;
   isLearner(): boolean;
   /** Reads one key from this member's own state. Rejects with the reason if that fails. */

@@ -84,6 +84,23 @@ test.each<[Change, string]>([
     "warn: The database of m2 has 900 B, 90 % of its quota; the disk has 1.00 TiB free.",
   ],
   [{ alarms: [{ type: "nospace", member: "2" }] }, "fail: NOSPACE is raised for m2."],
+  [
+    { alarms: [{ type: "corrupt", member: "006b65656c736f6e" }] },
+    "fail: Frozen by a migration: writes are rejected.",
+  ],
+  [{ featureLevel: 4 }, "warn: 0.2.0 on m1, m3; 0.2.0 (feature level 4) on m2."],
+  [
+    {
+      verdict: {
+        kind: "read-only",
+        cause: "migration",
+        word: "Migration",
+        sentence: "Read-only.",
+        reasons: [],
+      },
+    },
+    "fail: Migration: Read-only.",
+  ],
   [{ time: "2030-01-13T00:00:00Z" }, "warn: The newest is 3 d old, here."],
   [{ time: "2030-01-13T00:00:00Z", backupSchedule: { overdue: false } }, ""],
 ])("doctor finds %j", (change, text) => expect(problemsWith(change)).toBe(text));

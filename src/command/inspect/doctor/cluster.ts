@@ -1,6 +1,6 @@
 /** Examines a running cluster, using the status that its members report. */
 import type { OverviewJson } from "../../../rest/operations/overview";
-import type { Survey } from "../remote";
+import { canWrite, type Survey } from "../remote";
 import { counted, milliseconds } from "../screen";
 import { type Member, nameOf, nameOfId } from "../status";
 import {
@@ -39,7 +39,7 @@ function quorum({ members, leader }: OverviewJson): Finding {
     return fail(
       "quorum",
       `${text}: too few to write.`,
-      "Start them again. If they are lost for good, restore a snapshot.",
+      "Start them again. If they are lost for good, restart one survivor with --force-new-cluster, or restore a backup.",
     );
   if (leader === null)
     return fail(
@@ -53,6 +53,14 @@ function quorum({ members, leader }: OverviewJson): Finding {
     `${text}: can lose ${spare} more.`,
     `Start ${names(silent)}, or replace it on the console's page Members.`,
   );
+}
+
+/** Reports what keeps clients from working. Lost quorum and alarms have their own checks. */
+function clients(overview: OverviewJson): Finding {
+  const { cause, word, sentence, reasons } = overview.verdict;
+  if (cause === undefined && canWrite(overview)) return ok("clients", "Nothing keeps clients from working.");
+  if (cause === undefined || cause === "frozen") return unknown("clients", "See quorum and alarms.");
+  return (canWrite(overview) ? warn : fail)("clients", `${word}: ${sentence}`, reasons.join(" "));
 }
 
 function ports(members: readonly Answering[], problems: readonly string[]): Finding[] {
@@ -106,7 +114,11 @@ function clock(members: readonly Answering[]): Finding {
 }
 
 function versions(members: readonly Answering[]): Finding {
-  const groups = [...Map.groupBy(members, ({ figures }) => figures.version)];
+  const groups = [
+    ...Map.groupBy(members, ({ figures: { version, featureLevel } }) =>
+      featureLevel === undefined ? version : `${version} (feature level ${featureLevel})`,
+    ),
+  ];
   const text = `${groups.map(([version, group]) => `${version} on ${names(group)}`).join("; ")}.`;
   if (groups.length > 1) return warn("versions", text, "Finish the upgrade, one member at a time.");
   const older = members.filter(({ machine }) => machine === undefined);
@@ -166,6 +178,7 @@ export function examineCluster({ overview, problems }: Survey): Finding[] {
       alarms.map(({ type, member }) => judgeAlarm(type, nameOfId(overview, member))),
       ok("alarms", "None is raised."),
     ),
+    clients(overview),
     verdict.slowness === undefined
       ? ok("speed", "No member is found slow.")
       : warn("speed", verdict.slowness.sentence, `${verdict.slowness.fix} See keelson top.`),

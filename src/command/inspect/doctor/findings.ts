@@ -1,4 +1,5 @@
 /** Checks of `keelson doctor` that are used for both running clusters and data directories. */
+import { isFreezeAlarm, unfreezeAdvice } from "../../../migration-freeze";
 import { bytes, count, counted, milliseconds, percent, span } from "../screen";
 
 export interface Finding {
@@ -110,7 +111,10 @@ export function judgeVoters(voters: number): Finding {
     : ok("quorum", text);
 }
 
+/** `who` is the name of the alarm's member, or its id if it is not in the cluster. */
 export function judgeAlarm(type: string, who: string): Finding {
+  if (isFreezeAlarm({ type, member: who.padStart(16, "0") }))
+    return fail("alarms", "Frozen by a migration: writes are rejected.", unfreezeAdvice);
   const cure =
     type === "nospace"
       ? "Delete keys and compact, or make room on a full disk. The alarm then ends by itself. If a client raised it or its member is down: keelson ctl alarm disarm."

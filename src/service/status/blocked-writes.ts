@@ -1,0 +1,111 @@
+/** Explains why a cluster that has a quorum and a leader does not accept writes. */
+import type { Stall, StallCause } from "../../member/stall-detector";
+import { isFreezeAlarm, unfreezeAdvice } from "../../migration-freeze";
+import { type JudgedAlarm, type JudgedMember, named, type Obstacle } from "./judged";
+
+const frozen: Obstacle = {
+  cause: "frozen",
+  word: "Frozen by a migration",
+  sentence: "Writes are rejected since keelson migrate --freeze-source; the data is intact.",
+  reasons: [unfreezeAdvice],
+};
+
+const migrating: Obstacle = {
+  cause: "migration",
+  word: "Migration in progress",
+  sentence: "Read-only until cut-over.",
+  reasons: [
+    "Finish it with keelson migrate --cut-over. If the source is lost, run: keelson migrate --release",
+  ],
+};
+
+const stallTexts: Readonly<Record<StallCause, readonly [what: string, fix: string]>> = {
+  "disk-full": ["has been waiting for disk space", "Free space on that disk; the member then catches up."],
+  "log-sync": ["has been waiting for an fsync of its log", "Check that member's disk and its kernel log."],
+  restore: [
+    "has been applying a restore",
+    "Writes and linearizable reads continue when it is done. The member's log says if it cannot proceed.",
+  ],
+  apply: [
+    "has applied no committed entry",
+    "Check that member's log and disk, and keelson top for large requests.",
+  ],
+  commit: [
+    "is the leader but has committed nothing",
+    "Check the followers' disks, and the network between the members, including its MTU.",
+  ],
+};
+
+type Stalled = JudgedMember & { readonly stall: Stall };
+
+/** Describes the members on which writes make no progress. Undefined if there are none. */
+export function stallOf(members: readonly JudgedMember[]): Obstacle | undefined {
+  const [first, ...others] = members
+    .filter((member): member is Stalled => member.stall !== undefined)
+    // A leader that cannot commit may only be waiting for a stalled follower.
+    .toSorted((a, b) => Number(a.stall.cause === "commit") - Number(b.stall.cause === "commit"));
+  if (first === undefined) return undefined;
+  const sentenceOf = (member: Stalled): string =>
+    `${named([member])} ${stallTexts[member.stall.cause][0]} for ${member.stall.seconds} s.`;
+  const { cause } = first.stall;
+  return {
+    cause: cause === "restore" || cause === "disk-full" ? cause : "stalled",
+    word: cause === "restore" ? "Restore in progress" : "Writes stalled",
+    sentence: sentenceOf(first),
+    reasons: [stallTexts[cause][1], ...others.map(sentenceOf)],
+  };
+}
+
+/** NOSPACE is raised for a full quota, for a full disk, or by a client. Each needs a different fix. */
+function noSpace(alarmed: readonly JudgedMember[]): Obstacle {
+  const word = "Read-only";
+  const full = alarmed.filter(({ isDiskFull }) => isDiskFull === true);
+  if (full.length > 0) {
+    const sentence = `The disk is full on ${named(full)}: writes are rejected.`;
+    return {
+      cause: "disk-full",
+      word,
+      sentence,
+      reasons: ["Free disk space; writes then resume automatically."],
+    };
+  }
+  // Older releases do not say whether their disk is full.
+  const mayBeFull = alarmed.some(
+    ({ isDiskFull, databaseBytes = 0, quotaBytes = Infinity }) =>
+      isDiskFull === undefined || databaseBytes >= quotaBytes / 2,
+  );
+  if (mayBeFull) {
+    return {
+      cause: "quota",
+      word,
+      sentence: "The database is full: puts are rejected, reads and deletes work.",
+      reasons: [
+        "Delete keys and compact, or raise --quota-backend-bytes. The alarm then ends automatically.",
+      ],
+    };
+  }
+  return {
+    cause: "alarm",
+    word,
+    sentence: "A NOSPACE alarm rejects puts, although no reachable member lacks space.",
+    reasons: ["If the alarm does not end within seconds, run: keelson ctl alarm disarm"],
+  };
+}
+
+/** Returns why no member accepts writes, or undefined. `members` are those that have reported their status. */
+export function blockedWrites(
+  members: readonly JudgedMember[],
+  alarms: readonly JudgedAlarm[],
+  isMigrationTarget: boolean,
+): Obstacle | undefined {
+  if (alarms.some(isFreezeAlarm)) return frozen;
+  const raised = alarms.filter(({ type }) => type === "nospace");
+  // This comes before the migration, which cannot continue without space.
+  if (raised.length > 0)
+    return noSpace(members.filter(({ id }) => raised.some(({ member }) => member === id)));
+  if (isMigrationTarget) return migrating;
+  const voters = members.filter(({ learner }) => !learner);
+  const isStalled =
+    voters.every(({ stall }) => stall !== undefined) || voters.some(({ stall }) => stall?.cause === "commit");
+  return isStalled ? stallOf(voters) : undefined;
+}

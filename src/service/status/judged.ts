@@ -1,0 +1,61 @@
+/** The input and the output of the verdict, shared by the files that contribute to it. */
+import type { Stall } from "../../member/stall-detector";
+import type { Pace } from "./slowness";
+
+/**
+ * Why clients cannot work. The kind of a verdict says only how severe that is, because programs depend on the list of
+ * kinds.
+ */
+export const verdictCauses = [
+  "migration",
+  "frozen",
+  "quota",
+  "disk-full",
+  "alarm",
+  "restore",
+  "stalled",
+  "requests-failing",
+  "clients-rejected",
+] as const;
+export type VerdictCause = (typeof verdictCauses)[number];
+
+/** A state in which some or all clients cannot work. */
+export interface Obstacle {
+  readonly cause: VerdictCause;
+  readonly word: string;
+  readonly sentence: string;
+  /** What the operator should do. */
+  readonly reasons: readonly string[];
+}
+
+/** What the verdict needs to know about one member. A value is undefined if the member has not reported it. */
+export interface JudgedMember {
+  readonly id: string;
+  readonly name: string;
+  readonly learner: boolean;
+  /** The age of the member's latest status report. Undefined if the member has never answered. */
+  readonly ageMs: number | undefined;
+  /** How long the member has been failing to answer status polls. Undefined unless the latest poll failed. */
+  readonly silentMs: number | undefined;
+  readonly leader?: string | undefined;
+  readonly term?: number | undefined;
+  /** The age of the oldest committed entry that the member has not applied yet. */
+  readonly lagMs?: number | undefined;
+  readonly diskFreeBytes?: number | undefined;
+  readonly isDiskFull?: boolean | undefined;
+  readonly databaseBytes?: number | undefined;
+  readonly quotaBytes?: number | undefined;
+  readonly pace?: Pace | undefined;
+  readonly stall?: Stall | undefined;
+}
+
+export interface JudgedAlarm {
+  readonly type: string;
+  readonly member: string;
+}
+
+/** Returns "m1", "m1 and m2" or "m1, m2 and m3". */
+export function named(members: readonly Pick<JudgedMember, "name" | "id">[]): string {
+  const names = members.map(({ name, id }) => name || id);
+  return names.length < 2 ? names.join("") : `${names.slice(0, -1).join(", ")} and ${names.at(-1)!}`;
+}
