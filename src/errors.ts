@@ -153,6 +153,25 @@ export const refusals = {
    * code tells them to retry later.
    */
   overloaded: { code: GrpcCode.resourceExhausted, text: "etcdserver: too many requests" },
+  /** The next four errors exist only in Keelson. They limit the cost of one request; see `state/txn-cost.ts`. */
+  responseTooLarge: {
+    code: GrpcCode.resourceExhausted,
+    text:
+      "keelson: response is too large (limit: 256 MiB, or 16 MiB with an idempotency key): " +
+      "split the request, set a limit on its ranges, or omit prev_kv",
+  },
+  scanTooLarge: {
+    code: GrpcCode.resourceExhausted,
+    text: "keelson: transaction scans too much data (limit: 2 GiB): use fewer or narrower ranges and comparisons",
+  },
+  responseDropped: {
+    code: GrpcCode.resourceExhausted,
+    text: "keelson: the request was applied, but its response is too large (limit: 256 MiB): do not repeat it",
+  },
+  rangeTooLarge: {
+    code: GrpcCode.resourceExhausted,
+    text: "keelson: range needs more than half of the member's memory: read it in pages with a limit",
+  },
   /** Only Keelson has this error. The login was throttled before its password was checked. */
   tooManyLogins: {
     code: GrpcCode.resourceExhausted,
@@ -238,6 +257,7 @@ const indefinite: ReadonlySet<RefusalName> = new Set<RefusalName>([
   "timeout",
   "timeoutDueToLeaderFail",
   "timeoutDueToConnectionLost",
+  "responseDropped",
   "stopped",
   "canceled",
   "deadlineExceeded",

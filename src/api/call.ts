@@ -42,6 +42,8 @@ export interface Call {
   readonly canceled: boolean;
   /** Calls `listener` once when the call is canceled, or immediately if it already is. */
   onCancel(listener: () => void): void;
+  /** Throws `overloaded` if the responses that this API's clients have not read yet leave no space for `bytes` more. */
+  refuseBesideUnread?(bytes: number): void;
 }
 
 /** The parts of a client's call that the request statistics use. */

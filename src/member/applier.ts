@@ -113,7 +113,7 @@ export class Applier {
     if (proposal === undefined && proposals.anyForwarded) proposal = this.#forwarded(command);
     const work = { entry, proposal, command, startedAtMs };
     if (command?.operation.case === "restore") return this.#restore(work, command);
-    return this.#finish(work, state.apply(entry.index, entry.term, command));
+    return this.#finish(work, state.apply(entry.index, entry.term, command, proposal !== undefined));
   }
 
   /**
@@ -180,7 +180,8 @@ export class Applier {
       this.#parts.host.slow(slowCommand(work.command, tookMs, warningApplyMs));
     }
     work.proposal?.trace?.applied(work.startedAtMs, tookMs);
-    work.proposal?.resolve(result);
+    if (result.kind === "oversized") work.proposal?.reject(refuse("responseDropped"));
+    else work.proposal?.resolve(result);
     return "done";
   }
 

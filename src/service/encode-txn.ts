@@ -14,7 +14,7 @@ import {
 } from "../proto/gen/etcd/rpc_pb";
 import { varintSize, writeVarint } from "../proto/wire";
 import { EncodedMessage } from "../proto/encoded-message";
-import { encodeRecords, rangeRecordTag } from "./encode";
+import { deletedRecordTag, encodeRecords, rangeRecordTag } from "./encode";
 
 /** A response is encoded in slices if it exceeds either limit: the number of key-values, or their total size. */
 const atOnceKeysMax = 1_000;
@@ -23,13 +23,19 @@ const atOnceBytesMax = 512 * 1024;
 const sliceKeys = 500;
 const sliceBytes = 1024 * 1024;
 
-const deletedRecordTag = 0x1a;
 const tags = { responses: 0x1a, range: 0x0a, deleteRange: 0x1a, txn: 0x22 } as const;
 
 /** Whether a response is so large that {@link encodeTxn} should encode it. */
 export function isLargeTxn(response: TxnResponse): boolean {
   const { keys, bytes } = sizeOf(response);
-  return keys > atOnceKeysMax || bytes > atOnceBytesMax;
+  return Math.max(keys, operationsIn(response)) > atOnceKeysMax || bytes > atOnceBytesMax;
+}
+
+function operationsIn({ responses }: TxnResponse): number {
+  let count = responses.length;
+  for (const { response } of responses)
+    if (response.case === "responseTxn") count += operationsIn(response.value);
+  return count;
 }
 
 /** Counts the key-values of a response, and the bytes of their keys and values. */
@@ -42,6 +48,8 @@ export function sizeOf({ responses }: TxnResponse): { keys: number; bytes: numbe
   for (const { response } of responses) {
     if (response.case === "responseRange") add(response.value.kvs);
     else if (response.case === "responseDeleteRange") add(response.value.prevKvs);
+    else if (response.case === "responsePut" && response.value.prevKv !== undefined)
+      add([response.value.prevKv]);
     else if (response.case === "responseTxn") {
       const inner = sizeOf(response.value);
       size.keys += inner.keys;
@@ -60,6 +68,16 @@ export async function encodeTxn(
   yieldToOthers: () => Promise<void>,
 ): Promise<EncodedMessage> {
   return new EncodedMessage((await new SlicedEncoder(yieldToOthers).txn(response)).list);
+}
+
+/** Like {@link encodeTxn}, for the `prev_kvs` of a DeleteRangeResponse. */
+export async function encodeDeletedRecords(
+  records: readonly Uint8Array[],
+  yieldToOthers: () => Promise<void>,
+): Promise<Uint8Array[]> {
+  const chunks = new Chunks();
+  await new SlicedEncoder(yieldToOthers).records(chunks, deletedRecordTag, records, (record) => record);
+  return chunks.list;
 }
 
 /** A list of chunks and their total size. */
@@ -84,6 +102,9 @@ class Chunks {
 
 class SlicedEncoder {
   readonly #yieldToOthers: () => Promise<void>;
+  /** What was encoded since the last yield. */
+  #keys = 0;
+  #bytes = 0;
 
   constructor(yieldToOthers: () => Promise<void>) {
     this.#yieldToOthers = yieldToOthers;
@@ -118,22 +139,41 @@ class SlicedEncoder {
       default:
         chunks.push(toBinary(ResponseOpSchema, op));
     }
+    await this.#spend(1, response.case === "responsePut" ? chunks.bytes : 0);
     return chunks;
   }
 
   async #records(shell: Uint8Array, tag: number, records: readonly KeyValue[]): Promise<Chunks> {
     const chunks = new Chunks();
     chunks.push(shell);
+    await this.records(chunks, tag, records, (record) => toBinary(KeyValueSchema, record));
+    return chunks;
+  }
+
+  async #spend(keys: number, bytes: number): Promise<void> {
+    this.#keys += keys;
+    this.#bytes += bytes;
+    if (this.#keys < sliceKeys && this.#bytes < sliceBytes) return;
+    this.#keys = this.#bytes = 0;
+    await this.#yieldToOthers();
+  }
+
+  async records<Item>(
+    chunks: Chunks,
+    tag: number,
+    records: readonly Item[],
+    encode: (record: Item) => Uint8Array,
+  ): Promise<void> {
     for (let at = 0; at < records.length;) {
       const slice: Uint8Array[] = [];
       for (let bytes = 0; at < records.length && slice.length < sliceKeys && bytes < sliceBytes; at++) {
-        const record = toBinary(KeyValueSchema, records[at]!);
+        const record = encode(records[at]!);
         slice.push(record);
         bytes += record.length;
       }
-      chunks.push(encodeRecords(tag, slice));
-      await this.#yieldToOthers();
+      const encoded = encodeRecords(tag, slice);
+      chunks.push(encoded);
+      await this.#spend(slice.length, encoded.length);
     }
-    return chunks;
   }
 }

@@ -27,7 +27,7 @@ export function encodeDeleteRange(
     writeVarint(count, 1, deleted);
     chunks.push(count);
   }
-  if (previous.length > 0) chunks.push(encodeRecords(0x1a, previous));
+  if (previous.length > 0) chunks.push(encodeRecords(deletedRecordTag, previous));
   return new EncodedMessage(chunks);
 }
 
@@ -85,3 +85,5 @@ export function encodeRangeEnd(more: boolean, count: number): Uint8Array {
 
 /** The protobuf tag of the field `kvs` in a RangeResponse. */
 export const rangeRecordTag = 0x12;
+/** The protobuf tag of the field `prev_kvs` in a DeleteRangeResponse. */
+export const deletedRecordTag = 0x1a;

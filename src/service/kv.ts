@@ -3,7 +3,7 @@ import type { Member } from "../member/member";
 import type { SlowApplyFields } from "../member/slow-apply";
 import { refuse, StoreError } from "../errors";
 import type { Revision } from "../ids";
-import { unreadRangeBytesMax, waitingRangesMax } from "../limits";
+import { loneRangeBytesMax, unreadRangeBytesMax, waitingRangesMax } from "../limits";
 import type {
   CompactionRequest,
   CompactionResponse,
@@ -17,14 +17,16 @@ import type {
 } from "../proto/gen/etcd/rpc_pb";
 import type { KeyValue } from "../proto/gen/etcd/kv_pb";
 import { parseRecord } from "../state/mvcc/record";
+import { asTxn, costBound } from "../state/txn-cost";
 import { checkDeleteRange, checkPut, checkRange, checkTxn, isReadOnlyTxn } from "../state/validate";
 import type { RangeAnswer } from "../state/mvcc/range";
 import { type Call, type ServerStream } from "../api/call";
 import { EncodedMessage } from "../proto/encoded-message";
 import { encodeDeleteRange, encodePut, encodeRangeEnd, encodeRecords, rangeRecordTag } from "./encode";
-import { encodeTxn, isLargeTxn, sizeOf } from "./encode-txn";
+import { encodeDeletedRecords, encodeTxn, isLargeTxn, sizeOf } from "./encode-txn";
 import { Gate } from "../api/gate";
 import type { JobContext } from "./jobs";
+import { LargeResponses } from "./large-responses";
 import { checkRead, checkReadTxn } from "./permissions";
 import { type Found, RangeMeter } from "./range-meter";
 import { firstKeysOf, keysIn, TracedReadIndex } from "./tracing";
@@ -67,11 +69,14 @@ interface KvServiceOptions {
    * refused, unless no other large range is being read.
    */
   readonly rangeBytesMax?: number;
+  /** A larger range is refused even if no other is being read. */
+  readonly loneRangeBytesMax?: number;
   /** Called for reads that took longer than the member's `warningApplyMs`. */
   readonly slowRead?: (fields: SlowApplyFields) => void;
 }
 
 export class KvService {
+  readonly largeResponses = new LargeResponses();
   readonly #member: Member;
   readonly #options: KvServiceOptions;
   readonly #largeRanges = new Gate(largeRangesMax, waitingRangesMax);
@@ -197,6 +202,8 @@ export class KvService {
     const sliced = this.#member.state.rangeSliced(request);
     let keys = 0;
     let bytes = 0;
+    /** This range's share of `#rangeBytes`. */
+    let heldBytes = 0;
     try {
       const chunks = [this.#member.headers.field(sliced.revision)];
       let sinceMs = this.#member.monotonicMs();
@@ -208,9 +215,12 @@ export class KvService {
           chunks.push(encoded);
           keys += records.length;
           bytes += encoded.length;
-          this.#rangeBytes += encoded.length;
-          if (this.#rangeBytes > bytesMax && this.#rangeBytes > bytes) throw refuse("overloaded");
         }
+        this.#rangeBytes += bytes + sliced.sortedBytes - heldBytes;
+        heldBytes = bytes + sliced.sortedBytes;
+        if (heldBytes > (this.#options.loneRangeBytesMax ?? loneRangeBytesMax)) throw refuse("rangeTooLarge");
+        if (this.#rangeBytes > bytesMax && this.#rangeBytes > heldBytes && heldBytes > 0)
+          throw refuse("overloaded");
         const nowMs = this.#member.monotonicMs();
         call.trace?.worked(slicedAtMs, nowMs - slicedAtMs, records.length);
         slicedAtMs = nowMs;
@@ -224,7 +234,7 @@ export class KvService {
       }
     } finally {
       sliced.close();
-      this.#rangeBytes -= bytes;
+      this.#rangeBytes -= heldBytes;
     }
   }
 
@@ -297,22 +307,47 @@ export class KvService {
   async deleteRange(request: DeleteRangeRequest, call: Call): Promise<EncodedMessage> {
     checkDeleteRange(request);
     call.trace?.touches(request);
-    const result = await this.#member.write({ case: "deleteRange", value: request }, "delete-range", call);
-    return encodeDeleteRange(this.#member.headers.field(result.revision), result.deleted, result.previous);
+    const remove = () => this.#deleteRange(request, call);
+    return request.prevKv ? this.#admit(asTxn(request), call, remove) : remove();
+  }
+
+  async #deleteRange(value: DeleteRangeRequest, call: Call): Promise<EncodedMessage> {
+    const member = this.#member;
+    const { revision, deleted, previous } = await member.write(
+      { case: "deleteRange", value },
+      "delete-range",
+      call,
+    );
+    const header = member.headers.field(revision);
+    if (previous.length <= 1) return encodeDeleteRange(header, deleted, previous);
+    const records = await encodeDeletedRecords(previous, () => this.#yieldWhileEncoding(call));
+    return new EncodedMessage([...encodeDeleteRange(header, deleted, []).chunks, ...records]);
   }
 
   async txn(request: TxnRequest, call: Call): Promise<TxnResponse | EncodedMessage> {
-    const response = await this.txnResponse(request, call);
-    if (!isLargeTxn(response)) return response;
-    return encodeTxn(response, async () => {
-      await this.#member.yield();
-      if (call.canceled) throw refuse("canceled");
+    checkTxn(request, this.#options.txnOpsMax);
+    return this.#admit(request, call, async () => {
+      const response = await this.#runTxn(request, call);
+      return isLargeTxn(response) ? encodeTxn(response, () => this.#yieldWhileEncoding(call)) : response;
     });
   }
 
   /** Like {@link txn}, but never returns an `EncodedMessage`, even for a large response. */
   async txnResponse(request: TxnRequest, call: Call): Promise<TxnResponse> {
     checkTxn(request, this.#options.txnOpsMax);
+    return this.#admit(request, call, () => this.#runTxn(request, call));
+  }
+
+  #admit<Result>(request: TxnRequest, call: Call, run: () => Promise<Result>): Promise<Result> {
+    return this.largeResponses.admit(costBound(this.#member.state.store, request).responseBytes, call, run);
+  }
+
+  async #yieldWhileEncoding(call: Call): Promise<void> {
+    await this.#member.yield();
+    if (call.canceled) throw refuse("canceled");
+  }
+
+  async #runTxn(request: TxnRequest, call: Call): Promise<TxnResponse> {
     call.trace?.touches(firstKeysOf(request));
     if (isReadOnlyTxn(request)) {
       if (!isSerializableTxn(request)) this.#readIndex.passed(call, await this.#readIndex.wait(call));

@@ -17,13 +17,13 @@ import {
   type TxnRequest,
 } from "../proto/gen/etcd/rpc_pb";
 import type { AuthChange, Command, LeaseRevoke, RecordChange } from "../proto/gen/keelson/command_pb";
+import { applyDeleteRange, applyTxn } from "./apply-txn";
 import type { AuthTable } from "./auth/auth-table";
 import { refusalOfOperation } from "./auth/judge";
 import type { ClusterTable } from "./cluster-table";
 import type { KeptResults } from "./kept-results";
 import type { LeaseTable } from "./lease/lease-table";
 import { isMoving, moveIn } from "./move-in";
-import { keyRange } from "./mvcc/key-range";
 import { SortedRuns } from "./mvcc/sorted-runs";
 import type { MvccStore } from "./mvcc/store";
 import type { Moments } from "./moments";
@@ -32,8 +32,9 @@ import type { Rollbacks } from "./rollbacks";
 import type { RecordTable } from "./record-table";
 import { dueRestore } from "./restores";
 import type { ApplyResult } from "./results";
+import { type Slice, spend, type Steps } from "./slices";
 import type { TimeMarks } from "./time-marks";
-import { deleteRange, resolvePut, type Slice, spend, type Steps, TxnRun } from "./txn";
+import { resolvePut } from "./txn";
 
 export interface ApplyContext {
   readonly store: MvccStore;
@@ -46,6 +47,8 @@ export interface ApplyContext {
   readonly kept: KeptResults;
   readonly times: TimeMarks;
   readonly slice: Slice;
+  /** Whether a client waits on this member for the result of the command that is being applied. */
+  isAwaited: boolean;
 }
 
 /** Applies a command. A command with an idempotency key is applied at most once; see `state/kept-results.ts`. */
@@ -110,12 +113,10 @@ function applyOperation(
   switch (operation.case) {
     case "put":
       return put(store, operation.value);
-    case "deleteRange": {
-      const { key, rangeEnd, prevKv } = operation.value;
-      return plainDelete(context, key, rangeEnd, prevKv);
-    }
+    case "deleteRange":
+      return applyDeleteRange(context, command, operation.value);
     case "txn":
-      return txn(context, operation.value);
+      return applyTxn(context, command, operation.value);
     case "compaction":
       return compact(store, operation.value);
     case "leaseGrant":
@@ -232,28 +233,6 @@ function put(store: MvccStore, request: PutRequest): ApplyResult {
   if (resolved.refused !== undefined) return refused(store, resolved.refused);
   const version = store.put(key, request.key, resolved.value, resolved.lease);
   return { kind: "put", revision: store.writingRevision, version, previous: resolved.previous };
-}
-
-function* plainDelete(
-  { store, slice }: ApplyContext,
-  key: Uint8Array,
-  rangeEnd: Uint8Array,
-  withPrevious: boolean,
-): Steps<ApplyResult> {
-  const outcome = yield* deleteRange(store, keyRange(key, rangeEnd), withPrevious, slice);
-  return { kind: "delete-range", revision: store.writingRevision, ...outcome };
-}
-
-function txn({ store, slice }: ApplyContext, request: TxnRequest): ApplyResult | Steps<ApplyResult> {
-  const run = new TxnRun(store, request, store.revision, slice, "write");
-  const response = run.runGuardedPut();
-  return response ? { kind: "txn", revision: store.writingRevision, response } : txnInSlices(store, run);
-}
-
-function* txnInSlices(store: MvccStore, run: TxnRun): Steps<ApplyResult> {
-  const outcome = yield* run.run();
-  if (outcome.refused !== undefined) return refused(store, outcome.refused);
-  return { kind: "txn", revision: store.writingRevision, response: outcome.response };
 }
 
 function compact(store: MvccStore, { revision: asked }: CompactionRequest): ApplyResult {

@@ -1,11 +1,16 @@
 /** Encodes the results of client writes, to store them under idempotency keys or send them to other members. */
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
+import type { Revision } from "../ids";
 import { type KeptResult, KeptResultSchema } from "../proto/gen/keelson/command_pb";
+import { varintSize } from "../proto/wire";
 import { DamagedStateError } from "./damage";
+import { fieldBytes } from "./response-records";
 import type { ApplyResult } from "./results";
 
 /** How deep a result may be nested. Transactions are nested at most a hundred deep. */
 const depthMax = 128;
+/** The first byte of a `KeptResult` whose field `oversized` is set. */
+const oversizedTag = (6 << 3) | 2;
 
 /**
  * The encoded result. Undefined for results that are not stored, such as refusals, which have changed
@@ -18,6 +23,17 @@ export function encodeResult(result: ApplyResult): Uint8Array | undefined {
 
 export function decodeResult(bytes: Uint8Array): ApplyResult {
   return resultOf(fromBinary(KeptResultSchema, bytes, { recursionLimit: depthMax }));
+}
+
+/** How much an encoded result counts towards the limit on stored results. */
+export function keptBytesOf(bytes: Uint8Array): number {
+  const result = bytes[0] === oversizedTag ? decodeResult(bytes) : undefined;
+  return result?.kind === "oversized" ? result.keptBytes : bytes.length;
+}
+
+/** The encoded size of a result that has a revision, and other fields of `contentBytes` bytes. */
+export function encodedResultBytes(revision: Revision, contentBytes: number): number {
+  return fieldBytes(1 + varintSize(revision) + contentBytes);
 }
 
 function keptResultOf(result: ApplyResult): KeptResult | undefined {
@@ -36,6 +52,10 @@ function keptResultOf(result: ApplyResult): KeptResult | undefined {
       return create(KeptResultSchema, {
         result: { case: "txn", value: { revision, response: result.response } },
       });
+    case "oversized": {
+      const value = { revision, keptBytes: BigInt(result.keptBytes) };
+      return create(KeptResultSchema, { result: { case: "oversized", value } });
+    }
     case "lease-grant": {
       const value = { revision, id: result.id, ttlSeconds: BigInt(result.ttlSeconds) };
       return create(KeptResultSchema, { result: { case: "leaseGrant", value } });
@@ -61,6 +81,10 @@ function resultOf({ result }: KeptResult): ApplyResult {
     }
     case "txn":
       return { kind: "txn", revision: Number(result.value.revision), response: result.value.response! };
+    case "oversized": {
+      const { revision, keptBytes } = result.value;
+      return { kind: "oversized", revision: Number(revision), keptBytes: Number(keptBytes) };
+    }
     case "leaseGrant": {
       const { revision, id, ttlSeconds } = result.value;
       return {

@@ -47,7 +47,10 @@ import { type KeyVersions, versionsOf } from "./mvcc/versions";
 import { Journal, type JudgeCommitError } from "./position";
 import type { RecordTable } from "./record-table";
 import type { Applied, ApplyResult } from "./results";
-import { type SlicedTxn, type Steps, TxnRun } from "./txn";
+import { txnLimits } from "./response-limits";
+import { ResponseRecords } from "./response-records";
+import type { Steps } from "./slices";
+import { oldestRevisionOf, type SlicedTxn, TxnRun } from "./txn";
 import type { LeaseInfo } from "./lease/lease-table";
 import type { Pin } from "./mvcc/pins";
 import type { History } from "./mvcc/history";
@@ -194,16 +197,17 @@ export class StateMachine {
 
   /**
    * Applies the next entry. `command` is undefined for the empty entry with which a new leader begins its
-   * term.
+   * term. Unless the result `isAwaited`, the key-values of its response are not read.
    *
    * @throws {UnknownLevelError} for a command of a newer feature level. Nothing has changed then.
    */
-  apply(index: LogIndex, term: Term, command: Command | undefined): Applied {
+  apply(index: LogIndex, term: Term, command: Command | undefined, isAwaited = true): Applied {
     this.#expect(index);
     const level = command?.version ?? firstLevel;
     if (level > this.#newestLevel)
       throw new UnknownLevelError(`log entry ${index}`, level, this.#newestLevel);
     this.#command = command;
+    this.#context.isAwaited = isAwaited;
     this.#proposedAtMs = Number(command?.proposedAtMs ?? 0n);
     if (level >= timeGoesBackLevel) this.#now.proposedAt(this.#proposedAtMs);
     const outcome =
@@ -409,8 +413,9 @@ export class StateMachine {
   /** Like `readTxn`, in slices at a pinned revision. */
   readTxnSliced(request: TxnRequest): SlicedTxn {
     const { keys } = this.#context.slice;
-    const steps = new TxnRun(this.#now.store, request, this.revision, { keys, left: keys }, "read").run();
-    const pin = this.pin(this.revision);
+    const run = new TxnRun(this.#now.store, request, this.revision, { keys, left: keys }, "read");
+    const steps = run.run(new ResponseRecords(Infinity), txnLimits);
+    const pin = this.pin(Math.max(this.compactedRevision, oldestRevisionOf(request, this.revision)));
     return {
       next() {
         const step = steps.next();
@@ -641,6 +646,7 @@ function contextOf(generation: Generation, keys: number): ApplyContext {
     kept,
     times,
     slice: { keys, left: keys },
+    isAwaited: true,
   };
 }
 

@@ -2,22 +2,20 @@
  * Executes transactions and range deletes (E9, E10). A DeleteRange request outside a transaction uses this code too.
  * The work is done by generators that yield after each slice of keys. Small requests finish without yielding.
  */
-import { create, fromBinary } from "@bufbuild/protobuf";
+import { create } from "@bufbuild/protobuf";
 import { InvariantError } from "../assert";
 import { compareBytes, emptyBytes, toBinaryString } from "../bytes";
 import type { RefusalName } from "../errors";
 import type { Revision } from "../ids";
-import { decodeUsual } from "../proto/codec/decode";
-import { type KeyValue, KeyValueSchema } from "../proto/gen/etcd/kv_pb";
 import {
   type Compare,
   Compare_CompareResult as Result,
   Compare_CompareTarget as Target,
   DeleteRangeResponseSchema,
-  type DeleteRangeRequest,
   type PutResponse,
   type PutRequest,
   type RangeRequest,
+  type RangeResponse,
   RangeResponseSchema,
   type RequestOp,
   type ResponseHeader,
@@ -27,12 +25,17 @@ import {
   type TxnResponse,
   TxnResponseSchema,
 } from "../proto/gen/etcd/rpc_pb";
+import { DeletedKeys } from "./deleted-keys";
 import type { KeyEntry } from "./mvcc/key-entry";
 import { keyRange, type KeyRange } from "./mvcc/key-range";
-import { KeyRanges } from "./mvcc/key-ranges";
 import { RangeRun } from "./mvcc/range";
 import { recordValue } from "./mvcc/record";
 import type { MvccStore, VersionView } from "./mvcc/store";
+import { keyValueOf, type ResponseRecords } from "./response-records";
+import { batchKeys, type Slice, sliceBytes, spend, type Steps } from "./slices";
+import { measurerOf, type TxnCost, type TxnLimits } from "./txn-cost";
+
+export { type Slice, spend, type Steps };
 
 /** A read-only transaction that runs in slices at a pinned revision. Call `next` until it returns the response. */
 export interface SlicedTxn {
@@ -40,63 +43,36 @@ export interface SlicedTxn {
   close(): void;
 }
 
-/**
- * Limits the work between two yields while a large entry is applied. Each slice may handle `keys` keys. `left` is how
- * many the current slice may still handle.
- */
-export interface Slice {
-  readonly keys: number;
-  left: number;
-}
+/** The fast path evaluates its comparisons without yielding, and each may read a large value. */
+const guardsMax = 4;
 
-/** Work that may take several slices. */
-export type Steps<Outcome> = Generator<undefined, Outcome, undefined>;
-
-export function* spend(slice: Slice, keys: number): Steps<void> {
-  slice.left -= keys;
-  if (slice.left > 0) return;
-  yield undefined;
-  slice.left = slice.keys;
-}
-
-/** A slice ends once it has read this many bytes of key-value records. */
-const sliceBytes = 1024 ** 2;
-/** Number of keys handled between two checks of whether to yield. */
-const batchKeys = 256;
-
-interface DeleteOutcome {
-  readonly deleted: number;
-  readonly previous: Uint8Array[];
-}
-
-/** Deletes the live keys of a range, in key order. */
+/** Deletes the live keys of a range, in key order. `previous` gets their records for as long as `records` wants more. */
 export function* deleteRange(
   store: MvccStore,
   range: KeyRange,
-  withPrevious: boolean,
   slice: Slice,
-): Steps<DeleteOutcome> {
-  const previous: Uint8Array[] = [];
+  previous?: { readonly records: ResponseRecords; add(record: Uint8Array): void },
+): Steps<number> {
   let deleted = 0;
   const { rows } = store;
-  const fitting = withPrevious ? Math.floor(sliceBytes / Math.max(1, rows.longestBytes)) : batchKeys;
-  const batch = Math.max(1, Math.min(batchKeys, slice.keys, fitting));
-  let unspentBytes = sliceBytes;
   for (let from = range.low; ;) {
+    const reads = previous?.records.wantsMore === true;
+    const fitting = reads ? Math.floor(sliceBytes / Math.max(1, rows.longestBytes)) : batchKeys;
+    const batch = Math.max(1, Math.min(batchKeys, slice.keys, fitting));
     const { keys, entries } = store.liveKeys(range, from, batch);
-    if (withPrevious) {
+    let bytes = 0;
+    if (reads) {
       const sequences = entries.map(({ sequence }) => sequence);
       for (const record of rows.readMany(sequences, false)) {
-        previous.push(record);
-        unspentBytes -= record.length;
+        previous.add(record);
+        bytes += record.length;
       }
     }
     for (const key of keys) store.delete(key);
     deleted += keys.length;
-    if (keys.length < batch) return { deleted, previous };
+    yield* spend(slice, keys.length, bytes);
+    if (keys.length < batch) return deleted;
     from = `${keys.at(-1)!}\0`;
-    yield* spend(slice, unspentBytes > 0 ? keys.length : slice.keys);
-    if (unspentBytes <= 0) unspentBytes = sliceBytes;
   }
 }
 
@@ -162,10 +138,12 @@ export class TxnRun {
   runGuardedPut(): TxnResponse | undefined {
     const { compare, success } = this.request;
     const op = success[0]?.request;
-    if (success.length !== 1 || op?.case !== "requestPut") return undefined;
+    if (success.length !== 1 || op?.case !== "requestPut" || compare.length > guardsMax) return undefined;
     for (const one of compare) if (one.rangeEnd.length > 0 || !this.#holdsForKey(one)) return undefined;
-    const value = this.#put(op.value);
-    if (typeof value === "string") return undefined;
+    const put = this.#put(op.value);
+    if (typeof put === "string") return undefined;
+    const { response: value, previous } = put;
+    if (previous !== undefined) value.prevKv = keyValueOf(previous);
     return {
       $typeName: "etcdserverpb.TxnResponse",
       header: header(this.#newest()),
@@ -174,14 +152,20 @@ export class TxnRun {
     };
   }
 
-  *run(): Steps<
+  /** Runs the transaction. Without `limits` it is not measured first. */
+  *run(
+    records: ResponseRecords,
+    limits: TxnLimits | undefined,
+  ): Steps<
     { readonly refused: RefusalName } | { readonly refused: undefined; readonly response: TxnResponse }
   > {
-    yield* this.#decide(this.request);
-    const refused = this.#check(this.request, { next: 0 }, new Overlay(this.store));
+    const cost = limits && measurerOf(this.store, this.request, this.at, this.slice, limits);
+    const operations: RequestOp[] = [];
+    yield* this.#decide(this.request, operations, cost);
+    const refused = cost?.refusal ?? (yield* this.#check(operations, cost));
     if (refused !== undefined) return { refused };
     const response = create(TxnResponseSchema);
-    yield* this.#execute(this.request, response);
+    yield* this.#execute(this.request, response, records);
     response.header = header(this.#newest());
     return { refused: undefined, response };
   }
@@ -190,25 +174,29 @@ export class TxnRun {
     return this.mode === "write" ? this.store.writingRevision : this.at;
   }
 
-  /** Evaluates all comparisons, those of nested transactions too, before any operation runs. */
-  *#decide(txn: TxnRequest): Steps<void> {
+  /**
+   * Evaluates all comparisons, those of nested transactions too, before any operation runs. Adds the ranges, puts and
+   * deletes that will run to `operations`. Stops early when `cost` exceeds a limit.
+   */
+  *#decide(txn: TxnRequest, operations: RequestOp[], cost: TxnCost | undefined): Steps<void> {
     let succeeded = true;
     for (const compare of txn.compare) {
-      if (!(yield* this.#holds(compare))) {
+      if (!(yield* this.#holds(compare, cost))) {
         succeeded = false;
         break;
       }
     }
     this.#path.push(succeeded);
     for (const op of succeeded ? txn.success : txn.failure) {
-      if (op.request.case === "requestTxn") yield* this.#decide(op.request.value);
+      if (cost?.refusal !== undefined) return;
+      if (op.request.case === "requestTxn") yield* this.#decide(op.request.value, operations, cost);
+      else operations.push(op);
     }
   }
 
-  *#holds(compare: Compare): Steps<boolean> {
+  *#holds(compare: Compare, cost: TxnCost | undefined): Steps<boolean> {
     const range = keyRange(compare.key, compare.rangeEnd);
     const { store, at } = this;
-    if (range.single) return this.#holdsForKey(compare);
     let found = false;
     const batchMax = Math.min(batchKeys, this.slice.keys);
     for (let from = range.low; ;) {
@@ -216,13 +204,18 @@ export class TxnRun {
       store.index.walk(from, range.high, (key, entry) => batch.push({ key, entry }) < batchMax);
       for (const { entry } of batch) {
         const view = store.view(entry, at);
+        const bytes = view !== undefined && compare.target === Target.VALUE ? entry.bytes : 0;
+        cost?.scanned(entry, bytes);
+        if (cost?.refusal !== undefined) return false;
         if (view === undefined) continue;
         found = true;
-        if (!this.#holdsFor(compare, view)) return false;
+        const holds = this.#holdsFor(compare, view);
+        if (bytes > 0 || !holds) yield* spend(this.slice, holds ? 0 : 1, bytes);
+        if (!holds) return false;
       }
+      yield* spend(this.slice, Math.max(1, batch.length));
       if (batch.length < batchMax) break;
       from = `${batch.at(-1)!.key}\0`;
-      yield* spend(this.slice, batch.length);
     }
     return found || this.#holdsAbsent(compare);
   }
@@ -277,17 +270,35 @@ export class TxnRun {
   }
 
   /** Returns the reason if the transaction must be refused. Nothing is written before this check. */
-  #check(txn: TxnRequest, cursor: { next: number }, overlay: Overlay): RefusalName | undefined {
-    const branch = this.#path[cursor.next++] ? txn.success : txn.failure;
-    for (const { request: op } of branch) {
+  *#check(operations: readonly RequestOp[], cost: TxnCost | undefined): Steps<RefusalName | undefined> {
+    const deleted = new DeletedKeys();
+    for (const [at, { request: op }] of operations.entries()) {
       let refused: RefusalName | undefined;
       if (op.case === "requestRange") refused = this.#checkRange(op.value);
-      else if (op.case === "requestPut") refused = overlay.put(op.value);
-      else if (op.case === "requestDeleteRange") overlay.delete(op.value);
-      else if (op.case === "requestTxn") refused = this.#check(op.value, cursor, overlay);
+      else if (op.case === "requestPut") refused = this.#checkPut(op.value, deleted);
+      else if (op.case === "requestDeleteRange") deleted.add(op.value);
       if (refused !== undefined) return refused;
+      if (at % batchKeys === batchKeys - 1) yield* spend(this.slice, batchKeys / 4);
+    }
+    if (cost === undefined) return undefined;
+    for (const op of operations) {
+      yield* cost.add(op);
+      if (cost.refusal !== undefined) return cost.refusal;
     }
     return undefined;
+  }
+
+  #checkPut(
+    { key, lease, ignoreValue, ignoreLease }: PutRequest,
+    deleted: DeletedKeys,
+  ): RefusalName | undefined {
+    if (ignoreValue || ignoreLease) {
+      const name = toBinaryString(key);
+      // This transaction may already have deleted the key with an open-ended range. etcd's duplicate-key check does not
+      // reject a put after such a delete (E10).
+      if (deleted.has(name) || !this.store.index.find(name)?.live) return "keyNotFound";
+    }
+    return lease !== 0n && this.store.leases.get(lease) === undefined ? "leaseNotFound" : undefined;
   }
 
   /**
@@ -300,14 +311,18 @@ export class TxnRun {
     return revision < BigInt(this.store.compactedRevision) ? "compacted" : undefined;
   }
 
-  *#execute(txn: TxnRequest, response: TxnResponse): Steps<void> {
+  *#execute(txn: TxnRequest, response: TxnResponse, records: ResponseRecords): Steps<void> {
     response.succeeded = this.#path[this.#next++]!;
     for (const op of response.succeeded ? txn.success : txn.failure) {
-      response.responses.push(create(ResponseOpSchema, { response: yield* this.#do(op) }));
+      response.responses.push(create(ResponseOpSchema, { response: yield* this.#do(op, records) }));
+      yield* spend(this.slice, 1);
     }
   }
 
-  #put(request: PutRequest): PutResponse | RefusalName {
+  /** Writes a put. Returns its response without `prev_kv`, and what the put has read. */
+  #put(
+    request: PutRequest,
+  ): RefusalName | { response: PutResponse; previous: Uint8Array | undefined; valueBytes: number } {
     const key = toBinaryString(request.key);
     const put = resolvePut(this.store, request, key);
     if (put.refused !== undefined) return put.refused;
@@ -316,87 +331,66 @@ export class TxnRun {
       $typeName: "etcdserverpb.PutResponse",
       header: header(this.store.writingRevision),
     };
-    if (put.previous !== undefined) response.prevKv = keyValueOf(put.previous);
-    return response;
+    return { response, previous: put.previous, valueBytes: put.value.length };
   }
 
-  *#do({ request: op }: RequestOp): Steps<ResponseOp["response"]> {
-    switch (op.case) {
-      case "requestRange": {
-        const newest = this.#newest();
-        const at = op.value.revision > 0n ? Number(op.value.revision) : newest;
-        const run = new RangeRun(this.store, op.value, newest, at);
-        const value = create(RangeResponseSchema, { header: header(newest) });
-        for (;;) {
-          const slice = run.next(this.slice.keys, sliceBytes);
-          for (const record of slice.records) value.kvs.push(keyValueOf(record));
-          if (slice.done) {
-            value.count = BigInt(slice.count);
-            value.more = slice.more;
-            yield* spend(this.slice, slice.records.length);
-            return { case: "responseRange", value };
-          }
-          yield* spend(this.slice, this.slice.keys);
-        }
+  *#range(request: RangeRequest, records: ResponseRecords): Steps<RangeResponse> {
+    const newest = this.#newest();
+    const value = create(RangeResponseSchema, { header: header(newest) });
+    if (!records.wantsMore) return value;
+    const at = request.revision > 0n ? Number(request.revision) : newest;
+    const run = new RangeRun(this.store, request, newest, at);
+    while (records.wantsMore) {
+      const slice = run.next(this.slice.keys, sliceBytes);
+      let bytes = 0;
+      for (const record of slice.records) {
+        if (records.admit(value, record)) value.kvs.push(keyValueOf(record));
+        bytes += record.length;
       }
+      if (slice.done) {
+        value.count = BigInt(slice.count);
+        value.more = slice.more;
+        // At an older revision, the keys were visited to count them.
+        yield* spend(this.slice, Math.max(slice.records.length, at < newest ? slice.count : 1), bytes);
+        break;
+      }
+      yield* spend(this.slice, this.slice.keys);
+    }
+    return value;
+  }
+
+  *#do({ request: op }: RequestOp, records: ResponseRecords): Steps<ResponseOp["response"]> {
+    switch (op.case) {
+      case "requestRange":
+        return { case: "responseRange", value: yield* this.#range(op.value, records) };
       case "requestPut": {
-        const value = this.#put(op.value);
+        const put = this.#put(records.wantsMore ? op.value : { ...op.value, prevKv: false });
         // This put cannot fail, because `#check` validated all operations before the transaction began to write.
-        if (typeof value === "string")
-          throw new InvariantError(`a put that was checked is refused: ${value}`);
+        if (typeof put === "string") throw new InvariantError(`a put that was checked is refused: ${put}`);
+        const { response: value, previous, valueBytes } = put;
+        if (previous !== undefined && records.admit(value, previous)) value.prevKv = keyValueOf(previous);
+        yield* spend(this.slice, 0, valueBytes + (previous?.length ?? 0));
         return { case: "responsePut", value };
       }
       case "requestDeleteRange": {
         const { key, rangeEnd, prevKv } = op.value;
-        const outcome = yield* deleteRange(this.store, keyRange(key, rangeEnd), prevKv, this.slice);
-        const value = create(DeleteRangeResponseSchema, {
-          header: header(this.#newest()),
-          deleted: BigInt(outcome.deleted),
-          prevKvs: outcome.previous.map(keyValueOf),
-        });
+        const value = create(DeleteRangeResponseSchema);
+        const add = (record: Uint8Array): void => {
+          if (records.admit(value, record)) value.prevKvs.push(keyValueOf(record));
+        };
+        const previous = prevKv ? { records, add } : undefined;
+        value.deleted = BigInt(yield* deleteRange(this.store, keyRange(key, rangeEnd), this.slice, previous));
+        value.header = header(this.#newest());
         return { case: "responseDeleteRange", value };
       }
       case "requestTxn": {
         const value = create(TxnResponseSchema, { header: header(0) });
-        yield* this.#execute(op.value, value);
+        yield* this.#execute(op.value, value, records);
         return { case: "responseTxn", value };
       }
       default:
         return { case: undefined };
     }
-  }
-}
-
-/**
- * Used while a transaction is checked, before it runs. Tracks which keys its operations so far would delete. A later
- * put of such a key must fail if it sets `ignore_value` or `ignore_lease`.
- */
-class Overlay {
-  readonly #deleted = new KeyRanges();
-  /** The lowest start key of any open-ended delete (`range_end` "\0") so far. */
-  #deletedFrom: string | undefined = undefined;
-  readonly #store: MvccStore;
-
-  constructor(store: MvccStore) {
-    this.#store = store;
-  }
-
-  delete({ key, rangeEnd }: DeleteRangeRequest): void {
-    const { low, high } = keyRange(key, rangeEnd);
-    if (high !== undefined) this.#deleted.add(low, high);
-    else if (this.#deletedFrom === undefined || low < this.#deletedFrom) this.#deletedFrom = low;
-  }
-
-  put({ key, lease, ignoreValue, ignoreLease }: PutRequest): RefusalName | undefined {
-    if (ignoreValue || ignoreLease) {
-      const name = toBinaryString(key);
-      // This transaction may already have deleted the key with an open-ended range. etcd's duplicate-key check does not
-      // reject a put after such a delete (E10).
-      if (this.#deletedFrom !== undefined && name >= this.#deletedFrom) return "keyNotFound";
-      if (this.#deleted.holds(name)) return "keyNotFound";
-      if (!this.#store.index.find(name)?.live) return "keyNotFound";
-    }
-    return lease !== 0n && this.#store.leases.get(lease) === undefined ? "leaseNotFound" : undefined;
   }
 }
 
@@ -410,8 +404,15 @@ function header(revision: Revision): ResponseHeader {
   };
 }
 
-function keyValueOf(record: Uint8Array): KeyValue {
-  return decodeUsual(KeyValueSchema, record) ?? fromBinary(KeyValueSchema, record);
+/** The oldest revision that a read-only transaction reads, when the store is at revision `newest`. */
+export function oldestRevisionOf({ success, failure }: TxnRequest, newest: Revision): Revision {
+  let oldest = newest;
+  for (const { request: op } of [...success, ...failure]) {
+    if (op.case === "requestTxn") oldest = oldestRevisionOf(op.value, oldest);
+    else if (op.case === "requestRange" && op.value.revision > 0n)
+      oldest = Math.min(oldest, Number(op.value.revision));
+  }
+  return oldest;
 }
 
 function orderOf(a: bigint, b: bigint): number {

@@ -7,8 +7,11 @@ import type { ModelOpAnswer, ModelTxn } from "../model/kv-model";
 import { latin1 } from "./replies";
 import type { Outcome } from "./truth";
 
+/** A member reads the key-values of a response only if a client awaits the result there. */
+export type ObservedResult = ApplyResult & { readonly isAwaited?: boolean };
+
 /** Describes the first difference. Undefined if there is none. */
-export function differenceOf(expected: Outcome, result: ApplyResult): string | undefined {
+export function differenceOf(expected: Outcome, result: ObservedResult): string | undefined {
   if (result.revision !== expected.revision)
     return `revision ${result.revision} instead of ${expected.revision}`;
   switch (expected.kind) {
@@ -24,11 +27,12 @@ export function differenceOf(expected: Outcome, result: ApplyResult): string | u
       if (result.kind !== "delete-range") return `${result.kind} instead of a delete`;
       if (result.deleted !== expected.deleted)
         return `${result.deleted} keys deleted instead of ${expected.deleted}`;
+      if (result.isAwaited === false) return undefined;
       return sameRecords(result.previous, expected.previous) ? undefined : "other previous records";
     case "txn":
-      return result.kind === "txn"
-        ? txnDifference(expected.txn, result.response)
-        : `${result.kind} instead of a txn`;
+      if (result.kind !== "txn") return `${result.kind} instead of a txn`;
+      if (result.isAwaited !== false) return txnDifference(expected.txn, result.response);
+      return result.response.succeeded === expected.txn.succeeded ? undefined : "the other branch";
     case "ignored":
       return result.kind === "lease-revoke" && result.ignored ? undefined : `${result.kind} took effect`;
     case "other":

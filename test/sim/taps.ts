@@ -7,11 +7,12 @@ import type { ConfigurationChange, Ready } from "../../src/consensus/types";
 import type { LeaseId, LogIndex, Term } from "../../src/ids";
 import { Lessor, type LeaseSource, type LeaseTiming, type Renewal } from "../../src/member/leases/lessor";
 import type { Command } from "../../src/proto/gen/keelson/command_pb";
-import type { Applied, ApplyResult } from "../../src/state/results";
+import type { Applied } from "../../src/state/results";
 import { StateMachine } from "../../src/state/state-machine";
 import type { RevisionChanges } from "../../src/state/mvcc/changes";
 import { SegmentedLog } from "../../src/storage/wal/segmented-log";
 import type { DurableLog, LogBatch } from "../../src/storage/wal/types";
+import type { ObservedResult } from "./compare";
 
 interface Listener {
   ready(ready: Ready): void;
@@ -24,7 +25,7 @@ interface Listener {
     index: LogIndex,
     term: Term,
     command: Command | undefined,
-    result: ApplyResult,
+    result: ObservedResult,
     changes: RevisionChanges | undefined,
   ): void;
   /** `isMade` is false if the state refused the change. */
@@ -100,14 +101,14 @@ export function listen(listener: Listener): () => void {
   );
 
   // An entry may be applied in several slices. Its arguments are kept until it is finished.
-  const pending = new WeakMap<StateMachine, [LogIndex, Term, Command | undefined]>();
+  const pending = new WeakMap<StateMachine, [LogIndex, Term, Command | undefined, boolean]>();
   const finished = (
     state: StateMachine,
-    [index, term, command]: [LogIndex, Term, Command | undefined],
+    [index, term, command, isAwaited]: [LogIndex, Term, Command | undefined, boolean],
     applied: Applied,
   ): Applied => {
-    if (applied.pending) pending.set(state, [index, term, command]);
-    else listener.applied(state, index, term, command, applied.result, applied.changes);
+    if (applied.pending) pending.set(state, [index, term, command, isAwaited]);
+    else listener.applied(state, index, term, command, { ...applied.result, isAwaited }, applied.changes);
     return applied;
   };
   // `apply` calls `resume` for the first slice. That call must not be reported twice.
@@ -116,10 +117,14 @@ export function listen(listener: Listener): () => void {
     StateMachine.prototype,
     "apply",
     (original) =>
-      function (this: StateMachine, index, term, command) {
+      function (this: StateMachine, index, term, command, isAwaited = true) {
         inside = true;
         try {
-          return finished(this, [index, term, command], original.call(this, index, term, command));
+          return finished(
+            this,
+            [index, term, command, isAwaited],
+            original.call(this, index, term, command, isAwaited),
+          );
         } finally {
           inside = false;
         }

@@ -13,7 +13,7 @@ import type { Truth as CheckerTruth } from "../../src/watch/checker";
 import { KvModel, type ModelResult, type ModelVersion, modelRecord } from "../model/kv-model";
 import { SafeguardsModel } from "../model/safeguards-model";
 import { UsersModel } from "../model/users-model";
-import { differenceOf } from "./compare";
+import { differenceOf, type ObservedResult } from "./compare";
 import { claim } from "./violation";
 import { latin1 } from "./replies";
 
@@ -105,7 +105,7 @@ export class Truth implements CheckerTruth {
     index: LogIndex,
     term: Term,
     command: Command | undefined,
-    result: ApplyResult,
+    result: ObservedResult,
     changes: RevisionChanges | undefined,
     atMs: number,
     by: string,
@@ -227,7 +227,7 @@ export class Truth implements CheckerTruth {
    * Compares the results of each member. The complete result is only compared for every eighth
    * entry, because that takes longer.
    */
-  #compare(step: Step, result: ApplyResult, changes: RevisionChanges | undefined, by: string): void {
+  #compare(step: Step, result: ObservedResult, changes: RevisionChanges | undefined, by: string): void {
     step.appliedBy++;
     const thorough = (this.#compared++ & 7) === 0;
     const same = result.kind === step.result.kind && result.revision === step.result.revision;

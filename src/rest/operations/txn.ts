@@ -20,7 +20,8 @@ import {
 } from "../../proto/gen/etcd/rpc_pb";
 import { refuse } from "../../errors";
 import { int64Max } from "../../ids";
-import { isLargeTxn } from "../../service/encode-txn";
+import { isLargeTxn, sizeOf } from "../../service/encode-txn";
+import type { LargeResponses } from "../../service/large-responses";
 import { type Answer, json, jsonHeaders, jsonText } from "../../transport/http/answer";
 import { optionalBytes, requiredBytes, requiredKey } from "../../transport/http/byte-fields";
 import { keyValueJson } from "../../transport/http/key-json";
@@ -322,26 +323,31 @@ function* listPieces(kvs: readonly KeyValue[]): Generator<string> {
   for (const [at, kv] of kvs.entries()) yield (at > 0 ? "," : "") + jsonText(keyValueJson(kv));
 }
 
+/** About how much memory a decoded key-value takes beside its bytes. */
+const keyValueObjectBytes = 400;
+
 /** Writes a large response in pieces, with pauses, and not faster than the client reads it. */
-function largeAnswer(response: TxnResponse, request: TxnRequest): Answer {
+function largeAnswer(response: TxnResponse, request: TxnRequest, large: LargeResponses): Answer {
+  const { keys, bytes } = sizeOf(response);
   return {
     status: 200,
     headers: jsonHeaders,
-    async body(writer) {
-      let text = "";
-      let sinceMs = performance.now();
-      for (const piece of resultPieces(response, request, { revision: revisionOf(response) })) {
-        text += piece;
-        if (text.length < pieceCharacters) continue;
-        if (!writer.write(text)) await writer.drained();
-        text = "";
-        if (writer.over) return;
-        if (performance.now() - sinceMs < pieceMs) continue;
-        await new Promise<void>((resolve) => setImmediate(resolve));
-        sinceMs = performance.now();
-      }
-      writer.write(`${text}\n`);
-    },
+    body: (writer) =>
+      large.whileUnread(bytes + keys * keyValueObjectBytes, async () => {
+        let text = "";
+        let sinceMs = performance.now();
+        for (const piece of resultPieces(response, request, { revision: revisionOf(response) })) {
+          text += piece;
+          if (text.length < pieceCharacters) continue;
+          if (!writer.write(text)) await writer.drained();
+          text = "";
+          if (writer.over) return;
+          if (performance.now() - sinceMs < pieceMs) continue;
+          await new Promise<void>((resolve) => setImmediate(resolve));
+          sinceMs = performance.now();
+        }
+        writer.write(`${text}\n`);
+      }),
   };
 }
 
@@ -386,7 +392,7 @@ export const txnOperations: readonly Operation[] = [
     async handle(request, { kv }) {
       const txn = txnOf(request.body as TxnJson, kv.txnOpsMax);
       const response = await kv.txnResponse(txn, request.call(KV.method.txn));
-      if (isLargeTxn(response)) return largeAnswer(response, txn);
+      if (isLargeTxn(response)) return largeAnswer(response, txn, kv.largeResponses);
       return json(200, { revision: revisionOf(response), ...resultOf(response, txn) });
     },
   }),

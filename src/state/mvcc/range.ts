@@ -42,6 +42,8 @@ interface RangeSlice {
 export interface SlicedRange {
   /** The store's revision when the read began. It goes into the response header. */
   readonly revision: Revision;
+  /** Bytes of the values that a sort by value keeps in memory until the read is done. */
+  readonly sortedBytes: number;
   /** Works through about `keysMax` keys or `bytesMax` bytes of records, whichever comes first. */
   next(keysMax: number, bytesMax: number): RangeSlice;
   close(): void;
@@ -80,7 +82,7 @@ function bound(value: bigint, off: number): number {
   return value === 0n ? off : Number(value);
 }
 
-function planOf(request: RangeRequest): RangePlan {
+export function planOf(request: RangeRequest): RangePlan {
   const { sortOrder, sortTarget: target } = request;
   const limit = request.limit > 0n ? Number(request.limit) : 0;
   const filtered =
@@ -104,6 +106,10 @@ function planOf(request: RangeRequest): RangePlan {
     maxCreate: bound(request.maxCreateRevision, Infinity),
     gatherMax: cutsFirst ? limit + 1 : Infinity,
   };
+}
+
+export function passesFilters(plan: RangePlan, mod: Revision, create: Revision): boolean {
+  return mod >= plan.minMod && mod <= plan.maxMod && create >= plan.minCreate && create <= plan.maxCreate;
 }
 
 /** Returns the revision to read at, for a range outside a transaction. Throws `futureRev` or `compacted`. */
@@ -134,6 +140,7 @@ export class RangeRun implements SlicedRange {
   #unread: readonly number[] = [];
   /** True if the range is read by `all()`, not in slices. Such a range is small, so its records are cached. */
   #atOnce = false;
+  sortedBytes = 0;
 
   constructor(
     readonly store: MvccStore,
@@ -366,11 +373,11 @@ export class RangeRun implements SlicedRange {
           const simple = plan.target === Target.KEY && !filtersCreate && !filtersMod;
           if (simple) run.push({ sequence, position, rank: position });
           else if (newest && plan.target !== Target.VALUE) {
-            if (this.#passes(entry.main, entry.create)) {
+            if (passesFilters(plan, entry.main, entry.create)) {
               const rank = rankOf(plan.target, position, entry.version, entry.create, entry.main);
               run.push({ sequence, position, rank });
             }
-          } else if (!newest || this.#passes(entry.main, entry.create)) {
+          } else if (!newest || passesFilters(plan, entry.main, entry.create)) {
             old.push({ candidate: { sequence, position, rank: 0 }, newest });
           }
         } else if (this.#countKnown) {
@@ -391,12 +398,13 @@ export class RangeRun implements SlicedRange {
         const record = records[at]!;
         bytes += record.length;
         const { create, mod, version } = parseRecord(record);
-        if (!this.#passes(mod, create)) return;
+        if (!passesFilters(plan, mod, create)) return;
         const rank =
           plan.target === Target.VALUE
             ? recordValue(record)
             : rankOf(plan.target, position, version, create, mod);
         run.push({ sequence, position, rank });
+        if (plan.target === Target.VALUE) this.sortedBytes += record.length;
       });
     }
     this.#gathered += run.length;
@@ -404,11 +412,6 @@ export class RangeRun implements SlicedRange {
     if (ended) this.#phase = "emit";
     else this.#from = `${last}\0`;
     return bytes;
-  }
-
-  #passes(mod: Revision, create: Revision): boolean {
-    const { minMod, maxMod, minCreate, maxCreate } = this.#plan;
-    return mod >= minMod && mod <= maxMod && create >= minCreate && create <= maxCreate;
   }
 
   #emitSorted(records: Uint8Array[], keysMax: number, bytesMax: number): void {

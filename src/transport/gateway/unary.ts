@@ -119,7 +119,8 @@ export class UnaryGatewayCall extends GatewayCall {
       const text = jsonText(output, answer);
       if (text === undefined) {
         const bytes = answer instanceof EncodedMessage ? bytesIn(answer.chunks) : 0;
-        this.#refuseBeside(bytes);
+        // Only a Range may be refused after its handler ran. Other methods may already have changed the store.
+        if (this.method === KV.method.range) this.refuseBesideUnread(bytes);
         this.answered();
         this.response.writeHead(200, answerHeaders);
         this.#answerInPieces(jsonPieces(output, answer), bytes);
@@ -136,14 +137,10 @@ export class UnaryGatewayCall extends GatewayCall {
     }
   }
 
-  /**
-   * Refuses a Range if its response would bring the total size of responses in flight above `answerBytesMax`. Other
-   * methods are exempt: their handler has already run, and may have changed the store.
-   */
-  #refuseBeside(bytes: number): void {
+  /** Throws if `bytes` more would bring the total size of responses in flight above `answerBytesMax`. */
+  refuseBesideUnread(bytes: number): void {
     const { answerBytes, answerBytesMax } = this.core;
-    if (answerBytes === 0 || answerBytes + bytes <= answerBytesMax) return;
-    if (this.method === KV.method.range) throw refuse("overloaded");
+    if (answerBytes > 0 && answerBytes + bytes > answerBytesMax) throw refuse("overloaded");
   }
 
   #answerInPieces(pieces: Iterable<string>, bytes: number): void {

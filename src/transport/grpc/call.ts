@@ -207,10 +207,10 @@ export abstract class GrpcCall extends Cancelable implements Call, StreamReceive
   }
 
   /**
-   * `answerBytesMax` limits the total size of all responses that clients have not read yet. Throws if a Range response
+   * `answerBytesMax` limits the total size of all responses that clients have not read yet. Throws if a response
    * of size `bytes` would exceed that limit. If no other response is unread, any size is allowed.
    */
-  protected refuseBesideUnread(bytes: number): void {
+  refuseBesideUnread(bytes: number): void {
     const unread = this.core.unreadAnswerBytes();
     if (unread > 0 && unread + bytes > this.core.settings.answerBytesMax) throw refuse("overloaded");
   }
