@@ -8,16 +8,18 @@ import type { ReportProgress } from "../ports";
 import { AlarmRequest_AlarmAction as AlarmAction, AlarmRequestSchema } from "../proto/gen/etcd/rpc_pb";
 import { RowSum } from "../row-sum";
 import { ClusterTable } from "../state/cluster-table";
+import { uncertaintyText } from "../state/clock-jumps";
 import { Journal } from "../state/position";
 import { StateMachine } from "../state/state-machine";
 import { snapshotToDatabase } from "../storage/snapshot-file";
 import { openStateDatabase } from "../storage/sqlite";
 import { BackupError } from "./backup-error";
 import type { Backup } from "./manifest";
-import type { RestorePlan, RestorePoint } from "./restore-plan";
-import { type ArchivedEntry, decodeSegment, pathOf, segmentBytesMax } from "./segment";
+import { pointText, type RestorePlan } from "./restore-plan";
+import { type ArchivedEntry, decodeSegment, pathOf, type Segment, segmentBytesMax } from "./segment";
 import { readChecked, readWhole } from "./stores/checked";
 import type { Store } from "./stores/store";
+import { TimeCut } from "./time-cut";
 
 /** How many log segments are downloaded in parallel. Most segments are small. */
 const parallelSegments = 8;
@@ -113,36 +115,71 @@ async function replay(
   plan: RestorePlan,
   progress: ReportProgress,
 ): Promise<void> {
-  const { backup, segments, point } = plan;
+  const { backup, segments, laterSegments = [], point } = plan;
   const mismatch = (file: string) =>
     new BackupError(
       "damaged",
       `${store.destination}/${file} does not fit the backup ${backup.name}; restore that by itself`,
     );
   if (state.appliedIndex !== backup.appliedIndex) throw mismatch(`${backup.name}.json`);
+  const cut = point.timeMs === undefined ? undefined : new TimeCut(point.timeMs);
+  const all = [...segments, ...laterSegments];
+  let [done, lastIndex] = [0, state.appliedIndex];
+  for await (const { segment, entries } of readSegments(store, all)) {
+    if (cut !== undefined && done >= segments.length) cut.isReached = true;
+    if (entries instanceof BackupError) {
+      // After the cut, segments are only searched for clock jumps. Damage there does not prevent this restore.
+      if (cut?.isReached === true) continue;
+      throw new BackupError(
+        entries.kind,
+        `${entries.message}; the newest point that can be restored is --to-revision ${state.revision}`,
+      );
+    }
+    cut?.enter(segment);
+    for (const { index, term, data } of entries) {
+      if (index <= lastIndex) continue;
+      if (state.revision >= (point.revision ?? Infinity)) return;
+      lastIndex = index;
+      const command = data.length === 0 ? undefined : decodeCommand(data);
+      if (cut?.includes(command) === false) continue;
+      state.apply(index, term, command);
+      while (state.pending) state.resume();
+      while (state.compactionPending) state.compactionStep(sweepRows);
+    }
+    const isApplied = state.appliedIndex === segment.lastIndex;
+    if (isApplied && segment.revision !== 0 && segment.revision !== state.revision)
+      throw mismatch(pathOf(segment));
+    progress(++done, all.length);
+  }
+  const uncertain = cut?.uncertainty(state);
+  if (uncertain !== undefined) {
+    throw new BackupError(
+      "invalid",
+      `${store.destination} cannot restore ${pointText(point)}: ${uncertaintyText(uncertain)}; choose one with --to-revision`,
+    );
+  }
+}
+
+/** Yields the entries of each segment in order, or the error if its file is damaged or missing. */
+async function* readSegments(
+  store: Store,
+  segments: readonly Segment[],
+): AsyncIterable<{ segment: Segment; entries: ArchivedEntry[] | BackupError }> {
   for (let from = 0; from < segments.length; from += parallelSegments) {
     const batch = segments.slice(from, from + parallelSegments);
     const files = await Promise.all(
-      batch.map((segment) => readWhole(store, pathOf(segment), segmentBytesMax)),
+      batch.map((segment) => readWhole(store, pathOf(segment), segmentBytesMax).catch(asDamage)),
     );
     for (const [at, segment] of batch.entries()) {
-      if (!applyUpTo(point, state, await decodeSegment(segment, files[at]!))) return;
-      if (segment.revision !== 0 && segment.revision !== state.revision) throw mismatch(pathOf(segment));
-      progress(from + at + 1, segments.length);
+      const file = files[at]!;
+      const entries = file instanceof BackupError ? file : await decodeSegment(segment, file).catch(asDamage);
+      yield { segment, entries };
     }
   }
 }
 
-/** Applies `entries` in order. Returns false if it had to stop at the restore point, true if it applied them all. */
-function applyUpTo(point: RestorePoint, state: StateMachine, entries: readonly ArchivedEntry[]): boolean {
-  const { revision = Infinity, timeMs = Infinity } = point;
-  for (const { index, term, data } of entries) {
-    if (index <= state.appliedIndex) continue;
-    const command = data.length === 0 ? undefined : decodeCommand(data);
-    if (state.revision >= revision || Number(command?.proposedAtMs ?? 0) > timeMs) return false;
-    state.apply(index, term, command);
-    while (state.pending) state.resume();
-    while (state.compactionPending) state.compactionStep(sweepRows);
-  }
-  return true;
+/** Returns the error if it says that a file is damaged or missing, and throws any other. */
+function asDamage(error: unknown): BackupError {
+  if (error instanceof BackupError && (error.kind === "damaged" || error.kind === "missing")) return error;
+  throw error;
 }

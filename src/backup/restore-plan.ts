@@ -1,5 +1,6 @@
 /** Finds the backup and the log segments needed to restore a revision or a point in time. */
 import type { Revision } from "../ids";
+import { correctionWindowMs } from "../member/clock-sync";
 import { BackupError } from "./backup-error";
 import type { Contents } from "./catalog";
 import type { Backup } from "./manifest";
@@ -16,6 +17,8 @@ export interface RestorePoint {
 export interface RestorePlan {
   readonly backup: Backup;
   readonly segments: readonly Segment[];
+  /** For a point in time: the segments that follow. They are not replayed, but searched for clock jumps. */
+  readonly laterSegments?: readonly Segment[];
   readonly point: RestorePoint;
 }
 
@@ -65,7 +68,8 @@ export function spansOf({ backups, segments }: Contents): Span[] {
       for (const segment of segmentsAfter(backup, segments)) {
         coveredIndex = segment.lastIndex;
         span.untilRevision = Math.max(span.untilRevision, segment.revision);
-        span.untilMs = Math.max(span.untilMs, segment.untilMs);
+        // A complete segment overrides the times before it, which may come from a clock that was ahead.
+        span.untilMs = Math.max(segment.revision === 0 ? span.untilMs : takenAtMs, segment.untilMs);
       }
       if (coveredIndex >= backup.appliedIndex) spans.push(span);
     }
@@ -140,11 +144,32 @@ function planIn(
     return { backup, segments: [], point };
   const segments = segmentsAfter(backup, all);
   if (revision === Infinity && timeMs === Infinity) return { backup, segments, point };
-  const last = segments.findIndex((one) => one.revision >= revision || one.untilMs >= timeMs);
+  if (timeMs !== Infinity) return planUntil(timeMs, { backup, segments, point });
+  const last = segments.findIndex((one) => one.revision >= revision);
   if (last >= 0) return { backup, segments: segments.slice(0, last + 1), point };
   // If the last segment's `revision` is 0 (unknown), it may still contain the wanted revision. Only the replay can
   // tell, so accept the plan.
-  return timeMs === Infinity && segments.at(-1)?.revision === 0 ? { backup, segments, point } : undefined;
+  return segments.at(-1)?.revision === 0 ? { backup, segments, point } : undefined;
+}
+
+/** Shortens a plan to the segments that are needed for `timeMs`. Undefined if they do not reach that time. */
+function planUntil(timeMs: number, plan: RestorePlan): RestorePlan | undefined {
+  const { segments } = plan;
+  let last = -1;
+  for (let at = segments.length - 1, laterMs = Infinity; at >= 0 && laterMs >= timeMs; at--) {
+    const { untilMs, revision } = segments[at]!;
+    // If a later segment has an earlier time, this one may have been dated by a clock that was ahead.
+    if (untilMs >= timeMs && untilMs <= laterMs) last = at;
+    if (revision !== 0) laterMs = Math.min(laterMs, untilMs);
+  }
+  if (last < 0) return undefined;
+  const searchedUntilMs = segments[last]!.untilMs + correctionWindowMs;
+  const end = segments.findIndex((one, at) => at > last && one.untilMs > searchedUntilMs);
+  return {
+    ...plan,
+    segments: segments.slice(0, last + 1),
+    laterSegments: segments.slice(last + 1, end < 0 ? undefined : end + 1),
+  };
 }
 
 export function pointText({ name, revision, timeMs }: RestorePoint): string {

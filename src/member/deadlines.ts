@@ -2,46 +2,86 @@
  * The leader enforces two kinds of deadlines here. It undoes a put with automatic rollback if nobody confirms the put
  * in time. It also deletes expired moments (named revisions). The deadlines are replicated, so they survive a change of
  * leader.
+ *
+ * Every member converts a deadline to its monotonic clock when it first sees it. So a later change of the wall clock or
+ * of log time cannot bring the deadline forward.
  */
 import { create } from "@bufbuild/protobuf";
+import type { Clock } from "../ports";
 import { type Command, EndRollbackSchema, RecordChangeSchema } from "../proto/gen/keelson/command_pb";
 import { momentKind } from "../state/moments";
 import type { StateMachine } from "../state/state-machine";
+import type { ClockSync } from "./clock-sync";
+import type { LogClock } from "./log-clock";
+
+/**
+ * A member that starts with its clock far ahead cannot tell that from a long downtime. Unless other members confirm its
+ * time, a deadline that is overdue by more than this gets at most this much time again.
+ */
+const graceMs = 3_600_000;
+
+interface DeadlinesParts {
+  readonly state: StateMachine;
+  readonly clock: Clock;
+  readonly logClock: LogClock;
+  readonly clockSync: Pick<ClockSync, "confirmed" | "isChecked">;
+  /** Never rejects. */
+  readonly propose: (operation: Command["operation"]) => Promise<void>;
+}
 
 export class Deadlines {
-  readonly #state: StateMachine;
-  readonly #propose: (operation: Command["operation"]) => Promise<void>;
+  readonly #parts: DeadlinesParts;
+  /** The monotonic time at which each deadline is due. */
+  #dueAtMs = new Map<string, number>();
+  #wasConfirmed = false;
   #proposing = false;
 
-  /** `propose` never rejects. */
-  constructor(state: StateMachine, propose: (operation: Command["operation"]) => Promise<void>) {
-    this.#state = state;
-    this.#propose = propose;
+  constructor(parts: DeadlinesParts) {
+    this.#parts = parts;
   }
 
   /**
-   * Proposes the rollbacks and deletions that are due. The leader calls this every second. Proposing the same operation
-   * twice is harmless.
+   * Every member calls this once per second. The leader proposes the rollbacks and deletions that are due. Proposing
+   * the same operation twice is harmless.
    */
-  check(logTimeMs: number): void {
-    if (this.#proposing || this.#state.records.version === 0) return;
-    const due = [...this.#due(logTimeMs)];
-    if (due.length === 0) return;
+  check(isLeader: boolean): void {
+    const { state, clockSync, propose } = this.#parts;
+    if (clockSync.confirmed !== this.#wasConfirmed) this.#dueAtMs.clear();
+    this.#wasConfirmed = clockSync.confirmed;
+    if (state.records.version === 0) return;
+    const due = [...this.#due()];
+    if (due.length === 0 || !isLeader || !clockSync.isChecked || this.#proposing) return;
     this.#proposing = true;
-    void Promise.all(due.map((operation) => this.#propose(operation))).then(() => (this.#proposing = false));
+    void Promise.all(due.map(propose)).then(() => (this.#proposing = false));
   }
 
-  *#due(nowMs: number): Generator<Command["operation"], void> {
-    const { rollbacks, moments, records } = this.#state;
+  *#due(): Generator<Command["operation"], void> {
+    const { state, clock, logClock, clockSync } = this.#parts;
+    const { rollbacks, moments, records } = state;
+    const [atMs, logMs] = [clock.monotonicMs(), logClock.nowMs()];
+    const known = this.#dueAtMs;
+    this.#dueAtMs = new Map();
+    const hasRunOut = (id: string, leftMs: number, lifetimeMs: () => number): boolean => {
+      const isSuspect = leftMs < -graceMs && !clockSync.confirmed;
+      const dueAtMs = known.get(id) ?? atMs + (isSuspect ? Math.min(graceMs, lifetimeMs()) : leftMs);
+      this.#dueAtMs.set(id, dueAtMs);
+      return dueAtMs <= atMs;
+    };
     for (const rollback of rollbacks.list()) {
-      if (rollback.untilMs > nowMs && rollbacks.applies(rollback)) continue;
+      const { revision, untilMs } = rollback;
+      const lifetimeMs = () => untilMs - (state.timeOf(revision) ?? 0);
+      if (!hasRunOut(`rollback ${revision}`, untilMs - logMs, lifetimeMs) && rollbacks.applies(rollback))
+        continue;
       yield {
         case: "endRollback",
-        value: create(EndRollbackSchema, { revision: BigInt(rollback.revision), byMember: true }),
+        value: create(EndRollbackSchema, { revision: BigInt(revision), byMember: true }),
       };
     }
-    for (const { name, untilMs } of moments.list()) {
-      if (untilMs > nowMs) continue;
+    // A moment ends at a date that a user has chosen, so the wall clock must have reached it as well.
+    const dateMs = Math.min(logMs, clock.wallMs());
+    for (const { name, id, untilMs } of moments.list()) {
+      if (!hasRunOut(`moment ${id} ${untilMs}`, untilMs - dateMs, () => graceMs) || untilMs > dateMs)
+        continue;
       const ifVersion = BigInt(records.get(momentKind, name)!.version);
       yield {
         case: "record",

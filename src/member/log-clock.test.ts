@@ -1,6 +1,5 @@
 import { expect, test } from "bun:test";
 import { LogClock } from "./log-clock";
-import type { Clock } from "../ports";
 
 const hourMs = 3_600_000;
 const yearMs = 365 * 24 * hourMs;
@@ -8,43 +7,37 @@ const startMs = 1_800_000_000_000;
 
 /** Creates a log clock on a machine whose wall clock the test can set. */
 function machine() {
-  const at = { monotonicMs: 0, skewMs: 0, newestKeptMs: 0 };
-  const clock = {
-    monotonicMs: () => at.monotonicMs,
-    wallMs: () => startMs + at.monotonicMs + at.skewMs,
-  } as Clock;
-  return { at, log: new LogClock(clock, () => at.newestKeptMs) };
+  const at = { monotonicMs: 0, skewMs: 0 };
+  const clock = { monotonicMs: () => at.monotonicMs, wallMs: () => startMs + at.monotonicMs + at.skewMs };
+  return { at, log: new LogClock(clock) };
 }
 
-test("a clock that is a year ahead for a moment moves log time by that moment", () => {
+test.each([2_000, 30_000, yearMs, -2_000, -yearMs])("log time ignores a jump by %d ms", (skewMs) => {
   const { at, log } = machine();
-  at.skewMs = yearMs;
+  at.skewMs = skewMs;
   at.monotonicMs = 5_000;
-  expect(log.nowMs()).toBe(startMs + 5_000);
+  expect([log.nowMs(), log.offsetMs()]).toEqual([startMs + 5_000, skewMs]);
   at.skewMs = 0;
   at.monotonicMs = 6_000;
-  expect(log.nowMs()).toBe(startMs + 6_000);
+  expect([log.nowMs(), log.offsetMs()]).toEqual([startMs + 6_000, 0]);
 });
 
-test("a clock that stays where it was put is believed after an hour, once no result is young", () => {
+test("log time follows small corrections", () => {
   const { at, log } = machine();
-  at.skewMs = -yearMs;
-  expect(log.nowMs()).toBe(startMs);
-  at.monotonicMs = hourMs - 1;
-  expect(log.nowMs()).toBe(startMs + hourMs - 1);
+  for (const skewMs of [900, 1_800, 1_000]) {
+    at.skewMs = skewMs;
+    expect(log.nowMs()).toBe(startMs + skewMs);
+  }
+});
+
+test("a forward step does not make history older", () => {
+  const { at, log } = machine();
+  log.step(yearMs);
   at.monotonicMs = hourMs;
-  at.newestKeptMs = startMs + hourMs - 60_000;
-  expect(log.nowMs()).toBe(startMs + hourMs);
-  at.monotonicMs = hourMs + 15 * 60_000;
-  expect(log.nowMs()).toBe(startMs - yearMs + at.monotonicMs);
-});
-
-test("a machine that slept for days is believed at once, small corrections too", () => {
-  const { at, log } = machine();
-  at.skewMs = 3 * 24 * hourMs;
-  expect(log.nowMs()).toBe(startMs + at.skewMs);
-  at.skewMs -= 9_000;
-  expect(log.nowMs()).toBe(startMs + at.skewMs);
+  expect([log.agoMs(hourMs / 2), log.agoMs(2 * hourMs)]).toEqual([
+    startMs + yearMs + hourMs / 2,
+    startMs - hourMs,
+  ]);
 });
 
 test("a new leader goes on from where the log is", () => {

@@ -1,66 +1,59 @@
 /**
- * Log time is the timestamp in proposed commands. It decides when the stored results of idempotent writes expire, so it
- * must not jump.
+ * Log time is the timestamp in proposed commands. It dates revisions and backups, and decides when stored idempotent
+ * results expire, so it must not jump with the wall clock.
  *
- * Log time normally follows the wall clock. If the wall clock jumps back, or more than 30 days ahead, log time advances
- * with the monotonic clock instead. It returns to the wall clock once an hour has passed and all stored results have
- * expired.
+ * Log time follows the wall clock while that runs steadily. After a jump in either direction it advances with the
+ * monotonic clock, until the wall clock returns or `clock-sync.ts` sets it.
  */
-import { idempotencyKeptMs } from "../limits";
 import type { Clock } from "../ports";
 
 /** Clocks that differ by less than this count as equal. */
-export const toleranceMs = 10_000;
-/**
- * If the wall clock jumps ahead by at most this much, log time follows immediately. A machine that wakes from suspend
- * sees such a jump.
- */
-const aheadMaxMs = 30 * 24 * 3_600_000;
-/** If the wall clock jumps back, or ahead by more than `aheadMaxMs`, log time ignores it for at least this long. */
-const acceptedAfterMs = 3_600_000;
+export const toleranceMs = 1_000;
 
 export class LogClock {
-  readonly #clock: Clock;
-  /** Log time of the newest idempotent write. */
-  readonly #newestKeptMs: () => number;
+  readonly #clock: Pick<Clock, "monotonicMs" | "wallMs">;
   /** The last log time, and the monotonic time at which it was read. */
   #lastMs: number;
   #lastAtMs: number;
-  /** The monotonic time at which a wall clock jump was noticed. Undefined while log time follows the wall clock. */
-  #deviatesSinceMs: number | undefined;
+  #lastStep = { toMs: 0, byMs: 0 };
 
-  constructor(clock: Clock, newestKeptMs: () => number) {
+  constructor(clock: Pick<Clock, "monotonicMs" | "wallMs">) {
     this.#clock = clock;
-    this.#newestKeptMs = newestKeptMs;
     this.#lastMs = clock.wallMs();
     this.#lastAtMs = clock.monotonicMs();
   }
 
-  /**
-   * Called when this member becomes the leader. Advances this clock to at least `loggedMs`, the newest applied
-   * timestamp.
-   */
+  /** Called when this member becomes the leader. Advances log time to at least `loggedMs`, the newest in the state. */
   lead(loggedMs: number): void {
-    this.#set(Math.max(loggedMs, this.nowMs()), this.#clock.monotonicMs());
+    this.step(Math.max(0, loggedMs - this.nowMs()));
   }
 
   nowMs(): number {
     const atMs = this.#clock.monotonicMs();
     const wallMs = this.#clock.wallMs();
     const expectedMs = this.#lastMs + atMs - this.#lastAtMs;
-    const aheadMs = wallMs - expectedMs;
-    if (aheadMs >= -toleranceMs && aheadMs <= aheadMaxMs) return this.#set(wallMs, atMs);
-    this.#deviatesSinceMs ??= atMs;
-    const nothingKept = this.#newestKeptMs() + idempotencyKeptMs < expectedMs;
-    return atMs - this.#deviatesSinceMs >= acceptedAfterMs && nothingKept
-      ? this.#set(wallMs, atMs)
-      : expectedMs;
+    if (Math.abs(wallMs - expectedMs) > toleranceMs) return Math.floor(expectedMs);
+    this.#lastMs = wallMs;
+    this.#lastAtMs = atMs;
+    return wallMs;
   }
 
-  #set(timeMs: number, atMs: number): number {
-    this.#lastMs = timeMs;
-    this.#lastAtMs = atMs;
-    this.#deviatesSinceMs = undefined;
-    return timeMs;
+  /** The wall clock minus log time. 0 while log time follows the wall clock. */
+  offsetMs(): number {
+    const offsetMs = this.#clock.wallMs() - this.nowMs();
+    return Math.abs(offsetMs) > toleranceMs ? offsetMs : 0;
+  }
+
+  step(byMs: number): void {
+    if (byMs === 0) return;
+    this.#lastMs += byMs;
+    this.#lastStep = { toMs: this.nowMs(), byMs };
+  }
+
+  /** The log time `ageMs` ago. The time that a forward step has skipped does not count as age. */
+  agoMs(ageMs: number): number {
+    const timeMs = this.nowMs() - ageMs;
+    const { toMs, byMs } = this.#lastStep;
+    return byMs > 0 && timeMs < toMs ? timeMs - byMs : timeMs;
   }
 }

@@ -16,6 +16,7 @@ import type { StateMachine } from "../state/state-machine";
 import type { DurableLog } from "../storage/wal/types";
 import type { WatchHub } from "../watch/hub";
 import { Applier } from "./applier";
+import { ClockSync } from "./clock-sync";
 import { ClusterChanges } from "./membership/cluster-changes";
 import { connect } from "./connect";
 import { consensusOf } from "./consensus-of";
@@ -96,6 +97,7 @@ export class Member {
   readonly #applier: Applier;
   readonly #incarnation: bigint;
   readonly #logClock: LogClock;
+  readonly #clockSync: ClockSync;
   readonly #directory: PeerDirectory;
   readonly #clusterChanges: ClusterChanges;
   readonly #timers: Timers;
@@ -132,7 +134,7 @@ export class Member {
     this.#directory = new PeerDirectory(memberId, state, opened.joining);
     this.#clusterChanges = new ClusterChanges(memberId, state.members(), events.log);
     this.#incarnation = ports.rng.bits64() >> 1n;
-    this.#logClock = new LogClock(clock, () => state.newestKeptMs);
+    this.#logClock = new LogClock(clock);
     this.#raft = consensusOf(options, opened, ports.rng);
     this.headers = new Headers(clusterId, memberId, () => this.#term);
     this.#proposals = new Proposals(options.requestBytesMax);
@@ -150,6 +152,13 @@ export class Member {
       electionTimeoutMs: options.electionTimeoutMs,
     });
     this.calls = this.#router.calls;
+    this.#clockSync = new ClockSync({
+      member: this,
+      clock,
+      logClock: this.#logClock,
+      propose: (operation) => this.#proposeQuietly(operation, this.#term),
+      report: (level, message, fields) => events.log(level, message, fields),
+    });
     const wake = () => this.#loop.wake();
     this.#leaderTransfer = new LeaderTransfer({
       ...shared,
@@ -224,7 +233,7 @@ export class Member {
     this.healer = new QuotaHealer({
       member: this,
       recoveredIndex: log.lastIndex,
-      logTimeMs: () => this.#logClock.nowMs(),
+      logClock: this.#logClock,
       isReachable: (id) => ports.peers.activeSinceMs(id) !== undefined,
       report: (level, message, fields) => events.log(level, message, fields),
     });
@@ -330,7 +339,10 @@ export class Member {
       this.#leaderTransfer.check();
       this.#loop.wake();
     });
-    this.#timers.every(100, () => this.hub.tick(clock.monotonicMs()));
+    this.#timers.every(100, () => {
+      this.hub.tick(clock.monotonicMs());
+      this.#clockSync.check();
+    });
     this.#timers.every(500, () => this.#sweep());
     const { state, options } = this;
     state.moments.bytesMax = Math.floor(
@@ -341,9 +353,15 @@ export class Member {
     state.onRecordChange(() => {
       if (state.compactionPending) this.housekeeping.compact();
     });
-    const deadlines = new Deadlines(state, (operation) => this.#proposeQuietly(operation, this.#term));
+    const deadlines = new Deadlines({
+      state,
+      clock,
+      logClock: this.#logClock,
+      clockSync: this.#clockSync,
+      propose: (operation) => this.#proposeQuietly(operation, this.#term),
+    });
     this.#timers.every(1_000, () => {
-      if (this.isLeader) deadlines.check(this.#logClock.nowMs());
+      deadlines.check(this.isLeader);
       this.space.measure();
       this.healer.check();
       this.#shortage.check();
@@ -546,6 +564,7 @@ export class Member {
     }
     if (role !== "leader") this.leases.demote();
     this.#router.stateChanged();
+    this.#clockSync.check();
     this.#leaderTransfer.check();
     // Wake the loop, so that it handles the proposals and reads that were waiting for a leader.
     this.#loop.wake();
@@ -713,6 +732,10 @@ export class Member {
     return raised.has(AlarmType.NOSPACE) ? "noSpace" : undefined;
   }
 
+  /** The time that a write gets now. Unlike the wall clock, it does not jump (`log-clock.ts`). */
+  logTimeMs(): number {
+    return this.#logClock.nowMs();
+  }
   monotonicMs(): number {
     return this.#ports.clock.monotonicMs();
   }

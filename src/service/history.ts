@@ -2,9 +2,11 @@
 import { fromBinary } from "@bufbuild/protobuf";
 import type { Call } from "../api/call";
 import { toBinaryString } from "../bytes";
+import { GrpcCode, StoreError } from "../errors";
 import type { Revision } from "../ids";
 import type { Member } from "../member/member";
 import { type KeyValue, KeyValueSchema } from "../proto/gen/etcd/kv_pb";
+import { storedClockJumps, uncertainRevisions, uncertaintyText } from "../state/clock-jumps";
 import type { Writer } from "../state/writers";
 import { checkRead } from "./permissions";
 
@@ -68,10 +70,17 @@ export class HistoryService {
 
   /**
    * The newest revision at `timeMs`, exact to a second. Undefined if `timeMs` is before all recorded times.
+   * Rejects with `failedPrecondition` if a clock jump makes the answer uncertain.
    */
   async revisionAt(timeMs: number, serializable: boolean, _call: Call): Promise<Revision | undefined> {
     if (!serializable) await this.#member.linearizable();
     this.#member.consistency.refuseWhenDamaged();
-    return this.#member.state.revisionAt(timeMs);
+    const { state } = this.#member;
+    const revision = state.revisionAt(timeMs);
+    const oldest = Math.max(1, state.compactedRevision);
+    const jumps = storedClockJumps(state.records);
+    const uncertain = uncertainRevisions(jumps, timeMs, revision ?? oldest, state.revision);
+    if (uncertain === undefined) return revision;
+    throw new StoreError(GrpcCode.failedPrecondition, `${uncertaintyText(uncertain)}; ask for a revision`);
   }
 }

@@ -30,7 +30,8 @@ export interface MomentInfo extends Moment {
 
 interface NewMoment {
   readonly name: string;
-  readonly untilMs: number;
+  /** Defaults to `momentKeptMsDefault` from now. */
+  readonly untilMs?: number | undefined;
   /** Defaults to the current revision. */
   readonly revision?: bigint | undefined;
   readonly prefix?: Uint8Array | undefined;
@@ -94,7 +95,12 @@ export class MomentService {
    * Creates a moment. Throws `momentExists`, `compacted`, `futureRev`, `tooManyRecords` or `olderMembers`.
    */
   async name(
-    { name, untilMs, revision = 0n, prefix = emptyBytes }: NewMoment,
+    {
+      name,
+      untilMs = this.#member.logTimeMs() + momentKeptMsDefault,
+      revision = 0n,
+      prefix = emptyBytes,
+    }: NewMoment,
     call: Call,
   ): Promise<MomentInfo> {
     const fault = faultOfName(name);
@@ -131,7 +137,8 @@ export class MomentService {
   }
 
   #checkUntil(untilMs: number): void {
-    if (untilMs <= this.#wallMs())
+    // Either clock may be the one that has jumped. A moment ends only when both have passed its end.
+    if (untilMs <= Math.min(this.#wallMs(), this.#member.logTimeMs()))
       throw new StoreError(GrpcCode.invalidArgument, '"until" must lie in the future.');
   }
 

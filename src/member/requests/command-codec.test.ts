@@ -78,7 +78,8 @@ test("the leader's time replaces one that is far from it, and nothing else chang
   fc.assert(
     fc.property(commands, (command) => {
       const encoded = encodeCommand(command);
-      const near = Math.abs(Number(command.proposedAtMs) - leaderMs) <= 10_000;
+      const behindMs = leaderMs - Number(command.proposedAtMs);
+      const near = behindMs >= 0 && behindMs <= 100;
       // A command without a time stays as it is, because members always set one.
       const stays = near || command.proposedAtMs === 0n;
       const expected = stays ? command : { ...command, proposedAtMs: BigInt(leaderMs) };

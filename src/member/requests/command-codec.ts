@@ -3,7 +3,6 @@ import { fromBinary } from "@bufbuild/protobuf";
 import { decodeUsual } from "../../proto/codec/decode";
 import { Encoder } from "../../proto/codec/encode";
 import { type Command, CommandSchema } from "../../proto/gen/keelson/command_pb";
-import { toleranceMs } from "../log-clock";
 import { writeVarint } from "../../proto/wire";
 
 /** The nesting limit for decoding. A request may be 100 levels deep, and its `Command` wrapper adds a few more. */
@@ -20,12 +19,14 @@ export function encodeCommand(command: Command): Uint8Array {
   return encoder.encode(CommandSchema, command);
 }
 
+/** A follower's timestamp may be this far behind the leader's clock. That saves copying most commands. */
+const behindMsMax = 100;
 /** The protobuf tag of the field `proposed_at_ms`. */
 const timeTag = 0x30;
 
 /**
- * Sets `proposed_at_ms` in a follower's encoded command to `leaderMs`, if the two differ by more than
- * `toleranceMs`. A malformed command is returned unchanged, and fails when it is applied.
+ * Sets `proposed_at_ms` in a follower's encoded command to `leaderMs`, if it is later than that or more than
+ * `behindMsMax` earlier. With a later timestamp, a point-in-time restore would omit an acknowledged write. A malformed command is returned unchanged, and fails when it is applied.
  */
 export function stampedAgain(bytes: Uint8Array, leaderMs: number): Uint8Array {
   let at = 0;
@@ -37,7 +38,7 @@ export function stampedAgain(bytes: Uint8Array, leaderMs: number): Uint8Array {
   }
   if (at >= bytes.length) return bytes;
   const [proposedAtMs, end] = readVarint(bytes, at + 1);
-  if (Math.abs(proposedAtMs - leaderMs) <= toleranceMs) return bytes;
+  if (proposedAtMs <= leaderMs && proposedAtMs >= leaderMs - behindMsMax) return bytes;
   const stamped = Buffer.allocUnsafe(bytes.length + 10);
   stamped.set(bytes.subarray(0, at + 1));
   const behind = writeVarint(stamped, at + 1, Math.max(0, Math.round(leaderMs)));

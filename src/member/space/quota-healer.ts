@@ -15,6 +15,7 @@ import {
 import type { Command } from "../../proto/gen/keelson/command_pb";
 import type { StateMachine } from "../../state/state-machine";
 import type { Housekeeping } from "../housekeeping";
+import type { LogClock } from "../log-clock";
 import type { MemberEvents, MemberOptions } from "../options";
 import type { SpaceGuard } from "./space-guard";
 
@@ -44,7 +45,7 @@ interface HealerParts {
   readonly member: HealerHost;
   /** The last index of the Raft log at the time when the member started. */
   readonly recoveredIndex: LogIndex;
-  readonly logTimeMs: () => number;
+  readonly logClock: Pick<LogClock, "agoMs">;
   readonly isReachable: (id: MemberId) => boolean;
   readonly report: MemberEvents["log"];
 }
@@ -165,11 +166,11 @@ export class QuotaHealer {
 
   /** The newest revision that is known to be at least `ageMs` old, or 0. */
   #revisionBefore(ageMs: number): Revision {
-    const { member, logTimeMs } = this.#parts;
+    const { member, logClock } = this.#parts;
     // Revisions imported from etcd have no timestamps. But a revision that existed when this process started is at
     // least as old as the process.
     const byUptime = member.monotonicMs() - this.#start.atMs >= ageMs ? this.#start.revision : 0;
-    return Math.max(byUptime, member.state.revisionAt(logTimeMs() - ageMs) ?? 0);
+    return Math.max(byUptime, member.state.revisionAt(logClock.agoMs(ageMs)) ?? 0);
   }
 
   /**

@@ -1,7 +1,7 @@
 /** Operations on moments: named revisions whose keys stay readable after compaction. */
 import { Type } from "@sinclair/typebox";
 import { compareBytes, fromBinaryString, utf8Text } from "../../bytes";
-import { faultOfName, type MomentInfo, momentKeptMsDefault } from "../../service/moments";
+import { faultOfName, type MomentInfo } from "../../service/moments";
 import { json } from "../../transport/http/answer";
 import { byteField, optionalBytes } from "../../transport/http/byte-fields";
 import { keyValueJson, metadataJson } from "../../transport/http/key-json";
@@ -79,7 +79,7 @@ export const momentOperations: readonly Operation[] = [
     examples: [{ summary: "Name this moment", target: "/moments/before-deploy", status: 201 }],
     async handle(request, { moments }) {
       const { body, path } = request;
-      const untilMs = body.until === undefined ? Date.now() + momentKeptMsDefault : untilOf(body.until);
+      const untilMs = body.until === undefined ? undefined : untilOf(body.until);
       const wanted = {
         name: path.name,
         untilMs,

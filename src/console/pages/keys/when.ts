@@ -1,4 +1,5 @@
 /** Reads what people type for a point in history: a revision, a time, or the name of a moment. */
+import { GrpcCode, StoreError } from "../../../errors";
 import type { Bounds } from "../../../service/key-scanner";
 import { Problem } from "../../../transport/http/problem";
 import type { PageRequest } from "../../page";
@@ -49,7 +50,12 @@ export async function revisionOfText(
         fix: "Write 812, 5 min ago, 15:40 or 2030-01-02 03:04:05. Times are in UTC.",
       });
     }
-    revision = await history.revisionAt(timeMs, true, call);
+    try {
+      revision = await history.revisionAt(timeMs, true, call);
+    } catch (error) {
+      if (!(error instanceof StoreError) || error.code !== GrpcCode.failedPrecondition) throw error;
+      return new Problem("conflict", "The revision of that time is unknown.", { fix: error.message });
+    }
   }
   const fix = `Revisions ${Math.max(1, store.compactedRevision)} to ${store.revision} can be shown.`;
   if (revision === undefined)

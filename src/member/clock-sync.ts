@@ -1,0 +1,224 @@
+/**
+ * Decides when log time is set, so that one wrong clock does not move it. A follower takes the leader's log time. The
+ * leader compares its log time with the voters' wall clocks. Members ask each other only after a leader change, and
+ * while their own wall clock disagrees with log time.
+ */
+import { create } from "@bufbuild/protobuf";
+import { emptyBytes } from "../bytes";
+import type { BriefStatus } from "../consensus/raft";
+import { recordsLevel } from "../feature-level";
+import { type MemberId, noMember, type Term } from "../ids";
+import { idempotencyKeptMs } from "../limits";
+import type { Clock } from "../ports";
+import { type Command, RecordChangeSchema } from "../proto/gen/keelson/command_pb";
+import { type ClockJump, clockJumpsRecord, storedClockJumps } from "../state/clock-jumps";
+import type { StateMachine } from "../state/state-machine";
+import { type LogClock, toleranceMs } from "./log-clock";
+import type { MemberEvents } from "./options";
+import type { PeerCalls } from "./requests/peer-calls";
+
+const method = "clock";
+const answerTimeoutMs = 500;
+const askIntervalMs = 5_000;
+/** How long a jump must last before log time follows it. Members on one host share a clock, so a majority waits too. */
+const majorityPatienceMs = 60_000;
+const soloPatienceMs = 10 * 60_000;
+/** A step up to this size shortens the life of stored idempotent results too little to wait for them. */
+const smallStepMs = 10_000;
+/** A jump this soon after log time was taken from a single clock may correct that clock, so the doubt reaches back. */
+export const correctionWindowMs = 15 * 60_000;
+const recordedJumpsMax = 64;
+
+interface ClockSyncParts {
+  readonly member: {
+    readonly id: MemberId;
+    readonly leader: MemberId;
+    readonly isLeader: boolean;
+    readonly term: Term;
+    readonly state: StateMachine;
+    readonly calls: PeerCalls;
+    briefStatus(): BriefStatus;
+  };
+  readonly clock: Clock;
+  readonly logClock: LogClock;
+  /** Never rejects. */
+  readonly propose: (operation: Command["operation"]) => Promise<void>;
+  readonly report: MemberEvents["log"];
+}
+
+/** Another member's clocks, each minus this member's log time. */
+interface Reading {
+  readonly wallOffsetMs: number;
+  readonly logOffsetMs: number;
+}
+
+export class ClockSync {
+  /** True once other members have confirmed or set this member's log time. */
+  confirmed = false;
+  readonly #parts: ClockSyncParts;
+  #asked = { term: 0, atMs: -Infinity, offsetMs: 0 };
+  #asking = false;
+  #proposing = false;
+  /** The log time that was last taken from this member's clock alone. */
+  #unconfirmedSinceMs: number | undefined;
+  /** The leader's open disagreement with log time, and the monotonic time at which it began. */
+  #open: { readonly jump: ClockJump; readonly sinceMs: number } | undefined;
+  /** Jumps that log time has followed, and that are not in the record yet. */
+  #ended: ClockJump[] = [];
+  /** `fromMs` of the jumps that this member has recorded as open. */
+  readonly #opened = new Set<number>();
+  #agreedAtMs: number;
+
+  constructor(parts: ClockSyncParts) {
+    const { member, clock, logClock } = parts;
+    this.#parts = parts;
+    this.#agreedAtMs = this.#unconfirmedSinceMs = logClock.nowMs();
+    member.calls.answer(method, () =>
+      Promise.resolve(Buffer.from(JSON.stringify([clock.wallMs(), logClock.nowMs()]))),
+    );
+  }
+
+  /** False until the leader has compared its log time with the other clocks in this term. */
+  get isChecked(): boolean {
+    return this.#asked.term === this.#parts.member.term && !this.#asking;
+  }
+
+  /** Call this several times per second, and when the leader changes. */
+  check(): void {
+    const { member, clock, logClock, report } = this.#parts;
+    const offsetMs = logClock.offsetMs();
+    if (!member.isLeader) this.#open = undefined;
+    if (offsetMs === 0) this.#agreedAtMs = logClock.nowMs();
+    if (member.leader === noMember || this.#asking) return;
+    if (member.isLeader && this.isChecked) this.#record();
+    const asked = this.#asked;
+    const atMs = clock.monotonicMs();
+    const hasChanged = asked.term !== member.term || Math.abs(offsetMs - asked.offsetMs) > toleranceMs;
+    const isSettled = offsetMs === 0 && this.#open === undefined;
+    if (!hasChanged && (isSettled || atMs - asked.atMs < askIntervalMs)) return;
+    if (offsetMs !== 0 && asked.offsetMs === 0)
+      report("warn", "the system clock differs from log time; check NTP on this host", { offsetMs });
+    this.#asked = { term: member.term, atMs, offsetMs };
+    this.#asking = true;
+    void (member.isLeader ? this.#lead() : this.#follow()).finally(() => (this.#asking = false));
+  }
+
+  /** Undefined if the member does not answer in time, or runs a release without this call. */
+  async #read(id: MemberId): Promise<Reading | undefined> {
+    const { member, clock, logClock } = this.#parts;
+    const askedAtMs = clock.monotonicMs();
+    try {
+      const body = await member.calls.call(id, method, emptyBytes, answerTimeoutMs);
+      const [wallMs, logMs] = JSON.parse(Buffer.from(body).toString()) as [number, number];
+      const tripMs = clock.monotonicMs() - askedAtMs;
+      // After a pause of this process, the answer can arrive before the timeout fires.
+      if (tripMs > answerTimeoutMs) return undefined;
+      const ownMs = Math.round(logClock.nowMs() - tripMs / 2);
+      return { wallOffsetMs: wallMs - ownMs, logOffsetMs: logMs - ownMs };
+    } catch {
+      return undefined;
+    }
+  }
+
+  async #follow(): Promise<void> {
+    const { member, logClock } = this.#parts;
+    const reading = await this.#read(member.leader);
+    if (reading === undefined || member.isLeader) return;
+    if (!isNear(reading.logOffsetMs, 0)) logClock.step(reading.logOffsetMs);
+    this.#agreedAtMs = logClock.nowMs();
+    this.#confirm();
+  }
+
+  async #lead(): Promise<void> {
+    const { member, clock, logClock } = this.#parts;
+    const { voters } = member.briefStatus().configuration;
+    const readings = await Promise.all(voters.filter((id) => id !== member.id).map((id) => this.#read(id)));
+    if (!member.isLeader) return;
+    const others = readings.flatMap((reading) => reading?.wallOffsetMs ?? []);
+    const ownMs = logClock.offsetMs();
+    const all = [ownMs, ...others];
+    const quorum = Math.max(2, Math.floor(voters.length / 2) + 1);
+    const majorityMs = [0, ...all].find((one) => all.filter((other) => isNear(one, other)).length >= quorum);
+    const isBacked = majorityMs === undefined ? all.some((one) => isNear(one, 0)) : majorityMs === 0;
+    if (isBacked) {
+      this.#open = undefined;
+      this.#agreedAtMs = logClock.nowMs();
+      if (majorityMs !== undefined) this.#confirm();
+      return;
+    }
+    const offsetMs = majorityMs ?? ownMs;
+    if (this.#open === undefined || !isNear(this.#open.jump.offsetMs, offsetMs))
+      this.#open = { jump: this.#jumpBy(offsetMs), sinceMs: clock.monotonicMs() };
+    const lastedMs = clock.monotonicMs() - this.#open.sinceMs;
+    const isDue =
+      majorityMs === undefined
+        ? lastedMs >= soloPatienceMs && (Math.abs(offsetMs) <= smallStepMs || !this.#hasLiveResults())
+        : lastedMs >= majorityPatienceMs || (!this.confirmed && ownMs === 0);
+    if (!isDue) return;
+    this.#step(this.#open.jump, offsetMs);
+    if (majorityMs === undefined) this.#unconfirmedSinceMs = logClock.nowMs();
+    else this.#confirm();
+  }
+
+  #confirm(): void {
+    this.confirmed = true;
+    this.#unconfirmedSinceMs = undefined;
+  }
+
+  #hasLiveResults(): boolean {
+    const { member, logClock } = this.#parts;
+    return member.state.newestKeptMs + idempotencyKeptMs >= logClock.nowMs();
+  }
+
+  #jumpBy(offsetMs: number): ClockJump {
+    const { state } = this.#parts.member;
+    const setAtMs = this.#unconfirmedSinceMs ?? -Infinity;
+    const sinceMs = this.#agreedAtMs - setAtMs < correctionWindowMs ? setAtMs : this.#agreedAtMs;
+    const fromRevision = state.revisionAt(sinceMs) ?? Math.max(1, state.compactedRevision);
+    return { fromMs: sinceMs + Math.min(0, offsetMs), fromRevision, offsetMs };
+  }
+
+  #step(jump: ClockJump, byMs: number): void {
+    const { member, logClock, report } = this.#parts;
+    const end = { atMs: logClock.nowMs() + Math.max(0, byMs), revision: member.state.revision };
+    logClock.step(byMs);
+    this.#agreedAtMs = logClock.nowMs();
+    this.#open = undefined;
+    this.#ended.push({ ...jump, offsetMs: byMs, end });
+    report("warn", "log time was set after a lasting clock change", { offsetMs: byMs });
+  }
+
+  /** Brings the replicated record up to date. A failed proposal is repeated by the next check. */
+  #record(): void {
+    const { member, logClock, propose } = this.#parts;
+    const { records, revision, featureLevel } = member.state;
+    const record = records.get(...clockJumpsRecord);
+    const hasNews = this.#open !== undefined || this.#ended.length > 0;
+    if (this.#proposing || featureLevel < recordsLevel || (record === undefined && !hasNews)) return;
+    const stored = storedClockJumps(records);
+    this.#ended = this.#ended.filter((jump) => !stored.some((other) => Bun.deepEquals(jump, other)));
+    // An open jump of this member is replaced, or dropped if log time has proved right. The outcome of an earlier
+    // leader's jump is unknown, so its period stays uncertain.
+    const kept = stored
+      .filter((jump) => jump.end !== undefined || !this.#opened.has(jump.fromMs))
+      .map((jump) => ({
+        ...jump,
+        end: jump.end ?? { atMs: Math.max(logClock.nowMs(), member.state.timeMs), revision },
+      }));
+    const wanted = [...kept, ...this.#ended, ...(this.#open ? [this.#open.jump] : [])];
+    const value = JSON.stringify(wanted.slice(-recordedJumpsMax));
+    if (value === (record?.value ?? "[]")) return;
+    if (this.#open !== undefined) this.#opened.add(this.#open.jump.fromMs);
+    const [kind, name] = clockJumpsRecord;
+    const ifVersion = BigInt(record?.version ?? 0);
+    const change = { kind, name, ifVersion, byMember: true, ...(wanted.length > 0 && { value }) };
+    this.#proposing = true;
+    void propose({ case: "record", value: create(RecordChangeSchema, change) }).then(
+      () => (this.#proposing = false),
+    );
+  }
+}
+
+function isNear(aMs: number, bMs: number): boolean {
+  return Math.abs(aMs - bMs) <= toleranceMs;
+}
