@@ -48,8 +48,7 @@ export function sizeOf({ responses }: TxnResponse): { keys: number; bytes: numbe
   for (const { response } of responses) {
     if (response.case === "responseRange") add(response.value.kvs);
     else if (response.case === "responseDeleteRange") add(response.value.prevKvs);
-    else if (response.case === "responsePut" && response.value.prevKv !== undefined)
-      add([response.value.prevKv]);
+    else if (response.case === "responsePut") size.bytes += response.value.prevKv?.value.length ?? 0;
     else if (response.case === "responseTxn") {
       const inner = sizeOf(response.value);
       size.keys += inner.keys;
