@@ -12,6 +12,8 @@ const row = commandNamed(words[0]);
 
 if (words[0]?.startsWith("__complete"))
   await (await import("./command/completion/complete")).runComplete(name, words);
+else if (words[0] === "__backup-folder")
+  (await import("./backup/stores/folder-helper")).serveFolder(words[1] ?? "");
 else if (name === "etcdctl") await (await import("./command/ctl/ctl")).runCtl(words, name);
 else if (name === "etcdutl")
   process.exitCode = await (await import("./command/utl/etcdutl")).runEtcdutl(words, name);

@@ -30,8 +30,10 @@ export class Destinations {
     return catalog;
   }
 
-  probe(destination: string): Promise<void> {
-    return probe(this.catalog(destination).store);
+  async probe(destination: string): Promise<void> {
+    const { store } = this.catalog(destination);
+    await store.locate?.(true);
+    await probe(store);
   }
 
   async list(destination: string): Promise<Listing> {

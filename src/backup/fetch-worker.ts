@@ -17,10 +17,15 @@ export interface FetchJob {
   readonly checkpointBytes: number;
 }
 
-answerJobs<FetchJob>(({ destination, s3, plan, path, checkpointBytes }, tell, unwanted) =>
-  fetchSnapshot(openStore(destination, s3), plan, path, (done, total) => {
-    if (Atomics.load(unwanted, 0) === 1) throw new Error("given up");
-    requireRoom(dirname(path), statfsSync(dirname(path)), checkpointBytes);
-    tell(done, total);
-  }),
-);
+answerJobs<FetchJob>(async ({ destination, s3, plan, path, checkpointBytes }, tell, unwanted) => {
+  const store = openStore(destination, s3);
+  try {
+    return await fetchSnapshot(store, plan, path, (done, total) => {
+      if (Atomics.load(unwanted, 0) === 1) throw new Error("given up");
+      requireRoom(dirname(path), statfsSync(dirname(path)), checkpointBytes);
+      tell(done, total);
+    });
+  } finally {
+    await store.close?.();
+  }
+});

@@ -125,6 +125,7 @@ export class Runner {
 
   async #take(series: string, dueMs: number | undefined): Promise<Backup> {
     const { leader, catalog } = this;
+    await catalog.store.locate?.(true);
     const present = await catalog.settle(series, () => leader.confirm());
     // If a backup is ahead of the applied index, the cluster has lost entries, as after --force-new-cluster. New
     // backups would have lower log indexes, and retention would delete them as the oldest. So begin a new series.

@@ -14,7 +14,7 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import type { SeededRng } from "../../src/rng";
-import { ensureStrace, runToEnd } from "../tools/install";
+import { ensureDebianProgram, ensureStrace, runToEnd } from "../tools/install";
 
 const asRoot = process.getuid?.() === 0 ? [] : ["sudo", "-n"];
 
@@ -147,4 +147,44 @@ export function wipe(dir: string): void {
   mkdirSync(dir, { recursive: true });
   writeFileSync(join(dir, ".wiped"), "");
   rmSync(join(dir, ".wiped"));
+}
+
+/** An ext4 file system in an image file, which can be frozen. Needs root. */
+export class FreezableDisk implements AsyncDisposable {
+  #freezer: Bun.Subprocess<"pipe", "pipe"> | undefined;
+
+  constructor(readonly path: string) {
+    mkdirSync(path, { recursive: true });
+    writeFileSync(`${path}.image`, "");
+    truncateSync(`${path}.image`, 32 * 1024 ** 2);
+    runToEnd([ensureDebianProgram("mkfs.ext4", "e2fsprogs"), "-q", `${path}.image`]);
+    this.mount();
+    runToEnd([...asRoot, "chmod", "777", path]);
+  }
+
+  mount(): void {
+    runToEnd([...asRoot, "mount", "-o", "loop", `${this.path}.image`, this.path]);
+  }
+
+  unmount(): void {
+    runToEnd([...asRoot, "umount", "--lazy", this.path]);
+  }
+
+  /** Blocks all writes. The shell thaws the file system when its input closes, so also if this process is killed. */
+  async freeze(): Promise<void> {
+    const script = 'fsfreeze --freeze "$0" && echo frozen && { read -r line; fsfreeze --unfreeze "$0"; }';
+    this.#freezer = Bun.spawn([...asRoot, "sh", "-c", script, this.path], { stdin: "pipe", detached: true });
+    if ((await this.#freezer.stdout.getReader().read()).done) throw new Error(`cannot freeze ${this.path}`);
+  }
+
+  async thaw(): Promise<void> {
+    await this.#freezer?.stdin.end();
+    await this.#freezer?.exited;
+    this.#freezer = undefined;
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.thaw();
+    this.unmount();
+  }
 }

@@ -1,89 +1,130 @@
-/** Stores backups in a folder. All I/O is asynchronous, because the folder may be a network mount that hangs. */
-import { createReadStream } from "node:fs";
-import { mkdir, open, readdir, rename, rm, statfs } from "node:fs/promises";
-import { dirname, join } from "node:path";
+/** Stores backups in a folder. The folder may be a mount that hangs, so a helper process accesses it, with timeouts. */
+import { formatDurationMs } from "../../duration";
+import { systemClock } from "../../member/system";
 import { BackupError } from "../backup-error";
-import { requireRoom } from "./room";
+import { startFolderHelper } from "./folder-helper";
+import type { FolderHelper, FolderPorts } from "./folder-port";
 import type { Chunks, Store } from "./store";
 
-const chunkBytes = 512 * 1024;
-/** Bytes written between syncs. Syncing a whole snapshot at once would stall a Raft log on the same disk. */
-const syncBytes = 8 * 1024 ** 2;
+/** The timeout of one file operation. The largest writes or syncs 8 MiB. */
+export const folderTimeoutMs = 20_000;
 
-const problems: Readonly<Record<string, string>> = {
-  ENOSPC: "the disk has no room; free some space",
-  EDQUOT: "the disk's quota leaves no room; free some space",
-  EACCES: "this user has no permission there",
-  EROFS: "the file system is read-only",
-  ENOTDIR: "this is a file, not a folder",
-  EEXIST: "this is a file, not a folder",
-};
+const systemPorts: FolderPorts = { clock: systemClock, startHelper: startFolderHelper };
+
+/** One helper process and its use. */
+interface Session {
+  readonly helper: FolderHelper;
+  /** The number of reads, writes and other calls in progress. */
+  users: number;
+  hung: boolean;
+}
 
 export class FolderStore implements Store {
-  constructor(readonly destination: string) {}
+  #session: Session | undefined;
+
+  constructor(
+    readonly destination: string,
+    private readonly ports = systemPorts,
+  ) {}
+
+  async locate(create: boolean): Promise<string | undefined> {
+    using use = this.#use();
+    return await use.run((helper) => helper.locate(create));
+  }
 
   async list(folder: string): Promise<string[]> {
-    try {
-      return await readdir(join(this.destination, folder));
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === "ENOENT") return [];
-      throw this.#explained(error);
-    }
+    using use = this.#use();
+    return await use.run((helper) => helper.list(folder));
   }
 
   async *read(path: string): AsyncIterable<Uint8Array> {
+    using use = this.#use();
+    const file = await use.run((helper) => helper.open(path));
     try {
-      yield* createReadStream(join(this.destination, path), { highWaterMark: chunkBytes });
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== "ENOENT") throw this.#explained(error);
-      throw new BackupError("missing", `${this.destination} has no file ${path}`);
+      for (;;) {
+        const chunk = await use.run((helper) => helper.read(file));
+        if (chunk.length === 0) return;
+        yield chunk;
+      }
+    } finally {
+      await use.run((helper) => helper.close(file));
     }
   }
 
   async write(path: string, chunks: Chunks): Promise<void> {
-    const target = join(this.destination, path);
-    const unfinished = `${target}.part`;
+    using use = this.#use();
+    const file = await use.run((helper) => helper.create(path));
     try {
-      const made = await mkdir(dirname(target), { recursive: true, mode: 0o700 });
-      await writeSynced(unfinished, chunks);
-      await rename(unfinished, target);
-      for (let folder = dirname(target); ; folder = dirname(folder)) {
-        await using handle = await open(folder, "r");
-        await handle.sync();
-        if (made === undefined || folder.length < made.length) break;
-      }
+      for await (const chunk of chunks) await use.run((helper) => helper.append(file, chunk));
+      await use.run((helper) => helper.commit(file));
     } catch (error) {
-      await rm(unfinished, { force: true }).catch(() => {});
-      throw this.#explained(error);
+      // The first error says more than one from the cleanup.
+      await Promise.allSettled([use.run((helper) => helper.close(file))]);
+      throw error;
     }
   }
 
   async remove(path: string): Promise<void> {
+    using use = this.#use();
+    await use.run((helper) => helper.remove(path));
+  }
+
+  async close(): Promise<void> {
+    const session = this.#session;
+    if (session === undefined || session.users > 0 || session.hung) return;
+    this.#session = undefined;
+    session.helper.kill();
+    await this.#within(session, () => session.helper.exited);
+  }
+
+  #use(): Disposable & { run<Value>(operation: (helper: FolderHelper) => Promise<Value>): Promise<Value> } {
+    const session = (this.#session ??= this.#start());
+    session.users++;
+    return {
+      run: (operation) => this.#within(session, operation),
+      [Symbol.dispose]: () => void session.users--,
+    };
+  }
+
+  /** A hung helper is replaced only after it has exited, so that hung processes do not pile up. */
+  #start(): Session {
+    const forget = (): void => {
+      if (this.#session === session) this.#session = undefined;
+    };
+    const helper = this.ports.startHelper(this.destination, () => {
+      if (session.users > 0 || session.hung) return;
+      forget();
+      helper.kill();
+    });
+    const session: Session = { helper, users: 0, hung: false };
+    void helper.exited.then(forget);
+    return session;
+  }
+
+  async #within<Value>(
+    session: Session,
+    operation: (helper: FolderHelper) => Promise<Value>,
+  ): Promise<Value> {
+    if (session.hung) throw this.#hung();
+    const timeout = Promise.withResolvers<never>();
+    const cancel = this.ports.clock.after(folderTimeoutMs, () => {
+      session.hung = true;
+      session.helper.kill();
+      timeout.reject(this.#hung());
+    });
     try {
-      await rm(join(this.destination, path), { force: true });
+      return await Promise.race([operation(session.helper), timeout.promise]);
     } catch (error) {
-      throw this.#explained(error);
+      throw session.hung ? this.#hung() : error;
+    } finally {
+      cancel();
     }
   }
 
-  #explained(error: unknown): unknown {
-    const { code, message, syscall } = error as NodeJS.ErrnoException;
-    if (syscall === undefined) return error;
-    return new BackupError("unavailable", `${this.destination}: ${problems[code ?? ""] ?? message}`);
+  #hung(): BackupError {
+    return new BackupError(
+      "unavailable",
+      `${this.destination}: timed out after ${formatDurationMs(folderTimeoutMs)}; check whether its file system is frozen or its server is unreachable`,
+    );
   }
-}
-
-async function writeSynced(path: string, chunks: Chunks): Promise<void> {
-  await rm(path, { force: true });
-  await using file = await open(path, "wx", 0o600);
-  let unsyncedBytes = 0;
-  for await (const chunk of chunks) {
-    for (let at = 0; at < chunk.length;) at += (await file.write(chunk, at, chunk.length - at)).bytesWritten;
-    requireRoom(dirname(path), await statfs(path));
-    unsyncedBytes += chunk.length;
-    if (unsyncedBytes < syncBytes) continue;
-    await file.datasync();
-    unsyncedBytes = 0;
-  }
-  await file.sync();
 }

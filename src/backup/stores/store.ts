@@ -14,4 +14,11 @@ export interface Store {
   write(path: string, chunks: Chunks): Promise<void>;
   /** Removes a file. Succeeds if the file does not exist. */
   remove(path: string): Promise<void>;
+  /**
+   * Folders only. Returns the mount point of the folder's file system, or undefined if the folder does not exist. With
+   * `create`, a missing folder is created. No other method creates it.
+   */
+  locate?(create: boolean): Promise<string | undefined>;
+  /** Releases what the store holds while it is idle. A Worker must call this before it ends. */
+  close?(): Promise<void>;
 }

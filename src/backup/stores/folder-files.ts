@@ -1,0 +1,154 @@
+/** The file operations on a backup folder. Any of them may hang for good, so only the helper process runs them. */
+import {
+  type FileHandle,
+  mkdir,
+  open,
+  readdir,
+  readFile,
+  realpath,
+  rename,
+  rm,
+  stat,
+  statfs,
+} from "node:fs/promises";
+import { dirname, join } from "node:path";
+import { BackupError } from "../backup-error";
+import type { FolderOperations } from "./folder-port";
+import { requireRoom } from "./room";
+
+const chunkBytes = 512 * 1024;
+/** Bytes written between syncs. Syncing a whole snapshot at once would stall a Raft log on the same disk. */
+const syncBytes = 8 * 1024 ** 2;
+
+const problems: Readonly<Record<string, string>> = {
+  ENOSPC: "the disk has no room; free some space",
+  EDQUOT: "the disk's quota leaves no room; free some space",
+  EACCES: "this user has no permission there",
+  EROFS: "the file system is read-only",
+  ENOTDIR: "this is a file, not a folder",
+  EEXIST: "this is a file, not a folder",
+};
+
+interface OpenFile {
+  readonly handle: FileHandle;
+  /** The final path of a file that is being written. */
+  readonly target?: string;
+  unsyncedBytes: number;
+}
+
+export class FolderFiles implements FolderOperations {
+  readonly #open = new Map<number, OpenFile>();
+  #lastId = 0;
+
+  constructor(private readonly root: string) {}
+
+  async locate(create: boolean): Promise<string | undefined> {
+    const made = create ? await mkdir(this.root, { recursive: true, mode: 0o700 }) : undefined;
+    if (made !== undefined) {
+      for (let folder = this.root; folder.length >= made.length; folder = dirname(folder))
+        await syncFolder(dirname(folder));
+    }
+    const path = await unlessMissing(realpath(this.root));
+    return path === undefined ? undefined : mountPointOf(path);
+  }
+
+  async list(folder: string): Promise<string[]> {
+    return (await unlessMissing(readdir(join(this.root, folder)))) ?? [];
+  }
+
+  async open(path: string): Promise<number> {
+    const handle = await unlessMissing(open(join(this.root, path), "r"));
+    if (handle === undefined) throw new BackupError("missing", `${this.root} has no file ${path}`);
+    return this.#add({ handle, unsyncedBytes: 0 });
+  }
+
+  async read(file: number): Promise<Uint8Array> {
+    const { buffer, bytesRead } = await this.#open.get(file)!.handle.read(Buffer.allocUnsafe(chunkBytes));
+    // A copy, because a view would be sent with its whole buffer.
+    return new Uint8Array(buffer.subarray(0, bytesRead));
+  }
+
+  async create(path: string): Promise<number> {
+    const target = join(this.root, path);
+    // Not recursive: if the root has disappeared, it must not be recreated on whichever disk is below it.
+    if (dirname(target) !== this.root && (await unlessMissing(stat(dirname(target)))) === undefined) {
+      await mkdir(dirname(target), { mode: 0o700 });
+      await syncFolder(this.root);
+    }
+    await rm(`${target}.part`, { force: true });
+    return this.#add({ handle: await open(`${target}.part`, "wx", 0o600), target, unsyncedBytes: 0 });
+  }
+
+  async append(file: number, chunk: Uint8Array): Promise<void> {
+    const opened = this.#open.get(file)!;
+    for (let at = 0; at < chunk.length;)
+      at += (await opened.handle.write(chunk, at, chunk.length - at)).bytesWritten;
+    const folder = dirname(opened.target!);
+    requireRoom(folder, await statfs(folder));
+    opened.unsyncedBytes += chunk.length;
+    if (opened.unsyncedBytes < syncBytes) return;
+    await opened.handle.datasync();
+    opened.unsyncedBytes = 0;
+  }
+
+  async commit(file: number): Promise<void> {
+    const { handle, target } = this.#open.get(file)!;
+    await handle.sync();
+    await handle.close();
+    await rename(`${target}.part`, target!);
+    await syncFolder(dirname(target!));
+    this.#open.delete(file);
+  }
+
+  async close(file: number): Promise<void> {
+    const { handle, target } = this.#open.get(file)!;
+    this.#open.delete(file);
+    await handle.close();
+    if (target !== undefined) await rm(`${target}.part`, { force: true });
+  }
+
+  remove(path: string): Promise<void> {
+    return rm(join(this.root, path), { force: true });
+  }
+
+  /** Converts the failure of an operation to the error that users see. */
+  explain(error: unknown): BackupError {
+    if (error instanceof BackupError) return error;
+    const { code = "", message } = error as NodeJS.ErrnoException;
+    return new BackupError("unavailable", `${this.root}: ${problems[code] ?? message}`);
+  }
+
+  #add(file: OpenFile): number {
+    this.#open.set(++this.#lastId, file);
+    return this.#lastId;
+  }
+}
+
+async function unlessMissing<Value>(operation: Promise<Value>): Promise<Value | undefined> {
+  try {
+    return await operation;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "ENOENT") return undefined;
+    throw error;
+  }
+}
+
+async function syncFolder(path: string): Promise<void> {
+  await using handle = await open(path, "r");
+  await handle.sync();
+}
+
+/** Finds the nearest mount point above a path. Device numbers do not show bind mounts, but Linux's table does. */
+async function mountPointOf(path: string): Promise<string> {
+  const table = (await unlessMissing(readFile("/proc/self/mounts", "utf8"))) ?? "";
+  const mountPoints = new Set(table.split("\n").map((line) => unescapeOctal(line.split(" ")[1] ?? "")));
+  const { dev } = await stat(path);
+  let folder = path;
+  while (folder !== "/" && !mountPoints.has(folder) && (await stat(dirname(folder))).dev === dev)
+    folder = dirname(folder);
+  return folder;
+}
+
+function unescapeOctal(text: string): string {
+  return text.replace(/\\(\d{3})/g, (_, octal: string) => String.fromCharCode(parseInt(octal, 8)));
+}
