@@ -185,6 +185,19 @@ export function requestTransfer(core: Core, to: MemberId): TransferResult {
   return { ok: true };
 }
 
+/** After resigning, a member lets this many election timeouts pass before its own timeout starts. */
+const abstainTimeouts = 4;
+
+/**
+ * Steps down without a successor. This member has the longest log and would win the next election, so it campaigns only
+ * if the others fail to elect a leader.
+ */
+export function resign(core: Core): void {
+  if (core.role !== "leader") return;
+  core.becomeFollower(core.term, noMember);
+  core.electionElapsed = -abstainTimeouts * core.options.electionTicks;
+}
+
 function sendTimeoutNow(core: Core, to: MemberId): void {
   core.sendNow.push({ kind: "timeout-now", from: core.id, to, term: core.term });
 }

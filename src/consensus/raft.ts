@@ -27,6 +27,7 @@ import {
   readIndexWith,
   requestRead,
   requestTransfer,
+  resign,
   snapshotSent,
   tickLeader,
 } from "./leader";
@@ -160,6 +161,11 @@ export class Raft {
    */
   readIndexWith(follower: MemberId, term: Term): LogIndex | undefined {
     return readIndexWith(this.#core, follower, term);
+  }
+
+  /** Makes a leader a follower, so that the others elect a new leader after their election timeout. */
+  resign(): void {
+    resign(this.#core);
   }
 
   /** Call this when the leader's process seems to have ended: its connections have closed, and new ones are refused. */

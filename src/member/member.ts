@@ -27,6 +27,7 @@ import { type Author, Envelopes } from "./requests/envelopes";
 import { PeerRouter } from "./requests/peer-router";
 import { FeatureLevel } from "./membership/feature-level";
 import { LeaderTransfer } from "./membership/leader-transfer";
+import { ReplicationCheck } from "./membership/replication-check";
 import { Headers } from "./headers";
 import { Housekeeping } from "./housekeeping";
 import type { Lessor } from "./leases/lessor";
@@ -334,8 +335,13 @@ export class Member {
     });
     this.#configurationChanged();
     this.#timers.every(this.options.heartbeatIntervalMs, () => {
-      this.#router.checkLeader();
-      this.#raft.tick();
+      // Raft's state cannot be trusted after an exception. The other timers only run checks that can be repeated.
+      try {
+        this.#router.checkLeader();
+        this.#raft.tick();
+      } catch (error) {
+        return this.#fatal(error);
+      }
       this.#leaderTransfer.check();
       this.#loop.wake();
     });
@@ -344,6 +350,16 @@ export class Member {
       this.#clockSync.check();
     });
     this.#timers.every(500, () => this.#sweep());
+    const replication = new ReplicationCheck({
+      clock,
+      raft: this.#raft,
+      calls: this.calls,
+      electionTimeoutMs: this.options.electionTimeoutMs,
+      isDiskIdle: () => !this.space.isShort && !this.isStuck && this.#loop.unpersistedSinceMs === undefined,
+      wake: () => this.#loop.wake(),
+      warn: (message, fields) => this.#events.log("warn", message, fields),
+    });
+    this.#timers.every(500, () => replication.check());
     const { state, options } = this;
     state.moments.bytesMax = Math.floor(
       (options.quotaBytes < 0 ? quotaBytesDefault : options.quotaBytes) / 10,
