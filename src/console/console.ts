@@ -6,6 +6,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Admission } from "../api/admission";
 import type { Call } from "../api/call";
 import { nobody } from "../api/caller";
+import { Gate } from "../api/gate";
 import { ownCall, PlainCall } from "../api/plain-call";
 import type { HttpObserver } from "../api/observer";
 import { InvariantError } from "../assert";
@@ -31,6 +32,7 @@ import type {
   Page,
   PageContent,
   PageRequest,
+  PostRequest,
   Section,
   Theme,
 } from "./page";
@@ -47,7 +49,9 @@ import { type Use, withoutForbidden } from "./permitted-links";
 import { SignIn } from "./sign-in";
 
 const consolePath = "/ui";
-const bodyBytesMaxDefault = 2 * 1024 * 1024;
+const bodyBytesMaxDefault = 512 * 1024;
+/** The size limit for forms that need no login. */
+const openBodyBytesMax = 64 * 1024;
 /**
  * Pages in these console sections need the cluster status only for the status bar. So they accept a cached status that
  * is up to `stripAgeMsMax` old.
@@ -150,6 +154,8 @@ export class Console implements RestHandler {
   readonly #pages = routesOf(pages);
   readonly #actions = routesOf(actions);
   readonly #budget = { heldBytes: 0 };
+  /** Limits how many large forms are in memory, from their first byte until their action has ended. */
+  readonly #largeForms = new Gate(2, 32);
   #requests = 0;
   #strip: { readonly html: Html; readonly atMs: number } | undefined;
 
@@ -330,33 +336,49 @@ export class Console implements RestHandler {
   }
 
   async #act(visit: Visit): Promise<Answer> {
-    const { node, path, session } = visit;
-    const found = find(this.#actions, path);
+    const { node } = visit;
+    const found = find(this.#actions, visit.path);
     if (found === undefined) throw new Problem("not-found", "There is no such action.");
-    this.#checkPermission(visit.call, found.row);
-    const fields = found.row.streamed === true ? node.header("keelson-form") : undefined;
-    const form = await (fields === undefined
-      ? Form.read(
-          node.header("content-type"),
-          await node.readBody(found.row.bodyBytesMax ?? bodyBytesMaxDefault),
-        )
-      : Form.read("application/x-www-form-urlencoded", Buffer.from(fields, "latin1")));
-    if (!isFormOf(session, form.text("form-token"))) {
+    const { row, parameters } = found;
+    this.#checkPermission(visit.call, row);
+    const fields = row.streamed === true ? node.header("keelson-form") : undefined;
+    if (fields !== undefined) {
+      const form = await Form.read("application/x-www-form-urlencoded", Buffer.from(fields, "latin1"));
+      return this.#run(visit, row, parameters, { form, pieces: node.pieces() });
+    }
+    const bytesMax = row.permission === "open" ? openBodyBytesMax : (row.bodyBytesMax ?? bodyBytesMaxDefault);
+    const readAndRun = async (): Promise<Answer> => {
+      const form = await Form.read(node.header("content-type"), await node.readBody(bytesMax));
+      return this.#run(visit, row, parameters, { form });
+    };
+    const expectedBytes = Math.min(bytesMax, Number(node.header("content-length") ?? bytesMax));
+    if (expectedBytes <= bodyBytesMaxDefault) return readAndRun();
+    return this.#largeForms.pass(() => {
+      // The body of a request that was closed while it waited would never end.
+      if (node.message.destroyed) throw refuse("canceled");
+      return readAndRun();
+    });
+  }
+
+  async #run(
+    visit: Visit,
+    action: Action,
+    parameters: Record<string, string>,
+    posted: Pick<PostRequest, "form" | "pieces">,
+  ): Promise<Answer> {
+    const { node, path, session } = visit;
+    if (!isFormOf(session, posted.form.text("form-token"))) {
       throw new Problem("forbidden", "This form was not made for this browser's session.", {
         fix: "Reload the page and send the form again. Cookies have to be on.",
       });
     }
-    const request = {
-      ...this.#request(visit, found.parameters),
-      form,
-      ...(fields === undefined ? {} : { pieces: node.pieces() }),
-    };
+    const request = { ...this.#request(visit, parameters), ...posted };
     if (path === loginPath) return await this.#logIn(visit, request);
     if (path === "/logout") {
       this.#clicks.forget(session.id);
       return redirect(consolePath + loginPath, [this.#sessions.end(session, originOf(node))]);
     }
-    return this.#finished(visit, request, found.row, await found.row.run(request));
+    return this.#finished(visit, request, action, await action.run(request));
   }
 
   async #logIn(visit: Visit, request: PageRequest & { readonly form: Form }): Promise<Answer> {

@@ -1,6 +1,6 @@
 /** Reads the fields of a posted form. They are bytes, because browsers may send text that is not UTF-8. */
 import { Problem } from "../transport/http/problem";
-import { queryParameters } from "../transport/http/raw-target";
+import { type FormPart, multipartParts, urlEncodedParts } from "./form-parts";
 
 const utf8 = new TextDecoder("utf-8", { fatal: false });
 
@@ -10,40 +10,24 @@ interface UploadedFile {
 }
 
 export class Form {
-  readonly #fields: ReadonlyMap<string, readonly Uint8Array[]>;
-  readonly #files: ReadonlyMap<string, UploadedFile>;
+  readonly #fields = new Map<string, Uint8Array[]>();
+  readonly #files = new Map<string, UploadedFile>();
 
-  private constructor(
-    fields: ReadonlyMap<string, readonly Uint8Array[]>,
-    files: ReadonlyMap<string, UploadedFile>,
-  ) {
-    this.#fields = fields;
-    this.#files = files;
+  private constructor(parts: readonly FormPart[]) {
+    for (const { name, fileName, bytes } of parts) {
+      if (fileName !== undefined) this.#files.set(name, { name: fileName, bytes });
+      else if (this.#fields.get(name)?.push(bytes) === undefined) this.#fields.set(name, [bytes]);
+    }
   }
 
-  /** Parses a URL-encoded or multipart form. Throws a Problem for any other content type. */
+  /** Parses a URL-encoded or multipart form. Throws a Problem if it is invalid or has any other content type. */
   static async read(contentType: string | undefined, body: Uint8Array): Promise<Form> {
-    if (/^application\/x-www-form-urlencoded\s*(?:;|$)/i.test(contentType ?? "")) {
-      return new Form(queryParameters(Buffer.from(body).toString("latin1")), new Map());
-    }
-    if (/^multipart\/form-data\s*;/i.test(contentType ?? "")) return Form.#multipart(contentType!, body);
+    const bytes = Buffer.from(body.buffer, body.byteOffset, body.length);
+    if (/^application\/x-www-form-urlencoded\s*(?:;|$)/i.test(contentType ?? ""))
+      return new Form(await urlEncodedParts(bytes));
+    if (/^multipart\/form-data\s*;/i.test(contentType ?? ""))
+      return new Form(await multipartParts(contentType!, bytes));
     throw new Problem("unsupported-media-type", `A form was expected, not ${contentType ?? "nothing"}.`);
-  }
-
-  static async #multipart(contentType: string, body: Uint8Array): Promise<Form> {
-    const fields = new Map<string, Uint8Array[]>();
-    const files = new Map<string, UploadedFile>();
-    let data: Awaited<ReturnType<Response["formData"]>>;
-    try {
-      data = await new Response(Buffer.from(body), { headers: { "content-type": contentType } }).formData();
-    } catch {
-      throw new Problem("bad-body", "The form's parts cannot be told apart.");
-    }
-    for (const [name, value] of data.entries()) {
-      if (typeof value === "string") fields.set(name, [...(fields.get(name) ?? []), Buffer.from(value)]);
-      else files.set(name, { name: value.name, bytes: new Uint8Array(await value.arrayBuffer()) });
-    }
-    return new Form(fields, files);
   }
 
   /** The bytes of a field. Browsers send line ends of text areas as CR LF. */

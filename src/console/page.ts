@@ -129,7 +129,10 @@ export interface Action {
    * clicks as a script".
    */
   readonly personal?: boolean;
-  /** The maximum size of the posted form, in bytes. Default 2 MiB. */
+  /**
+   * The maximum size of the posted form, in bytes. Default 512 KiB. Raise it only together with the permission "write"
+   * or "root", which is checked before the body is read.
+   */
   readonly bodyBytesMax?: number;
   /**
    * Whether the browser's JavaScript may stream a file of any size as the request body. The form fields are then sent

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { byteField } from "../../transport/http/byte-fields";
-import { type ImportedKey, readImport } from "./import-file";
+import { type ImportedKey, readImport, readYamlImport } from "./import-file";
 
 const keys = fc.uniqueArray(
   fc.record({ key: fc.uint8Array({ minLength: 1, maxLength: 8 }), value: fc.uint8Array({ maxLength: 12 }) }),
@@ -136,4 +136,54 @@ test("what is wrong is said with its place", async () => {
   );
   expect(await problem('{"key":"plain text!","create_revision":2,"value":"MQ=="}')).toContain("not base64");
   expect(await problem(Buffer.from([0xff, 0x0a]))).toContain("UTF-8");
+});
+
+describe("keys from Consul", () => {
+  test("are decoded, from consul kv export and from the HTTP API", async () => {
+    const expected = { "web/port": "8443", "web/": "" };
+    const exported = [
+      { key: "web/port", flags: 0, value: base64("8443") },
+      { key: "web/", flags: 0, value: "" },
+    ];
+    const fromApi = [
+      { LockIndex: 0, Key: "web/port", Flags: 0, Value: base64("8443"), ModifyIndex: 9 },
+      { LockIndex: 0, Key: "web/", Flags: 0, Value: null, ModifyIndex: 8 },
+    ];
+    for (const entries of [exported, fromApi]) {
+      expect(await texts(JSON.stringify(entries, undefined, "\t"))).toEqual(expected);
+      expect(await doubt(JSON.stringify(entries))).toBeUndefined();
+    }
+  });
+
+  test("lose their flags with a warning, and must be base64", async () => {
+    expect(await doubt('[{"key":"a","flags":42,"value":"MQ=="}]')).toContain("flags, which are not imported");
+    expect(await problem('[{"key":"a","flags":0,"value":"plain text"}]')).toContain(
+      'Line 1: "value" is not base64',
+    );
+  });
+});
+
+test("files in other formats are rejected as such", async () => {
+  expect(await problem("PORT=8443\n")).toContain("not JSON");
+  expect(await problem('{"web/port":"8443"}')).toContain('no fields "key" and "value"');
+});
+
+test("a YAML value that was read as a comment gets a warning", async () => {
+  const doubtOf = async (file: string) => (await readYamlImport(Buffer.from(file))).doubt;
+  expect(await doubtOf("a: 1\ncolor: #00ff00\n")).toContain("Line 2: the value is empty");
+  expect(await doubtOf('a: # none\nb: "" #none\nc: "#00ff00"\nd:\n#e: 1\n')).toBeUndefined();
+});
+
+test("an entry that would need much memory to parse is rejected", async () => {
+  expect(await problem(`{"key":"a","value":"","more":[${"{},".repeat(100_000)}{}]}`)).toContain(
+    "too many fields",
+  );
+  const escapes = '\\"'.repeat(200_000);
+  expect((await texts(`{"key":"a","value":"${escapes}"}`))["a"]).toHaveLength(200_000);
+  await expect(readYamlImport(Buffer.from(`a: |\n${"  \n".repeat(300_001)}`))).rejects.toThrow(
+    "300000 lines",
+  );
+  await expect(readYamlImport(Buffer.from(`a: 1\n${"#\n".repeat(60_000)}`))).rejects.toThrow(
+    "too many comments",
+  );
 });

@@ -1,30 +1,37 @@
 /**
- * Parses files for the key import. Accepts the output of the console's export, the REST API, etcdctl and the /v3
- * gateway. A JSON file has either one top-level object per key, or an array of such objects.
+ * Parses files for the key import. Accepts the output of the console's export, the REST API, etcdctl, the /v3
+ * gateway and Consul. A JSON file has either one top-level object per key, or an array of such objects.
+ * Parsing blocks, so the server does it in a Worker (`uploaded-keys.ts`).
  */
 import { BadText, readSavedText } from "../../saved-text";
 import { kindOf, optionalBytes, requiredKey } from "../../transport/http/byte-fields";
 import { Problem } from "../../transport/http/problem";
 import { BadJson, readJson } from "../../transport/http/strict-json";
 import { base64UrlDecode } from "../../transport/http/raw-target";
-import { jsonPieces } from "./json-pieces";
-import { pacer } from "../pacer";
+import { bytesOutsideStrings, jsonPieces } from "./json-pieces";
 
 export interface ImportedKey {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
 }
 
-interface ImportFile {
+export interface ImportFile {
   readonly keys: readonly ImportedKey[];
-  /** Why the file may be incomplete. Undefined if there is no reason to think so. */
+  /** Why the keys may be incomplete or not as intended. Undefined if there is no reason to think so. */
   readonly doubt: string | undefined;
+  /** The product whose format the file has, if that format encodes values in base64. */
+  readonly decodedFrom: "etcd" | "Consul" | undefined;
 }
 
 /** The largest number of keys in a file. */
 export const importKeysMax = 200_000;
 /** The size limit for files in encodings other than UTF-8. Such a file is converted in memory in one step. */
 const otherEncodingBytesMax = 4 * 1024 * 1024;
+
+/** The limit for everything in one JSON object that is outside of strings. It bounds the memory that parsing needs. */
+const structureBytesMax = 256 * 1024;
+
+const yamlFix = "To import lines of “key: value”, give the file a name that ends in .yaml.";
 
 const cutText = "The file lacks the line that ends an export, so it may have been cut off.";
 
@@ -37,9 +44,9 @@ function isObject(value: unknown): value is Fields {
 /** Parses a JSON or NDJSON file. If it is invalid, throws a Problem that gives the line number. */
 export async function readImport(file: Uint8Array): Promise<ImportFile> {
   const found = new Found();
-  const pace = pacer();
-  for (const { kind, bytes, line } of jsonPieces(plainText(file), ["keys", "kvs"])) {
-    await pace();
+  for (const { kind, bytes, line } of jsonPieces(jsonText(file), ["keys", "kvs"])) {
+    if (bytes.length > structureBytesMax && bytesOutsideStrings(bytes) > structureBytesMax)
+      throw refused(`Line ${line}: The entry has too many fields. Write one object for each key`);
     const value = within(line, () => readJson(bytes));
     // Three kinds of object are metadata instead of keys:
     // - the last line of an NDJSON export
@@ -63,14 +70,15 @@ export const yamlEnd = "# End of the export:";
 export async function readYamlImport(file: Uint8Array): Promise<ImportFile> {
   const { yamlEntries } = await import("./yaml-file");
   const found = new Found();
-  const pace = pacer();
   const text = Buffer.from(plainText(file));
-  for (const { key, value, line } of yamlEntries(text)) {
+  let commented: string | undefined;
+  for (const { key, value, line, isCommentedOut } of yamlEntries(text)) {
     within(line, () => found.keep({ key, value }));
-    await pace();
+    if (isCommentedOut)
+      commented ??= `Line ${line}: the value is empty, because # starts a comment. If it is part of the value, put the value in quotes.`;
   }
   const isCut = text.subarray(0, yamlStart.length).includes(yamlStart) && !text.includes(`\n${yamlEnd}`);
-  return { ...found.file(), doubt: isCut ? cutText : undefined };
+  return { ...found.file(), doubt: isCut ? cutText : commented };
 }
 
 class Found {
@@ -78,6 +86,8 @@ class Found {
   #ended: Fields | undefined;
   #lines = false;
   #ofEtcd = false;
+  #ofConsul = false;
+  #hasConsulFlags = false;
   #anyValue = false;
 
   end(said: Fields): void {
@@ -109,9 +119,30 @@ class Found {
       return { key: etcdBytes(value, "key"), value: etcdBytes(value, "value") };
     }
     this.#anyValue = true;
+    // `consul kv export` writes the first form, and Consul's HTTP API the second. Only the value is in base64.
+    if (typeof value["flags"] === "number")
+      return this.#consulEntry(value["key"], value["value"], value["flags"]);
+    if (typeof value["Flags"] === "number")
+      return this.#consulEntry(value["Key"], value["Value"], value["Flags"]);
+    if (!["key", "key64", "value", "value64"].some((name) => name in value))
+      throw new Problem("bad-body", 'The object has no fields "key" and "value".', {
+        fix: 'Write one object for each key: {"key":"app/port","value":"5432"}.',
+      });
     const content = optionalBytes(value, "value");
     if (content === undefined) throw refused('"value" or "value64" is missing');
     return { key: requiredKey(value), value: content };
+  }
+
+  #consulEntry(key: unknown, value: unknown, flags: number): ImportedKey {
+    this.#ofConsul = true;
+    this.#hasConsulFlags ||= flags !== 0;
+    const bytes = base64Bytes(value);
+    if (bytes === undefined) {
+      throw new Problem("bad-body", '"value" is not base64, as Consul writes it beside "flags".', {
+        fix: 'If the value is plain text, remove the field "flags".',
+      });
+    }
+    return { key: requiredKey({ key }), value: bytes };
   }
 
   file(): ImportFile {
@@ -120,15 +151,20 @@ class Found {
         fix: 'Export the values as well. Where they are meant to be empty, write "value":"".',
       });
     }
-    return { keys: [...this.#keys.values()], doubt: this.#doubt() };
+    const lostFlags = "Some keys have Consul flags, which are not imported.";
+    return {
+      keys: [...this.#keys.values()],
+      doubt: this.#doubt() ?? (this.#hasConsulFlags ? lostFlags : undefined),
+      decodedFrom: this.#ofConsul ? "Consul" : this.#ofEtcd ? "etcd" : undefined,
+    };
   }
 
   #doubt(): string | undefined {
     const there = this.#keys.size;
     if (this.#ended === undefined) {
       if (!this.#lines) return undefined;
-      return this.#ofEtcd
-        ? "Lines from etcdctl do not say how many there have to be. Compare the number of keys."
+      return this.#ofEtcd || this.#ofConsul
+        ? `Lines from ${this.#ofEtcd ? "etcdctl" : "Consul"} do not say how many there have to be. Compare the number of keys.`
         : cutText;
     }
     const { count, more } = this.#ended;
@@ -136,6 +172,16 @@ class Found {
       return `The file speaks of ${String(count)} keys and has ${there}: it was cut, or is one page of a list.`;
     return more === true ? "The file is one page of a list: it says that there is more." : undefined;
   }
+}
+
+/** Like {@link plainText}, but names the supported formats if the file is plainly not JSON. */
+function jsonText(file: Uint8Array): Uint8Array {
+  const text = plainText(file);
+  const first = text.find((byte) => byte > 0x20);
+  if (first === undefined || first === 0x7b || first === 0x5b) return text;
+  throw new Problem("bad-body", "The file is not JSON: it does not start with { or [.", {
+    fix: `Export from etcd with etcdctl get -w json. ${yamlFix}`,
+  });
 }
 
 /** Converts the file to UTF-8 without a byte-order mark. Throws a Problem. */
@@ -160,11 +206,17 @@ function plainText(file: Uint8Array): Uint8Array {
   }
 }
 
+/** Decodes a JSON field in base64. A missing field or null is empty. Undefined if the field is not base64. */
+function base64Bytes(field: unknown): Uint8Array | undefined {
+  const text = field ?? "";
+  return typeof text === "string"
+    ? base64UrlDecode(text.replaceAll("+", "-").replaceAll("/", "_"))
+    : undefined;
+}
+
 /** Reads bytes in etcd's JSON format (base64). Throws a Problem. */
 function etcdBytes(value: Fields, name: "key" | "value"): Uint8Array {
-  const text = value[name] ?? "";
-  const bytes =
-    typeof text === "string" ? base64UrlDecode(text.replaceAll("+", "-").replaceAll("/", "_")) : undefined;
+  const bytes = base64Bytes(value[name]);
   if (bytes === undefined)
     throw refused(`"${name}" is not base64, as etcd writes it beside "create_revision"`);
   if (name === "key" && bytes.length === 0) throw refused('"key" is missing');

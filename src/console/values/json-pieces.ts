@@ -45,6 +45,18 @@ export function* jsonPieces(bytes: Uint8Array, lists: readonly string[]): Genera
   }
 }
 
+/** Counts the bytes of a JSON text that are not the content of a string. */
+export function bytesOutsideStrings(bytes: Uint8Array): number {
+  let count = 0;
+  let inString = false;
+  for (let at = 0; at < bytes.length; at++) {
+    if (bytes[at] === quote) inString = !inString;
+    else if (inString && bytes[at] === backslash) at++;
+    if (!inString) count++;
+  }
+  return count;
+}
+
 class Scan {
   at = 0;
   line = 1;

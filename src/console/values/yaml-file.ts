@@ -3,9 +3,13 @@ import { isMap, isScalar, Lexer, parseDocument, stringify } from "yaml";
 import { toBinaryString, utf8Text } from "../../bytes";
 import { Problem } from "../../transport/http/problem";
 
-/** Limits per entry, because parsing blocks the event loop. Long strings parse quickly, many tokens do not. */
+/** Limits per entry. The parser needs hundreds of bytes of memory for each token and each line. */
 const entryCharactersMax = 8 * 1024 ** 2;
 const entryTokensMax = 100;
+const entryFillerTokensMax = 100_000;
+const entryLinesMax = 300_000;
+/** Longer values are exported as quoted strings, so that no export exceeds `entryLinesMax`. */
+const blockCharactersMax = 256 * 1024;
 
 function scalar(bytes: Uint8Array): string {
   const text = utf8Text(bytes);
@@ -22,7 +26,8 @@ export function yamlEntry(key: Uint8Array, value: Uint8Array): string {
   const name = scalar(key);
   const quoted = scalar(value);
   const text = quoted.startsWith('"') ? utf8Text(value)! : "";
-  const isBlock = /^\S/.test(text) && /\S\n$/.test(text) && !/\r|[ \t]\n/.test(text);
+  const isBlock =
+    text.length <= blockCharactersMax && /^\S/.test(text) && /\S\n$/.test(text) && !/\r|[ \t]\n/.test(text);
   const written = isBlock ? `|\n${text.replace(/^(?=.)/gm, "  ")}` : `${quoted}\n`;
   return name.length > 1_000 ? `? ${name}\n: ${written}` : `${name}: ${written}`;
 }
@@ -31,7 +36,8 @@ export function yamlEntry(key: Uint8Array, value: Uint8Array): string {
 function* entryTexts(file: Buffer): Generator<{ readonly bytes: Buffer; readonly line: number }> {
   let [start, startLine, line] = [0, 1, 1];
   for (let end = file.indexOf(0x0a); end !== -1; end = file.indexOf(0x0a, end + 1)) {
-    line++;
+    if (++line - startLine > entryLinesMax)
+      throw new Problem("bad-body", `Line ${startLine}: The entry has more than ${entryLinesMax} lines.`);
     if (/^(?:[ \t\r\n#]|:\s|$)/.test(toBinaryString(file.subarray(end + 1, end + 3)))) continue;
     yield { bytes: file.subarray(start, end + 1), line: startLine };
     [start, startLine] = [end + 1, line];
@@ -39,10 +45,16 @@ function* entryTexts(file: Buffer): Generator<{ readonly bytes: Buffer; readonly
   yield { bytes: file.subarray(start), line: startLine };
 }
 
+interface YamlEntry {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+  readonly line: number;
+  /** True for an entry such as `color: #ff0000`, whose value is empty because it was read as a comment. */
+  readonly isCommentedOut: boolean;
+}
+
 /** Reads the entries of a file. Values are taken as written: 1.10 stays "1.10". Throws Problems. */
-export function* yamlEntries(
-  file: Uint8Array,
-): Generator<{ readonly key: Uint8Array; readonly value: Uint8Array; readonly line: number }> {
+export function* yamlEntries(file: Uint8Array): Generator<YamlEntry> {
   for (const { bytes, line } of entryTexts(Buffer.from(file.buffer, file.byteOffset, file.length))) {
     const refused = (what: string): Problem => new Problem("bad-body", `Line ${line}: ${what}.`);
     const notFlat =
@@ -51,8 +63,13 @@ export function* yamlEntries(
     if (text === undefined || text.includes("\0")) throw refused("It is not UTF-8 text");
     if (text.startsWith("%YAML ")) continue;
     if (text.length > entryCharactersMax) throw refused("The entry is larger than 8 MiB");
-    const tokens = new Lexer().lex(text).filter((token) => !/^(?:#|\s*$)/.test(token));
-    if (tokens.drop(entryTokensMax).next().done !== true) throw refused(notFlat);
+    const tokens = new Lexer()
+      .lex(text)
+      .take(entryFillerTokensMax + 1)
+      .toArray();
+    if (tokens.filter((token) => !/^(?:#|\s*$)/.test(token)).length > entryTokensMax) throw refused(notFlat);
+    if (tokens.length > entryFillerTokensMax)
+      throw refused("The entry has too many comments and blank lines");
     const { contents, errors } = parseDocument(text, {
       schema: "failsafe",
       customTags: ["binary"],
@@ -66,6 +83,10 @@ export function* yamlEntries(
       if (!isScalar(node)) throw refused(notFlat);
       return node.value instanceof Uint8Array ? node.value : Buffer.from(String(node.value ?? ""));
     };
-    for (const { key, value } of contents.items) yield { key: bytesOf(key), value: bytesOf(value), line };
+    for (const { key, value } of contents.items) {
+      const isEmpty = isScalar(value) && value.type === "PLAIN" && value.value === "";
+      const isCommentedOut = isEmpty && /^[^\n]*: +#\S/.test(text.slice(0, 2_000));
+      yield { key: bytesOf(key), value: bytesOf(value), line, isCommentedOut };
+    }
   }
 }

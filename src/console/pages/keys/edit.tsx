@@ -270,7 +270,7 @@ function draftOf({ form }: PostRequest): Draft {
 export const previewValue: Action = {
   path: "/key/preview",
   section: "keys",
-  permission: "read",
+  permission: "write",
   bodyBytesMax: formBytesMax,
   async run(request): Promise<Outcome> {
     const { form, services } = request;
@@ -414,7 +414,7 @@ function putCommands(
 export const reviseValue: Action = {
   path: "/key/revise",
   section: "keys",
-  permission: "read",
+  permission: "write",
   bodyBytesMax: formBytesMax,
   async run(request): Promise<Outcome> {
     const draft = draftOf(request);

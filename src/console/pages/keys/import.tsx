@@ -6,11 +6,12 @@ import { Checkbox, Field, Form } from "../../components/form";
 import { type Command, Commands, Fact } from "../../components/values";
 import type { Action, Outcome, Page, PageContent, PageRequest } from "../../page";
 import { countOf, plural } from "../../text";
-import { importKeysMax, readImport, readYamlImport } from "../../values/import-file";
+import { importKeysMax } from "../../values/import-file";
+import { readUploadedKeys } from "../../values/uploaded-keys";
 import { plainLine } from "../../values/visible";
 import { StaleNotice } from "./banners";
 import { curl } from "./commands";
-import { planWrites } from "./plan";
+import { planWrites, type WritePlan } from "./plan";
 import { writesSome } from "./rights";
 import { planContent } from "./write";
 
@@ -40,7 +41,7 @@ function importContent(request: PageRequest, fresh: boolean, problem?: string): 
             label="File"
             for="file"
             problem={problem}
-            help={`An export, the output of etcdctl get -w json, or a .yaml file with lines of “key: value”. At most 32 MiB and ${countOf(importKeysMax)} keys.`}
+            help={`An export, the output of etcdctl get -w json or consul kv export, or a .yaml file with lines of “key: value”. At most 32 MiB and ${countOf(importKeysMax)} keys.`}
           >
             <input
               id="file"
@@ -79,7 +80,7 @@ function importCommands({ origin }: PageRequest): Command[] {
 export const previewImport: Action = {
   path: "/keys/import/preview",
   section: "keys",
-  permission: "read",
+  permission: "write",
   bodyBytesMax: fileBytesMax + 64 * 1024,
   async run(request): Promise<Outcome> {
     const { form, services } = request;
@@ -88,22 +89,27 @@ export const previewImport: Action = {
     if (file === undefined || file.bytes.length === 0) {
       return { kind: "page", content: importContent(request, fresh, "Choose a file that is not empty.") };
     }
-    let read: Awaited<ReturnType<typeof readImport>>;
+    let read: Awaited<ReturnType<typeof readUploadedKeys>>;
+    let plan: WritePlan;
     try {
-      read = await (/\.ya?ml$/i.test(file.name) ? readYamlImport : readImport)(file.bytes);
+      read = await readUploadedKeys(file.name, file.bytes);
+      plan = await planWrites(request, read.keys, form.text("overwrite") !== undefined);
     } catch (error) {
       if (!(error instanceof Problem)) throw error;
       const problem = [error.message, error.details.fix, "Nothing was written."].filter(Boolean).join(" ");
       return { kind: "page", content: importContent(request, fresh, problem) };
     }
-    const plan = await planWrites(request, read.keys, form.text("overwrite") !== undefined);
     const content = planContent(request, plan, {
       verb: "Import",
       done: "imported",
       fresh,
       warning: read.doubt,
+      showsValues: true,
       facts: (
-        <Fact label="File" help={`${plural(read.keys.length, "key")} in it`}>
+        <Fact
+          label="File"
+          help={`${plural(read.count, "key")} in it${read.decodedFrom === undefined ? "" : `, decoded from the base64 of ${read.decodedFrom}`}`}
+        >
           {plainLine(Buffer.from(file.name), 80)}
         </Fact>
       ),

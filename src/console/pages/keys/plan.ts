@@ -2,7 +2,9 @@
 import { randomBytes } from "node:crypto";
 import { Problem } from "../../../transport/http/problem";
 import type { ConsoleServices, StoreAccess } from "../../page";
-import type { Write } from "./batch";
+import { plainLine } from "../../values/visible";
+import { countOf } from "../../text";
+import { singleWrites, sizeOf, type Write } from "./batch";
 import { getKey } from "./store";
 import { pacer } from "../../pacer";
 import type { Html } from "../../html";
@@ -11,11 +13,15 @@ const keptPlansMax = 256;
 const shownMax = 10;
 const keptMs = 15 * 60_000;
 const keptBytesMax = 64 * 1024 * 1024;
+/** The approximate memory that a planned write needs in addition to its key and value. */
+const writeOverheadBytes = 256;
 
 interface PlannedKey {
   readonly key: Uint8Array;
   readonly kind: "new" | "changed" | "deleted";
   readonly bytes: number;
+  /** The value to write. Undefined for a deletion, and for a key that is left alone. */
+  readonly value: Uint8Array | undefined;
 }
 
 /** The result of comparing the requested writes with the store. */
@@ -31,6 +37,8 @@ export interface WritePlan {
   readonly bytes: number;
   readonly first: readonly PlannedKey[];
   readonly writes: readonly Write[];
+  /** The first key to be written for which the user lacks write permission. */
+  readonly forbidden: Uint8Array | undefined;
 }
 
 /**
@@ -39,7 +47,10 @@ export interface WritePlan {
  */
 type Wanted = Omit<Write, "base"> & { readonly base?: bigint };
 
-/** Plans the requested writes by comparing them with the store. Writes that would change nothing are left out. */
+/**
+ * Plans the requested writes by comparing them with the store. Writes that would change nothing are left out. Throws a
+ * Problem if a write is too large for a request, so that a job does not fail halfway.
+ */
 export async function planWrites(
   access: StoreAccess,
   keys: AsyncIterable<Wanted> | Iterable<Wanted>,
@@ -47,6 +58,8 @@ export async function planWrites(
 ): Promise<WritePlan> {
   const { revision } = access.services.store;
   let [created, changed, same, skipped, bytes, deleted] = [0, 0, 0, 0, 0, 0];
+  const may = access.services.rights.of(access.call);
+  let forbidden: Uint8Array | undefined;
   const pace = pacer();
   const first: PlannedKey[] = [];
   const writes: Write[] = [];
@@ -64,11 +77,13 @@ export async function planWrites(
       if (source === undefined) continue;
     } else {
       const kind = value === undefined ? "deleted" : kv === undefined ? "new" : "changed";
-      if (first.length < shownMax) first.push({ key, kind, bytes: (value ?? kv!.value).length });
+      const isSkipped = kind === "changed" && !overwrite;
+      if (first.length < shownMax)
+        first.push({ key, kind, bytes: (value ?? kv!.value).length, value: isSkipped ? undefined : value });
       if (kind === "new") created++;
       else if (kind === "deleted") deleted++;
       else changed++;
-      if (kind === "changed" && !overwrite) {
+      if (isSkipped) {
         skipped++;
         continue;
       }
@@ -77,9 +92,18 @@ export async function planWrites(
     if (bytes > keptBytesMax) {
       throw new Problem("too-large", "This is more than 64 MiB at once.", { fix: "Take it in parts." });
     }
-    writes.push({ base: kv?.modRevision ?? 0n, ...wanted });
+    const write = { base: kv?.modRevision ?? 0n, ...wanted };
+    if (!access.services.browser.fitsOneStep(2, sizeOf(write), access.call)) {
+      throw new Problem(
+        "too-large",
+        `The key ${plainLine(key, 80)} with its value of ${countOf(value?.length ?? 0)} bytes is too large for one request.`,
+        { fix: "Leave this key out, or raise --max-request-bytes." },
+      );
+    }
+    if (!may.root) forbidden ??= singleWrites([write]).find((one) => !may.write(one.key))?.key;
+    writes.push(write);
   }
-  return { revision, created, changed, deleted, same, skipped, bytes, first, writes };
+  return { revision, created, changed, deleted, same, skipped, bytes, first, writes, forbidden };
 }
 
 /** The writes to perform, and how to report their result. */
@@ -99,12 +123,19 @@ export interface About extends Omit<Work, "writes"> {
   readonly verb: string;
   readonly fresh: boolean;
   readonly warning?: string | undefined;
+  /** Whether the first keys are listed with their new values. */
+  readonly showsValues?: boolean;
   readonly facts: Html;
   /** The protected prefixes from which keys would be deleted. */
   readonly guards?: readonly string[];
 }
 
 type KeptPlan = WritePlan & About;
+
+function heldBytesOf({ bytes, writes, first }: WritePlan): number {
+  const listedBytes = first.reduce((sum, { key }) => sum + key.length, 0);
+  return bytes + listedBytes + writes.length * writeOverheadBytes;
+}
 
 interface Kept {
   readonly plan: KeptPlan;
@@ -132,10 +163,10 @@ class Plans {
   keep(plan: KeptPlan, nowMs: number): string {
     const id = randomBytes(18).toString("base64url");
     this.#kept.set(id, { plan, untilMs: nowMs + keptMs });
-    let held = [...this.#kept.values()].reduce((sum, kept) => sum + kept.plan.bytes, 0);
+    let held = [...this.#kept.values()].reduce((sum, kept) => sum + heldBytesOf(kept.plan), 0);
     for (const [other, kept] of this.#kept) {
       if (kept.untilMs >= nowMs && held <= 2 * keptBytesMax && this.#kept.size <= keptPlansMax) break;
-      held -= kept.plan.bytes;
+      held -= heldBytesOf(kept.plan);
       this.#kept.delete(other);
     }
     return id;

@@ -89,12 +89,9 @@ function isOneStep({ services, call }: PageRequest, { writes, to }: Work): boole
 }
 
 export function planContent(request: PageRequest, plan: WritePlan, about: About): PageContent {
-  const { created, changed, deleted, same, skipped, first, writes, bytes, revision } = plan;
+  const { created, changed, deleted, same, skipped, first, writes, bytes, revision, forbidden } = plan;
   const work = { ...plan, ...about };
   const button = `${about.verb} ${plural(writes.length, "key")}`;
-  const forbidden = request.may.root
-    ? undefined
-    : singleWrites(writes).find(({ key }) => !request.may.write(key));
   return {
     title: `${button}?`,
     trail: [{ text: "Keys", href: "/ui/keys" }],
@@ -120,11 +117,18 @@ export function planContent(request: PageRequest, plan: WritePlan, about: About)
         </Facts>
         {first.length > 0 && (
           <ul class="first-keys" aria-label="The first keys">
-            {first.map(({ key, kind, bytes: valueBytes }) => (
+            {first.map(({ key, kind, bytes: valueBytes, value }) => (
               <li>
                 <Bytes of={key} />
                 <Tag>{kind === "deleted" ? "to delete" : kind}</Tag>
                 <Amount of={bytesOf(valueBytes)} />
+                {about.showsValues === true && value !== undefined && (
+                  <span class="muted">
+                    {kubernetesPart(key) === "secret"
+                      ? "secret, hidden"
+                      : ["= ", <Bytes of={value} bytesMax={80} />]}
+                  </span>
+                )}
               </li>
             ))}
             {created + changed + deleted > first.length && (
@@ -133,7 +137,7 @@ export function planContent(request: PageRequest, plan: WritePlan, about: About)
           </ul>
         )}
         {forbidden !== undefined ? (
-          <NoticeBox tone="warn" title={`Your roles do not permit writing ${plainLine(forbidden.key)}`} />
+          <NoticeBox tone="warn" title={`Your roles do not permit writing ${plainLine(forbidden)}`} />
         ) : writes.length === 0 ? (
           <NoticeBox tone="ok" title="There is nothing to write">
             <LinkButton href="/ui/keys">Back to the keys</LinkButton>
