@@ -20,7 +20,7 @@ export class Form {
     }
   }
 
-  /** Parses a URL-encoded or multipart form. Throws a Problem if it is invalid or has any other content type. */
+  /** Parses a URL-encoded or multipart form. Throws a Problem if it is invalid or has another content type. */
   static async read(contentType: string | undefined, body: Uint8Array): Promise<Form> {
     const bytes = Buffer.from(body.buffer, body.byteOffset, body.length);
     if (/^application\/x-www-form-urlencoded\s*(?:;|$)/i.test(contentType ?? ""))

@@ -26,20 +26,12 @@ export class Html {
 /** Anything that can be a child of an element. Booleans, null and undefined write nothing. */
 export type Child = Html | string | number | bigint | boolean | null | undefined | readonly Child[];
 
-const escapes: Readonly<Record<string, string>> = {
-  "&": "&amp;",
-  "<": "&lt;",
-  ">": "&gt;",
-  '"': "&quot;",
-  "'": "&#39;",
-};
-
 /**
  * Escapes text for use between tags and in quoted attributes. NUL is not allowed in HTML and becomes U+FFFD.
  */
 export function escapeText(text: string): string {
   if (!/[&<>"'\0]/.test(text)) return text;
-  return text.replace(/[&<>"'\0]/g, (character) => escapes[character] ?? "\u{fffd}");
+  return Bun.escapeHTML(text).replaceAll("&#x27;", "&#39;").replaceAll("\0", "\u{fffd}");
 }
 
 /** Joins children to one piece of markup. */

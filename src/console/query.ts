@@ -50,12 +50,14 @@ export function address(
   return parts.length === 0 ? path : `${path}?${parts.join("&")}`;
 }
 
+const escapedBytes = Array.from({ length: 256 }, (_, byte) => {
+  const character = String.fromCharCode(byte);
+  return /[\w.~/:-]/.test(character) ? character : `%${byte.toString(16).toUpperCase().padStart(2, "0")}`;
+});
+
 /** Percent-escapes bytes, except letters, digits and a few safe characters. */
 export function escapeBytes(bytes: Uint8Array): string {
   let text = "";
-  for (const byte of bytes) {
-    const character = String.fromCharCode(byte);
-    text += /[\w.~/:-]/.test(character) ? character : `%${byte.toString(16).toUpperCase().padStart(2, "0")}`;
-  }
+  for (const byte of bytes) text += escapedBytes[byte];
   return text;
 }

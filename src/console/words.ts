@@ -8,7 +8,7 @@ import { plainLine } from "./values/visible";
 
 /** Makes untrusted text, such as a member's name, safe to show: invisible characters become codes like ⟨U+202E⟩. */
 export function plainText(text: string): string {
-  return /^[ -~]*$/.test(text) ? text : plainLine(Buffer.from(text), 1_000);
+  return text.length <= 1_000 && /^[ -~]*$/.test(text) ? text : plainLine(Buffer.from(text), 1_000);
 }
 
 /** The name of a member. If it has none yet, the beginning of its id. */

@@ -47,6 +47,39 @@ test("a large form is rejected unread if its sender may not write", async () => 
       expect(await statusBeforeBody(path, 4_000_000, basic(user))).toBe(403);
 }, 60_000);
 
+const put = (key: string, body: string) =>
+  fetch(`${url}/api/v1/kv/${key}`, { method: "PUT", headers: basic("root"), body });
+
+test("the YAML view formats long values, and rejects those that would exhaust the parser", async () => {
+  for (const [value, expected] of [
+    ["k1:   1\n".repeat(10_000), '<code class="bytes">k1: 1\nk1: 1\n'],
+    ["[".repeat(250_000), "nested more than 64 levels"],
+    ["- ".repeat(100_000), "nested more than 64 levels"],
+    [`[${"1,".repeat(100_000)}]`, "more than 100,000 YAML tokens"],
+  ] as const) {
+    await put("yaml", value);
+    expect((await root.get("/ui/key?k=yaml&view=yaml")).html.includes(expected)).toBe(true);
+  }
+}, 60_000);
+
+test("pages stay small, whatever keys and values hold", async () => {
+  await put("codes", "\n".repeat(1_000_000));
+  await put("codes", `${"\x01".repeat(500)}\n`.repeat(2_000));
+  await put(`long/${"x".repeat(40_000)}`, "1");
+  const slashes = "/".repeat(5_000);
+  for (const path of [
+    "key?k=codes",
+    "key/history?k=codes",
+    `keys?prefix=${slashes}`,
+    `space?prefix=${slashes}`,
+  ]) {
+    const { status, bytes } = await root.get(`/ui/${path}`);
+    expect([status, bytes.length < 1_000_000]).toEqual([200, true]);
+  }
+  const link = (await root.get("/ui/keys?prefix=long/")).links.find((href) => href.startsWith("/ui/key?"))!;
+  expect((await root.get(link)).text).toContain("longer than 8 KiB");
+}, 60_000);
+
 test("the import preview shows the decoded values of a Consul export, except secrets", async () => {
   const preview = await previewImport([
     { key: "web/port", flags: 0, value: btoa("8443") },

@@ -8,6 +8,8 @@ import { tokensOf } from "../values/syntax";
 
 /** A page shows at most this many bytes of a value. The whole value can be downloaded. */
 const shownBytesMax = 64 * 1024;
+/** Highlighting creates HTML elements for each line, so it is skipped for more lines than this. */
+const colouredLinesMax = 4_000;
 
 /** Shows a raw or decoded value, up to `shownBytesMax` bytes. */
 export function Content({
@@ -24,12 +26,14 @@ export function Content({
 }): Html {
   if (of.length === 0) return <p class="content-empty">The value is empty: 0 bytes.</p>;
   const { pieces, bytes } = visible(of, shownBytesMax);
+  const isColoured =
+    coloured && of.subarray(0, bytes).filter((byte) => byte === 0x0a).length <= colouredLinesMax;
   return (
     <>
       <pre class={wrap ? "content wrap" : "content"} tabindex="0" role="region" aria-label={label}>
         <code class="bytes">
           {pieces.map(({ text, named }) =>
-            named ? <span class="named">{text}</span> : coloured ? colouredText(text) : text,
+            named ? <span class="named">{text}</span> : isColoured ? colouredText(text) : text,
           )}
         </code>
       </pre>
@@ -61,10 +65,31 @@ const words: Readonly<Record<DiffLine["kind"], string>> = {
   skipped: "",
 };
 const lineBytesMax = 2_000;
+/** The limits for all lines of a diff together. An invisible character costs far more, because it becomes an element. */
+const diffBytesMax = 256 * 1024;
+const diffCodesMax = 8_000;
+
+/** The first lines of a diff, as far as they can be rendered in a short time. */
+function affordable(lines: readonly DiffLine[]): readonly DiffLine[] {
+  let [bytes, codes] = [0, 0];
+  const end = lines.findIndex((line) => {
+    if (bytes > diffBytesMax || codes > diffCodesMax) return true;
+    const { pieces, bytes: shown } = visible(
+      line.bytes,
+      line.marked === undefined ? lineBytesMax : 3 * lineBytesMax,
+    );
+    bytes += shown;
+    codes += pieces.length - 1;
+    return false;
+  });
+  return end === -1 ? lines : lines.slice(0, end);
+}
 
 /** The difference between two values. */
 export function DiffView({ of, label }: { readonly of: Diff; readonly label: string }): Html {
-  const { removed, added, hex, coarse, cut, lines } = of;
+  const { removed, added, hex, coarse } = of;
+  const lines = affordable(of.lines);
+  const cut = of.cut + of.lines.length - lines.length;
   // Most values have no final newline. So label a missing newline only if the other value has one.
   const endDiffers =
     lines.filter(({ kind, bytes }) => (kind === "added" || kind === "removed") && bytes.at(-1) !== 0x0a)

@@ -1,10 +1,13 @@
-/** The views in which a value can be shown. They are read-only: the output of a decoder is never saved. */
+/**
+ * The views in which a value can be shown. They are read-only: the output of a decoder is never saved. Some decoders
+ * block for long, so pages call them through `value-work.ts`.
+ */
 import { promisify } from "node:util";
 import { gunzip } from "node:zlib";
 
 import { utf8Text } from "../../bytes";
 import { countOf } from "../text";
-import { jsonLayout } from "./json-layout";
+import { isJson, jsonLayout } from "./json-layout";
 import { messageOf } from "../../errors";
 import { isKubernetes, type Manager, readObject } from "./kubernetes/object";
 import { parsedBytesMax } from "./field-diff";
@@ -22,7 +25,7 @@ export const viewTitles: Readonly<Record<ViewName, string>> = {
   gzip: "Gzip",
 };
 
-type Decoded =
+export type Decoded =
   | {
       readonly ok: true;
       /** The output: text as bytes, or the lines of a hex dump. */
@@ -52,8 +55,7 @@ export function naturalView(value: Uint8Array): ViewName {
   if (isGzip(value)) return "gzip";
   const text = utf8Text(value);
   if (text === undefined || value.includes(0)) return "hex";
-  if (/^\s*[{[]/.test(text) && value.length <= parsedBytesMax && jsonLayout(text) !== undefined)
-    return "json";
+  if (/^\s*[{[]/.test(text) && value.length <= parsedBytesMax && isJson(text)) return "json";
   return "text";
 }
 
@@ -115,20 +117,15 @@ function json(value: Uint8Array): Decoded {
 }
 
 async function yaml(value: Uint8Array): Promise<Decoded> {
-  const { parseAllDocuments } = await import("yaml");
+  const { yamlLayout } = await import("./yaml-layout");
   if (value.length > parsedBytesMax) return { ok: false, reason: "It is larger than 256 KiB." };
   const text = utf8Text(value);
   if (text === undefined) return { ok: false, reason: "It is no YAML: it is not UTF-8 text." };
   try {
-    const documents = parseAllDocuments(text, { logLevel: "silent" });
-    if (!Array.isArray(documents)) return { ok: false, reason: "It is empty." };
-    const error = documents.find(({ errors }) => errors.length > 0)?.errors[0];
-    if (error !== undefined) return noYaml(error);
-    // YAML aliases are not expanded. Otherwise a small text could become very large.
-    const laidOut = documents.map((document) => document.toString({ lineWidth: 0 })).join("---\n");
-    return shown(laidOut, "Laid out for reading; comments and order are the value's own.");
+    const laidOut = yamlLayout(text);
+    if ("reason" in laidOut) return { ok: false, reason: laidOut.reason };
+    return shown(laidOut.text, "Laid out for reading; comments and order are the value's own.");
   } catch (error) {
-    // The `yaml` library parses some documents that it then fails to serialise.
     return noYaml(error);
   }
 }

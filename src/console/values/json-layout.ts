@@ -2,13 +2,18 @@
  * Formats JSON for reading. Only white space changes. Numbers, escapes and repeated names stay as written.
  */
 
-/** Indents JSON with two spaces per level. Undefined when the text is not valid JSON. */
-export function jsonLayout(text: string): string | undefined {
+export function isJson(text: string): boolean {
   try {
     JSON.parse(text);
+    return true;
   } catch {
-    return undefined;
+    return false;
   }
+}
+
+/** Indents JSON with two spaces per level. Undefined when the text is not valid JSON. */
+export function jsonLayout(text: string): string | undefined {
+  if (!isJson(text)) return undefined;
   const out: string[] = [];
   let depth = 0;
   const newLine = (): void => void out.push("\n", "  ".repeat(Math.min(depth, 40)));

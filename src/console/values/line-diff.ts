@@ -1,6 +1,7 @@
 /** Compares two values line by line. Values that are not text are compared as rows of a hex dump. */
 import { isUtf8 } from "node:buffer";
 import { diffArrays } from "diff";
+import { fromBinaryString, toBinaryString } from "../../bytes";
 import { hexDump } from "./decoders";
 
 export interface DiffLine {
@@ -43,96 +44,107 @@ const editsMax = 200;
 const comparedLinesMax = 20_000;
 const shownLinesMax = 2_000;
 
-function isText(bytes: Uint8Array): boolean {
+export function isText(bytes: Uint8Array): boolean {
   return !bytes.includes(0) && isUtf8(bytes);
 }
 
-/** Splits bytes into lines as binary strings, including their line ends. */
-function linesOf(bytes: Uint8Array): string[] {
-  if (bytes.length === 0) return [];
-  const lines = Buffer.from(bytes)
-    .toString("latin1")
-    .split(/(?<=\n)/);
-  return lines;
+/** The lines of a value, as binary strings with their line ends. They are created on demand: there may be millions. */
+interface Lines {
+  readonly count: number;
+  at(index: number): string;
+}
+
+function textLines(bytes: Uint8Array): Lines {
+  const text = toBinaryString(bytes);
+  const starts = new Uint32Array(text.length + 1);
+  let count = 0;
+  for (let at = 0; at < text.length; starts[++count] = at) at = text.indexOf("\n", at) + 1 || text.length;
+  return { count, at: (index) => text.slice(starts[index], starts[index + 1]) };
+}
+
+function hexLines(bytes: Uint8Array): Lines {
+  const count = Math.ceil(bytes.length / 16);
+  const at = (index: number): string => {
+    const row = hexDump(bytes.subarray(index * 16, index * 16 + 16), index * 16);
+    return toBinaryString(Buffer.from(index === count - 1 ? row : `${row}\n`));
+  };
+  return { count, at };
+}
+
+/** Consecutive lines of one kind. */
+interface Run {
+  readonly kind: DiffLine["kind"];
+  readonly count: number;
+}
+
+function runsOf(a: Lines, b: Lines): { readonly runs: Run[]; readonly coarse: boolean } {
+  const shorter = Math.min(a.count, b.count);
+  let [start, end] = [0, 0];
+  while (start < shorter && a.at(start) === b.at(start)) start++;
+  while (start + end < shorter && a.at(a.count - 1 - end) === b.at(b.count - 1 - end)) end++;
+  const countOf = (lines: Lines): number => lines.count - start - end;
+  const middleOf = (lines: Lines): string[] =>
+    Array.from({ length: countOf(lines) }, (_, at) => lines.at(start + at));
+  const found =
+    countOf(a) + countOf(b) <= comparedLinesMax
+      ? diffArrays(middleOf(a), middleOf(b), { maxEditLength: editsMax })
+      : undefined;
+  const middle: Run[] = found?.map(({ removed, added, count }) => ({
+    kind: removed ? "removed" : added ? "added" : "same",
+    count,
+  })) ?? [
+    { kind: "removed", count: countOf(a) },
+    { kind: "added", count: countOf(b) },
+  ];
+  const runs: Run[] = [{ kind: "same", count: start }, ...middle, { kind: "same", count: end }];
+  return { runs: runs.filter(({ count }) => count > 0), coarse: found === undefined };
+}
+
+/** Leaves out equal lines that are not near a change. */
+function fold(runs: readonly Run[]): Run[] {
+  return runs.flatMap((run, at): Run[] => {
+    const head = at === 0 ? 0 : contextLines;
+    const tail = at === runs.length - 1 ? 0 : contextLines;
+    const skipped = run.count - head - tail;
+    // Do not fold just one line: the note about skipped lines would take as much space as the line itself.
+    if (run.kind !== "same" || skipped <= 1) return [run];
+    return [
+      { kind: "same", count: head },
+      { kind: "skipped", count: skipped },
+      { kind: "same", count: tail },
+    ];
+  });
 }
 
 /** The difference between two values. */
 export function diffOf(before: Uint8Array, after: Uint8Array): Diff {
   const hex = !isText(before) || !isText(after);
-  const [left, right] = hex
-    ? [hexDump(before), hexDump(after)].map((dump) => linesOf(Buffer.from(dump)))
-    : [linesOf(before), linesOf(after)];
-  const a = left!;
-  const b = right!;
-  let start = 0;
-  while (start < a.length && start < b.length && a[start] === b[start]) start++;
-  let end = 0;
-  while (end < a.length - start && end < b.length - start && a.at(-1 - end) === b.at(-1 - end)) end++;
-  const middleA = a.slice(start, a.length - end);
-  const middleB = b.slice(start, b.length - end);
-  const small = middleA.length + middleB.length <= comparedLinesMax;
-  const found = small ? diffArrays(middleA, middleB, { maxEditLength: editsMax }) : undefined;
-  const parts = found ?? [
-    { value: middleA, removed: true, added: false },
-    { value: middleB, removed: false, added: true },
-  ];
-  const all: DiffLine[] = [];
-  let lineA = 1;
-  let lineB = 1;
-  const push = (kind: "same" | "removed" | "added", line: string): void => {
-    all.push({
-      kind,
-      ...(kind === "added" ? {} : { before: lineA++ }),
-      ...(kind === "removed" ? {} : { after: lineB++ }),
-      bytes: Buffer.from(line, "latin1"),
-    });
-  };
-  for (const line of a.slice(0, start)) push("same", line);
-  let removed = 0;
-  let added = 0;
-  for (const part of parts) {
-    const kind = part.removed ? "removed" : part.added ? "added" : "same";
-    if (kind === "removed") removed += part.value.length;
-    if (kind === "added") added += part.value.length;
-    for (const line of part.value) push(kind, line);
-  }
-  for (const line of a.slice(a.length - end)) push("same", line);
-  const folded = fold(all);
-  return {
-    lines: withMarks(folded.slice(0, shownLinesMax)),
-    removed,
-    added,
-    hex,
-    coarse: found === undefined,
-    cut: Math.max(0, folded.length - shownLinesMax),
-  };
-}
-
-/** Leaves out equal lines that are not near a change. */
-function fold(lines: readonly DiffLine[]): DiffLine[] {
-  const near = new Uint8Array(lines.length);
-  lines.forEach(({ kind }, at) => {
-    if (kind === "same") return;
-    near.fill(1, Math.max(0, at - contextLines), Math.min(lines.length, at + contextLines + 1));
-  });
-  const folded: DiffLine[] = [];
-  let skipped: DiffLine[] = [];
-  const flush = (): void => {
-    // Do not fold just one line: the note about skipped lines would take as much space as the line itself.
-    if (skipped.length === 1) folded.push(...skipped);
-    else if (skipped.length > 1) {
-      folded.push({ kind: "skipped", bytes: new Uint8Array(0), count: skipped.length });
+  const linesOf = hex ? hexLines : textLines;
+  const [a, b] = [linesOf(before), linesOf(after)];
+  const { runs, coarse } = runsOf(a, b);
+  const lines: DiffLine[] = [];
+  const total = { same: 0, removed: 0, added: 0, skipped: 0 };
+  let [indexA, indexB, cut] = [0, 0, 0];
+  for (const { kind, count } of fold(runs)) {
+    const rows = kind === "skipped" ? 1 : count;
+    const shown = Math.min(rows, shownLinesMax - lines.length);
+    for (let at = 0; at < shown; at++) {
+      if (kind === "skipped") lines.push({ kind, bytes: new Uint8Array(0), count });
+      else {
+        lines.push({
+          kind,
+          ...(kind === "added" ? {} : { before: indexA + at + 1 }),
+          ...(kind === "removed" ? {} : { after: indexB + at + 1 }),
+          bytes: fromBinaryString(kind === "added" ? b.at(indexB + at) : a.at(indexA + at)),
+        });
+      }
     }
-    skipped = [];
-  };
-  lines.forEach((line, at) => {
-    if (near[at] === 1) {
-      flush();
-      folded.push(line);
-    } else skipped.push(line);
-  });
-  flush();
-  return folded;
+    cut += rows - shown;
+    total[kind] += count;
+    if (kind !== "added") indexA += count;
+    if (kind !== "removed") indexB += count;
+  }
+  return { lines: withMarks(lines), removed: total.removed, added: total.added, hex, coarse, cut };
 }
 
 /** Pairs each removed line with an added line. In both, marks the span from the first changed word to the last. */

@@ -7,6 +7,8 @@ const unseen = /(?![ \n\t])[\p{Cc}\p{Cf}\p{Z}\p{Co}\p{Cn}\p{Default_Ignorable_Co
 
 /** At most this many bytes of a non-UTF-8 value are shown. Such values are converted byte by byte, which is slow. */
 const namedBytesMax = 8 * 1024;
+/** Text is cut after this many pieces, because each code becomes an HTML element. */
+const piecesMax = 16 * 1024;
 
 /**
  * Splits the start of a value into pieces: readable text, and codes for invisible characters. The returned `bytes` says
@@ -27,6 +29,7 @@ export function visible(
   const pieces: Piece[] = [];
   let at = 0;
   for (const found of text.matchAll(unseen)) {
+    if (pieces.length >= piecesMax) return { pieces, bytes: Buffer.byteLength(text.slice(0, at)) };
     if (found.index > at) pieces.push({ text: text.slice(at, found.index), named: false });
     const name = `U+${found[0].codePointAt(0)!.toString(16).toUpperCase().padStart(4, "0")}`;
     pieces.push({ text: name, named: true });

@@ -48,7 +48,11 @@ export abstract class Scan {
     let done = true;
     this.left = stepVisits;
     index.walkChanged(this.#next, high, this.since, (key, entry) => {
-      if (this.left-- > 0 && (entry.main <= this.since || this.visit(store, key, entry))) return true;
+      if (this.left-- > 0 && (entry.main <= this.since || this.visit(store, key, entry))) {
+        // Searching in a long key costs as much as searching in a value of its size.
+        this.left -= Math.floor(key.length / bytesPerVisit);
+        return true;
+      }
       this.#next = key;
       return (done = false);
     });

@@ -23,6 +23,7 @@ import { PrefixField, WhenField } from "./fields";
 import { effortMs, Scanning } from "./following";
 import {
   base64Url,
+  linkedKey,
   formBytes,
   keyHref,
   parameter,
@@ -178,7 +179,7 @@ async function listOf(request: PageRequest, sides: Sides, { items, next }: Diffe
     headContent: <span class="unseen">Select</span>,
     priority: 3,
     cell: ({ key }) => (
-      <input type="checkbox" name="k64" value={base64Url(key)} aria-label={`Select ${plainLine(key, 80)}`} />
+      <input type="checkbox" name="k64" value={linkedKey(key)} aria-label={`Select ${plainLine(key, 80)}`} />
     ),
   };
   return (

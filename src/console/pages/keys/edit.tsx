@@ -17,12 +17,21 @@ import type { Action, Outcome, Page, PageContent, PageRequest, PostRequest } fro
 import { address } from "../../query";
 import { countOf, plural } from "../../text";
 import { editableText, lineEndsOf, valueOfText } from "../../values/edited-text";
-import { diffOf } from "../../values/line-diff";
+import { lineDiff } from "../../values/value-work";
 import { fieldText, plainLine } from "../../values/visible";
 import { RegistryWarning, StaleNotice } from "./banners";
 import { commands, curlKey, etcdctl } from "./commands";
 import { titleOf, trailOf } from "./key";
-import { base64Url, formBytes, keyHref, keyOf, parameter, queryBytes } from "./place";
+import {
+  base64Url,
+  formBytes,
+  keyHref,
+  keyOf,
+  keyTooLong,
+  linkedBytesMax,
+  parameter,
+  queryBytes,
+} from "./place";
 import { getKey, guarded, kubernetesPart, putOp, unchanged } from "./store";
 import { create } from "@bufbuild/protobuf";
 import { isRefusal } from "../../../errors";
@@ -250,6 +259,7 @@ function newContent(
 function draftOf({ form }: PostRequest): Draft {
   const key = formBytes(form, "k") ?? form.bytes("key");
   if (key === undefined || key.length === 0) throw new Problem("empty-key", "The form names no key.");
+  if (key.length > linkedBytesMax) throw keyTooLong();
   const base = form.text("base") ?? "0";
   if (!/^\d{1,18}$/.test(base)) throw new Problem("bad-body", "The form names no revision.");
   const coded = form.text("value64");
@@ -360,7 +370,7 @@ async function previewContent(
             (draft.keepLease ? " It stays attached to its lease." : " It is detached from its lease.")}
         </p>
         <DiffView
-          of={diffOf(kv?.value ?? new Uint8Array(0), draft.value)}
+          of={await lineDiff(kv?.value ?? new Uint8Array(0), draft.value)}
           label="What the write would change"
         />
         <div class="decide">
@@ -521,12 +531,12 @@ async function conflictContent(
               {kv === undefined ? (
                 <p class="muted">Deleted.</p>
               ) : (
-                <DiffView of={diffOf(base.value, theirs)} label="What they changed" />
+                <DiffView of={await lineDiff(base.value, theirs)} label="What they changed" />
               )}
             </section>
             <section>
               <h2>Yours, which is not</h2>
-              <DiffView of={diffOf(base.value, draft.value)} label="What you changed" />
+              <DiffView of={await lineDiff(base.value, draft.value)} label="What you changed" />
             </section>
           </div>
         ) : (
@@ -538,7 +548,7 @@ async function conflictContent(
           <header>
             <h2>From theirs to yours</h2>
           </header>
-          <DiffView of={diffOf(theirs, draft.value)} label="From theirs to yours" />
+          <DiffView of={await lineDiff(theirs, draft.value)} label="From theirs to yours" />
         </section>
         <Form request={request} action="/key/preview" class="decide">
           <DraftFields draft={draft} base={kv?.modRevision ?? 0n} />

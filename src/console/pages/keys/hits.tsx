@@ -5,6 +5,8 @@ import { Bytes } from "../../components/values";
 import type { Html } from "../../html";
 
 const contextBytes = 40;
+/** All rows of a list are marked in one step, so only the start of a long key is searched. */
+const markedBytesMax = 1024;
 
 /** Returns the first match of each pattern. The matches are sorted by their start offset. */
 function matchesOf(bytes: Uint8Array, patterns: readonly RegExp[]): { start: number; end: number }[] {
@@ -25,7 +27,7 @@ export function Marked({
 }): Html {
   const parts: Html[] = [];
   let at = 0;
-  for (const { start, end } of matchesOf(of, patterns)) {
+  for (const { start, end } of matchesOf(of.subarray(0, markedBytesMax), patterns)) {
     if (start > at) parts.push(<Bytes of={of.subarray(at, start)} />);
     if (end > at)
       parts.push(

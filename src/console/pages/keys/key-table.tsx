@@ -1,6 +1,6 @@
 /** @jsxImportSource #console */
 /** The table on the Keys page. Its rows are expandable prefixes, keys, or search results. */
-import { fromBinaryString, toBinaryString } from "../../../bytes";
+import { toBinaryString } from "../../../bytes";
 import type { KeyPage, ListedKey, ListedPrefix } from "../../../service/key-browser";
 import { prefixBounds } from "../../../service/key-scanner";
 import { patternsOf } from "../../../service/key-search";
@@ -13,7 +13,7 @@ import { bytesOf, countOf } from "../../text";
 import { plainLine } from "../../values/visible";
 import { Marked } from "./hits";
 import { LeaseLink } from "./links";
-import { base64Url, keyHref, keysHref, type KeysPlace, openMax } from "./place";
+import { keyHref, keysHref, type KeysPlace, linkedKey, listedBytes, openMax } from "./place";
 
 /** How many children of an expanded prefix are shown. A link leads to the rest. */
 const openRowsMax = 50;
@@ -56,7 +56,7 @@ export function KeyTable({
       class="keys"
       columns={columnsOf(request, place, lines, isWhole)}
       rows={lines}
-      rowId={(line) => (line.kind === "prefix" ? idOf(fromBinaryString(line.row.prefix)) : undefined)}
+      rowId={(line) => (line.kind === "prefix" ? idOf(listedBytes(line.row.prefix)) : undefined)}
       rowHref={(line) => hrefOf(line, place)}
       sorting={{
         by: place.sort ?? "key",
@@ -104,7 +104,7 @@ export async function linesOf(
       );
       await add(inner, depth + 1, row.prefix.length);
       if (inner.next !== undefined) {
-        lines.push({ kind: "rest", depth: depth + 1, prefix: fromBinaryString(row.prefix) });
+        lines.push({ kind: "rest", depth: depth + 1, prefix: listedBytes(row.prefix) });
       }
     }
   };
@@ -113,13 +113,13 @@ export async function linesOf(
 }
 
 function idOf(prefix: Uint8Array): string {
-  return `level-${base64Url(prefix)}`;
+  return `level-${linkedKey(prefix)}`;
 }
 
 function hrefOf(line: Line, place: KeysPlace): string {
   if (line.kind === "rest") return keysHref(place, { prefix: line.prefix });
-  if (line.kind === "prefix") return keysHref(place, { prefix: fromBinaryString(line.row.prefix) });
-  return keyHref(fromBinaryString(line.row.key), "", at(place));
+  if (line.kind === "prefix") return keysHref(place, { prefix: listedBytes(line.row.prefix) });
+  return keyHref(listedBytes(line.row.key), "", at(place));
 }
 
 const at = ({ revision }: KeysPlace): { readonly rev?: number } =>
@@ -138,12 +138,12 @@ function columnsOf(
     priority: 3,
     cell: (line) => {
       if (line.kind === "rest" || line.depth > 0) return undefined;
-      const bytes = fromBinaryString(line.kind === "prefix" ? line.row.prefix : line.row.key);
+      const bytes = listedBytes(line.kind === "prefix" ? line.row.prefix : line.row.key);
       return (
         <input
           type="checkbox"
           name={line.kind === "prefix" ? "prefix64" : "k64"}
-          value={base64Url(bytes)}
+          value={linkedKey(bytes)}
           aria-label={`Select ${plainLine(bytes, 80)}`}
         />
       );
@@ -230,7 +230,7 @@ function nameCell(line: Line, place: KeysPlace, patterns: readonly RegExp[]): Ht
       </span>
     );
   }
-  const whole = fromBinaryString(line.kind === "prefix" ? line.row.prefix : line.row.key);
+  const whole = listedBytes(line.kind === "prefix" ? line.row.prefix : line.row.key);
   if (line.kind === "key") {
     const flat = line.flat ?? place.delimiter.length === 0;
     const part = flat ? whole : whole.subarray(line.parentBytes);

@@ -12,7 +12,8 @@ import { Amount, Bytes, Commands, CopyButton, Fact, Facts, ExactTime } from "../
 import type { Html } from "../../html";
 import type { Page, PageContent, PageRequest } from "../../page";
 import { bytesOf, countOf, spanOf, written } from "../../text";
-import { decode, naturalView, viewNames, viewTitles, type ViewName } from "../../values/decoders";
+import { decodeValue } from "../../values/value-work";
+import { naturalView, viewNames, viewTitles, type ViewName } from "../../values/decoders";
 import { plainLine } from "../../values/visible";
 import { PastBanner, refusalOf, StaleNotice } from "./banners";
 import { commands, curlKey, etcdctl } from "./commands";
@@ -293,7 +294,7 @@ async function valueOf(request: PageRequest, kv: KeyValue, past: { readonly rev?
   const asked = query.text("view");
   const view: ViewName = viewNames.find((name) => name === asked) ?? natural;
   const shown = query.has("show") ? { show: true } : {};
-  const decoded = await decode(kv.value, view);
+  const decoded = await decodeValue(kv.value, view);
   return (
     <section class="section value">
       <header>

@@ -38,13 +38,13 @@ export function Managers({ of, nowMs }: { readonly of: readonly Manager[]; reado
           {
             head: "Fields",
             bare: true,
-            cell: ({ fields }) => (
+            cell: ({ fields, fieldCount }) => (
               <>
                 {list(fields.slice(0, openFieldsMax))}
-                {fields.length > openFieldsMax && (
-                  <Disclosure summary={plural(fields.length - openFieldsMax, "more field")}>
+                {fieldCount > openFieldsMax && (
+                  <Disclosure summary={plural(fieldCount - openFieldsMax, "more field")}>
                     {list(fields.slice(openFieldsMax, fieldsMax))}
-                    {fields.length > fieldsMax && "…"}
+                    {fieldCount > Math.min(fields.length, fieldsMax) && "…"}
                   </Disclosure>
                 )}
               </>

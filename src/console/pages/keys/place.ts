@@ -16,6 +16,16 @@ type Parameters = Readonly<Record<string, string | number | bigint | Uint8Array 
 
 const sorts = ["size", "version", "revision", "keys", "bytes"] as const;
 const searchBytesMax = 256;
+const delimiterBytesMax = 64;
+/** A breadcrumb repeats the prefix in its link, so the size of all of them grows with the square of their number. */
+const levelsMax = 32;
+/**
+ * Links do not contain longer keys. A list of keys of a megabyte each would otherwise take seconds to render, and
+ * browsers and proxies reject such URLs anyway.
+ */
+export const linkedBytesMax = 8 * 1024;
+/** Stands for a longer key. It is not valid base64url, so it cannot be mistaken for another key. */
+const tooLong = "too.long";
 
 export interface KeysPlace {
   readonly prefix: Uint8Array;
@@ -39,6 +49,22 @@ export interface KeysPlace {
 const slash = Buffer.from("/");
 const none = new Uint8Array(0);
 
+export function keyTooLong(): Problem {
+  return new Problem(
+    "unprocessable",
+    "The console cannot open keys and prefixes that are longer than 8 KiB.",
+    {
+      fix: "Use keelson ctl or the REST API.",
+    },
+  );
+}
+
+/** The bytes of a listed key. A key that is too long for a link loses its middle, which is not shown anyway. */
+export function listedBytes(key: string): Uint8Array {
+  const isLong = key.length > 2 * linkedBytesMax;
+  return fromBinaryString(isLong ? key.slice(0, linkedBytesMax) + key.slice(-linkedBytesMax) : key);
+}
+
 /**
  * Reads a query parameter as bytes. For example, "k" is read from `?k=`, or from `?k64=` in base64url. Throws a Problem
  * for invalid base64url.
@@ -46,6 +72,7 @@ const none = new Uint8Array(0);
 export function queryBytes(query: Query, name: string): Uint8Array | undefined {
   const coded = query.text(`${name}64`);
   if (coded === undefined) return query.bytes(name);
+  if (coded === tooLong) throw keyTooLong();
   const bytes = base64UrlDecode(coded);
   if (bytes === undefined) throw new Problem("bad-base64", `The parameter ${name}64 is not base64url.`);
   return bytes;
@@ -63,9 +90,14 @@ export function formBytes(form: Form, name: string): Uint8Array | undefined {
 /** Encodes bytes as a query parameter. Text is sent as `name`. Binary data is sent as `${name}64`, in base64url. */
 export function parameter(name: string, bytes: Uint8Array | undefined): Parameters {
   if (bytes === undefined || bytes.length === 0) return {};
-  return isUtf8(bytes) && !bytes.includes(0)
+  return bytes.length <= linkedBytesMax && isUtf8(bytes) && !bytes.includes(0)
     ? { [name]: bytes }
-    : { [`${name}64`]: Buffer.from(bytes).toString("base64url") };
+    : { [`${name}64`]: linkedKey(bytes) };
+}
+
+/** Encodes a key or prefix in base64url, for a link or a check box in a list. */
+export function linkedKey(bytes: Uint8Array): string {
+  return bytes.length > linkedBytesMax ? tooLong : base64Url(bytes);
 }
 
 export function base64Url(bytes: Uint8Array): string {
@@ -114,6 +146,8 @@ export function withParameters(href: string, more: Parameters): string {
 export function placeOf(query: Query, revision: number | undefined): KeysPlace {
   const from = queryBytes(query, "from");
   const delimiter = query.has("delimiter") ? query.bytes("delimiter")! : slash;
+  if (delimiter.length > delimiterBytesMax)
+    throw new Problem("bad-parameter", `A delimiter has at most ${delimiterBytesMax} bytes.`);
   return {
     prefix: prefixOf(query),
     delimiter: query.text("view") === "flat" ? none : delimiter,
@@ -151,7 +185,7 @@ export function keysHref(place: KeysPlace, change: Partial<KeysPlace> = {}): str
     rank: from?.rank || undefined,
     ...(revision === undefined ? {} : { rev: revision }),
   });
-  return open.reduce((text, one) => `${text}${text.includes("?") ? "&" : "?"}open=${base64Url(one)}`, href);
+  return open.reduce((text, one) => `${text}${text.includes("?") ? "&" : "?"}open=${linkedKey(one)}`, href);
 }
 
 /** The URL of a key's page, or of one of its subpages. */
@@ -180,5 +214,5 @@ export function levelsOf({ prefix, delimiter }: KeysPlace): Uint8Array[] {
     levels.push(prefix.subarray(0, at + mark.length));
   }
   if ((levels.at(-1)?.length ?? 0) < prefix.length) levels.push(prefix);
-  return levels;
+  return levels.slice(-levelsMax);
 }

@@ -16,7 +16,7 @@ import { pageHeaders } from "../../headers";
 import type { Html } from "../../html";
 import type { Action, Outcome, Page, PageContent, PageRequest } from "../../page";
 import { bytesOf, plural } from "../../text";
-import { diffOf } from "../../values/line-diff";
+import { lineDiff } from "../../values/value-work";
 import { plainLine } from "../../values/visible";
 import { HiddenSecret } from "../keys/banners";
 import { base64Url, formBytes, keyHref, keyOf, parameter } from "../keys/place";
@@ -67,7 +67,7 @@ export const snapshotKeyPage: Page = {
             </Section>
           ) : (
             <Section title="What copying it back changes">
-              <DiffView of={diffOf(now.value, old.value)} label="From now to the snapshot" />
+              <DiffView of={await lineDiff(now.value, old.value)} label="From now to the snapshot" />
             </Section>
           )}
           {!isSame && (

@@ -94,7 +94,8 @@ export const spacePage: Page = {
 };
 
 function trailOf(prefix: string): { text: string; href: string }[] {
-  const levels = [...prefix.slice(0, -1).matchAll(/\/*[^/]+\//g)].slice(-5);
+  // Without the sticky flag, a long last level would be searched again from each of its bytes.
+  const levels = [...prefix.slice(0, -1).matchAll(/\/*[^/]+\//gy)].slice(-5);
   return [
     { text: "Space", href: "/ui/space" },
     ...levels.map(({ 0: level, index }) => ({

@@ -2,6 +2,7 @@
 import { toBinaryString } from "../../../bytes";
 import { messageOf } from "../../../errors";
 import { isRecord, parsedBytesMax, parsedJson } from "../field-diff";
+import { nestingMax, nestsTooDeeply } from "../nesting";
 
 /** One entry of `managedFields`. */
 export interface Manager {
@@ -9,7 +10,9 @@ export interface Manager {
   readonly operation: string;
   /** When this manager last changed any of its fields. */
   readonly timeMs: number | undefined;
+  /** The paths of the first fields. */
   readonly fields: readonly string[];
+  readonly fieldCount: number;
 }
 
 interface KubernetesObject {
@@ -20,7 +23,9 @@ interface KubernetesObject {
 }
 
 const managersMax = 50;
-const depthMax = 40;
+/** The limits for the field paths of all managers together, and for one path. */
+const pathsMax = 2_000;
+const pathCharactersMax = 500;
 
 /** Detects a Kubernetes object. JSON is recognized only in the compact form that the API server writes. */
 export function isKubernetes(value: Uint8Array): boolean {
@@ -46,22 +51,27 @@ export async function readObject(value: Uint8Array): Promise<KubernetesObject | 
   } else object = parsedJson(value);
   if (!isRecord(object) || typeof object["kind"] !== "string")
     return "It is no Kubernetes object, or JSON above 256 KiB.";
+  if (nestsTooDeeply(object)) return `It is nested more than ${nestingMax} levels deep.`;
   if (!isRecord(object["metadata"])) return { object, managers: [] };
   const { managedFields, ...metadata } = object["metadata"];
   const entries = Array.isArray(managedFields) ? managedFields.filter(isRecord).slice(0, managersMax) : [];
   return {
     object: { ...object, metadata },
-    managers: entries.map(managerOf).sort((a, b) => (b.timeMs ?? 0) - (a.timeMs ?? 0)),
+    managers: entries
+      .map((entry) => managerOf(entry, pathsMax / entries.length))
+      .sort((a, b) => (b.timeMs ?? 0) - (a.timeMs ?? 0)),
   };
 }
 
-function managerOf(entry: Readonly<Record<string, unknown>>): Manager {
+function managerOf(entry: Readonly<Record<string, unknown>>, fieldsMax: number): Manager {
   const text = (name: string): string => (typeof entry[name] === "string" ? entry[name] : "");
+  const fields = pathsOf(entry["fieldsV1"], "");
   return {
     name: text("manager"),
     operation: `${text("operation")} ${text("subresource")}`.trim(),
     timeMs: Date.parse(text("time")) || undefined,
-    fields: pathsOf(entry["fieldsV1"], "", 0),
+    fields: fields.slice(0, fieldsMax),
+    fieldCount: fields.length,
   };
 }
 
@@ -69,14 +79,16 @@ function managerOf(entry: Readonly<Record<string, unknown>>): Manager {
  * Lists the field paths in a Kubernetes FieldsV1 set. There, the prefix "f:" marks a field name. A list item is
  * identified by its keys ("k:"), its value ("v:") or its index ("i:").
  */
-function pathsOf(set: unknown, path: string, depth: number): string[] {
+function pathsOf(set: unknown, path: string): string[] {
   const children =
-    isRecord(set) && depth < depthMax ? Object.entries(set).filter(([name]) => name !== ".") : [];
+    isRecord(set) && path.length < pathCharactersMax
+      ? Object.entries(set).filter(([name]) => name !== ".")
+      : [];
   if (children.length === 0) return path === "" ? [] : [path];
   return children.flatMap(([name, child]) => {
     const step = name.startsWith("f:")
       ? `${path === "" ? "" : "."}${name.slice(2)}`
       : `[${name.slice(2).replaceAll('":', "=").replace(/[{}"]/g, "")}]`;
-    return pathsOf(child, path + step, depth + 1);
+    return pathsOf(child, path + step);
   });
 }

@@ -8,9 +8,7 @@ import schemasPath from "./schemas.json.gz" with { type: "file" };
 
 const schemas = JSON.parse(gunzipSync(readFileSync(schemasPath)).toString()) as Schemas;
 const magicBytes = 4;
-/**
- * Decoding blocks the event loop, and any client can store a huge fake Kubernetes object. These limits bound the work.
- */
+/** Any client can store a huge fake Kubernetes object. These limits bound the work. */
 const fieldsMax = 20_000;
 const depthMax = 40;
 
