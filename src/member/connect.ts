@@ -18,7 +18,7 @@ interface ConnectedMember {
   readonly snapshots: Pick<PeerHandler, "readPiece">;
   /** The leader that this member knows, or `noMember`. */
   readonly leader: MemberId;
-  briefStatus(): Pick<BriefStatus, "startIndex" | "lastTerm">;
+  briefStatus(): Pick<BriefStatus, "lastTerm">;
 }
 
 interface ConnectParts {
@@ -36,7 +36,7 @@ interface ConnectParts {
  * Starts the peer transport, whose handshake also detects a member that has lost its data.
  *
  * Such a member must not return under its old id, because it has forgotten its votes and the entries it acknowledged.
- * To the member itself, an empty data directory looks like a first start, so its peers must detect the loss.
+ * To the member itself, an empty or newly restored data directory looks like a first start, so its peers must detect the loss.
  *
  * A member publishes its client URLs only after it has stored entries from a leader
  * (`member/membership/publication.ts`). So data was lost if a peer knows the member's client URLs (`hasLived`), but the
@@ -47,10 +47,7 @@ export function connect(
   { member, incarnation, directory, receive, removed, fatal }: ConnectParts,
 ): void {
   const { clusterId, id: memberId, state, snapshots } = member;
-  const isFresh = () => {
-    const { startIndex, lastTerm } = member.briefStatus();
-    return startIndex === 0 && lastTerm <= foundingTerm;
-  };
+  const isFresh = () => member.briefStatus().lastTerm <= foundingTerm;
   peers.start(
     {
       clusterId,
@@ -75,7 +72,8 @@ export function connect(
         fatal(
           new Error(
             `member ${id} has already been bootstrapped, as ${hexId(by)} knows, but its data directory holds nothing of ` +
-              `it; start it with its own --data-dir, or remove it (etcdctl member remove ${id}) and start with --join`,
+              `it; start it with its own --data-dir, or remove it (etcdctl member remove ${id}) and start with --join. ` +
+              "To restore a snapshot, stop and restore all members before you start any",
           ),
         );
       },

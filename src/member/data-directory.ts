@@ -157,16 +157,25 @@ async function openDataDirectory(options: DataDirectoryOptions, ports: Ports): P
     reportFounded(identity, options);
   }
   if (state.isRemovedMember(recovered.identity.memberId)) {
-    throw new Error(
-      "the member has been permanently removed from the cluster, and its id " +
-        `(${hexId(recovered.identity.memberId)}) is never used again; ` +
-        `to make this machine a member once more, empty ${options.dataDirectory} and start with --join`,
-    );
+    throw removedMemberError(recovered.identity.memberId, options);
   }
   if (options.forceNewCluster === true && !begins)
     recovered = await forceNewCluster(options, disk, log, recovered, state);
   recovered = { ...recovered, tail: tailForConsensus(log, recovered, state.appliedIndex) };
   return { log, recovered, database, databasePath, state, joining, ...recovered.identity };
+}
+
+/** The error for a start with the data of a removed member. */
+export function removedMemberError(
+  memberId: MemberId,
+  { dataDirectory, logDirectory }: Pick<DataDirectoryOptions, "dataDirectory" | "logDirectory">,
+): Error {
+  const directories = logDirectory === undefined ? dataDirectory : `${dataDirectory} and ${logDirectory}`;
+  return new Error(
+    `the member has been permanently removed from the cluster, and its id (${hexId(memberId)}) is never used again. ` +
+      `To add this machine again, empty ${directories} (deleting a member folder is not enough), then start with ` +
+      "--join, or with --initial-cluster-state=existing after etcdctl member add",
+  );
 }
 
 /** Returns the directories that get a placeholder file, and the size of that file. See {@link keepRoomForStart}. */
@@ -315,7 +324,7 @@ async function forceNewCluster(
 }
 
 /** Reads entries of the log in pieces, so that a long log never has to fit into memory. */
-function* entriesBetween(log: DurableLog, low: LogIndex, high: LogIndex): Iterable<Entry> {
+export function* entriesBetween(log: DurableLog, low: LogIndex, high: LogIndex): Iterable<Entry> {
   for (let next = low; next < high;) {
     const piece = log.read(next, high, logTailBytesMax);
     assert(piece.length > 0, `the log has no entry ${next}`);

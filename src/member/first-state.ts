@@ -39,7 +39,7 @@ const revisionMax = 2 ** 52;
  * the log can be found and removed after an interruption.
  */
 const logNoteName = "log-directory";
-const segmentPattern = /^[0-9a-f]{16}\.wal/;
+export const segmentPattern = /^[0-9a-f]{16}\.wal/;
 
 export interface MemberPlaces {
   readonly dataDirectory: string;
@@ -124,14 +124,18 @@ function logDirectoryOf({ dataDirectory, walDirectory }: MemberPlaces): string {
   return resolve(walDirectory ?? join(dataDirectory, "log"));
 }
 
-function saysFull(error: unknown): boolean {
+export function saysFull(error: unknown): boolean {
   if (!(error instanceof Error)) return false;
   const codes = ["ENOSPC", "EDQUOT", "SQLITE_FULL", "SQLITE_IOERR_SHMSIZE"];
   const { code } = error as { code?: unknown };
   return error instanceof LogFullError || codes.includes(String(code)) || saysFull(error.cause);
 }
 
-function rebase(path: string, { founding: { first }, bumpRevision, markCompacted }: FirstState): Contents {
+/** Makes the database at `path` the first state of the new cluster. */
+export function rebase(
+  path: string,
+  { founding: { first }, bumpRevision, markCompacted }: FirstState,
+): Contents {
   using database = openStateDatabase(path);
   const { index, term } = first.entries.at(-1)!;
   const founders = first.entries.map(({ data }) => decodeConfigurationChange(data));
@@ -169,7 +173,7 @@ function syncFile(path: string): void {
 }
 
 /** When running as root, chowns the files to the owner of the data directory, who will run the member. */
-function handOver(path: string, dataDirectory: string): void {
+export function handOver(path: string, dataDirectory: string): void {
   const { uid, gid } = statSync(dataDirectory);
   if (process.getuid?.() !== 0 || uid === 0) return;
   const within = statSync(path).isDirectory()

@@ -66,7 +66,7 @@ export async function serve(
   let server: Awaited<ReturnType<typeof startServer>> | undefined;
   let stopping = false;
   /** Begins to stop the server. Further calls have no effect. */
-  const stop = (reason: string): void => {
+  const stop = (reason: string, exitCode = 0): void => {
     if (stopping) return;
     stopping = true;
     log.info("stopping", { reason });
@@ -74,7 +74,7 @@ export async function serve(
     if (server === undefined) {
       // The server has not started yet. The next start continues from what is on disk, as after a crash.
       log.info("stopped");
-      end(0);
+      end(exitCode);
     }
     setTimeout(() => {
       log.warn("stopping took too long and was cut short");
@@ -83,7 +83,7 @@ export async function serve(
     server?.stop().then(
       () => {
         log.info("stopped");
-        end(0);
+        end(exitCode);
       },
       (error: unknown) => {
         log.error("stopping failed", { error: describe(error, true) });
@@ -92,17 +92,22 @@ export async function serve(
     );
   };
   // Install the signal handlers first, because `startServer` may wait a long time for other members.
-  signals.handle(stop);
+  signals.handle((signal) => stop(signal));
   for (const signal of ignoredSignals) process.on(signal, () => {});
 
   try {
     const problem = whyNoLibc();
     if (problem !== undefined) throw new Error(problem);
-    // A removed member ends with exit code 0, as etcd does, so that a supervisor does not restart it.
     server = await startServer(options, log, {
       auditOutput,
       fatal,
+      progressed: () => supervisor.progressed(),
+      // A member that is removed while it runs exits with 0, as etcd does, so that a supervisor does not restart it.
       removed: () => stop("removed from the cluster"),
+      removedEarlier(error) {
+        if (!stopping) log[asEtcd ? "fatal" : "error"]("could not start", { error: error.message });
+        stop("removed from the cluster", 1);
+      },
     });
     log.info("ready to serve client requests", { clientUrls: server.clientUrls });
     log.tellTerminal(greeting(options, server, server.member.state.auth.enabled));

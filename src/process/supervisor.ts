@@ -4,18 +4,27 @@ import { datagramsTo, type SendDatagram } from "./datagram";
 
 /** The program that started this process and waits for its notifications. */
 interface Supervisor {
+  /** Reports that a long start is advancing, so that the supervisor extends its start timeout. */
+  progressed(): void;
   /** Reports that the server is ready for clients. Also starts the watchdog notifications, if they are configured. */
   ready(): void;
   stopping(): void;
 }
 
-const nobody: Supervisor = { ready() {}, stopping() {} };
+const nobody: Supervisor = { progressed() {}, ready() {}, stopping() {} };
 
 /**
  * The delay before a notification is resent because systemd's socket was busy. READY=1 must not be lost, or systemd
  * would stop the service after its start timeout.
  */
 const retryDelayMs = 100;
+
+/**
+ * How long systemd waits after each report of progress. It has to cover the steps that cannot report any, such as
+ * syncing and indexing a database of many gigabytes.
+ */
+const extensionMs = 300_000;
+const extensionIntervalMs = 1_000;
 
 /**
  * Returns the supervisor that NOTIFY_SOCKET names, or a no-op supervisor if the variable is unset. If the socket is
@@ -40,7 +49,15 @@ export function supervisorOf(
     if (number === constants.errno.EAGAIN) setTimeout(tell, retryDelayMs, state);
     else if (number !== 0) report(`${state} did not reach ${name}: error ${number}`);
   };
+  let extendedAtMs = -Infinity;
   return {
+    progressed() {
+      // Called from code that blocks the event loop, so a timer could not send this. A lost message is sent again at the
+      // next call.
+      if (performance.now() < extendedAtMs + extensionIntervalMs) return;
+      if (send(Buffer.from(`EXTEND_TIMEOUT_USEC=${extensionMs * 1_000}`)) === 0)
+        extendedAtMs = performance.now();
+    },
     ready() {
       tell("READY=1");
       const intervalMs = watchdogMs(environment, process.pid);

@@ -2,6 +2,7 @@
 import { resolve } from "node:path";
 import type { ServerOptions } from "../server-options";
 import { type Logger } from "../log";
+import { removedMemberError } from "../member/data-directory";
 import { readJoinPlan, writeJoinPlan } from "../member/membership/join-plan";
 import { replayed } from "../member/membership/publication";
 import { Member } from "../member/member";
@@ -16,12 +17,14 @@ import { decideBeginning, warnOfOtherCluster } from "../start/beginning";
 import { becomeVoter } from "../start/promotion";
 import { systemDisk } from "../storage/disk";
 import { wrapSyncs } from "../storage/disk-wrap";
+import { fence } from "../storage/etcd-files/fence";
 import { type DirectoryLock, lockDirectory } from "../storage/lock";
 import { openClientApis, openMetricsPort, type Server } from "./client-apis";
 import { beginningIo, dialableUrls, openPeers } from "./peer-port";
 import { bindServerPorts, type ServerPorts } from "./ports";
 import { latencyHistogram } from "./request-meter";
 import { type ServerEnds, startMember } from "./start-member";
+import { announceLargeDatabase, watchReplay } from "./start-progress";
 import { openTls, type ServerTls } from "./tls";
 import { withRecentLines } from "../service/status/recent-log";
 
@@ -86,14 +89,27 @@ async function startLocked(
   const requests = latencyHistogram();
   const { fatal } = ends;
   const peers = openPeers(options, log, fatal, metrics, () => opened.member, tls);
-  const io = beginningIo(options, log, disk);
+  const progressed = () => ends.progressed?.();
+  const io = { ...beginningIo(options, log, disk), progressed };
+  let wasReady = false;
+  const removed = () => {
+    if (wasReady || opened.member === undefined || ends.removedEarlier === undefined) return ends.removed();
+    ends.removedEarlier(removedMemberError(opened.member.id, opened.member.options));
+  };
   try {
     await peers.listen();
     const joining = await decideBeginning(options, io);
+    await fence(options.dataDirectory, disk).catch((error: unknown) =>
+      // A member must be able to start on a full disk. The next start tries again.
+      log.warn("could not create the file that keeps etcd out of the data directory", {
+        error: String(error),
+      }),
+    );
+    announceLargeDatabase(options.dataDirectory, disk, progressed);
     opened.member = await startMember(
       options,
       log,
-      ends,
+      { ...ends, removed },
       disk,
       metrics,
       peers,
@@ -111,7 +127,8 @@ async function startLocked(
     showFeatures(metrics, options);
     tls.showIn(metrics);
     openMetricsPort({ options, log, member, metrics }, ports);
-    const ready = member.ready();
+    const ready = member.ready().then(() => void (wasReady = true));
+    using _replay = watchReplay(member, committed, progressed);
     const compared = options.initialCorruptCheck ? member.consistency.checkBeforeServing() : undefined;
     const unknown = (error: unknown) =>
       log.warn("could not tell whether the flags are right", { error: String(error) });

@@ -19,6 +19,13 @@ export interface ServerEnds {
   fatal(error: unknown): void;
   /** Called when the member was removed from its cluster. The server should let open calls finish, and then stop. */
   removed(): void;
+  /**
+   * Called instead of `removed` if the member learns of its removal before it was ever ready. It was then started with
+   * the data of a removed member, which is a failed start.
+   */
+  removedEarlier?(error: Error): void;
+  /** Called whenever a long step of the start advances. */
+  progressed?(): void;
   /** Where the audit log goes. If unset, only the newest audit entries are kept, in memory. */
   readonly auditOutput?: LogOutput | undefined;
 }

@@ -39,6 +39,8 @@ export interface BeginningOptions {
 
 export interface BeginningIo extends JoinIo {
   readonly disk: Disk;
+  /** Called whenever a long step of the start advances. */
+  readonly progressed?: () => void;
   /** Finds the initial cluster through DNS when --discovery-srv is set. */
   readonly findInitialCluster?: (() => Promise<readonly InitialMember[]>) | undefined;
   /** Looks up the IP addresses of a host. Rejects when it has none. */

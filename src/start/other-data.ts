@@ -4,11 +4,21 @@
  */
 import { join } from "node:path";
 import { readJoinPlan } from "../member/membership/join-plan";
+import { hasDatabase, hasOwnData, unfinishedReplacement } from "../member/previous-data";
 import { unfinishedName } from "../member/snapshots/generations";
 import type { Disk } from "../ports";
-import { changedSinceTaken } from "../storage/etcd-files/taken-note";
-import { logExists } from "../storage/wal/open-log";
-import type { Report, TakeOverOptions } from "./take-over";
+import { removeTakenNote } from "../storage/etcd-files/taken-note";
+import {
+  etcdData,
+  holdsLogOfEtcd,
+  isFreshlyRestored,
+  isReplacement,
+  refuseWipedMember,
+  replaceData,
+  retireEtcdFiles,
+  type TakeOverIo,
+} from "./member-folder";
+import { takeOver, type TakeOverOptions } from "./take-over";
 
 interface DataPlaces {
   readonly dataDirectory: string;
@@ -21,37 +31,30 @@ interface DataPlaces {
 }
 
 /**
- * Imports etcd's data directory, if there is one. Skips the import if this member already has data or is joining a
- * cluster. Rejects if the import fails, or if etcd's data have changed since an earlier import.
+ * Takes over etcd's data if there is any, and then keeps etcd from using it again. A restored `member` folder replaces
+ * this member's data, which is kept. Rejects with instructions if it is unclear which data the operator wants.
+ * `etcdDefaultDirectory` is where etcd keeps its data without --data-dir.
  */
 export async function takeOverEtcd(
   options: TakeOverOptions & { readonly joinEndpoints: readonly unknown[] },
   etcdDefaultDirectory: string | undefined,
-  io: { readonly disk: Disk; readonly report: Report },
+  io: TakeOverIo,
 ): Promise<void> {
+  const { dataDirectory } = options;
   const { disk } = io;
-  const { dataDirectory, walDirectory = join(dataDirectory, "log") } = options;
   const from = [dataDirectory, etcdDefaultDirectory].find((path) => path && etcdData(path, disk));
-  if (from === undefined) return;
-  if (hasDatabase(dataDirectory, disk)) {
-    const changed = changedSinceTaken(dataDirectory);
-    if (changed === undefined) return;
-    throw new Error(
-      `${changed} has changed since Keelson took it over: etcd has run on it, or a snapshot was restored there. To go on ` +
-        `with Keelson's data, move it away. To take it over again, move away ${join(dataDirectory, "state-*")} and ` +
-        `Keelson's log in ${walDirectory}`,
-    );
+  if (unfinishedReplacement(dataDirectory, disk) !== undefined) await replaceData(options, io);
+  else if (hasOwnData(options, disk)) {
+    if (from === undefined) refuseWipedMember(options, disk);
+    else if (isReplacement(from, options, disk)) await replaceData(options, io);
+  } else {
+    removeTakenNote(dataDirectory, disk);
+    if (from === undefined) return;
+    const isJoining = options.joinEndpoints.length > 0 || readJoinPlan(dataDirectory, disk) !== undefined;
+    if (isJoining && !isFreshlyRestored(from, options)) return;
+    await takeOver(from, options, io.report, io.progressed);
   }
-  if (options.joinEndpoints.length > 0 || readJoinPlan(dataDirectory, disk) !== undefined) return;
-  const { hasUnfinishedLog } = await import("../member/first-state");
-  if (logExists(walDirectory, disk) && !hasUnfinishedLog(options)) return;
-  const { takeOver } = await import("./take-over");
-  await takeOver(from, options, (message, fields) => io.report(message, fields));
-}
-
-function hasDatabase(dataDirectory: string, disk: Disk): boolean {
-  const folders = disk.list(dataDirectory).filter((name) => /^state-\d+$/.test(name));
-  return folders.some((name) => disk.list(join(dataDirectory, name)).includes("state.db"));
+  await retireEtcdFiles(options, etcdDefaultDirectory, io);
 }
 
 /**
@@ -80,35 +83,5 @@ export function refuseOtherData(places: DataPlaces, disk: Disk): void {
       `${dataDirectory} holds the database of a member, but its log is not in ${walDirectory ?? join(dataDirectory, "log")}; ` +
         "start it with the --wal-dir that it had before",
     );
-  }
-}
-
-/**
- * The path of etcd's data in a data directory, if there is any. Empty folders do not
- * count, because nothing can be lost.
- */
-function etcdData(dataDirectory: string, disk: Disk): string | undefined {
-  const member = join(dataDirectory, "member");
-  const hasState = namesIn(join(member, "snap"), disk).some(
-    (name) => name === "db" || name.endsWith(".snap"),
-  );
-  return hasState || holdsLogOfEtcd(join(member, "wal"), disk) ? member : undefined;
-}
-
-/** Whether a directory has files named like etcd's WAL segments: `<sequence>-<first index>.wal`. */
-function holdsLogOfEtcd(directory: string, disk: Disk): boolean {
-  return namesIn(directory, disk).some((name) => /^[0-9a-f]{16}-[0-9a-f]{16}\.wal$/.test(name));
-}
-
-/**
- * Like {@link Disk.list}, but empty when the path is a file, because an unrelated file may have the name of an
- * etcd folder, such as `member`.
- */
-function namesIn(directory: string, disk: Disk): string[] {
-  try {
-    return disk.list(directory);
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === "ENOTDIR") return [];
-    throw error;
   }
 }

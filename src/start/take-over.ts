@@ -6,7 +6,6 @@ import { messageOf } from "../errors";
 import { hexId } from "../ids";
 import { createMember, type MemberPlaces } from "../member/first-state";
 import { foundingOf } from "../member/membership/bootstrap";
-import { buckets } from "../storage/etcd-files/buckets";
 import { EtcdDirectory } from "../storage/etcd-files/directory";
 import { directoryToDatabase } from "../storage/etcd-files/replay";
 import { writeTakenNote } from "../storage/etcd-files/taken-note";
@@ -23,10 +22,16 @@ const reportIntervalMs = 2_000;
 
 /**
  * Imports the etcd data directory `from`, and keeps etcd's member id. Rejects, and creates no data, if
- * acknowledged writes could be missing.
+ * acknowledged writes could be missing. Calls `progressed` whenever it advances.
  */
-export async function takeOver(from: string, options: TakeOverOptions, report: Report): Promise<void> {
+export async function takeOver(
+  from: string,
+  options: TakeOverOptions,
+  report: Report,
+  progressed = () => {},
+): Promise<void> {
   try {
+    progressed();
     using directory = new EtcdDirectory(from, options.walDirectory);
     const { memberId, term } = directory.log;
     const members = membersOf(directory, options);
@@ -35,22 +40,19 @@ export async function takeOver(from: string, options: TakeOverOptions, report: R
       bytes: directory.database.bolt.bytes,
       logEntries: directory.unapplied.length,
     });
-    const identity = new Bun.CryptoHasher("sha256").update(hexId(directory.log.clusterId));
-    if (members.length > 1) addContents(identity, directory);
-    const sha256 = identity.digest("hex");
-    // With several members, the cluster id is a hash of the data. So members that were restored from different
-    // snapshots cannot form one cluster by mistake.
-    const clusterId = members.length > 1 ? BigInt(`0x${sha256.slice(0, 16)}`) : directory.log.clusterId;
+    const { clusterId, sha256 } = identityOf(directory);
+    progressed();
     let droppedAlarms = 0;
     const { revision, keys, leases, users } = await createMember(options, (path) => {
-      droppedAlarms = directoryToDatabase(directory, path, progressLog(report)).alarms;
+      droppedAlarms = directoryToDatabase(directory, path, progressLog(report, progressed)).alarms;
       writeTakenNote(options.dataDirectory, from);
       // Continues from etcd's Raft term, because clients such as Patroni treat a lower term as a sign of stale
       // data.
       const founding = foundingOf(members, { clusterId, memberId }, term);
       return { founding, sha256, bumpRevision: 0, markCompacted: false };
     });
-    report("took over the data of etcd; its files stay as they are, and get no more writes", {
+    progressed();
+    report("took over the data of etcd", {
       from,
       revision,
       keys,
@@ -79,17 +81,26 @@ function membersOf(directory: EtcdDirectory, options: TakeOverOptions) {
   );
 }
 
-function addContents(hash: Bun.CryptoHasher, { database }: EtcdDirectory): void {
-  hash.update(String(database.compactedRevision));
-  for (const bucket of [buckets.key, buckets.lease, buckets.auth, buckets.users, buckets.roles]) {
-    for (const { key, value } of database.bolt.entries(bucket)) hash.update(key).update(value);
-  }
+/**
+ * A restored cluster gets an id that depends on its data. So members that were restored from different snapshots refuse
+ * each other, and so do a restored member and the members of the cluster that it replaces.
+ */
+function identityOf({ database, log, isFreshlyRestored, hasFinalClusterId }: EtcdDirectory) {
+  const seed = hexId(log.clusterId);
+  if (!isFreshlyRestored || hasFinalClusterId)
+    return { clusterId: log.clusterId, sha256: Bun.SHA256.hash(seed, "hex") };
+  const sha256 = database.contentHash(seed);
+  return { clusterId: BigInt(`0x${sha256.slice(0, 16)}`), sha256 };
 }
 
-function progressLog(report: Report): (doneBytes: number, totalBytes: number) => void {
+function progressLog(
+  report: Report,
+  progressed: () => void,
+): (doneBytes: number, totalBytes: number) => void {
   const startedAtMs = performance.now();
   let reportedMs = 0;
   return (doneBytes, totalBytes) => {
+    progressed();
     const elapsedMs = performance.now() - startedAtMs;
     if (elapsedMs < reportedMs + reportIntervalMs) return;
     reportedMs = elapsedMs;

@@ -7,6 +7,8 @@ test.each([
   ["--from-data-dir a --data-dir b --cut-over", "--cut-over does not go with --from-data-dir"],
   ["--data-dir b", "--data-dir needs --from-data-dir"],
   ["--from-data-dir a --from-data-dir b --from-wal-dir c --data-dir d", "one for each"],
+  ["--to-etcd", "needs --data-dir"],
+  ["--to-etcd --data-dir d --to a", "--to cannot be used with --to-etcd"],
   ["--from ftp://a --to ftp://b", "--from: "],
 ])("the flags %p are refused in one line", async (words, said) => {
   using write = spyOn(process.stderr, "write").mockReturnValue(true);

@@ -3,6 +3,7 @@ import { readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { Command } from "commander";
 import type { ClientOptions } from "../../client/grpc-client";
+import { systemDisk } from "../../storage/disk";
 import { BadUsage } from "../bad-usage";
 import { type ConnectionFlags, connectionFlags, endpointDefault, readConnection } from "../connection-flags";
 import { addMemberFlags, type MemberFlags, newMemberOf } from "../snapshot/member-flags";
@@ -13,6 +14,7 @@ import { KeelsonTarget } from "./keelson-target";
 import { Move } from "./move";
 import { Store } from "./store";
 import type { Display } from "./target";
+import { convertToEtcd } from "./to-etcd";
 
 interface Flags extends OutputFlags, ConnectionFlags, Omit<MemberFlags, "dataDir"> {
   readonly from?: string;
@@ -30,6 +32,7 @@ interface Flags extends OutputFlags, ConnectionFlags, Omit<MemberFlags, "dataDir
   readonly fromWalDir?: readonly string[];
   readonly allowMinority?: boolean;
   readonly dataDir?: string;
+  readonly toEtcd?: boolean;
 }
 
 const programName = "keelson migrate";
@@ -39,7 +42,8 @@ const examples = `
 Examples:
   keelson migrate --from etcd1:2379 --to keelson1:2379
   keelson migrate --from keelson1:2379 --to etcd1:2379 --cut-over --freeze-source
-  keelson migrate --from-data-dir /var/lib/etcd --data-dir /var/lib/keelson`;
+  keelson migrate --from-data-dir /var/lib/etcd --data-dir /var/lib/keelson
+  keelson migrate --to-etcd --data-dir /var/lib/etcd`;
 
 const say = (line: string) => tell(programName, line);
 
@@ -70,7 +74,11 @@ export function runMigrate(argv: readonly string[]): Promise<number> {
     .option("--allow-minority", "the other members are lost: accept that their last writes may be")
     .option("--data-dir <directory>", "where the new member's data will lie: empty, or etcd's own");
   addMemberFlags(program);
+  program
+    .optionsGroup("From a stopped Keelson:")
+    .option("--to-etcd", "convert --data-dir and --wal-dir to etcd's format, in place");
   program.action((flags: Flags) => {
+    if (flags.toEtcd === true) return toEtcd(flags, program);
     const isStopped = flags.fromDataDir !== undefined;
     const foreign = program.options.find(
       (option) =>
@@ -86,7 +94,7 @@ export function runMigrate(argv: readonly string[]): Promise<number> {
     }
     if (isStopped) return fromDirectory(flags);
     if (flags.from === undefined && flags.to === undefined)
-      throw new BadUsage("give --from, --to or --from-data-dir; see --help");
+      throw new BadUsage("give --from, --to or --from-data-dir, or --to-etcd; see --help");
     return flags.release === true ? release(flags) : betweenClusters(flags);
   });
   return runProgram(program, argv);
@@ -110,6 +118,22 @@ async function fromDirectory(flags: Flags): Promise<void> {
       migrateDirectory({ directories, walDirectories, allowsMinority }, member, progress),
     ),
   );
+}
+
+async function toEtcd(flags: Flags, program: Command): Promise<void> {
+  const foreign = program.options.find(
+    (option) =>
+      [runningGroup, stoppedGroup].includes(option.helpGroupHeading ?? "") &&
+      !["dataDir", "walDir"].includes(option.attributeName()) &&
+      program.getOptionValueSource(option.attributeName()) === "cli",
+  );
+  if (foreign !== undefined) throw new BadUsage(`${foreign.long} cannot be used with --to-etcd`);
+  if (!flags.dataDir) throw new BadUsage("--to-etcd needs --data-dir, the directory of the stopped member");
+  const places = { dataDirectory: flags.dataDir, walDirectory: flags.walDir || undefined };
+  const converted = await withProgress(flags, (progress) => convertToEtcd(places, systemDisk(), progress));
+  print(flags, converted);
+  if ((converted.members ?? 1) > 1)
+    say("convert the other members too. Only members that print the same cluster ID form a cluster");
 }
 
 async function connectionOf(flag: "--from" | "--to", flags: ConnectionFlags): Promise<ClientOptions> {

@@ -2,10 +2,11 @@
 import { existsSync, lstatSync, readdirSync, rmSync, statSync } from "node:fs";
 import { join, relative } from "node:path";
 import { hex16 } from "../../ids";
-import { createMember, hasUnfinishedLog, type MemberPlaces } from "../../member/first-state";
+import { createMember, type FirstState, hasUnfinishedLog, type MemberPlaces } from "../../member/first-state";
 import { foundCluster, type InitialMember } from "../../member/membership/bootstrap";
 import { unfinishedName } from "../../member/snapshots/generations";
 import { systemDisk } from "../../storage/disk";
+import type { Contents } from "../../storage/etcd-files/import";
 import { lockDirectory, lockFileName } from "../../storage/lock";
 import {
   BadSnapshot,
@@ -33,7 +34,7 @@ export interface NewMember extends MemberPlaces {
   readonly markCompacted: boolean;
 }
 
-interface RestoreOptions extends NewMember, ReadOptions {
+export interface RestoreOptions extends NewMember, ReadOptions {
   readonly file: string;
 }
 
@@ -76,24 +77,56 @@ export async function makeDataDirectory(
   fill: (databasePath: string) => Origin | Promise<Origin>,
   besides: readonly string[] = [],
 ): Promise<Restored> {
-  const { dataDirectory, bumpRevision, markCompacted } = member;
   requireEmpty(member, besides);
+  return inNewDirectory(member.dataDirectory, async () => {
+    let droppedAlarms = 0;
+    const made = await createMember(member, async (path) => {
+      const { sha256, alarms } = await fill(path);
+      droppedAlarms = alarms;
+      return firstStateOf(member, sha256);
+    });
+    return restoredOf(member, made, droppedAlarms);
+  });
+}
+
+function tokenOf({ clusterToken }: NewMember, sha256: string): string {
+  return clusterToken ?? `restored-${sha256.slice(0, 16)}`;
+}
+
+/**
+ * Chooses the ids of the new cluster. Its id always depends on the data, so that members with different data refuse each
+ * other. The default token achieves that, except for a bumped revision. Member ids depend on the token only, as in etcd.
+ */
+export function firstStateOf(member: NewMember, sha256: string): FirstState {
+  const { bumpRevision, markCompacted } = member;
+  const founding = foundCluster(member.name, member.initialCluster, tokenOf(member, sha256));
+  const state = { founding, sha256, bumpRevision, markCompacted };
+  if (member.clusterToken === undefined && bumpRevision === 0) return state;
+  const { identity } = founding;
+  const hash = Bun.SHA256.hash(`${identity.clusterId} ${sha256} ${bumpRevision} ${markCompacted}`, "hex");
+  const clusterId = BigInt(`0x${hash.slice(0, 16)}`);
+  return { ...state, founding: { ...founding, identity: { ...identity, clusterId } } };
+}
+
+export function restoredOf(member: NewMember, made: FirstState & Contents, droppedAlarms: number): Restored {
+  const { founding, sha256, revision, keys, leases, users } = made;
+  const { dataDirectory } = member;
+  const clusterId = hex16(founding.identity.clusterId);
+  const memberId = hex16(founding.identity.memberId);
+  const clusterToken = tokenOf(member, sha256);
+  return { dataDirectory, clusterId, memberId, clusterToken, revision, keys, leases, users, droppedAlarms };
+}
+
+/** Creates and locks the data directory for `restore`. If that fails, removes what this function created. */
+export async function inNewDirectory(
+  dataDirectory: string,
+  restore: () => Restored | Promise<Restored>,
+): Promise<Restored> {
   const existed = existsSync(dataDirectory);
   systemDisk().makeDirectory(dataDirectory);
   const lock = lockDirectory(dataDirectory);
-  const tokenOf = (sha256: string) => member.clusterToken ?? `restored-${sha256.slice(0, 16)}`;
-  let droppedAlarms = 0;
   try {
-    const { founding, sha256, revision, keys, leases, users } = await createMember(member, async (path) => {
-      const { sha256, alarms } = await fill(path);
-      droppedAlarms = alarms;
-      const founding = foundCluster(member.name, member.initialCluster, tokenOf(sha256));
-      return { founding, sha256, bumpRevision, markCompacted };
-    });
-    const clusterId = hex16(founding.identity.clusterId);
-    const memberId = hex16(founding.identity.memberId);
-    const clusterToken = tokenOf(sha256);
-    return { dataDirectory, clusterId, memberId, clusterToken, revision, keys, leases, users, droppedAlarms };
+    return await restore();
   } catch (error) {
     rmSync(existed ? join(dataDirectory, lockFileName) : dataDirectory, { recursive: true, force: true });
     throw error;
@@ -102,7 +135,7 @@ export async function makeDataDirectory(
   }
 }
 
-function requireEmpty(places: MemberPlaces, besides: readonly string[] = []): void {
+export function requireEmpty(places: MemberPlaces, besides: readonly string[] = []): void {
   const { dataDirectory, walDirectory } = places;
   const exists = existsSync(dataDirectory);
   if (exists && !statSync(dataDirectory).isDirectory()) {
@@ -115,7 +148,9 @@ function requireEmpty(places: MemberPlaces, besides: readonly string[] = []): vo
   const allowed = new Set([...harmlessNames, ...besides]);
   if (wasInterrupted) allowed.add(walDirectory === undefined ? "log" : relative(dataDirectory, walDirectory));
   if (exists && readdirSync(dataDirectory).some((name) => !allowed.has(name))) {
-    throw new BadSnapshot(`${dataDirectory} is not empty: a restore never overwrites a member's data`);
+    throw new BadSnapshot(
+      `${dataDirectory} is not empty: a restore never overwrites a member's data. Move the whole directory away, or use another --data-dir`,
+    );
   }
   if (walDirectory !== undefined && !wasInterrupted && logExists(walDirectory, systemDisk())) {
     throw new BadSnapshot(

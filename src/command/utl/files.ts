@@ -21,7 +21,7 @@ import { fieldLines, type Printer } from "../ctl/printer";
 import { parseEndpoints } from "../endpoint";
 import { initialCluster, memberName } from "../flags";
 import { newMemberOf } from "../snapshot/member-flags";
-import { restore } from "../snapshot/restore";
+import { restoreMemberFolder } from "../snapshot/restore-member-folder";
 import { complain, printLines } from "../terminal/output";
 import { withProgress } from "../terminal/progress";
 
@@ -148,7 +148,7 @@ export async function restoreSnapshot(printer: Printer): Promise<void> {
     file,
     skipHashCheck: line.isOn("skip-hash-check"),
   };
-  const restored = await withProgress((report) => restore(options, report));
+  const restored = await withProgress((report) => restoreMemberFolder(options, report));
   if (line.text("write-out") === "json") printLines([JSON.stringify(restored)]);
   else
     complain(

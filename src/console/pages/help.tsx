@@ -14,6 +14,7 @@ import installText from "../../../web/docs/install.md" with { type: "text" };
 import keysText from "../../../web/docs/keys.md" with { type: "text" };
 import limitsText from "../../../web/docs/limits.md" with { type: "text" };
 import movingText from "../../../web/docs/moving.md" with { type: "text" };
+import runbooksText from "../../../web/docs/runbooks.md" with { type: "text" };
 import performanceText from "../../../web/docs/performance.md" with { type: "text" };
 import restText from "../../../web/docs/rest.md" with { type: "text" };
 import safeguardsText from "../../../web/docs/safeguards.md" with { type: "text" };
@@ -51,6 +52,10 @@ const topics: ReadonlyMap<string, { readonly text: MarkdownText; readonly about:
   ["service", { text: markdown(serviceText), about: "systemd, Kubernetes static pods, logs, monitoring." }],
   ["etcd", { text: markdown(etcdText), about: "What is the same, what is missing." }],
   ["moving", { text: markdown(movingText), about: "From etcd and back: in place, running, stopped." }],
+  [
+    "runbooks",
+    { text: markdown(runbooksText), about: "Restoring, replacing and rolling back as with etcd." },
+  ],
   [
     "rest",
     { text: markdown(restText), about: "A tour with curl: keys, history, watches, locks, transactions." },

@@ -66,7 +66,7 @@ export type LogFindings = Pick<RecoveredLog, "start" | "snapshot">;
 export function openGeneration(
   dataDirectory: string,
   { start, snapshot }: LogFindings,
-  ports: Ports,
+  ports: Pick<Ports, "disk" | "openDatabase">,
 ): { readonly database: Database; readonly path: string } {
   const { disk } = ports;
   const needed = Math.max(start.index, snapshot?.index ?? 0);

@@ -16,6 +16,7 @@ export const buckets = {
 export const metaKeys = {
   appliedIndex: "consistent_index",
   term: "term",
+  voters: "confState",
   storageVersion: "storageVersion",
   scheduledCompaction: "scheduledCompactRev",
   finishedCompaction: "finishedCompactRev",

@@ -141,6 +141,15 @@ export class EtcdDatabase {
     });
   }
 
+  /** The SHA-256 of `seed` and of all that clients can read: history, leases, users and roles. */
+  contentHash(seed: string): string {
+    const hash = new Bun.CryptoHasher("sha256").update(seed).update(String(this.compactedRevision));
+    for (const bucket of [buckets.key, buckets.lease, buckets.auth, buckets.users, buckets.roles]) {
+      for (const { key, value } of this.bolt.entries(bucket)) hash.update(key).update(value);
+    }
+    return hash.digest("hex");
+  }
+
   #number(bucket: string, key: string): number | undefined {
     const value = this.bolt.get(bucket, key);
     return value && this.#numberAt(value, 0);

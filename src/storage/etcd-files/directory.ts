@@ -20,6 +20,9 @@ import { askEtcd, segmentsIn } from "./log-records";
 /** `LOCK_SH | LOCK_NB` for `flock`: takes a shared lock without waiting. */
 const lockSharedAtOnce = 1 | 4;
 
+/** A file in `member` folders that Keelson wrote. Their cluster id already depends on the data, so a takeover keeps it. */
+export const finalClusterIdName = "keelson-cluster-id";
+
 /** The cluster's membership after the log entry at `index`. */
 interface Membership {
   readonly index: LogIndex;
@@ -111,6 +114,10 @@ export class EtcdDirectory {
   get isFreshlyRestored(): boolean {
     const { last, snapshotIndex } = this.log;
     return last.term === 1 && last.index === snapshotIndex && last.index === this.members.length;
+  }
+
+  get hasFinalClusterId(): boolean {
+    return existsSync(join(this.path, "member", finalClusterIdName));
   }
 
   /**

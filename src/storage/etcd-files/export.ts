@@ -29,6 +29,12 @@ export interface ExportFacts extends OwnFacts {
   readonly alarms: readonly AlarmMember[];
 }
 
+/** Entries that etcd's buckets have in a data directory, but not in a snapshot. */
+export interface MemberEntries {
+  readonly meta: readonly Entry[];
+  readonly members: readonly Entry[];
+}
+
 type LeaseRow = [id: Uint8Array, granted: number, remaining: number, checksum: number];
 type SettingRow = [name: string, value: string, checksum: number];
 
@@ -41,6 +47,7 @@ type SettingRow = [name: string, value: string, checksum: number];
 export function planExport(
   database: Database,
   step: () => void,
+  added: MemberEntries = { meta: [], members: [] },
 ): { readonly facts: ExportFacts; readonly parts: readonly FilePart[] } {
   const { journal, leases, settings, results, members, alarms, sums } =
     database.transaction(copyChangingRows)(database);
@@ -53,12 +60,11 @@ export function planExport(
   const auth = takeAuth(named);
   const parts = planBoltFile([
     keys,
-    metaBucket(compactedRevision, sweptRevision),
+    metaBucket(compactedRevision, sweptRevision, added.meta),
     bucketOf(buckets.lease, leases.map(leaseEntry)),
     ...auth,
-    ...[buckets.alarm, buckets.cluster, buckets.members, buckets.removedMembers].map((name) =>
-      bucketOf(name, []),
-    ),
+    bucketOf(buckets.members, added.members),
+    ...[buckets.alarm, buckets.cluster, buckets.removedMembers].map((name) => bucketOf(name, [])),
     ownBucket({
       facts: { ...facts, versions: sums.reduce((left, table) => left - table[0], rows.count) },
       results: results.map(checkedResult),
@@ -115,15 +121,15 @@ function checkedSetting([name, value, checksum]: SettingRow): [string, string] {
  * Builds etcd's `meta` bucket from the compaction revisions. `finished` is below `scheduled` if physical compaction was
  * still running. etcd then resumes the compaction when it starts.
  */
-function metaBucket(scheduled: Revision, finished: Revision): BucketSource {
+function metaBucket(scheduled: Revision, finished: Revision, added: readonly Entry[]): BucketSource {
   const known = Object.entries({
     [metaKeys.scheduledCompaction]: scheduled,
     [metaKeys.finishedCompaction]: finished,
   }).filter(([, main]) => main >= 0);
-  return bucketOf(
-    buckets.meta,
-    known.map(([name, main]) => [Buffer.from(name), revisionKey(main)]),
-  );
+  return bucketOf(buckets.meta, [
+    ...known.map(([name, main]): Entry => [Buffer.from(name), revisionKey(main)]),
+    ...added,
+  ]);
 }
 
 /** Encodes a row as a leasepb.Lease: the id, the TTL and, after a lease checkpoint, the remaining TTL. */

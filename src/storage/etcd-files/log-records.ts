@@ -15,7 +15,7 @@ const segmentPattern = /^([0-9a-f]{16})-([0-9a-f]{16})\.wal$/;
 const lengthBytes = 8;
 const sectorBytes = 512;
 /** etcd gives a new segment this size. */
-const segmentBytes = 64_000_000;
+export const segmentBytes = 64_000_000;
 
 /** Advice for error messages about an etcd WAL that Keelson cannot read. */
 export const askEtcd =

@@ -79,6 +79,9 @@ export function isBehind(a: LogPosition, b: LogPosition): boolean {
   return a.term < b.term || (a.term === b.term && a.index < b.index);
 }
 
-function positionOf({ index, term }: { index: bigint; term: bigint }): LogPosition {
+function positionOf({
+  index = 0n,
+  term = 0n,
+}: Partial<Record<keyof LogPosition, bigint | undefined>>): LogPosition {
   return { index: Number(index), term: Number(term) };
 }

@@ -3,7 +3,7 @@ import type { Database } from "bun:sqlite";
 import { closeSync, fdatasyncSync, fsyncSync, openSync, rmSync, writeFileSync } from "node:fs";
 import type { ReportProgress } from "../../ports";
 import type { FilePart } from "./bolt-writer";
-import { type ExportFacts, planExport } from "./export";
+import { type ExportFacts, type MemberEntries, planExport } from "./export";
 
 const digestBytes = 32;
 /** Size of the shared buffer in which each `FilePart` is built. Only parts with megabyte-sized values need more. */
@@ -34,8 +34,8 @@ export class SnapshotWriter {
   #last: { readonly at: number; readonly bytes: Buffer } | undefined;
 
   /** Plans a snapshot of the committed state. {@link planExport} explains `step` and what the caller must ensure. */
-  constructor(database: Database, step: () => void = () => {}) {
-    const { facts, parts } = planExport(database, step);
+  constructor(database: Database, step: () => void = () => {}, added?: MemberEntries) {
+    const { facts, parts } = planExport(database, step, added);
     const { offset, bytes } = parts.at(-1)!;
     this.facts = { ...facts, bytes: offset + bytes + digestBytes };
     this.#parts = parts;

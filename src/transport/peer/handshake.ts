@@ -49,7 +49,7 @@ export const refusals = {
   "wrong-cluster": {
     status: 412,
     retry: false,
-    text: "this member belongs to another cluster; check the peer URLs and the data directories",
+    text: "this member belongs to another cluster, or was restored from a different snapshot; check the peer URLs and the data directories, and restore all members from the same file",
   },
   "wrong-member": {
     status: 421,

@@ -3,39 +3,19 @@ import { expect, setDefaultTimeout, test } from "bun:test";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { etcdFixture } from "../../fixtures/etcd/fixtures";
-import { type Cluster, type ClusterMember, startCluster } from "../../tools/cluster";
+import { type ClusterMember, startCluster } from "../../tools/cluster";
 import { ensureEtcd } from "../../tools/etcd";
 import { runToEnd } from "../../tools/install";
 import { scratchDir, startEtcd, startKeelson } from "../../tools/server";
 import { until } from "../../tools/until";
-import { bytes, hashOf, put, Stage, valuesOf } from "./support";
+import { bytes, hashOf, placeFlags, plannedCluster, put, Stage, valuesOf } from "./support";
 
 setDefaultTimeout(120_000);
 
-const filesOf = (folder: string) => runToEnd(["find", folder, "-printf", "%p %s %T@ %C@\n"]);
+const filesOf = (folder: string) =>
+  runToEnd(["find", folder, "-mindepth", "1", "-printf", "%P %s %T@ %C@\n"]);
 
-/** Three members that are not started. */
-async function plannedCluster(stage: Stage): Promise<Cluster> {
-  const cluster = await stage.own(startCluster({ size: 0 }));
-  cluster.founders = [await cluster.newMember(), await cluster.newMember(), await cluster.newMember()];
-  return cluster;
-}
-
-function placeFlags({ dataDir, name, peerUrl, cluster }: ClusterMember): string[] {
-  const members = cluster.founders.map((member) => `${member.name}=${member.peerUrl}`).join();
-  return [
-    "--data-dir",
-    dataDir,
-    "--name",
-    name,
-    "--initial-advertise-peer-urls",
-    peerUrl,
-    "--initial-cluster",
-    members,
-  ];
-}
-
-test("a single member goes on where a killed etcd ended, and notices when etcd has run again", async () => {
+test("a single member goes on where a killed etcd ended, and converts back to etcd", async () => {
   await using stage = new Stage();
   const flags = ["--wal-dir", join(scratchDir("moving"), "wal")];
   const etcd = await stage.own(startEtcd({ flags: [...flags, "--backend-batch-interval=1h"] }));
@@ -63,15 +43,18 @@ test("a single member goes on where a killed etcd ended, and notices when etcd h
   await keelson.kill();
   const again = await stage.own(startKeelson(options));
   expect(Object.keys(await valuesOf(stage.client(again.url)))).toEqual(["large", "last", "next"]);
+  const newest = await hashOf(stage.client(again.url));
   await again.kill();
-  expect(filesOf(join(etcd.dataDir, "member"))).toBe(files);
+  const kept = readdirSync(etcd.dataDir).find((name) => name.startsWith("member.etcd-"))!;
+  expect(filesOf(join(etcd.dataDir, kept))).toBe(files);
 
-  const back = await stage.own(startEtcd(options));
-  expect(await hashOf(stage.client(back.url))).toEqual(hash);
-  await back.stop();
-  expect(await stage.own(startKeelson(options)).catch(String)).toContain(
-    "has changed since Keelson took it over",
-  );
+  expect(await stage.own(startEtcd(options)).catch(String)).toContain("invalid datadir");
+  await stage.migrate("--to-etcd", "--data-dir", etcd.dataDir, ...flags).result();
+  const back = stage.client((await stage.own(startEtcd(options))).url);
+  expect(await hashOf(back)).toEqual(newest);
+  const last = (await put(back, "in etcd again")).header!;
+  expect(last).toMatchObject({ clusterId: header!.clusterId, memberId: header!.memberId });
+  expect(last.raftTerm).toBeGreaterThan(next.raftTerm);
 });
 
 test("members that etcdutl restored from one snapshot go on as a cluster; one from another stays out", async () => {

@@ -1,6 +1,7 @@
 /** What the tests of moves share. */
 import { GrpcClient, type Login } from "../../../src/client/grpc-client";
 import { allKeys } from "../../../src/command/migrate/store";
+import { type Cluster, type ClusterMember, startCluster } from "../../tools/cluster";
 import { keelsonCommand, type Server } from "../../tools/server";
 import { until } from "../../tools/until";
 
@@ -49,6 +50,28 @@ export class Stage extends AsyncDisposableStack {
       refusal: () => ended(1).then(() => said.trimEnd().split("\n").at(-1)),
     };
   }
+}
+
+/** Three members that are not started. */
+export async function plannedCluster(stage: Stage): Promise<Cluster> {
+  const cluster = await stage.own(startCluster({ size: 0 }));
+  cluster.founders = [await cluster.newMember(), await cluster.newMember(), await cluster.newMember()];
+  return cluster;
+}
+
+/** The flags of a restore for this member. */
+export function placeFlags({ dataDir, name, peerUrl, cluster }: ClusterMember): string[] {
+  const members = cluster.founders.map((member) => `${member.name}=${member.peerUrl}`).join();
+  return [
+    "--data-dir",
+    dataDir,
+    "--name",
+    name,
+    "--initial-advertise-peer-urls",
+    peerUrl,
+    "--initial-cluster",
+    members,
+  ];
 }
 
 export function put(client: GrpcClient, key: string, value = "v", lease = 0n) {
