@@ -16,3 +16,8 @@ export class BackupError extends Error {
     super(message);
   }
 }
+
+/** Whether the error says that a file is damaged or missing, as opposed to a destination that cannot be read. */
+export function isDamage(error: unknown): error is BackupError {
+  return error instanceof BackupError && (error.kind === "damaged" || error.kind === "missing");
+}

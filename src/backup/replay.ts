@@ -11,9 +11,9 @@ import { ClusterTable } from "../state/cluster-table";
 import { uncertaintyText } from "../state/clock-jumps";
 import { Journal } from "../state/position";
 import { StateMachine } from "../state/state-machine";
-import { snapshotToDatabase } from "../storage/snapshot-file";
+import { BadSnapshot, snapshotToDatabase } from "../storage/snapshot-file";
 import { openStateDatabase } from "../storage/sqlite";
-import { BackupError } from "./backup-error";
+import { BackupError, isDamage } from "./backup-error";
 import type { Backup } from "./manifest";
 import { pointText, type RestorePlan } from "./restore-plan";
 import { type ArchivedEntry, decodeSegment, pathOf, type Segment, segmentBytesMax } from "./segment";
@@ -24,6 +24,13 @@ import { TimeCut } from "./time-cut";
 /** How many log segments are downloaded in parallel. Most segments are small. */
 const parallelSegments = 8;
 const sweepRows = 10_000;
+
+/** A backup's snapshot is damaged or missing. `fallback.ts` then tries an earlier backup. */
+export class UnusableBackup extends BackupError {
+  constructor(message: string) {
+    super("damaged", message);
+  }
+}
 
 export interface Reached {
   readonly revision: number;
@@ -54,7 +61,9 @@ export async function download(
       }
     },
     createWriteStream(path, { flags: "wx", mode: 0o600, flush: true }),
-  );
+  ).catch((error: unknown) => {
+    throw isDamage(error) ? new UnusableBackup(error.message) : error;
+  });
 }
 
 /** Writes a new state database. Blocks for long, so a server runs it in a Worker. */
@@ -69,6 +78,11 @@ export async function buildDatabase(
   try {
     await download(store, plan.backup, snapshot, step(0));
     snapshotToDatabase(snapshot, path, step(1));
+  } catch (error) {
+    if (!(error instanceof BadSnapshot)) throw error;
+    throw new UnusableBackup(
+      error.message.replaceAll(snapshot, `${store.destination}/${plan.backup.name}.db`),
+    );
   } finally {
     rmSync(snapshot, { force: true });
   }
@@ -115,14 +129,14 @@ async function replay(
   plan: RestorePlan,
   progress: ReportProgress,
 ): Promise<void> {
-  const { backup, segments, laterSegments = [], point } = plan;
+  const { backup, segments, laterSegments = [], point, untilIndex = Infinity } = plan;
   const mismatch = (file: string) =>
     new BackupError(
       "damaged",
       `${store.destination}/${file} does not fit the backup ${backup.name}; restore that by itself`,
     );
   if (state.appliedIndex !== backup.appliedIndex) throw mismatch(`${backup.name}.json`);
-  const cut = point.timeMs === undefined ? undefined : new TimeCut(point.timeMs);
+  const cut = point.timeMs === undefined || untilIndex !== Infinity ? undefined : new TimeCut(point.timeMs);
   const all = [...segments, ...laterSegments];
   let [done, lastIndex] = [0, state.appliedIndex];
   for await (const { segment, entries } of readSegments(store, all)) {
@@ -138,7 +152,7 @@ async function replay(
     cut?.enter(segment);
     for (const { index, term, data } of entries) {
       if (index <= lastIndex) continue;
-      if (state.revision >= (point.revision ?? Infinity)) return;
+      if (index > untilIndex || state.revision >= (point.revision ?? Infinity)) return;
       lastIndex = index;
       const command = data.length === 0 ? undefined : decodeCommand(data);
       if (cut?.includes(command) === false) continue;
@@ -180,6 +194,6 @@ async function* readSegments(
 
 /** Returns the error if it says that a file is damaged or missing, and throws any other. */
 function asDamage(error: unknown): BackupError {
-  if (error instanceof BackupError && (error.kind === "damaged" || error.kind === "missing")) return error;
+  if (isDamage(error)) return error;
   throw error;
 }

@@ -1,10 +1,10 @@
 /** Finds the backup and the log segments needed to restore a revision or a point in time. */
-import type { Revision } from "../ids";
+import type { LogIndex, Revision } from "../ids";
 import { correctionWindowMs } from "../member/clock-sync";
 import { BackupError } from "./backup-error";
 import type { Contents } from "./catalog";
-import type { Backup } from "./manifest";
-import type { Segment } from "./segment";
+import { type Backup, parseFileName } from "./manifest";
+import { pathOf, type Segment } from "./segment";
 
 /** What to restore. Set at most one of `name`, `revision` and `timeMs`. The default is the newest restorable state. */
 export interface RestorePoint {
@@ -20,6 +20,10 @@ export interface RestorePlan {
   /** For a point in time: the segments that follow. They are not replayed, but searched for clock jumps. */
   readonly laterSegments?: readonly Segment[];
   readonly point: RestorePoint;
+  /** Set if the log is replayed to rebuild a damaged backup: that backup's last entry. */
+  readonly untilIndex?: LogIndex;
+  /** The errors of newer backups whose manifests are damaged, and which this plan replaces. */
+  readonly skipped?: readonly string[];
 }
 
 /** A stretch of history without a gap. Every revision and moment in it can be restored. */
@@ -85,18 +89,20 @@ export function planRestore(destination: string, contents: Contents, point: Rest
   const { name, revision, timeMs, series } = point;
   const given = [name, revision, timeMs].filter((one) => one !== undefined).length;
   if (given > 1) throw new BackupError("invalid", "choose only one of a backup, a revision and a moment");
-  // An unreadable manifest may belong to the backup that is wanted. Fail, rather than restore a different backup.
-  const problem = contents.problems.find((line) => line.includes(name ?? series ?? ""));
-  if (problem !== undefined && (given === 0 || name !== undefined))
-    throw new BackupError("damaged", `${destination}: ${problem}`);
+  const problems = contents.problems.filter((line) => line.includes(name ?? series ?? ""));
   const backups = contents.backups.filter((backup) => backup.series === (series ?? backup.series));
+  if (problems.length > 0 && (name !== undefined || backups.length === 0))
+    throw new BackupError("damaged", `${destination}: ${problems[0]}`);
   if (backups.length === 0)
     throw new BackupError(
       "missing",
       `${destination} holds no backups${series ? ` of series ${series}` : ""}`,
     );
   const plans = bySeries(backups).flatMap((ofSeries) => planIn(ofSeries, contents.segments, point) ?? []);
-  if (plans.length === 1) return given === 0 ? requireNewest(destination, plans[0]!, contents) : plans[0]!;
+  if (plans.length === 1) {
+    if (given > 0) return plans[0]!;
+    return withoutManifests(destination, requireNewest(destination, plans[0]!, contents), problems);
+  }
   if (plans.length === 0)
     throw new BackupError("missing", `${destination} ${whyNot({ ...contents, backups }, point)}`);
   const choices = plans.map(
@@ -126,8 +132,58 @@ function requireNewest(destination: string, plan: RestorePlan, contents: Content
     return plan;
   throw new BackupError(
     "damaged",
-    `${destination}: a file of its archived log is missing; --to-time ${endOf(plan).time} restores what comes before`,
+    `${destination}: a file of its archived log is missing; --to-revision ${endOf(plan).revision} restores what comes before`,
   );
+}
+
+/**
+ * An unreadable manifest may belong to the newest backup. The plan is only good if it reaches the time in that backup's
+ * name, which is rounded down to a second.
+ */
+function withoutManifests(destination: string, plan: RestorePlan, problems: readonly string[]): RestorePlan {
+  const { revision, time } = endOf(plan);
+  const skipped: string[] = [];
+  for (const problem of problems) {
+    const { name = "", series } = parseFileName(/[\w-]+\.json\b/.exec(problem)?.[0] ?? "") ?? {};
+    const takenAtMs = Date.parse(name.replace(/^(....)(..)(..T..)(..)(..Z).*/, "$1-$2-$3:$4:$5")) + 1_000;
+    if (series !== plan.backup.series || takenAtMs > Date.parse(time)) {
+      const flag =
+        revision === plan.backup.revision ? `--backup ${plan.backup.name}` : `--to-revision ${revision}`;
+      throw new BackupError(
+        "damaged",
+        `${destination}: ${problem}. The newest other point is at ${time}: ${flag}`,
+      );
+    }
+    if (takenAtMs > plan.backup.takenAtMs) skipped.push(`${destination}: ${problem.split(";")[0]}`);
+  }
+  return skipped.length === 0 ? plan : { ...plan, skipped };
+}
+
+/**
+ * Yields a plan for each earlier backup of the series, newest first. With `reachesPoint`, the plan restores the same
+ * state as `wanted`. Otherwise it ends where its log does.
+ */
+export function* earlierPlans(
+  { backups, segments: all }: Contents,
+  wanted: RestorePlan,
+): Generator<{ readonly plan: RestorePlan; readonly reachesPoint: boolean }, undefined> {
+  const { series, appliedIndex, name } = wanted.backup;
+  const ordered = bySeries(backups.filter((one) => one.series === series))[0] ?? [];
+  const earlier = ordered.filter((one) => one.appliedIndex <= appliedIndex && one.name !== name);
+  for (const backup of earlier.toReversed()) {
+    const chain = segmentsAfter(backup, all);
+    const last = chain.findIndex(({ lastIndex }) => lastIndex >= appliedIndex);
+    if (last < 0 && backup.appliedIndex < appliedIndex) {
+      yield { plan: { backup, segments: chain, point: {} }, reachesPoint: false };
+      continue;
+    }
+    // The first segment of `wanted` can be the one that contains the damaged backup's last entry.
+    const paths = new Set([...wanted.segments, ...(wanted.laterSegments ?? [])].map(pathOf));
+    const bridge = chain.slice(0, last + 1).filter((segment) => !paths.has(pathOf(segment)));
+    const segments = [...bridge, ...wanted.segments];
+    const until = wanted.segments.length === 0 && { untilIndex: appliedIndex };
+    yield { plan: { ...wanted, ...until, backup, segments }, reachesPoint: true };
+  }
 }
 
 function planIn(

@@ -5,6 +5,7 @@ import { type Command, Option } from "commander";
 import { BackupError } from "../../backup/backup-error";
 import { fromWorkingDirectory, isUrl } from "../../backup/destination";
 import { Destinations } from "../../backup/destinations";
+import { restoreWithFallback } from "../../backup/fallback";
 import { fetchSnapshot } from "../../backup/fetch";
 import { listingJson } from "../../backup/json";
 import { parseMoment, parseRevision } from "../../backup/point-text";
@@ -116,25 +117,43 @@ async function planOf(source: string, flags: BackupFlags) {
 export async function restoreBackup(source: string, flags: BackupFlags & MemberFlags): Promise<void> {
   const member = newMemberOf(flags);
   const { plan, store } = await planOf(source, flags);
-  const { name: backup, sha256, alarms } = plan.backup;
-  let reachedRevision = 0;
+  let reached = { backup: "", reachedRevision: 0, warnings: [] as readonly string[] };
   const restored = await withProgress(flags, (report) =>
     makeDataDirectory(member, async (path) => {
-      const { revision, appliedIndex } = await buildDatabase(store, plan, path, report);
-      reachedRevision = revision;
+      const { result, backup, warnings } = await restoreWithFallback(store, plan, (tried) =>
+        buildDatabase(store, tried, path, report),
+      );
+      reached = { backup: backup.name, reachedRevision: result.revision, warnings };
+      const { sha256, alarms } = plan.backup;
       // The cluster token derives from this hash, so members restored to different log indexes cannot form a cluster.
-      return { sha256: Bun.SHA256.hash(`${sha256} ${appliedIndex}`, "hex"), alarms: alarms.length };
+      return { sha256: Bun.SHA256.hash(`${sha256} ${result.appliedIndex}`, "hex"), alarms: alarms.length };
     }),
   );
-  print(flags, { ...restored, backup, reachedRevision });
+  printWithWarnings(flags, { ...restored, ...reached });
 }
 
 async function runFetch(source: string, file: string, flags: BackupFlags): Promise<void> {
   if (existsSync(file)) throw new BackupError("invalid", `${file} exists already; name a new file`);
   if (!isFolder(dirname(file))) throw new BackupError("invalid", `the folder of ${file} does not exist`);
   const { plan, store } = await planOf(source, flags);
-  const revision = await withProgress(flags, (report) => fetchSnapshot(store, plan, file, report));
-  print(flags, { file, backup: plan.backup.name, revision, bytes: statSync(file).size });
+  const { result, backup, warnings } = await withProgress(flags, (report) =>
+    restoreWithFallback(store, plan, (tried) => fetchSnapshot(store, tried, file, report)),
+  );
+  printWithWarnings(flags, {
+    file,
+    backup: backup.name,
+    revision: result,
+    bytes: statSync(file).size,
+    warnings,
+  });
+}
+
+function printWithWarnings<Facts extends { readonly warnings: readonly string[] }>(
+  flags: OutputFlags,
+  { warnings, ...facts }: Facts,
+): void {
+  for (const warning of warnings) tell("keelson snapshot", `warning: ${warning}`);
+  print(flags, flags.writeOut === "json" && warnings.length > 0 ? { ...facts, warnings } : facts);
 }
 
 async function runList(source: string, flags: BackupFlags): Promise<void> {

@@ -1,0 +1,83 @@
+/** Restores from an earlier backup and the archived log when the backup that a plan starts from is damaged. */
+import { Writable } from "node:stream";
+import { pipeline } from "node:stream/promises";
+import { BackupError, isDamage } from "./backup-error";
+import { Catalog } from "./catalog";
+import type { Backup } from "./manifest";
+import { UnusableBackup } from "./replay";
+import { earlierPlans, endOf, type RestorePlan } from "./restore-plan";
+import { decodeSegment, pathOf, type Segment, segmentBytesMax } from "./segment";
+import { readChecked, readWhole } from "./stores/checked";
+import type { Store } from "./stores/store";
+
+interface Outcome<Result> {
+  readonly result: Result;
+  /** The backup from which `result` was restored. */
+  readonly backup: Backup;
+  readonly warnings: readonly string[];
+}
+
+/**
+ * Runs `restore` with `plan`. While that fails because of its backup, runs it again with the previous backup, if the log
+ * leads from there to the same point. `restore` must leave no files behind when it fails.
+ */
+export async function restoreWithFallback<Result>(
+  store: Store,
+  plan: RestorePlan,
+  restore: (plan: RestorePlan) => Promise<Result>,
+): Promise<Outcome<Result>> {
+  const damage: string[] = [];
+  let earlier: ReturnType<typeof earlierPlans> | undefined;
+  for (let tried = plan; ;) {
+    try {
+      const result = await restore(tried);
+      const used = `used the backup ${tried.backup.name} and the archived log instead`;
+      const warnings = [...(plan.skipped ?? []), ...damage].map((problem) => `${problem}; ${used}`);
+      return { result, backup: tried.backup, warnings };
+    } catch (error) {
+      if (!(error instanceof UnusableBackup)) throw error;
+      damage.push(error.message);
+    }
+    earlier ??= earlierPlans(await new Catalog(store).contents(), plan);
+    const next = earlier.next().value;
+    if (next?.reachesPoint !== true) {
+      const advice = await newestRestorable(store, next === undefined ? [] : [next, ...earlier]);
+      throw new BackupError("damaged", `${damage.join("; ")}; ${advice}`);
+    }
+    tried = next.plan;
+  }
+}
+
+/** Names the newest point of these plans whose files are intact. */
+async function newestRestorable(store: Store, plans: readonly { plan: RestorePlan }[]): Promise<string> {
+  for (const { plan } of plans) {
+    const { backup } = plan;
+    const readSnapshot = () => pipeline(readChecked(store, `${backup.name}.db`, backup), discard());
+    if (!(await isIntact(readSnapshot))) continue;
+    const segments: Segment[] = [];
+    for (const segment of plan.segments) {
+      const read = async () =>
+        decodeSegment(segment, await readWhole(store, pathOf(segment), segmentBytesMax));
+      if (!(await isIntact(read))) break;
+      segments.push(segment);
+    }
+    const { revision, time } = endOf({ ...plan, segments });
+    const flag = revision === backup.revision ? `--backup ${backup.name}` : `--to-revision ${revision}`;
+    return `the archived log does not bridge it. The newest point before it that can be restored is revision ${revision} at ${time}: ${flag}`;
+  }
+  return "its series has no intact earlier backup";
+}
+
+function discard(): Writable {
+  return new Writable({ write: (_chunk, _encoding, done) => done() });
+}
+
+async function isIntact(read: () => Promise<unknown>): Promise<boolean> {
+  try {
+    await read();
+    return true;
+  } catch (error) {
+    if (isDamage(error)) return false;
+    throw error;
+  }
+}
