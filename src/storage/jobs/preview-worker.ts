@@ -58,8 +58,22 @@ function open(file: string, to: string, checkpointBytes: number, tell: ReportPro
   return facts;
 }
 
+/**
+ * The schema's SQL without differences in spelling. Release 0.1.0 wrote the same tables with other case, quotes and
+ * spacing, and without NOT NULL on primary keys.
+ */
 function schemaOf(database: Database): string {
-  return JSON.stringify(database.query("SELECT sql FROM sqlite_master ORDER BY name").values());
+  const rows = database.query("SELECT sql FROM sqlite_master ORDER BY name").values() as [string | null][];
+  return JSON.stringify(
+    rows.map(([sql]) =>
+      sql
+        ?.toLowerCase()
+        .replaceAll(/`(\w+)`/g, "$1")
+        .match(/\w+|\S/g)
+        ?.join(" ")
+        .replaceAll("primary key not null", "primary key"),
+    ),
+  );
 }
 
 /**
