@@ -170,7 +170,7 @@ export class Member {
       ...shared,
       calls: this.calls,
       leaderTransfer: this.#leaderTransfer,
-      isShort: () => this.space.isShort || this.#loop.logIsFull,
+      isShort: () => this.space.isShort || this.#loop.logIsFull || this.snapshots.restoreNeedsSpace,
     });
     this.#writes = new Writes({
       member: this,
@@ -228,6 +228,7 @@ export class Member {
       quotaBytes: options.quotaBytes,
       memberId,
       shortage: this.#shortage,
+      restoreNeedsSpace: () => this.snapshots.restoreNeedsSpace,
       raiseAlarm: (alarm) => this.#proposeQuietly(raiseAlarm(memberId, alarm)),
       warn: (message, fields) => events.log("warn", message, fields),
     });
@@ -457,7 +458,7 @@ export class Member {
 
   /** True if this member cannot apply entries because a disk is full. */
   get isStuck(): boolean {
-    return this.#loop.logIsFull || this.housekeeping.waitsForRoom;
+    return this.#loop.logIsFull || this.housekeeping.waitsForRoom || this.snapshots.restoreNeedsSpace;
   }
   /**
    * False if there is no leader, or if this member is a follower that is stuck on a full disk. Clients with open

@@ -21,6 +21,7 @@ interface PublishingMember {
 /** The parts of `Member` that {@link replayed} needs. */
 interface ReplayingMember {
   readonly state: Pick<StateMachine, "appliedIndex">;
+  readonly snapshots: { readonly restoreNeedsSpace: boolean };
   readonly stopping: boolean;
   pause(durationMs: number): Promise<void>;
 }
@@ -64,9 +65,10 @@ export async function publishOnStart(
 /**
  * Resolves when all entries up to `index` are applied, and rejects if the member stops. A starting member must apply
  * its log up to the stored commit index before it serves even serializable reads (P6 in `test/check/promises.md`).
+ * It also resolves at a restore that waits for disk space: this member has never served anything after that entry.
  */
 export async function replayed(member: ReplayingMember, index: LogIndex): Promise<void> {
-  while (member.state.appliedIndex < index) {
+  while (member.state.appliedIndex < index && !member.snapshots.restoreNeedsSpace) {
     if (member.stopping) throw refuse("stopped");
     await member.pause(replayPollMs);
   }

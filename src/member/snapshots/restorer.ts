@@ -4,10 +4,12 @@
  * a failed build is retried until it succeeds.
  */
 import { dirname } from "node:path";
+import type { LogIndex } from "../../ids";
 import type { Ports } from "../../ports";
 import type { LoadingState } from "../../state/generation";
 import type { RestoreEntry } from "../../state/graft";
 import { graft } from "../../storage/jobs/graft";
+import { DatabaseFullError } from "../../storage/jobs/job-thread";
 import { databasePathOf, discardGeneration, generationOf, incomingPathOf, loadInSlices } from "./generations";
 import type { StagedFiles } from "./staged-files";
 
@@ -27,11 +29,13 @@ interface RestorerParts {
 }
 
 const firstRetryMs = 250;
-const retryMsMax = 10_000;
+const retryMsMax = 2_000;
 
 export class Restorer {
   /** The running attempt to restore, if any. It writes to the next `state-N` folder. Never rejects. */
   attempt: Promise<void> | undefined;
+  /** The index of the restore entry, if the last attempt to apply it failed for lack of disk space. */
+  blockedIndex: LogIndex | undefined;
   readonly #parts: RestorerParts;
   readonly #stop = new AbortController();
   #pausing = false;
@@ -70,6 +74,9 @@ export class Restorer {
       loaded = await this.#prepare(entry, next);
     } catch (error) {
       if (this.#stop.signal.aborted) return;
+      const { code } = error as NodeJS.ErrnoException;
+      const isFull = error instanceof DatabaseFullError || code === "ENOSPC" || code === "EDQUOT";
+      this.blockedIndex = isFull ? entry.index : undefined;
       report("warn", "could not apply a restore yet; later entries wait", {
         ...fields,
         error: String(error),

@@ -175,6 +175,11 @@ export class Snapshots {
     if (this.receiver.status === undefined) this.#restorer.apply(entry);
   }
 
+  /** True while this member cannot apply entries, because its disk has no space for a committed restore. */
+  get restoreNeedsSpace(): boolean {
+    return (this.#restorer.blockedIndex ?? 0) > this.#parts.member.state.appliedIndex;
+  }
+
   /** Calls `listener` after a restore has replaced the store. Returns a function that removes the listener. */
   onReplaced(listener: () => void): () => void {
     this.#replacedListeners.add(listener);

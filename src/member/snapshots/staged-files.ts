@@ -9,6 +9,7 @@ import type { MemberId } from "../../ids";
 import { diskReserveBytes, snapshotPieceBytes } from "../../limits";
 import type { Ports } from "../../ports";
 import type { Restore } from "../../state/restores";
+import { DatabaseFullError } from "../../storage/jobs/job-thread";
 import { fetchInTime, syncBytes } from "./receiver";
 
 const offerPattern = /^restore-([0-9a-f]{16})$/;
@@ -69,7 +70,9 @@ export class StagedFiles {
     const neededBytes = (this.has(id, "db") ? 1 : 2) * bytes + diskReserveBytes;
     const freeBytes = disk.freeBytes(this.folder);
     if (freeBytes < neededBytes) {
-      throw new Error(`${neededBytes} bytes have to be free in ${this.folder}, and ${freeBytes} are`);
+      throw new DatabaseFullError(
+        `${neededBytes} bytes have to be free in ${this.folder}, and ${freeBytes} are`,
+      );
     }
   }
 
@@ -98,6 +101,7 @@ export class StagedFiles {
       } catch (error) {
         failures.add(String(error));
         await removePart();
+        this.checkRoom(restore);
       }
     }
     throw new Error([`no member sent ${this.pathOf(id, "db")}`, ...failures].join("; "));

@@ -30,6 +30,8 @@ interface SpaceGuardOptions {
    * space or has enough again.
    */
   readonly shortage: Pick<Shortage, "refusesWrites" | "check">;
+  /** True while this member cannot apply entries, because its disk has no space for a committed restore. */
+  readonly restoreNeedsSpace: () => boolean;
   /** Proposes an alarm for this member. Never rejects. */
   readonly raiseAlarm: (alarm: AlarmType) => Promise<void>;
   readonly warn: (message: string, fields: Record<string, unknown>) => void;
@@ -64,10 +66,12 @@ export class SpaceGuard {
 
   /**
    * Throws `noSpace` if there is no space for the write. If the Raft log's disk is full, even a client's deletes are
-   * refused. This member cannot apply any entry then, so it could not return a result.
+   * refused. This member cannot apply any entry then, so it could not return a result. The same holds while a restore
+   * waits for space.
    */
   admit(operation: Command["operation"]): void {
-    if (this.#logIsFull && isFromClient(operation)) throw refuse("noSpace");
+    if ((this.#logIsFull || this.#options.restoreNeedsSpace()) && isFromClient(operation))
+      throw refuse("noSpace");
     const cost = operationCost(operation);
     if (cost === 0) return;
     if (!this.#fitsQuota(cost)) {
