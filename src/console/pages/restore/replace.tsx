@@ -49,6 +49,10 @@ async function replaceContent(
             <li>
               Leases that were granted since are gone, with their locks. Those of the snapshot run again.
             </li>
+            <li>
+              A lock that was taken since is free again, even if its holder can still renew its lease. Restart
+              clients that hold locks.
+            </li>
             <li>Members, schedules and protected prefixes stay. Named moments are deleted.</li>
           </ul>
           <p>The present state is kept aside, so you can go back until you confirm the restore.</p>
