@@ -27,14 +27,14 @@ export interface ThreadPorts {
  * 10 idle seconds.
  */
 const checkIntervalMs = 500;
-const backgroundNames: ReadonlySet<string> = new Set(["JITWorker", "JSCWarmUp", "mi-scavenger"]);
+export const backgroundNames: ReadonlySet<string> = new Set(["JITWorker", "JSCWarmUp", "mi-scavenger"]);
 /**
  * The scheduling of background threads. A nice value of 10 gives them a tenth of the normal CPU share. A long time
  * slice lets other threads go first, because Linux prefers threads with shorter slices.
  */
 const background: ThreadSchedule = { nice: 10, sliceNs: 50_000_000 };
 /** Matches the names of the threads in Bun's thread pool. They run fsync, so they get the event loop's priority. */
-const servingName = /^Bun Pool/;
+export const servingName = /^Bun Pool/;
 /**
  * The scheduler time slice for the event loop thread and the pool threads. It is a third of Linux's default, because
  * Linux runs threads with shorter slices first.

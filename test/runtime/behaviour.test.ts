@@ -1,0 +1,141 @@
+/** Undocumented behaviour of Bun that no test of a feature would notice changing. See `src/runtime.md`. */
+import { expect, test } from "bun:test";
+import { once } from "node:events";
+import { writeFileSync } from "node:fs";
+import { createServer as createHttpServer, type IncomingMessage } from "node:http";
+import { type AddressInfo, connect, createServer, type Socket } from "node:net";
+import { join } from "node:path";
+import { backgroundNames, servingName } from "../../src/storage/background-threads";
+import { paceBody } from "../../src/transport/http/paced-reading";
+import { scratchDir } from "../tools/server";
+import { until } from "../tools/until";
+
+async function connection() {
+  const server = createServer().listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const client = connect({
+    port: (server.address() as AddressInfo).port,
+    host: "127.0.0.1",
+    allowHalfOpen: true,
+  });
+  const [accepted] = (await once(server, "connection")) as [Socket];
+  server.close();
+  return {
+    client,
+    accepted,
+    [Symbol.dispose]() {
+      client.destroy();
+      accepted.destroy();
+    },
+  };
+}
+
+/** Writes a program to a file, to run it in a process whose threads and heap no other test has touched. */
+function program(text: string): string {
+  const path = join(scratchDir("runtime"), "program.js");
+  writeFileSync(path, text);
+  return path;
+}
+
+test("allowHalfOpen can still be set in an end listener", async () => {
+  using sockets = await connection();
+  const { client, accepted } = sockets;
+  accepted.on("end", () => (accepted.allowHalfOpen = true)).resume();
+  client.end();
+  await once(accepted, "end");
+  await Bun.sleep(20);
+  expect(accepted.writable).toBe(true);
+  accepted.write("still open");
+  expect(String(await once(client, "data"))).toBe("still open");
+});
+
+test("a request body that nobody reads pauses its socket", async () => {
+  using sockets = await connection();
+  const { client, accepted } = sockets;
+  const bodyBytes = 32 * 1024 ** 2;
+  const server = createHttpServer(paceBody);
+  server.emit("connection", accepted);
+  client.write(`PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: ${bodyBytes}\r\n\r\n`);
+  const [request] = (await once(server, "request")) as [IncomingMessage];
+  client.write(Buffer.alloc(bodyBytes));
+  await until("the socket is paused", () => accepted.isPaused());
+  await Bun.sleep(200);
+  expect(request.readableLength + accepted.readableLength).toBeLessThan(bodyBytes / 8);
+  let receivedBytes = 0;
+  for await (const chunk of request) receivedBytes += (chunk as Buffer).length;
+  expect(receivedBytes).toBe(bodyBytes);
+}, 60_000);
+
+test.if(process.platform === "linux")(
+  "threads have the names by which their priority is set",
+  async () => {
+    const path = program(`
+    import { readdirSync, readFileSync } from "node:fs";
+    import { open } from "node:fs/promises";
+    const wanted = ${JSON.stringify([...backgroundNames])};
+    const names = new Set();
+    const file = await open(import.meta.path);
+    for (let round = 0; round < 200 && (round < 3 || !wanted.every((name) => names.has(name))); round++) {
+      new Function("let sum = 0; for (let at = 0; at < 1e6; at++) sum += at % " + (round + 2) + "; return sum")();
+      await file.sync();
+      await Bun.sleep(20);
+      for (const thread of readdirSync("/proc/self/task")) {
+        try {
+          names.add(readFileSync("/proc/self/task/" + thread + "/comm", "utf8").trim());
+        } catch {
+          continue;
+        }
+      }
+    }
+    await file.close();
+    console.log(JSON.stringify([...names]));
+  `);
+    const names = (await Bun.$`${process.execPath} ${path}`.json()) as string[];
+    expect(names).toEqual(expect.arrayContaining([...backgroundNames, expect.stringMatching(servingName)]));
+  },
+  60_000,
+);
+
+test("small byte arrays stay inside the heap until subarray is called", async () => {
+  const path = program(`
+    import { heapStats } from "bun:jsc";
+    const buffers = () => (Bun.gc(true), heapStats().extraMemorySize);
+    const before = buffers();
+    globalThis.arrays = Array.from({ length: 5_000 }, () => new Uint8Array(1_000).slice(1));
+    const copied = buffers() - before;
+    globalThis.views = arrays.map((array) => array.subarray(1));
+    console.log(JSON.stringify({ copied, viewed: buffers() - before }));
+  `);
+  const { copied, viewed } = await Bun.$`${process.execPath} ${path}`.json();
+  expect(viewed - copied).toBeGreaterThan(5_000 * 50);
+}, 60_000);
+
+test("the binding tty_wrap tells terminals from pipes", async () => {
+  const output = JSON.stringify(join(import.meta.dir, "../../src/command/terminal/output"));
+  const command = [
+    process.execPath,
+    program(`process.exit((await import(${output})).isTerminal(1) ? 3 : 4);`),
+  ];
+  await using terminal = new Bun.Terminal({});
+  expect(await Bun.spawn(command, { terminal }).exited).toBe(3);
+  expect(await Bun.spawn(command).exited).toBe(4);
+}, 60_000);
+
+test("invalid UTF-8 in an argument becomes U+FFFD", async () => {
+  const script = String.raw`exec "$0" "$1" "$(printf 'a\377b')"`;
+  const child = Bun.spawn([
+    "sh",
+    "-c",
+    script,
+    process.execPath,
+    program("console.log(escape(process.argv[2]));"),
+  ]);
+  expect(await child.stdout.text()).toBe("a%uFFFDb\n");
+}, 60_000);
+
+test("a zero byte verifies against the bcrypt hash of the empty password", async () => {
+  // Made by the system's crypt(3), independently of Bun.
+  const hash = "$2a$04$keelsonkeelsonkeelsonOg2pXyfdpWjUB4MyWCHboEMU36PU1Iui";
+  expect(await Bun.password.verify(Uint8Array.of(0), hash)).toBe(true);
+  expect(await Bun.password.verify(Uint8Array.of(0, 1), hash)).toBe(false);
+});
