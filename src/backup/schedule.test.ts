@@ -11,6 +11,11 @@ test.each([
   ["6h", "2030-07-01T12:00Z"],
   ["@every 90s", "2030-07-01T06:01:30Z"],
   ["0 6 * * *", "2030-07-02T06:00Z"],
+  ["0 0 * * FRI-7", "2030-07-05T00:00Z"],
+  ["0 0 * * fri,sat,sun", "2030-07-05T00:00Z"],
+  ["0 0 13 * FRI", "2030-07-05T00:00Z"],
+  ["0 0 2 * FRI", "2030-07-02T00:00Z"],
+  ["*/15 9-17 * JAN-MAR *", "2031-01-01T09:00Z"],
   ["@monthly", "2030-08-01T00:00Z"],
   ["CRON_TZ=Europe/Paris 30 2 * * *", "2030-07-02T00:30Z"],
 ])("after six in the morning, %s is due at %s", (when, due) => {
@@ -19,6 +24,15 @@ test.each([
 
 test.each<[Partial<ScheduleInput>, string]>([
   [{ when: "1d" }, 'when: "1d" is neither a duration such as 24h'],
+  ...[
+    "0 0 * * FRI-SUN",
+    "0 22-2 * * *",
+    "0 0 ? * *",
+    "0 0 L * *",
+    "0 0 * * 5#2",
+    "0 0 0 * * *",
+    "@reboot",
+  ].map((when): [Partial<ScheduleInput>, string] => [{ when }, "nor a cron expression"]),
   [{ when: "-1h" }, "when: -1h is too short"],
   [{ when: "0 0 30 2 *" }, "a day that does not exist"],
   [{ when: "TZ=Mars 0 0 * * *" }, '"Mars" is not a time zone'],

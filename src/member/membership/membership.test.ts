@@ -295,3 +295,17 @@ test("whoever asked sees the change itself when the leader's answer is lost", ()
   // The member has been removed already, so there is no effect that this member could notice.
   expect(refusal(cluster, asked!.removeMember(id))).toBe(text("timeout"));
 });
+
+test.each([true, false])("only the leader's --strict-reconfig-check counts, here %p", (isStrict) => {
+  const cluster = new Cluster(3, 1, { strictReconfiguration: !isStrict });
+  const first = cluster.nodes[0]!;
+  Object.assign(first.options, { strictReconfiguration: isStrict });
+  cluster.start();
+  if (cluster.leader() !== first.member)
+    cluster.clock.settle(cluster.leader().transferLeader(first.member!.id));
+  const [asked, down] = cluster.followers();
+  cluster.crash(cluster.node(down!.id));
+  cluster.clock.run(6_000);
+  const outcome = refusal(cluster, asked!.addMember({ peerUrls: [peerUrl("new")], isLearner: true }));
+  expect(outcome).toBe(isStrict ? refuse("unhealthy").message : "accepted");
+});
