@@ -1,6 +1,6 @@
 /** What APIs report about their calls, for metrics and logs. */
 import type { DescMessage, Message } from "@bufbuild/protobuf";
-import type { GrpcCode } from "../errors";
+import type { GrpcCode, StoreError } from "../errors";
 import type { Answer, TracedCall } from "./call";
 import type { Method } from "./methods";
 
@@ -22,6 +22,12 @@ export interface HttpRequest extends TracedCall {
   readonly answerBytes: number;
 }
 
+/** What the status of a failed HTTP request does not tell. */
+export interface HttpFailure {
+  readonly cause: StoreError | undefined;
+  readonly hasCredentials: boolean;
+}
+
 /**
  * Called when an HTTP request ends. `durationMs` is undefined for streams and for requests that wait for a lock,
  * because their duration depends on clients.
@@ -31,6 +37,7 @@ export type HttpObserver = (
   request: HttpRequest,
   durationMs: number | undefined,
   status: number,
+  failure?: HttpFailure,
 ) => void;
 
 /** An open gRPC connection. */
@@ -53,7 +60,14 @@ export interface GrpcObserver {
    * The call has ended with this status. `durationMs` does not include the time that the
    * client took to read the response.
    */
-  handled?(method: Method, code: GrpcCode, durationMs: number, unary?: HandledCall, call?: TracedCall): void;
+  handled?(
+    method: Method,
+    code: GrpcCode,
+    durationMs: number,
+    unary?: HandledCall,
+    call?: TracedCall,
+    error?: StoreError,
+  ): void;
   /** A complete message was received. `bytes` does not include the five-byte prefix. */
   received?(method: Method, bytes: number, stream?: TracedCall): void;
   /** A message was passed to the connection. `bytes` does not include the five-byte prefix. */

@@ -8,6 +8,7 @@ import type {
   SlowWatcher,
   Subject,
 } from "../../service/status/activity/report";
+import { factsOf } from "../../service/status/activity/error-causes";
 import { stageNames } from "../../trace";
 import type { Child, Html } from "../html";
 import { clockOf } from "../plot-span";
@@ -120,7 +121,7 @@ const client: Field<Of> = {
   cell: ({ of }) => (
     <>
       {of.user && `${plainText(of.user)} at `}
-      <span class="unbroken">{of.client === "@" ? "Unix socket" : of.client}</span>{" "}
+      <span class="unbroken">{of.client === "@" ? "Unix socket" : (of.client ?? "others")}</span>{" "}
       <span class="muted unbroken">{of.agent}</span>
     </>
   ),
@@ -183,6 +184,10 @@ const twoLines = (first: Child, second: Child): Html => (
     {first} <span class="second-line">{second}</span>
   </>
 );
+function causeText({ of }: Of): string {
+  const text = plainText(factsOf(of.cause ?? "other").text);
+  return text.charAt(0).toUpperCase() + text.slice(1);
+}
 const quiet = "No requests in this time.";
 
 export const activityLists = {
@@ -246,6 +251,18 @@ export const activityLists = {
       figure("Took", millisecondsOf, (row) => row.durationMs),
       { head: "Stages", bare: true, cell: (row) => <Stages of={row} /> },
     ],
+  ),
+  errors: list<ActivityRow>(
+    {
+      title: "Errors",
+      lead: ({ causes }) =>
+        causes.length === 0
+          ? "No errors in this time."
+          : `${causes.map((row) => `${causeText(row)}: ${countOf(row.requests)}`).join(". ")}.`,
+      empty: "No error to show.",
+    },
+    ({ errors }) => errors,
+    [{ head: "Cause", cell: causeText }, client, { ...rate, head: "Errors" }, total],
   ),
   keys: list<ActivityRow>(
     { title: "Hottest keys", empty: "No key stands out in this time." },

@@ -24,6 +24,12 @@ const plots: readonly Drawn[] = [
     about: "Answered per second, through all APIs.",
     unit: "rate",
   },
+  {
+    id: "errorsPerSecond",
+    title: "Errors",
+    about: "Failed requests and connections per second.",
+    unit: "rate",
+  },
   { id: "methods", title: "Requests by method", about: "Answered per second.", unit: "rate" },
   {
     id: "requestP99Ms",
@@ -161,11 +167,18 @@ export async function memberPlots(
 
 const vitals = [
   { name: "requestsPerSecond", label: "Requests", unit: "rate", join: sum, href: "/ui/activity" },
+  {
+    name: "errorsPerSecond",
+    label: "Errors",
+    unit: "rate",
+    join: sum,
+    href: "/ui/activity?range=1m&list=errors",
+  },
   { name: "requestP99Ms", label: "Latency, p99", unit: "ms", join: Math.max, href: "/ui/metrics" },
   { name: "fsyncP99Ms", label: "fsync, p99", unit: "ms", join: Math.max, href: "/ui/metrics" },
 ] as const;
 
-/** The cluster's request rate and its slowest member's latencies, each with a five-minute sparkline. */
+/** The cluster's request and error rates and its slowest member's latencies, each with a five-minute sparkline. */
 export function Vitals({ all, nowMs }: { readonly all: AllSeries; readonly nowMs: number }): Html {
   const span = lastSpan("5m", nowMs);
   return (

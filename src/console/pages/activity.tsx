@@ -85,7 +85,7 @@ function allLists(view: ActivityView, place: Place): Html {
     names.map((name) => <Part name={name} view={view} place={place} />);
   const lists = rendered.get(view) ?? (
     <>
-      {parts("load", "slow")}
+      {parts("load", "errors", "slow")}
       <div class="halves">{parts("keys", "prefixes", "methods", "clients")}</div>
       {parts("watchers", "connections")}
     </>
@@ -94,7 +94,8 @@ function allLists(view: ActivityView, place: Place): Html {
   return lists;
 }
 
-function Summary({ view: { total, coveredMs, members, restricted } }: { readonly view: ActivityView }): Html {
+function Summary({ view }: { readonly view: ActivityView }): Html {
+  const { total, errorsPerSecond, coveredMs, members, restricted } = view;
   const silent = members.filter(({ answered }) => !answered).map(nameOf);
   return (
     <>
@@ -106,6 +107,7 @@ function Summary({ view: { total, coveredMs, members, restricted } }: { readonly
       )}
       <p class="muted">
         {`${plural(total.requests, "request")} in the last ${written(spanOf(coveredMs))}: ${written(formats.rate(total.perSecond))}, ${written(bytesOf(total.bytesPerSecond))}/s.`}
+        {errorsPerSecond > 0 && ` Errors: ${written(formats.rate(errorsPerSecond))}.`}
         {total.samples < total.requests &&
           ` Figures by client and key are estimated from ${countOf(total.samples)} of them.`}
         {restricted && " You see your own requests, and keys that you may read."}

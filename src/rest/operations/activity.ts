@@ -2,6 +2,7 @@
 import { type Static, Type } from "@sinclair/typebox";
 import { fromBinaryString } from "../../bytes";
 import type { ActivityRow, ActivityView } from "../../service/status/activity/activity";
+import { errorCauses } from "../../service/status/activity/error-causes";
 import type { Subject } from "../../service/status/activity/report";
 import { windowNames } from "../../service/status/activity/windows";
 import { json } from "../../transport/http/answer";
@@ -39,6 +40,15 @@ const RowShape = named("ActivityRow", {
 });
 const Rows = Type.Array(RowShape);
 
+const ErrorsShape = named("ActivityErrors", {
+  cause: Type.String({ description: `One of ${errorCauses.join(", ")}. More may be added.` }),
+  client: subject.client,
+  user: subject.user,
+  agent: subject.agent,
+  count: Type.Number(),
+  perSecond: Type.Number(),
+});
+
 const ActivityShape = named("Activity", {
   seconds: figure("The time that the figures cover."),
   members: Type.Array(named("ActivityMember", { id: HexId, name: Type.String(), answered: Type.Boolean() })),
@@ -51,6 +61,9 @@ const ActivityShape = named("Activity", {
   prefixes: Rows,
   keys: Rows,
   loads: Type.Array(RowShape, { description: "By client, method and prefix; the costliest first." }),
+  errorsPerSecond: Type.Optional(figure("Of all causes and clients. Rejected connections are included.")),
+  causes: Type.Optional(Type.Array(ErrorsShape, { description: "Errors by cause." })),
+  errors: Type.Optional(Type.Array(ErrorsShape, { description: "Errors by cause and client." })),
   slowMs: figure("Requests are slow from this duration on."),
   slowRequests: Type.Array(
     named("SlowRequest", {
@@ -133,6 +146,10 @@ function rowJson(row: ActivityRow): Static<typeof RowShape> {
   };
 }
 
+function errorsJson({ of, requests, perSecond }: ActivityRow): Static<typeof ErrorsShape> {
+  return { cause: of.cause ?? "other", ...subjectJson(of), count: requests, perSecond: rounded(perSecond) };
+}
+
 function activityJson(view: ActivityView): ActivityJson {
   return {
     seconds: Math.round(view.coveredMs / 1_000),
@@ -144,6 +161,9 @@ function activityJson(view: ActivityView): ActivityJson {
     prefixes: view.prefixes.map(rowJson),
     keys: view.keys.map(rowJson),
     loads: view.loads.map(rowJson),
+    errorsPerSecond: rounded(view.errorsPerSecond),
+    causes: view.causes.map(errorsJson),
+    errors: view.errors.map(errorsJson),
     slowMs: view.slowMs,
     slowRequests: view.slowRequests.map(({ of, atMs, found, durationMs, stagesMs, ...rest }) => ({
       ...subjectJson(of),
@@ -176,8 +196,8 @@ export const getActivity: Operation = operation({
   tag: "cluster",
   summary: "Activity",
   description:
-    "Requests by method, client, prefix and key; slow requests, slow watchers and connections. Each list has up to 30 " +
-    "rows. The counts of methods are exact, the other figures come from samples. No quorum is needed.",
+    "Requests by method, client, prefix and key; errors by cause and client; slow requests, slow watchers and connections. Each list has up to 30 " +
+    "rows. The counts of methods and causes are exact, the other figures come from samples. No quorum is needed.",
   rules: { permission: "user", learner: "serve" },
   write: "no",
   query: {

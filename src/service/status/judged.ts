@@ -1,5 +1,6 @@
 /** The input and the output of the verdict, shared by the files that contribute to it. */
 import type { Stall } from "../../member/stall-detector";
+import type { RecentOutcomes } from "./activity/outcomes";
 import type { Pace } from "./slowness";
 
 /**
@@ -47,6 +48,7 @@ export interface JudgedMember {
   readonly quotaBytes?: number | undefined;
   readonly pace?: Pace | undefined;
   readonly stall?: Stall | undefined;
+  readonly recent?: RecentOutcomes | undefined;
 }
 
 export interface JudgedAlarm {

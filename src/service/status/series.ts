@@ -1,7 +1,7 @@
 /**
  * One member's statistics, as time series in two ring buffers. One covers the last hour, the other the last day. Time
  * is divided into steps (five seconds and one minute, respectively), and each step has one data point. Recording is
- * always on and takes 170 KB.
+ * always on and takes 180 KB.
  */
 import { Type } from "@sinclair/typebox";
 
@@ -25,6 +25,7 @@ export const seriesNames = [
   "txnPerSecond",
   "deletePerSecond",
   "otherPerSecond",
+  "errorsPerSecond",
 ] as const;
 export type SeriesName = (typeof seriesNames)[number];
 export type Figures = Readonly<Partial<Record<SeriesName, number | null | undefined>>>;

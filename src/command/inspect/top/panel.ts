@@ -12,7 +12,7 @@ export interface Reading {
 }
 
 export const keyHelp = [
-  ["1-8, Tab, :name", "choose a list"],
+  ["1-9, Tab, :name", "choose a list"],
   ["j k, arrows, g G", "move; Ctrl+F and Ctrl+B by pages"],
   ["Enter, d", "all figures of a row, such as the stages of a slow request"],
   ["/text", "filter; /!text hides"],
@@ -35,12 +35,16 @@ const aliases: Readonly<Record<string, string>> = {
   left: "shift+tab",
 };
 
+/** With these names, all tabs fit into 80 columns. */
+const shortNames: Readonly<Record<string, string>> = { prefixes: "prefix", watchers: "watch" };
+
 /** The lines above the lists. */
 export function summaryLines({ overview, activity }: Reading, screen: Screen): string[] {
   const { total, counts, members, restricted } = activity;
   const silent = members.filter(({ answered }) => !answered).map(nameOf);
   const figures = [
     `Last ${span(1_000 * activity.seconds)}: ${rate(total.perSecond)} req/s`,
+    `${rate(activity.errorsPerSecond)} errors/s`,
     `${bytes(total.bytesPerSecond)}/s`,
     `${count(counts.slowRequests)} slow`,
     counted(counts.watchers, "watcher"),
@@ -194,11 +198,15 @@ export class Panel {
   }
 
   #tabs({ columns, paint }: Screen): string {
+    const isNarrow = columns < 90;
     const tabs = views.map(({ name }, at) => {
       if (at === this.view) return paint("accent", `[${at + 1} ${name}]`);
-      return paint("dim", String(at + 1)) + (columns < 80 ? "" : ` ${name}`);
+      return (
+        paint("dim", String(at + 1)) +
+        (columns < 80 ? "" : ` ${isNarrow ? (shortNames[name] ?? name) : name}`)
+      );
     });
-    return tabs.join("  ");
+    return tabs.join(isNarrow && columns >= 80 ? " " : "  ");
   }
 
   #list(screen: Screen, room: number): string[] {

@@ -1,5 +1,6 @@
 /** The lists that `keelson top` shows, with their columns. */
 import type { ActivityJson } from "../../../rest/operations/activity";
+import { factsOf } from "../../../service/status/activity/error-causes";
 import { stageNames } from "../../../trace";
 import { bytes, type Column, count, milliseconds, percent, rate, safe, span } from "../screen";
 import { nameOfId } from "../status";
@@ -86,7 +87,7 @@ const optional = { optional: true };
 const method = text<Subject>("METHOD", (row) => row.method);
 const client = text<Subject>(
   "CLIENT",
-  ({ client: address, user }) =>
+  ({ client: address = "others", user }) =>
     `${user === undefined ? "" : `${user}@`}${address === "@" ? "unix" : address}`,
 );
 const agent = text<Subject>("PROGRAM", (row) => row.agent, optional);
@@ -163,6 +164,18 @@ export const views: readonly View[] = [
       figure("OPEN", count, (row) => row.openCalls),
       figure("UNREAD", bytes, (row) => row.unreadBytes, { ...optional, sortKey: "B" }),
       figure("AGE", span, (row) => 1_000 * row.ageSeconds, { ...optional, sortKey: "T" }),
+    ],
+  ),
+  view<NonNullable<ActivityJson["errors"]>[number]>(
+    "errors",
+    "No errors in this window.",
+    ({ errors = [] }) => errors,
+    [
+      text("CAUSE", (row) => factsOf(row.cause).text),
+      client,
+      figure("ERR/S", rate, (row) => row.perSecond, { sortKey: "R" }),
+      figure("ERRORS", count, (row) => row.count, { ...optional, sortKey: "F" }),
+      agent,
     ],
   ),
 ];

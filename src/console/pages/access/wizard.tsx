@@ -11,6 +11,7 @@ import { TextField } from "../../components/text-field";
 import { Commands } from "../../components/values";
 import type { Html } from "../../html";
 import type { Action, Outcome, Page, PageContent, PageRequest, PostRequest } from "../../page";
+import { lockedOutClients } from "./locked-out";
 import {
   again,
   asEtcdctl,
@@ -29,7 +30,7 @@ import { addCommand, addUser, grantRole, trail, UsersTable } from "./users";
 
 const place = { section: "users", permission: "root" } as const;
 
-function enableContent(request: PageRequest, { form, problems } = noSlips): PageContent {
+async function enableContent(request: PageRequest, { form, problems } = noSlips): Promise<PageContent> {
   const { services, call } = request;
   const title = "Turn on authentication";
   if (request.needsUser) return { title, trail, body: <Empty title="Authentication is on already." /> };
@@ -48,9 +49,10 @@ function enableContent(request: PageRequest, { form, problems } = noSlips): Page
       <Form request={request} action="/users/enable" class="bare narrow-page">
         <Step number={1} title="Give each client a user">
           <p class="muted">
-            Clients without one will be refused; <a href="/ui/activity">Activity</a> shows who is connected.
-            Give them user and password now: etcd's client works with them while authentication is off.
+            Clients without one will be rejected. Give them user and password now: etcd's client works with
+            them while authentication is off.
           </p>
+          {await lockedOutClients(request)}
           <UsersTable users={users} empty="No users yet: only root will get in." />
           <div class="actions">
             <LinkButton href="/ui/users/add" icon="plus">
@@ -126,7 +128,7 @@ function RootFields({ request, problems }: Slips & { readonly request: PageReque
 
 async function enable(request: PostRequest): Promise<Outcome> {
   const { form, services, call } = request;
-  if (request.needsUser) return again(enableContent(request));
+  if (request.needsUser) return again(await enableContent(request));
   const root = services.rights.user("root", call);
   const password = form.text("password") ?? "";
   const isWrong = root !== undefined && !(await services.rights.hasPassword("root", password, call));
@@ -135,7 +137,7 @@ async function enable(request: PostRequest): Promise<Outcome> {
     ...(isWrong && { password: "This is not the password of root." }),
     ...(form.text("ready") === undefined && { ready: "Confirm this first." }),
   };
-  if (hasProblems(problems)) return again(enableContent(request, { form, problems }));
+  if (hasProblems(problems)) return again(await enableContent(request, { form, problems }));
   const commands: string[] = [];
   try {
     if (root === undefined) commands.push(await addUser(request, "root", password));

@@ -140,6 +140,7 @@ export function merged(reports: readonly Report[], sight: Sight) {
     return leading(sums.values(), reportRowsMax);
   };
   const table = (name: TableName): ActivityRow[] => rated((report) => report[name]);
+  const causes = table("causes");
   const count = (name: keyof Report["counts"]): number =>
     reports.reduce((sum, { counts }) => sum + counts[name], 0);
   return {
@@ -151,6 +152,9 @@ export function merged(reports: readonly Report[], sight: Sight) {
     prefixes: table("prefixes"),
     keys: table("keys"),
     loads: table("loads").sort(byBusyTime),
+    errors: table("errors"),
+    causes,
+    errorsPerSecond: causes.reduce((sum, { perSecond }) => sum + perSecond, 0),
     slowRequests: slowest(seen(reports.flatMap(({ slowRequests }) => slowRequests))),
     slowWatchers: seen(reports.flatMap(({ slowWatchers }) => slowWatchers))
       .sort((a, b) => b.revisionsBehind - a.revisionsBehind)

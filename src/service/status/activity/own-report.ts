@@ -32,7 +32,7 @@ export function ownReport(
   revision: number,
 ): Report {
   const { tally, coveredMs } = sources.sampler.sum(windowMs);
-  const { methods, clients, prefixes, keys, loads } = tally.tables;
+  const { methods, clients, prefixes, keys, loads, errors, causes } = tally.tables;
   const connections = sources.grpcConnections();
   const watching = slowWatchers(sources, member, revision);
   return {
@@ -44,6 +44,8 @@ export function ownReport(
     prefixes: leading(prefixes.values(), reportRowsMax),
     keys: leading([...keys.values()].filter(isTelling), reportRowsMax),
     loads: leading(loads.values(), reportRowsMax),
+    errors: leading(errors.values(), reportRowsMax),
+    causes: leading(causes.values(), reportRowsMax),
     slowRequests: tally.slowRequests,
     slowWatchers: watching.slowest,
     connections: connections

@@ -13,6 +13,8 @@ const client = {
 /** Identifies a group of requests in the statistics, by method, client, key or prefix. `key` is a binary string. */
 const SubjectShape = Type.Object({
   method: Type.Optional(Type.String()),
+  /** The cause of the errors in this group; see `error-causes.ts`. */
+  cause: Type.Optional(Type.String()),
   ...client,
   ...span,
   /** True if each request in this group was for a single key under the prefix, rather than for a range. */
@@ -80,8 +82,11 @@ const ConnectionShape = Type.Object({
 });
 export type ClientConnection = Readonly<Static<typeof ConnectionShape>>;
 
-/** The groupings of the statistics. "loads" has one row per combination of client, method and prefix. */
-export const tableNames = ["methods", "clients", "prefixes", "keys", "loads"] as const;
+/**
+ * The groupings of the statistics. "loads" has one row per combination of client, method and prefix. "errors"
+ * has one per cause and client, and "causes" one per cause; in both, `requests` is the number of errors.
+ */
+export const tableNames = ["methods", "clients", "prefixes", "keys", "loads", "errors", "causes"] as const;
 export type TableName = (typeof tableNames)[number];
 
 const Rows = Type.Array(RowShape);
@@ -95,6 +100,8 @@ export const ReportShape = Type.Object({
   prefixes: Rows,
   keys: Rows,
   loads: Rows,
+  errors: Type.Array(RowShape, { default: [] }),
+  causes: Type.Array(RowShape, { default: [] }),
   slowRequests: Type.Array(SlowRequestShape),
   slowWatchers: Type.Array(SlowWatcherShape),
   connections: Type.Array(ConnectionShape),

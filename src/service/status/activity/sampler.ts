@@ -6,6 +6,7 @@ import type { TracedCall } from "../../../api/call";
 import type { Clock } from "../../../ports";
 import { stagesOf } from "../../../trace";
 import { spanOfKeys } from "./key-span";
+import { Outcomes } from "./outcomes";
 import { Periods } from "./periods";
 import type { Row, SlowRequest, Subject } from "./report";
 
@@ -63,6 +64,7 @@ export class Sampler {
   /** The total number of requests of each kind, as of the last {@link tick}. */
   readonly requests: Record<MethodKind, number> = { range: 0, put: 0, txn: 0, delete: 0, other: 0 };
   readonly periods = new Periods();
+  readonly outcomes = new Outcomes();
   readonly #options: SamplerOptions;
   readonly #startedAtMs: number;
   readonly #counters = new Map<string, MethodCounter>();
@@ -163,9 +165,13 @@ export class Sampler {
       method.requests = 0;
       method.last = undefined;
     }
-    if (this.#samples.length === 0) return;
+    for (const { row } of this.#samples)
+      if (row.failed === 0 && row.of.key !== undefined) this.outcomes.remember(row.of);
+    const failures = this.outcomes.tick();
+    if (this.#samples.length === 0 && failures.length === 0) return;
     const tally = this.periods.current((sinceMs + this.#tickedAtMs) / 2);
     for (const { row, weight } of this.#samples) tally.addSample(row, weight);
+    for (const { count, isLockedOut: _, ...of } of failures) tally.addErrors(of, count);
     tally.addSlow(this.#slow, this.#slowCount);
     this.#samples = [];
     this.#slow = [];
@@ -191,6 +197,12 @@ export function userName(user: string): string {
   return user.length > nameCharactersMax ? `${user.slice(0, nameCharactersMax)}…` : user;
 }
 
+/** Removes the port from a client's address. */
+export function hostOf(remote: string): string {
+  const port = remote.lastIndexOf(":");
+  return port === -1 ? remote : remote.slice(0, port);
+}
+
 function subjectOf(method: string, { trace, caller, userAgent }: TracedCall, client: string): Subject {
   const user = userName(caller.user);
   const agent = agentName(userAgent);
@@ -207,9 +219,8 @@ function rowOf(
   error: string | undefined,
 ): Row {
   const { trace, remote } = call;
-  const port = remote.lastIndexOf(":");
   return {
-    of: subjectOf(method.name, call, port === -1 ? remote : remote.slice(0, port)),
+    of: subjectOf(method.name, call, hostOf(remote)),
     requests: 1,
     samples: 1,
     writes: trace.writes ? 1 : 0,

@@ -66,6 +66,8 @@ export class Tally {
     prefixes: new Map(),
     keys: new Map(),
     loads: new Map(),
+    errors: new Map(),
+    causes: new Map(),
   };
   slowRequests: SlowRequest[] = [];
   slowCount = 0;
@@ -94,6 +96,13 @@ export class Tally {
       isPrefix: true,
       oneByOne: true,
     });
+  }
+
+  /** Adds `count` errors. `of` has their cause and their client. */
+  addErrors(of: Subject & { readonly cause: string }, count: number): void {
+    const row = { ...emptyRow(), requests: count, samples: count, failed: count };
+    addRow(rowIn(this.tables.errors, JSON.stringify(of), of), row);
+    addRow(rowIn(this.tables.causes, of.cause, { cause: of.cause }), row);
   }
 
   add(other: Tally): void {

@@ -1,0 +1,125 @@
+/** The causes by which errors of all APIs are counted, and whom each one blames. */
+import { GrpcCode, type RefusalName } from "../../../errors";
+
+/**
+ * - "login" and "access": the client was rejected. Anyone who reaches the port can cause these.
+ * - "server": the member failed a valid request.
+ * - "state": the cluster is in a state that has its own verdict.
+ * - "request": the request was wrong.
+ */
+type Blame = "login" | "access" | "server" | "state" | "request";
+
+interface CauseFacts {
+  readonly blame: Blame;
+  readonly text: string;
+  readonly fix?: string;
+}
+
+const facts = {
+  "no-credentials": {
+    blame: "access",
+    text: "no credentials",
+    fix: "Give the client a user and password, a client certificate or the admin token.",
+  },
+  "bad-credentials": {
+    blame: "login",
+    text: "wrong password or token",
+    fix: "Check the client's credentials. The audit log lists the failed logins.",
+  },
+  "rate-limited": {
+    blame: "login",
+    text: "rate limit",
+    fix: "The client exceeds the REST rate limit, or has sent too many wrong credentials.",
+  },
+  "permission-denied": {
+    blame: "access",
+    text: "permission denied",
+    fix: "Grant the user a role that covers these keys. The audit log lists the denied requests.",
+  },
+  tls: {
+    blame: "access",
+    text: "TLS handshake failed",
+    fix: 'The log line "rejected connection on client endpoint" gives the reason.',
+  },
+  learner: {
+    blame: "access",
+    text: "sent to a learner",
+    fix: "Remove the learner from the client's endpoints, or promote it.",
+  },
+  "connection-limit": {
+    blame: "server",
+    text: "connection limit",
+    fix: "Raise the limit of open files (ulimit -n), or find the client that leaks connections.",
+  },
+  timeout: { blame: "server", text: "timeout", fix: "See keelson top --list slow for where the time goes." },
+  overloaded: { blame: "server", text: "overloaded", fix: "See keelson top for the heaviest clients." },
+  internal: { blame: "server", text: "internal error", fix: "See the member's log." },
+  unavailable: { blame: "state", text: "no leader, or stopping" },
+  "no-space": { blame: "state", text: "no space" },
+  migration: { blame: "state", text: "migration in progress" },
+  "corrupt-alarm": { blame: "state", text: "CORRUPT alarm, or frozen" },
+  "auth-disabled": { blame: "request", text: "login while authentication is off" },
+  compacted: { blame: "request", text: "revision compacted" },
+  other: { blame: "request", text: "invalid or canceled request" },
+} as const satisfies Record<string, CauseFacts>;
+
+export type ErrorCause = keyof typeof facts;
+export const errorCauses = Object.keys(facts) as ErrorCause[];
+
+/** `cause` may come from a member of a newer release, so it may be unknown. */
+export function factsOf(cause: string): CauseFacts {
+  return Object.hasOwn(facts, cause) ? facts[cause as ErrorCause] : { blame: "request", text: cause };
+}
+
+const byRefusal: Partial<Record<RefusalName, ErrorCause>> = {
+  userEmpty: "no-credentials",
+  authFailed: "bad-credentials",
+  noPasswordUser: "bad-credentials",
+  invalidAuthToken: "bad-credentials",
+  authOldRevision: "bad-credentials",
+  tooManyLogins: "bad-credentials",
+  authNotEnabled: "auth-disabled",
+  permissionDenied: "permission-denied",
+  notSupportedForLearner: "learner",
+  timeout: "timeout",
+  timeoutDueToLeaderFail: "timeout",
+  timeoutDueToConnectionLost: "timeout",
+  timeoutWaitAppliedIndex: "timeout",
+  overloaded: "overloaded",
+  requestTooManyRequests: "overloaded",
+  tooManyIdempotencyKeys: "overloaded",
+  noLeader: "unavailable",
+  leaderChanged: "unavailable",
+  stopped: "unavailable",
+  noSpace: "no-space",
+  movingIn: "migration",
+  corrupt: "corrupt-alarm",
+  compacted: "compacted",
+};
+
+/** A client that gives up sooner than this has too short a deadline. That says nothing about the member. */
+const patienceMsMin = 500;
+
+/** `waitedMs` is how long the request was processed. Undefined if that depends on clients, as for a lock or a stream. */
+export function causeOfRpc(
+  code: GrpcCode,
+  refusal: RefusalName | undefined,
+  waitedMs: number | undefined,
+): ErrorCause {
+  const known = refusal && byRefusal[refusal];
+  if (known !== undefined) return known;
+  if (waitedMs === undefined) return "other";
+  if (code === GrpcCode.canceled || code === GrpcCode.deadlineExceeded)
+    return waitedMs >= patienceMsMin ? "timeout" : "other";
+  return code === GrpcCode.internal || (code === GrpcCode.unknown && refusal === undefined)
+    ? "internal"
+    : "other";
+}
+
+/** For errors of the REST API that do not come from the store. */
+export function causeOfStatus(status: number, hasCredentials: boolean): ErrorCause {
+  if (status === 401 || status === 403) return hasCredentials ? "bad-credentials" : "no-credentials";
+  if (status === 429) return "rate-limited";
+  if (status === 410) return "compacted";
+  return status === 500 ? "internal" : "other";
+}

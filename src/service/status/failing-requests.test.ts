@@ -1,0 +1,121 @@
+import { expect, test } from "bun:test";
+import type { ErrorCause } from "./activity/error-causes";
+import { Outcomes } from "./activity/outcomes";
+import { fullSight, type Sight } from "./activity/sight";
+import { failingRequests } from "./failing-requests";
+
+const app = { client: "10.0.0.1", user: "", agent: "app/1" };
+const stranger = { client: "192.0.2.9", user: "", agent: "curl/8" };
+
+class Traffic {
+  readonly outcomes = new Outcomes();
+
+  /** For each second, serves `served` requests of the app, and fails as given. */
+  run(
+    seconds: number,
+    served: number,
+    ...failures: [number, ErrorCause, Parameters<Outcomes["failed"]>[1]][]
+  ): this {
+    for (let second = 0; second < seconds; second++) {
+      this.outcomes.served += served;
+      if (served > 0) this.outcomes.remember(app);
+      for (const [count, cause, who] of failures)
+        for (let at = 0; at < count; at++) this.outcomes.failed(cause, who);
+      this.outcomes.tick();
+    }
+    return this;
+  }
+
+  member(name = "m1") {
+    return { id: name, name, learner: false, ageMs: 0, silentMs: undefined, recent: this.outcomes.recent() };
+  }
+
+  judged(sight: Sight = fullSight) {
+    return failingRequests([this.member()], sight);
+  }
+}
+
+const working = (): Traffic => new Traffic().run(10, 10);
+
+test.each<ErrorCause>(["no-credentials", "bad-credentials", "learner"])(
+  "a client that used to work is reported when it gets %s, until it works again",
+  (cause) => {
+    const traffic = working().run(6, 0, [10, cause, app]);
+    expect(traffic.judged().obstacle).toMatchObject({
+      cause: "clients-rejected",
+      sentence: expect.stringMatching(
+        /^50 of 50 requests to m1 failed in the last 5 s: .*, from 10.0.0.1 \(app\/1\)\.$/,
+      ),
+    });
+    expect(traffic.run(5, 10).judged()).toEqual({});
+  },
+);
+
+test("rejected handshakes are matched with a client by its address", () => {
+  expect(
+    working()
+      .run(6, 0, [2, "tls", { client: app.client }])
+      .judged().obstacle?.sentence,
+  ).toContain("TLS");
+  expect(
+    working()
+      .run(6, 0, [2, "tls", { client: stranger.client }])
+      .judged().obstacle,
+  ).toBeUndefined();
+});
+
+test.each<ErrorCause>(["no-credentials", "bad-credentials", "rate-limited", "tls"])(
+  "a stranger's flood of %s is only mentioned while a client works, also from the client's address",
+  (cause) => {
+    for (const who of [stranger, app]) {
+      const { obstacle, note } = working().run(60, 1, [1_000, cause, who]).judged();
+      expect([obstacle, note]).toEqual([
+        undefined,
+        expect.stringContaining("5000 recent requests were rejected"),
+      ]);
+    }
+  },
+);
+
+test("unknown clients count only if no member serves anybody; bad logins need five minutes of that", () => {
+  const rejected = new Traffic().run(5, 0, [10, "no-credentials", stranger]);
+  expect(rejected.judged().obstacle?.cause).toBe("clients-rejected");
+  expect(failingRequests([rejected.member(), working().member("m2")], fullSight).obstacle).toBeUndefined();
+  const guessed = working().run(290, 0, [10, "bad-credentials", stranger]);
+  expect(guessed.judged().obstacle).toBeUndefined();
+  expect(guessed.run(10, 0, [10, "bad-credentials", stranger]).judged().obstacle?.cause).toBe(
+    "clients-rejected",
+  );
+});
+
+test("a client that retries every 5 s is noticed, and forgotten when it has stopped", () => {
+  const traffic = working();
+  for (let retry = 0; retry < 7; retry++) traffic.run(4, 0).run(1, 0, [1, "no-credentials", app]);
+  expect(traffic.judged().obstacle?.sentence).toStartWith("6 of 6 requests to m1 failed in the last 30 s");
+  expect(traffic.run(15, 0).judged()).toEqual({});
+});
+
+test("faults of the member count when they are the majority; the connection limit always does", () => {
+  expect(working().run(5, 10, [9, "timeout", app]).judged()).toEqual({});
+  expect(working().run(5, 10, [11, "timeout", app]).judged().obstacle?.cause).toBe("requests-failing");
+  expect(working().run(5, 0, [100, "compacted", app], [100, "no-space", app]).judged()).toEqual({});
+  expect(working().run(1, 1_000, [1, "connection-limit", stranger]).judged().obstacle?.reasons[0]).toContain(
+    "ulimit",
+  );
+});
+
+test("a reader who may not see other clients gets the cause without the client", () => {
+  const traffic = working().run(6, 0, [10, "no-credentials", app]);
+  expect(traffic.judged({ seesAll: false, sees: () => false }).obstacle?.sentence).toEndWith(
+    "5 s: no credentials.",
+  );
+});
+
+test("errors of any number of clients take bounded memory and are all counted", () => {
+  const { outcomes } = new Traffic();
+  for (let at = 0; at < 10_000; at++) outcomes.failed("no-credentials", { ...stranger, agent: `a${at}` });
+  expect(outcomes.tick().length).toBeLessThan(100);
+  const { failures } = outcomes.recent();
+  expect(failures.length).toBeLessThan(20);
+  expect(failures.reduce((sum, { count }) => sum + count, 0)).toBe(10_000);
+});
