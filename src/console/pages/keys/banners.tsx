@@ -10,7 +10,7 @@ import { Time } from "../../components/values";
 import type { Html } from "../../html";
 import type { PageRequest } from "../../page";
 import { address } from "../../query";
-import { kubernetesPart } from "./store";
+import { kubernetesPrefixOf } from "./store";
 
 const writesOff = "This shows the past. Return to now to write.";
 
@@ -101,9 +101,10 @@ export function StaleNotice({ request }: { readonly request: PageRequest }): Htm
 
 /** Warns before keys of Kubernetes are written or deleted. */
 export function RegistryWarning({ keys }: { readonly keys: readonly Uint8Array[] }): Html {
-  if (keys.every((key) => kubernetesPart(key) === undefined)) return <></>;
+  const prefix = keys.map(kubernetesPrefixOf).find((found) => found !== undefined);
+  if (prefix === undefined) return <></>;
   return (
-    <NoticeBox tone="warn" title="Kubernetes keeps its own data below /registry/">
+    <NoticeBox tone="warn" title={`Kubernetes keeps its own data below ${prefix}`}>
       <p>
         Its API server checks, converts and caches what it writes there. A change behind its back can break
         objects or the whole cluster. Use kubectl, unless you repair by hand.

@@ -13,7 +13,7 @@ import { plural } from "../../text";
 import { StaleNotice } from "./banners";
 import { bytesParameter, commands, curl, etcdctl } from "./commands";
 import { prefixHref } from "./place";
-import { kubernetesPart } from "./store";
+import { coversSecrets } from "./store";
 import { yamlEnd, yamlStart } from "../../values/import-file";
 import { pacer } from "../../pacer";
 import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
@@ -54,7 +54,7 @@ export const exportKeys: Page = {
         : undefined;
     const href = (name: string): string =>
       `/ui/keys/export?${selectionQuery(selection)}&rev=${revision}&format=${name}`;
-    const secrets = kubernetesPart(prefix) === "secret" || coversSecrets(prefix);
+    const secrets = coversSecrets(prefix);
     return {
       title: count === undefined ? "Export keys" : `Export ${plural(count, "key")}`,
       trail: [{ text: "Keys", href: prefixHref(prefix) }],
@@ -63,7 +63,7 @@ export const exportKeys: Page = {
           {!fresh && <StaleNotice request={request} />}
           {secrets && (
             <NoticeBox tone="warn" title="The file may hold Kubernetes secrets in the clear">
-              <p>Whoever has it can read everything below /registry/secrets/.</p>
+              <p>Anyone who has the file can read them.</p>
             </NoticeBox>
           )}
           <Facts class="key-facts">
@@ -111,10 +111,6 @@ export const exportKeys: Page = {
     };
   },
 };
-
-function coversSecrets(prefix: Uint8Array): boolean {
-  return "/registry/secrets/".startsWith(Buffer.from(prefix).toString("latin1"));
-}
 
 type Format = "json" | "ndjson" | "yaml";
 

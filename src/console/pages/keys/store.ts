@@ -112,12 +112,34 @@ export async function guarded(
   return decodeAnswer(TxnResponseSchema, await services.kv.txn(request, call));
 }
 
+/** The default of the Kubernetes API server's `--etcd-prefix`, and the prefixes of OpenShift. */
+const knownPrefixes = ["/registry/", "/kubernetes.io/", "/openshift.io/"];
+/** Secrets below any prefix, and OpenShift's OAuth tokens and clients. */
+const secretPattern = /^\/(?:[^/]+\/)+secrets\/|^\/openshift\.io\/oauth\//;
+const inspectedBytesMax = 256;
+
+function startOf(key: Uint8Array): string {
+  return Buffer.from(key.subarray(0, inspectedBytesMax)).toString("latin1");
+}
+
 /**
- * Classifies Kubernetes keys. Pages hide the value of a "secret" until the user asks to see it. "registry" is any other
- * key below /registry/. Pages show a warning for both kinds.
+ * Pages hide the value of a "secret" until the user asks to see it. "registry" is any other key below a known prefix of
+ * Kubernetes.
  */
 export function kubernetesPart(key: Uint8Array): "secret" | "registry" | undefined {
-  const text = Buffer.from(key.subarray(0, 64)).toString("latin1");
-  if (text.startsWith("/registry/secrets/")) return "secret";
-  return text.startsWith("/registry/") ? "registry" : undefined;
+  if (secretPattern.test(startOf(key))) return "secret";
+  return kubernetesPrefixOf(key) === undefined ? undefined : "registry";
+}
+
+/** The known prefix of Kubernetes with which the key starts. */
+export function kubernetesPrefixOf(key: Uint8Array): string | undefined {
+  const text = startOf(key);
+  return knownPrefixes.find((prefix) => text.startsWith(prefix));
+}
+
+/** Whether the keys with this prefix may include secrets of Kubernetes. */
+export function coversSecrets(prefix: Uint8Array): boolean {
+  const text = startOf(prefix);
+  const folders = [...knownPrefixes.map((known) => `${known}secrets/`), "/openshift.io/oauth/"];
+  return secretPattern.test(text) || folders.some((folder) => folder.startsWith(text));
 }
