@@ -33,10 +33,7 @@ export function print(text: string): Promise<boolean> {
   );
 }
 
-/** Encodes JSON, and also escapes DEL and the C1 control characters, which terminals interpret. */
-export function jsonText(value: unknown): string {
-  return JSON.stringify(value).replace(/[\x7f-\x9f]/g, (found) => `\\u00${found.charCodeAt(0).toString(16)}`);
-}
+export { printableJson as jsonText } from "../../printable-json";
 
 const escapes: Readonly<Record<string, string>> = { "U+0009": "\\t", "U+000A": "\\n", "U+000D": "\\r" };
 

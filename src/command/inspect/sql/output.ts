@@ -12,9 +12,19 @@ function plain(value: Value): string {
   return typeof value === "string" || value instanceof Uint8Array ? safe(value) : String(value ?? "");
 }
 
+/** Whether a spreadsheet would evaluate this value. Signed numbers are safe, also when they are stored as text. */
+function isFormula(value: Value): boolean {
+  return (
+    typeof value === "string" &&
+    /^\s*[=+\-@]|^[\t\r]/.test(value) &&
+    !/^[+-]\d+(?:\.\d+)?(?:e[+-]?\d+)?$/i.test(value)
+  );
+}
+
 function csv(value: Value): string {
   if (value instanceof Uint8Array) return `\\x${value.toHex()}`;
-  const text = process.stdout.isTTY ? plain(value) : String(value ?? "");
+  const shown = process.stdout.isTTY ? plain(value) : String(value ?? "");
+  const text = isFormula(value) ? `'${shown}` : shown;
   return value === "" || /[",\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
 }
 
