@@ -1,5 +1,6 @@
 /** Parses --auth-token by etcd's rules. Also checks the key files, so that a missing one is reported at startup. */
-import { accessSync, constants } from "node:fs";
+import { createPublicKey } from "node:crypto";
+import { accessSync, constants, readFileSync } from "node:fs";
 
 import type { JwtFiles } from "../server-options";
 import { parseDurationMs } from "../duration";
@@ -7,16 +8,23 @@ import { BadValue, custom } from "./flag-types";
 
 const signMethods = /^(?:(?:RS|PS|ES|HS)(?:256|384|512)|EdDSA)$/;
 
+const optionNames = ["sign-method", "pub-key", "priv-key", "ttl"];
+
+/** The ECDSA signing methods, by OpenSSL's name of the curve that each requires (RFC 7518, section 3.4). */
+const methodOfCurve: Readonly<Record<string, string>> = {
+  prime256v1: "ES256",
+  secp384r1: "ES384",
+  secp521r1: "ES512",
+};
+
 const ttlMsDefault = 300_000;
 
 /** The type of --auth-token. It parses to the JWT settings, or to undefined for "simple". */
-export const authToken = custom("simple|jwt,...", (value): JwtFiles | undefined => {
+export const authToken = custom("simple|jwt,...", (value, warn): JwtFiles | undefined => {
   const [kind, ...rest] = value.split(",");
   if (kind === "simple" || value === "") return undefined;
   if (kind !== "jwt") throw new BadValue(`"${value}" is neither simple nor jwt,...`);
-  const options = new Map(
-    rest.map((part) => [part.slice(0, part.indexOf("=")), part.slice(part.indexOf("=") + 1)]),
-  );
+  const options = optionsOf(rest, warn);
   const method = options.get("sign-method") ?? "";
   if (!signMethods.test(method)) throw new BadValue(`jwt needs a sign-method such as RS256, not "${method}"`);
   const files = ["pub-key", "priv-key"].flatMap((name) => options.get(name) ?? []);
@@ -27,9 +35,46 @@ export const authToken = custom("simple|jwt,...", (value): JwtFiles | undefined 
     } catch (error) {
       throw new BadValue(`cannot read "${file}"`, { cause: error });
     }
+    const mismatch = curveMismatch(method, file);
+    if (mismatch !== undefined) warn?.(mismatch);
   }
   const ttl = options.get("ttl") ?? "";
   const ttlMs = ttl === "" ? ttlMsDefault : parseDurationMs(ttl);
   if (ttlMs === undefined) throw new BadValue(`the ttl "${ttl}" is not a duration such as 10m`);
   return { method, publicKeyFile: options.get("pub-key"), privateKeyFile: options.get("priv-key"), ttlMs };
 });
+
+/** etcd refuses malformed and repeated options. Earlier releases of Keelson started with them, so they only warn. */
+function optionsOf(
+  parts: readonly string[],
+  warn: ((remark: string) => void) | undefined,
+): Map<string, string> {
+  const options = new Map<string, string>();
+  for (const part of parts) {
+    const equals = part.indexOf("=");
+    const name = part.slice(0, equals);
+    if (equals === -1) warn?.(`the option "${part}" is ignored because it has no "="; write name=value`);
+    else if (!optionNames.includes(name))
+      warn?.(`the unknown option "${name}" is ignored; the options are ${optionNames.join(", ")}`);
+    else {
+      if (options.has(name)) warn?.(`the option "${name}" is given more than once; the last value is used`);
+      options.set(name, part.slice(equals + 1));
+    }
+  }
+  return options;
+}
+
+function curveMismatch(method: string, file: string): string | undefined {
+  if (!method.startsWith("ES")) return undefined;
+  let curve: string | undefined;
+  try {
+    curve = createPublicKey(readFileSync(file)).asymmetricKeyDetails?.namedCurve;
+  } catch {
+    // A file that holds no key is reported when the member loads it.
+    return undefined;
+  }
+  if (curve === undefined || methodOfCurve[curve] === method) return undefined;
+  const fix =
+    curve in methodOfCurve ? `set sign-method=${methodOfCurve[curve]}` : "use a P-256 key with ES256";
+  return `the key in "${file}" is on the curve ${curve}, which ${method} does not allow, so etcd and JWT libraries reject these tokens; ${fix} on all members`;
+}

@@ -149,7 +149,7 @@ export const list: FlagType<readonly string[]> = {
 /** A type with its own parse function. */
 export function custom<Value>(
   placeholder: string,
-  parse: (value: string) => Value,
+  parse: (value: string, remark?: Remark) => Value,
   emptyIsAbsent = false,
 ): FlagType<Value> {
   return { placeholder, parse, emptyIsAbsent };
