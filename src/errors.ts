@@ -177,6 +177,11 @@ export const refusals = {
     code: GrpcCode.resourceExhausted,
     text: "keelson: too many failed logins of this user from this address",
   },
+  /** Only Keelson has this error. It ends a watch that has no login. The code makes clients log in and resume. */
+  authJustEnabled: {
+    code: GrpcCode.unavailable,
+    text: "keelson: authentication was enabled: log in and watch again",
+  },
   /** Only Keelson has this error. Some member may run an older release that cannot apply changes of users and roles. */
   noUsers: {
     code: GrpcCode.unimplemented,

@@ -3,7 +3,7 @@
  * order (E4): learner, client version, leader, permission.
  */
 import { refuse } from "../errors";
-import { type Caller, type Credentials, nobody } from "./caller";
+import { type Caller, type Credentials, nobody, unauthenticated } from "./caller";
 import type { Identification, MemberView } from "./member-view";
 import type { BoundMethod, Rules } from "./methods";
 import type { GrpcObserver } from "./observer";
@@ -44,9 +44,11 @@ export class Admission {
     return this.callers.enabled ? this.callers.settle(credentials) : undefined;
   }
 
-  /** Returns the caller that these credentials identify, or `nobody` while authentication is off. */
+  /** Returns the caller that these credentials identify. Tokens are ignored while authentication is off. */
   callerOf(credentials: Credentials): Caller {
-    return this.callers.enabled ? this.callers.identify(credentials) : nobody;
+    return this.callers.enabled
+      ? this.callers.identify(credentials)
+      : unauthenticated(credentials.commonName);
   }
 
   /** Throws if the RPC must be refused. `serializable` is true for a RangeRequest that has this flag set. */

@@ -1,14 +1,20 @@
 /** Who makes a call, as far as the server knows. */
 export interface Caller {
-  /** The kind "admin" is a client with the admin token. "member" is this server itself, which needs no permission. */
-  readonly kind: "nobody" | "user" | "admin" | "member";
-  /** The user name, which is stored in the log with each write. Empty while authentication is off. */
+  /**
+   * The kind "admin" is a client with the admin token. "member" is this server itself, which needs no permission.
+   * "certificate" is a client that its certificate names while authentication is off. That name grants nothing.
+   */
+  readonly kind: "nobody" | "certificate" | "user" | "admin" | "member";
+  /** The user name or the certificate's common name, which is stored in the log with each write. May be empty. */
   readonly user: string;
   /**
    * The auth revision (version of the users and roles) at which the login is valid. Absent without a login.
    */
   readonly authRevision?: bigint;
-  /** True if the client sent an invalid token. The client may then only call methods that need no login. */
+  /**
+   * True if the client sent an invalid token, or its login has ended since. The client may then only call methods that
+   * need no login.
+   */
   readonly hasBadToken?: boolean;
 }
 
@@ -26,6 +32,11 @@ export function tokenIn(metadata: (name: string) => string | undefined): string 
 
 /** A client that did not identify itself. */
 export const nobody: Caller = { kind: "nobody", user: "" };
+
+/** The caller while authentication is off. `commonName` is that of the client's verified certificate, if any. */
+export function unauthenticated(commonName: string | undefined): Caller {
+  return commonName === undefined ? nobody : { kind: "certificate", user: commonName };
+}
 
 /** A client that sent the admin token while authentication is off. */
 export const admin: Caller = { kind: "admin", user: "" };

@@ -48,9 +48,10 @@ describe("[E2] the method table", () => {
     ]);
   });
 
-  test("needs no login only for logging in, health and reflection", () => {
+  test("needs no login only for logging in, the auth status, health and reflection", () => {
     const open = methods.filter((method) => method.permission === "open");
     expect(open.map((method) => method.desc.name)).toEqual([
+      "AuthStatus",
       "Authenticate",
       "Check",
       "List",

@@ -179,7 +179,7 @@ const table: Readonly<Record<ServiceKey, readonly Method[]>> = {
   auth: declare(Auth, {
     authEnable: { gateway: ["/v3/auth/enable"], permission: "auth" },
     authDisable: { gateway: ["/v3/auth/disable"], permission: "auth" },
-    authStatus: { gateway: ["/v3/auth/status"], permission: "auth" },
+    authStatus: { gateway: ["/v3/auth/status"], permission: "open" },
     authenticate: { gateway: ["/v3/auth/authenticate"], permission: "open" },
     userAdd: { gateway: ["/v3/auth/user/add"], permission: "auth" },
     userGet: { gateway: ["/v3/auth/user/get"], permission: "own-user" },

@@ -18,6 +18,7 @@ import type { Answer } from "../transport/http/answer";
 import { NodeRequest, send } from "../transport/http/node-request";
 import { Problem, problemOf } from "../transport/http/problem";
 import { type RawTarget, rawTarget } from "../transport/http/raw-target";
+import { whileLoggedIn } from "../transport/http/while-logged-in";
 import { assetAnswer, assetsPath } from "./assets";
 import { Form } from "./form";
 import { pageHeaders } from "./headers";
@@ -447,7 +448,12 @@ export class Console implements RestHandler {
   }
 
   #page(visit: Visit, request: PageRequest, page: Page, content: PageContent | Answer): Answer {
-    if (!("title" in content)) return { ...content, headers: { ...pageHeaders, ...content.headers } };
+    if (!("title" in content)) {
+      const { body } = content;
+      const answer = { ...content, headers: { ...pageHeaders, ...content.headers } };
+      if (typeof body !== "function") return answer;
+      return { ...answer, body: (writer) => body(whileLoggedIn(writer, visit.call.caller)) };
+    }
     return this.#document(visit, request, content, {
       section: page.section,
       live: page.live === true,

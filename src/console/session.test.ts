@@ -11,7 +11,7 @@ function world() {
     enabled: true,
     root: { user: "root" },
     stampOf: () => "hash",
-    userOf: (user: string) => ({ user }),
+    loginOf: (user: string) => ({ user }),
   };
   const access = new AdminAccess("a-token-of-sixteen-characters", logins as unknown as HttpLogins);
   const sessions = new Sessions(access, "0123456789abcdef", () => now.minutes * 60_000);

@@ -104,7 +104,7 @@ export class Sessions {
     if (!needsUser) return needsToken && provenUntilMs > this.#wallMs() ? admin : undefined;
     const login = this.#loginOf(id);
     if (login === undefined) return undefined;
-    return login.user === undefined ? logins!.root : logins!.userOf(login.user);
+    return login.user === undefined ? logins!.root : logins!.loginOf(login.user);
   }
 
   /** Resets the idle timeout. Call it for user actions, not for automatic page updates. */

@@ -1,4 +1,5 @@
 /** The metrics of scheduled backups. Values that come from replicated state are the same on all members. */
+import { createHash } from "node:crypto";
 import type { DestinationStatus } from "../service/backups/backups";
 import type { Metrics } from "./metrics";
 
@@ -29,15 +30,26 @@ const gauges: readonly Gauge[] = [
   ],
 ];
 
+/** A stable label that does not reveal the destination: the first 8 hex digits of its SHA-256. */
+function opaqueLabelOf(destination: string): string {
+  return createHash("sha256").update(destination).digest("hex").slice(0, 8);
+}
+
 /**
- * Registers the backup metrics. Returns a function that counts one backup or archive attempt with its result.
+ * Registers the backup metrics. Returns a function that counts one backup or archive attempt with its result. Metrics
+ * need no login, so they do not name destinations while `isAuthEnabled` returns true.
  */
-export function showBackups({ catalogue }: Metrics, statuses: () => readonly DestinationStatus[]) {
+export function showBackups(
+  { catalogue }: Metrics,
+  statuses: () => readonly DestinationStatus[],
+  isAuthEnabled: () => boolean,
+) {
   for (const [name, help, valueOf] of gauges) {
     catalogue.series(`keelson_snapshot_${name}`, "gauge", help, () =>
       statuses().flatMap((status) => {
         const value = valueOf(status);
-        return value === undefined ? [] : [{ labels: { destination: status.destination }, value }];
+        const destination = isAuthEnabled() ? opaqueLabelOf(status.destination) : status.destination;
+        return value === undefined ? [] : [{ labels: { destination }, value }];
       }),
     );
   }

@@ -20,6 +20,7 @@ import type { Operation } from "./operation";
 import { operations } from "./operations/all";
 import { basePath } from "../api/paths";
 import { Problem, problemDocument, problemHeaders, problemOf } from "../transport/http/problem";
+import { whileLoggedIn } from "../transport/http/while-logged-in";
 import type { ApiServices } from "../service/services";
 import type { Audit } from "../api/audit";
 import { deniesAccess, requestEvent } from "../transport/http/audit-event";
@@ -237,7 +238,8 @@ export class RestApi {
       ...answer,
       body: async (writer) => {
         try {
-          await body(writer);
+          // An endless stream is a watch, which the watch service ends.
+          await body(operation.endless === true ? writer : whileLoggedIn(writer, exchange.caller));
         } catch (error) {
           // The client only sees a broken connection, so the error is logged.
           if (!(error instanceof StoreError || error instanceof Problem))

@@ -74,6 +74,7 @@ export async function openClientApis(
     log,
     output: auditOutput,
     memberName: () => ownName(member),
+    isRoot: (user) => member.state.auth.refusalOfRoot({ user }) === undefined,
   });
   const { auth, services, methods, health, lease, access, logins } = createServices(
     member,
@@ -118,7 +119,9 @@ export async function openClientApis(
     keepaliveTimeoutMs: options.keepaliveTimeoutMs,
     log: (level, message, fields) => log[level](message, fields),
   });
-  const gateway = options.gatewayEnabled ? createGateway({ ...shared, log }) : undefined;
+  const gateway = options.gatewayEnabled
+    ? createGateway({ ...shared, log, namesClients: options.namesUsers })
+    : undefined;
   const { http, rest, pages, backups } = createHttpApis({
     options,
     log,

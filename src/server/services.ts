@@ -7,6 +7,7 @@ import { Access } from "../service/access";
 import { AuthService } from "../service/auth";
 import { ClusterService } from "../service/cluster";
 import { ElectionService } from "../service/election";
+import { withGuardedStreams } from "../service/guarded-streams";
 import { HttpLogins } from "../service/http-logins";
 import type { JwtOptions } from "../service/jwt";
 import { KvService } from "../service/kv";
@@ -70,7 +71,7 @@ export function createServices(
   return {
     auth,
     services,
-    methods: withAudit(methods, audit),
+    methods: withAudit(withGuardedStreams(methods, member), audit),
     health,
     lease,
     access,

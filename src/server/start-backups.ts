@@ -8,7 +8,11 @@ import type { ServerOptions } from "../server-options";
 import { Backups } from "../service/backups/backups";
 
 export function startBackups(member: Member, options: ServerOptions, log: Logger, metrics: Metrics): Backups {
-  const count = showBackups(metrics, () => backups.local().destinations);
+  const count = showBackups(
+    metrics,
+    () => backups.local().destinations,
+    () => member.state.auth.enabled,
+  );
   const backups: Backups = new Backups({ member, clock: systemClock, log, count }, options);
   return backups;
 }

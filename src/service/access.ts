@@ -12,8 +12,9 @@ import type { AuthTable } from "../state/auth/auth-table";
 import type { AuthResult } from "../state/results";
 import { Jwt, type JwtOptions } from "./jwt";
 import { LoginThrottle } from "./login-throttle";
+import { passwordLogin } from "./password-login";
 import { systemClock } from "../member/system";
-import { SimpleTokens, type Tokens } from "./tokens";
+import { SimpleTokens } from "./tokens";
 
 export interface AccessOptions {
   /** How long a simple token lives after its last use. */
@@ -31,7 +32,8 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
   readonly #member: Member;
   readonly #simple: SimpleTokens;
   readonly #jwt: Jwt | undefined;
-  readonly #tokens: Tokens;
+  /** The login for each verified JWT, by the token's claims. */
+  readonly #signedLogins = new WeakMap<Caller, Caller>();
   readonly #audit: Audit;
   readonly #throttle = new LoginThrottle(systemClock);
   /** The current auth table. When a snapshot installs a new table, `#replaced` compares the two. */
@@ -42,7 +44,6 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
     this.#audit = options.audit ?? noAudit;
     this.#simple = new SimpleTokens(options.tokenTtlMs, () => member.monotonicMs());
     this.#jwt = options.jwt === undefined ? undefined : new Jwt(options.jwt);
-    this.#tokens = this.#jwt ?? this.#simple;
     this.#auth = member.state.auth;
     member.onAuthChange((result) => this.#changed(result));
   }
@@ -53,15 +54,34 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
 
   /** If a client sends both a token and a certificate, the token takes precedence. */
   identify({ token, commonName }: Credentials): Caller {
-    if (token !== undefined) return this.#tokens.holderOf(token) ?? unknownToken;
-    return commonName === undefined ? nobody : this.userOf(commonName);
+    if (token === undefined) return commonName === undefined ? nobody : this.userOf(commonName);
+    const caller =
+      this.#jwt === undefined ? this.#simple.holderOf(token) : this.#signedLogin(this.#jwt, token);
+    return caller === undefined || caller.hasBadToken === true ? unknownToken : caller;
+  }
+
+  #signedLogin(jwt: Jwt, token: string): Caller | undefined {
+    const claims = jwt.holderOf(token);
+    const { state } = this.#member;
+    // A revision that the cluster has not reached would keep the token valid across changes of users and roles.
+    if (claims === undefined || claims.authRevision! > state.auth.revision) return undefined;
+    let login = this.#signedLogins.get(claims);
+    if (login === undefined) {
+      login = passwordLogin(state, claims.user, claims.authRevision);
+      this.#signedLogins.set(claims, login);
+    }
+    return login;
   }
 
   /** If this member has not yet applied the log entry that issued the token, waits until the member has caught up. */
   settle({ token }: Credentials): Promise<void> | undefined {
     if (token === undefined) return undefined;
-    const index = this.#tokens.createdBy?.(token) ?? 0;
-    return index > this.#member.state.appliedIndex ? this.#member.linearizable() : undefined;
+    const { state } = this.#member;
+    const isAhead =
+      this.#jwt === undefined
+        ? this.#simple.createdBy(token) > state.appliedIndex
+        : (this.#jwt.holderOf(token)?.authRevision ?? 0n) > state.auth.revision;
+    return isAhead ? this.#member.linearizable() : undefined;
   }
 
   refusal(caller: Caller, permission: Permission): StoreError | undefined {
@@ -79,9 +99,21 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
       case "leases-read":
         if (caller.hasBadToken === true) return refuse("invalidAuthToken");
         return caller.authRevision === undefined ? refuse("userEmpty") : undefined;
-      default:
-        // Permissions on keys, users and roles depend on the request, so each service checks them itself.
+      case "open":
         return undefined;
+      // Permissions on keys, users and roles depend on the request, so each service checks them itself.
+      case "read":
+      case "write":
+      case "txn":
+      case "watch":
+      case "inner":
+      case "own-user":
+      case "own-role":
+      case "auth":
+        return undefined;
+      default:
+        permission satisfies never;
+        return refuse("permissionDenied");
     }
   }
 
@@ -155,7 +187,12 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
     return this.#member.write({ case: "auth", value: { $typeName: "keelson.AuthChange", change } }, "login");
   }
 
-  /** Returns the `Caller` for a user name. Checks no credentials. */
+  /** Returns the `Caller` for a user whose password was verified. It is valid until that password changes. */
+  loginOf(user: string): Caller {
+    return passwordLogin(this.#member.state, user);
+  }
+
+  /** Returns the `Caller` for the name in a client certificate. Checks no credentials. */
   userOf(user: string): Caller {
     const member = this.#member;
     return {
@@ -170,12 +207,19 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
 
   /** The `Caller` for requests with the admin token. Such requests run as the user root. */
   get root(): Caller {
-    return { kind: "admin", user: "root", authRevision: this.#member.state.auth.revision };
+    const { state } = this.#member;
+    return {
+      kind: "admin",
+      user: "root",
+      get authRevision() {
+        return state.auth.revision;
+      },
+    };
   }
 
   #changed(result: AuthResult | undefined): void {
     if (result === undefined) return this.#replaced();
-    if (result.kind === "login") return this.#simple.add(result.token, this.userOf(result.user));
+    if (result.kind === "login") return this.#simple.add(result.token, this.loginOf(result.user));
     const { change } = result;
     if (change.case === "disable") this.#simple.clear();
     else if (change.case === "userDelete" || change.case === "userChangePassword") {

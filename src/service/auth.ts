@@ -73,8 +73,11 @@ export class AuthService {
     this.#bcryptCost = bcryptCost;
   }
 
+  /** As in etcd 3.7, this needs no login, but an invalid token is refused. */
   async authStatus(_request: unknown, call: Call): Promise<AuthStatusResponse> {
-    const { enabled, revision } = await this.#newest(call);
+    await this.#member.linearizable();
+    const { enabled, revision } = this.#member.state.auth;
+    if (enabled && call.caller.hasBadToken === true) throw refuse("invalidAuthToken");
     return create(AuthStatusResponseSchema, { header: this.#header(), enabled, authRevision: revision });
   }
 

@@ -32,6 +32,8 @@ export interface WatchBackend {
   refusal?(request: WatchCreateRequest, call: Call): StoreError | undefined;
   /** Calls `listener` when permissions may have changed. Absent in backends without authentication. */
   onAuthChange?(listener: () => void): void;
+  /** True while authentication is enabled. */
+  readonly requiresLogin?: boolean;
   /** Checks the permissions of an open watch again. Returns an error if `caller` may no longer read `range`. */
   refusalNow?(range: WatchedRange, caller: Caller): StoreError | undefined;
 }

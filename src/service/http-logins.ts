@@ -54,7 +54,12 @@ export class HttpLogins {
     return hash === undefined ? undefined : Buffer.from(hash).toString("latin1");
   }
 
-  /** The caller for a user who is already authenticated. Undefined if the user does not exist. */
+  /** The caller for a user whose password was verified. Undefined if the user does not exist. */
+  loginOf(name: string): Caller | undefined {
+    return this.#member.state.auth.user(name) === undefined ? undefined : this.#access.loginOf(name);
+  }
+
+  /** The caller for the name in a client certificate. Undefined if the user does not exist. */
   userOf(name: string): Caller | undefined {
     return this.#member.state.auth.user(name) === undefined ? undefined : this.#access.userOf(name);
   }
@@ -71,7 +76,7 @@ export class HttpLogins {
     }
     const basic = basicOf(authorization);
     const isKnown = basic !== undefined && this.#access.knowsPassword(basic.user, basic.password, remote);
-    return isKnown ? this.#access.userOf(basic.user) : undefined;
+    return isKnown ? this.#access.loginOf(basic.user) : undefined;
   }
 
   /** Verifies an Authorization header. Await the result before {@link callerOf}. Rejects for a wrong password. */

@@ -24,6 +24,9 @@ export interface JwtOptions {
 /** Size of the cache of verified tokens. The cache helps because a client sends the same token with every call. */
 const verifiedMax = 1_000;
 
+/** Three parts in base64url without padding (RFC 7515). `Buffer.from` alone would skip any other character. */
+const compactForm = /^([\w-]+)\.([\w-]+)\.([\w-]+)$/;
+
 interface Verified {
   readonly caller: Caller;
   readonly notBeforeMs: number;
@@ -62,15 +65,15 @@ export class Jwt implements Tokens {
   }
 
   #verify(token: string): Verified | undefined {
-    const [head = "", body = "", signature = "", ...more] = token.split(".");
-    if (more.length > 0 || decoded(head)?.["alg"] !== this.#method) return undefined;
+    const [, head = "", body = "", signature = ""] = compactForm.exec(token) ?? [];
+    if (decoded(head)?.["alg"] !== this.#method) return undefined;
     if (!this.#keys.verify(Buffer.from(`${head}.${body}`), Buffer.from(signature, "base64url")))
       return undefined;
     const { username, revision, exp = Infinity, nbf = 0 } = decoded(body) ?? {};
     if (typeof username !== "string" || typeof revision !== "number" || !Number.isSafeInteger(revision)) {
       return undefined;
     }
-    if (typeof exp !== "number" || typeof nbf !== "number") return undefined;
+    if (revision < 1 || typeof exp !== "number" || typeof nbf !== "number") return undefined;
     const caller: Caller = { kind: "user", user: username, authRevision: BigInt(revision) };
     const verified = { caller, notBeforeMs: nbf * 1_000, untilMs: exp * 1_000 };
     if (this.#verified.size >= verifiedMax) {

@@ -16,6 +16,7 @@ import { keyRange } from "../state/mvcc/key-range";
 import { prefixEndOf } from "../state/mvcc/listing";
 import { checkRead } from "./permissions";
 import { RecordService } from "./records";
+import { overlaps, RightsService } from "./rights";
 
 export const momentKeptMsDefault = 7 * 86_400_000;
 /** Soft size limit of a response. The response ends with the key that takes its size over the limit. */
@@ -71,11 +72,18 @@ export class MomentService {
     return this.#member.state.moments.bytesMax;
   }
 
-  /** Lists the moments from local state, newest revision first. */
-  list(_call: Call): MomentInfo[] {
+  /**
+   * Lists the moments from local state, newest revision first. A prefix may reveal others' keys, so a moment with a
+   * prefix is listed only if the caller may read some key that has it.
+   */
+  list(call: Call): MomentInfo[] {
     const { moments } = this.#member.state;
+    const readable = new RightsService(this.#member).of(call).ranges("read");
+    const isVisible = ({ prefix }: Moment): boolean =>
+      prefix === "" || readable.some((keys) => overlaps(keys, { low: prefix, high: prefixEndOf(prefix) }));
     return moments
       .list()
+      .filter(isVisible)
       .map((moment) => ({
         ...moment,
         keptBytes: moments.usageOf(moment).bytes,

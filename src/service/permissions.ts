@@ -58,7 +58,7 @@ export function checkLease(
   check(call, (caller) => {
     // `refusalOfLease` checks only the attached keys, so even an anonymous client passes if the lease has no keys. So
     // callers without a login are checked with `refusalOfRoot`, which refuses anonymous clients.
-    const isUser = caller.authRevision !== undefined;
+    const isUser = caller.authRevision !== undefined && caller.hasBadToken !== true;
     return isUser ? state.refusalOfLease(caller, id, access) : state.auth.refusalOfRoot(caller);
   });
 }

@@ -4,7 +4,7 @@ import { emptyBytes } from "../bytes";
 import type { Member } from "../member/member";
 import { type Permission, Permission_Type as Type } from "../proto/gen/etcd/auth_pb";
 import type { AuthTable } from "../state/auth/auth-table";
-import { keyRange } from "../state/mvcc/key-range";
+import { type KeyRange, keyRange } from "../state/mvcc/key-range";
 import { isPassword } from "./passwords";
 import { checkRoot } from "./permissions";
 
@@ -97,10 +97,7 @@ export class RightsService {
   test(name: string, access: KeyAccess, { key, rangeEnd }: Keys, call: Call) {
     const auth = this.#tableFor(name, call);
     const asked = keyRange(key, rangeEnd);
-    const grants = grantsOf(auth, name, access).filter(({ permission }) => {
-      const { low, high } = keyRange(permission.key, permission.rangeEnd);
-      return (high === undefined || asked.low < high) && (asked.high === undefined || low < asked.high);
-    });
+    const grants = grantsOf(auth, name, access).filter(({ permission }) => overlaps(permission, asked));
     return { isPermitted: auth.permits(name, asked, access), grants };
   }
 
@@ -116,6 +113,12 @@ export class RightsService {
     if (call.caller.user !== name) checkRoot(this.#member, call);
     return this.#member.state.auth;
   }
+}
+
+/** Whether some key is in both ranges. */
+export function overlaps({ key, rangeEnd }: Keys, other: Pick<KeyRange, "low" | "high">): boolean {
+  const { low, high } = keyRange(key, rangeEnd);
+  return (high === undefined || other.low < high) && (other.high === undefined || low < other.high);
 }
 
 function grantsOf(auth: AuthTable, user: string, access?: KeyAccess): Grant[] {

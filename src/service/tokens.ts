@@ -6,11 +6,6 @@ import type { LogIndex } from "../ids";
 export interface Tokens {
   /** Who holds this token. Undefined if it is not valid. */
   holderOf(token: string): Caller | undefined;
-  /**
-   * The index of the log entry that issued the token: 42 for "abc.42". The member must apply that entry before it can
-   * check the token. Returns 0 if there is nothing to wait for, because the token is already known or is malformed.
-   */
-  createdBy?(token: string): LogIndex;
 }
 
 interface Login {
@@ -43,6 +38,10 @@ export class SimpleTokens implements Tokens {
     return login.caller;
   }
 
+  /**
+   * The index of the log entry that issued the token: 42 for "abc.42". The member must apply that entry before it can
+   * check the token. Returns 0 if there is nothing to wait for, because the token is already known or is malformed.
+   */
   createdBy(token: string): LogIndex {
     if (this.#logins.has(token)) return 0;
     return Number(/^[A-Za-z]+\.(\d{1,15})$/.exec(token)?.[1] ?? 0);

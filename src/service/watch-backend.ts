@@ -30,10 +30,14 @@ export function watchBackendOf(member: Member, audit: Audit = noAudit): WatchBac
       member.onAuthChange((result) => {
         if (result?.kind !== "login") listener();
       }),
+    get requiresLogin() {
+      return member.state.auth.enabled;
+    },
     refusalNow(range, caller) {
       const { auth } = member.state;
       // Use the current auth revision, so that only the permission is checked and not the token's age.
-      const identity = caller.user === "" ? caller : { user: caller.user, authRevision: auth.revision };
+      const identity =
+        caller.authRevision === undefined ? caller : { ...caller, authRevision: auth.revision };
       const refusal = auth.refusalOf(identity, range, "read");
       return refusal === undefined || caller.kind === "member" ? undefined : refuse(refusal);
     },

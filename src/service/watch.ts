@@ -2,18 +2,26 @@
 import { grpcCodeNames, refuse, type StoreError } from "../errors";
 import type { WatchRequest, WatchRequestSchema, WatchResponseSchema } from "../proto/gen/etcd/rpc_pb";
 import type { Call, ServerStream } from "../api/call";
-import type { Caller } from "../api/caller";
+import { type Caller, nobody } from "../api/caller";
 import type { WatchStream } from "../watch/stream";
 import type { WatchBackend } from "./backend";
 
 type ClientStream = ServerStream<typeof WatchRequestSchema, typeof WatchResponseSchema>;
 
+interface OpenStream {
+  readonly call: Call;
+  /** Who most recently created a watch on the stream. */
+  caller: Caller;
+  /** Ends the stream with this status. */
+  fail(error: StoreError): void;
+}
+
 export class WatchService {
   readonly #backend: WatchBackend;
   /** Bytes of events that are queued for slow clients, for metrics. */
   queuedBytes = 0;
-  /** Maps each open stream to the caller who most recently created a watch on it. */
-  readonly #open = new Map<WatchStream, Caller>();
+  /** The streams on which a watch was created. */
+  readonly #open = new Map<WatchStream, OpenStream>();
   /** The open streams with their calls, for the reports that list watching clients. */
   readonly streams = new Map<WatchStream, Call>();
 
@@ -23,11 +31,22 @@ export class WatchService {
   }
 
   /**
-   * Cancels watches whose callers have lost the read permission. As in etcd, an expired token does not end a
-   * watch.
+   * Ends streams that have no valid login, and cancels watches whose callers have lost the read permission. As in etcd,
+   * an expired token does not end a watch.
    */
   #endForbidden(): void {
-    for (const [watching, caller] of this.#open) {
+    if (this.#backend.requiresLogin !== true) return;
+    for (const [watching, open] of this.#open) {
+      // The watch was created while authentication was off. Its client may still have sent a certificate or a token.
+      if (open.caller.authRevision === undefined) open.caller = open.call.caller;
+      const { caller } = open;
+      if (caller.kind === "member") continue;
+      if (caller.authRevision === undefined || caller.hasBadToken === true) {
+        // etcd's clients treat a canceled watch as final. After the status Unavailable, they log in and resume.
+        open.fail(refuse(caller.authRevision === undefined ? "authJustEnabled" : "invalidAuthToken"));
+        watching.close();
+        continue;
+      }
       watching.cancelWhere((range) => {
         const refusal = this.#backend.refusalNow?.(range, caller);
         return refusal === undefined ? undefined : reasonOf(refusal);
@@ -66,7 +85,7 @@ export class WatchService {
       await new Promise<void>((_resolve, reject) => {
         call.onCancel(() => reject(refuse(backend.stopping ? "stopped" : "watchCanceled")));
         removeStop = backend.onStop(() => reject(refuse("stopped")));
-        this.#read(stream, watching, call).catch(reject);
+        this.#read(stream, watching, { call, caller: nobody, fail: reject }).catch(reject);
       });
     } finally {
       removeStop();
@@ -77,22 +96,24 @@ export class WatchService {
     }
   }
 
-  async #read(stream: ClientStream, watching: WatchStream, call: Call): Promise<void> {
+  async #read(stream: ClientStream, watching: WatchStream, open: OpenStream): Promise<void> {
     for await (const request of stream.requests) {
       if (watching.closed) return;
-      this.#handle(request, watching, call);
+      this.#handle(request, watching, open);
       // Reads no further requests until the client has read its responses, so that these do not pile up.
       while (watching.paused && !watching.closed) await stream.drained();
     }
   }
 
-  #handle({ requestUnion }: WatchRequest, watching: WatchStream, call: Call): void {
+  #handle({ requestUnion }: WatchRequest, watching: WatchStream, open: OpenStream): void {
+    const { call } = open;
     switch (requestUnion.case) {
       case "createRequest": {
         const request = requestUnion.value;
         const refusal = request.startRevision < 0n ? undefined : this.#backend.refusal?.(request, call);
         if (refusal !== undefined) return watching.reject(reasonOf(refusal));
-        this.#open.set(watching, call.caller);
+        open.caller = call.caller;
+        this.#open.set(watching, open);
         return watching.create(request);
       }
       case "cancelRequest":

@@ -140,7 +140,7 @@ function applyOperation(
       cluster.raiseLevel(operation.value.featureLevel);
       return { kind: "cluster-version", revision: store.revision, version: operation.value.version };
     case "auth":
-      return changeAuth(context, operation.value);
+      return changeAuth(context, operation.value, command.version);
     case "restore":
       assert(
         dueRestore(context.records, command) === undefined,
@@ -172,9 +172,9 @@ function changeRecord({ store, records }: ApplyContext, change: RecordChange): A
   return { kind: "record", revision: store.revision, version };
 }
 
-function changeAuth({ store, auth, cluster }: ApplyContext, request: AuthChange): ApplyResult {
+function changeAuth({ store, auth, cluster }: ApplyContext, request: AuthChange, level: number): ApplyResult {
   const { revision } = store;
-  const refusal = auth.change(request);
+  const refusal = auth.change(request, level);
   if (refusal !== undefined) return refused(store, refusal);
   const { change } = request;
   if (change.case !== "login") return { kind: "auth", revision, change };

@@ -38,3 +38,34 @@ test("a restore keeps the format number by which older releases refuse the datab
   graftState(snapshot.database, running.database, { restore, index: 2, term: 1, atMs: 1_000 });
   expect(snapshot.database.query("PRAGMA user_version").values()).toEqual([[hardeningFormat]]);
 });
+
+test("a restore with users ends the logins of those whose password differs", () => {
+  const [snapshot, running] = [open(), open()];
+  const level = { version: hardeningLevel };
+  running.applyConfiguration(1, 1, { type: "add-voter", memberId: 7n, context: new Uint8Array(0) });
+  apply(
+    running,
+    { case: "clusterVersion", value: { version: "3.6.0", featureLevel: hardeningLevel } },
+    1,
+    level,
+  );
+  for (const [state, ofBob] of [
+    [snapshot, "AAAA"],
+    [running, "BBBB"],
+  ] as const) {
+    for (const value of [
+      { name: "bob", hashedPassword: ofBob },
+      { name: "alice", hashedPassword: "CCCC" },
+    ])
+      apply(state, { case: "auth", value: { change: { case: "userAdd", value } } }, 1, level);
+    state.close();
+  }
+  const entry = { restore: { ...restore, withUsers: true }, index: 5, term: 1, atMs: 1_000 };
+  graftState(snapshot.database, running.database, entry);
+  const { auth } = StateMachine.open(snapshot.database);
+  expect([auth.revision, auth.passwordRevisionOf("bob"), auth.passwordRevisionOf("alice")]).toEqual([
+    4n,
+    4n,
+    3n,
+  ]);
+});

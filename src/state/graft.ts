@@ -4,12 +4,15 @@
  */
 import type { Database } from "bun:sqlite";
 import { assert } from "../assert";
+import { hardeningLevel } from "../feature-level";
 import type { LogIndex, Term } from "../ids";
 import { RowSum } from "../row-sum";
+import { AuthTable } from "./auth/auth-table";
 import { ClusterTable } from "./cluster-table";
 import { Journal } from "./position";
 import { RecordTable } from "./record-table";
 import { type Restore, restoreKind } from "./restores";
+import type { SettingsTable } from "./settings-table";
 import { TimeMarks } from "./time-marks";
 
 /**
@@ -69,6 +72,7 @@ export function graftState(
       "auth",
       `${own.state} ${(own.revision > other.revision ? own.revision : other.revision) + 1n}`,
     );
+    endChangedLogins(settings, running);
   }
   const records = new RecordTable(settings);
   records.load();
@@ -81,6 +85,17 @@ export function graftState(
   position.appliedTerm = term;
   journal.committedIndex = 0;
   journal.commit();
+}
+
+/** From feature level 5 on, ends the logins of users to whom the snapshot gives another password. */
+function endChangedLogins(restored: SettingsTable, running: Database): void {
+  const cluster = new ClusterTable(new Journal(running));
+  cluster.load(new RowSum());
+  if (cluster.featureLevel < hardeningLevel) return;
+  const [before, after] = [new AuthTable(cluster.settings), new AuthTable(restored)];
+  before.load();
+  after.load();
+  after.succeed(before);
 }
 
 function removeRows({ database, position }: Journal, table: string, condition: string): void {

@@ -1,7 +1,7 @@
 import { create } from "@bufbuild/protobuf";
 import { beforeEach, describe, expect, test } from "bun:test";
 import type { Database } from "bun:sqlite";
-import { newestLevel } from "../feature-level";
+import { hardeningLevel, newestLevel, recordsLevel } from "../feature-level";
 import { CommandSchema } from "../proto/gen/keelson/command_pb";
 import { openStateDatabase } from "../storage/sqlite";
 import type { ApplyResult } from "./results";
@@ -18,12 +18,18 @@ beforeEach(() => {
 });
 
 /** Applies an operation with an idempotency key. */
-function keyed(key: string, operation: Operation, hash = key): ApplyResult {
+function keyed(
+  key: string,
+  operation: Operation,
+  hash = key,
+  by: { user?: string; version?: number } = {},
+): ApplyResult {
   const command = create(CommandSchema, {
     version: newestLevel,
     idempotencyKey: bytes(key),
     requestHash: bytes(hash),
     proposedAtMs: BigInt(nowMs),
+    ...by,
     operation,
   });
   let applied = state.apply(state.appliedIndex + 1, 1, command);
@@ -37,6 +43,40 @@ const putOf = (key: string, value: string, prevKv = false): Operation => ({
 });
 const valueOf = (key: string): string =>
   Buffer.from(state.range(rangeOf(key)).records[0] ?? []).toString("latin1");
+
+describe("idempotency keys of users", () => {
+  const revisionOf = (user: string, version: number, hash = "same") =>
+    keyed("k", putOf("a", "1"), hash, { user, version }).revision;
+
+  test("are separate from feature level 5 on", () => {
+    const round = () =>
+      ["alice", "bob", "carol"].map((user, at) =>
+        revisionOf(user, hardeningLevel, at < 2 ? "same" : "other"),
+      );
+    expect([round(), round()]).toEqual([
+      [2, 3, 4],
+      [2, 3, 4],
+    ]);
+    expect(keyed("k", putOf("a", "2"), "other", { user: "alice" })).toMatchObject({
+      name: "idempotencyKeyReused",
+    });
+  });
+
+  test("are shared in older entries", () => {
+    expect([revisionOf("alice", recordsLevel), revisionOf("bob", recordsLevel)]).toEqual([2, 2]);
+    expect(revisionOf("bob", hardeningLevel, "other")).toBe(3);
+  });
+
+  test.each([
+    [recordsLevel, hardeningLevel],
+    [hardeningLevel, recordsLevel],
+  ])("a write at level %d is not applied again by a retry at level %d", (first, retry) => {
+    expect(revisionOf("alice", first)).toBe(2);
+    state.flush();
+    state = StateMachine.open(database);
+    expect([revisionOf("alice", retry), state.revision]).toEqual([2, 2]);
+  });
+});
 
 describe("writes under a key", () => {
   test("are applied once, and answered as the first time", () => {

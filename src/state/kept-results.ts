@@ -6,6 +6,7 @@
 import type { Statement } from "bun:sqlite";
 import { toBinaryString } from "../bytes";
 import type { RefusalName } from "../errors";
+import { hardeningLevel } from "../feature-level";
 import { idempotencyKeptMs as keptMs } from "../limits";
 import type { Command } from "../proto/gen/keelson/command_pb";
 import { openMessage, sealMessage } from "../seal";
@@ -128,11 +129,13 @@ export class KeptResults {
    */
   find(command: Command, nowMs: number): ApplyResult | RefusalName | undefined {
     this.#expire(nowMs);
-    const kept = this.#kept.get(toBinaryString(command.idempotencyKey));
+    const kept = this.#kept.get(toBinaryString(storedKeyOf(command)));
     if (kept !== undefined && kept.timeMs + keptMs > nowMs) {
       if (!Buffer.from(kept.requestHash).equals(command.requestHash)) return "idempotencyKeyReused";
       return this.#resultOf(kept);
     }
+    const earlier = this.#fromOtherLevel(command, nowMs);
+    if (earlier !== undefined) return this.#resultOf(earlier);
     // An expired result that was not removed yet is replaced by the new one with the same key.
     if (kept !== undefined) this.#forget(kept);
     return this.#kept.size >= resultsMax || this.#bytes >= resultBytesMax
@@ -140,11 +143,25 @@ export class KeptResults {
       : undefined;
   }
 
+  /**
+   * A request and its retry may lie on different sides of the raise to feature level 5, in either order, and then have
+   * different stored keys. A result under the shared key may belong to another user, so it only counts for the same
+   * request. This also covers a retry across `auth enable`.
+   */
+  #fromOtherLevel(command: Command, nowMs: number): Kept | undefined {
+    if (command.user === "") return undefined;
+    const otherKey = command.version >= hardeningLevel ? command.idempotencyKey : userKeyOf(command);
+    const kept = this.#kept.get(toBinaryString(otherKey));
+    const isLive = kept !== undefined && kept.timeMs + keptMs > nowMs;
+    return isLive && Buffer.from(kept.requestHash).equals(command.requestHash) ? kept : undefined;
+  }
+
   keep(command: Command, nowMs: number, result: ApplyResult): void {
     const message = encodeResult(result);
     if (message === undefined) return;
     const encoded = sealMessage(message);
-    const { idempotencyKey: key, requestHash } = command;
+    const key = storedKeyOf(command);
+    const { requestHash } = command;
     this.#journal.write(encoded.length + key.length + 64);
     const checksum = checksumOf(key, nowMs, requestHash, encoded);
     this.#journal.position.rows.add(checksum);
@@ -180,6 +197,18 @@ export class KeptResults {
     }
     return decodeResult(openMessage(row[3]));
   }
+}
+
+/** From feature level 5 on, each user has separate idempotency keys. Clients without a name share theirs. */
+function storedKeyOf(command: Command): Uint8Array {
+  return command.version >= hardeningLevel && command.user !== ""
+    ? userKeyOf(command)
+    : command.idempotencyKey;
+}
+
+/** Idempotency keys are printable ASCII, so the zero byte keeps the result distinct from every other key. */
+function userKeyOf({ idempotencyKey, user }: Command): Uint8Array {
+  return Buffer.concat([idempotencyKey, Buffer.from(`\0${user}`)]);
 }
 
 function checksumOf(key: Uint8Array, timeMs: number, hash: Uint8Array, result: Uint8Array): number {

@@ -154,5 +154,5 @@ function* take({ store, auth, cluster, slice }: MoveContext, batch: MoveBatch): 
   // The imported users replace the existing ones. The auth revision must increase, so that tokens issued to the old
   // users become invalid.
   const revision = batch.auth.revision > auth.revision ? batch.auth.revision : auth.revision + 1n;
-  auth.replace({ ...batch.auth, revision });
+  auth.replace({ ...batch.auth, revision }, cluster.featureLevel);
 }

@@ -87,6 +87,7 @@ test("what was being applied is dropped with the state that it was applied to", 
     clientIpv4: 0,
     clientAddress: "",
     byAdminToken: false,
+    byMember: false,
     confirm: "",
     operation: {
       case: "deleteRange",

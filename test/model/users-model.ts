@@ -3,6 +3,7 @@
  * role and none without.
  */
 import type { RefusalName } from "../../src/errors";
+import { hardeningLevel } from "../../src/feature-level";
 import type { AuthChange, Command } from "../../src/proto/gen/keelson/command_pb";
 
 export class UsersModel {
@@ -14,6 +15,9 @@ export class UsersModel {
   readonly #roles = new Map<string, boolean>();
   /** The revisions at which guest's role gave it the keys. Members that are behind are judged by these. */
   readonly #permittedAt = new Set<bigint>();
+
+  /** The revision at which each user was added or got a new password, from feature level 5 on. */
+  readonly #passwordSetAt = new Map<string, bigint>();
 
   guestMayRead({ enabled, revision }: { readonly enabled: boolean; readonly revision: bigint }): boolean {
     return !enabled || this.#permittedAt.has(revision);
@@ -31,8 +35,14 @@ export class UsersModel {
   }
 
   /** Why a command must be refused, whatever it does to the keys. */
-  refusalOf({ user, authRevision, operation }: Command): RefusalName | undefined {
+  refusalOf({ user, authRevision, operation, version, byMember }: Command): RefusalName | undefined {
     if (!this.enabled) return undefined;
+    if (version >= hardeningLevel && !byMember) {
+      if (authRevision === 0n) return "userEmpty";
+      if (authRevision < (this.#passwordSetAt.get(user) ?? 0n)) return "authOldRevision";
+      const needsRoot = operation.case === "compaction" || operation.case === "alarm";
+      if (needsRoot && user !== "root") return "permissionDenied";
+    }
     const isWrite = operation.case === "put" || operation.case === "deleteRange" || operation.case === "txn";
     if (!isWrite) return undefined;
     if (authRevision === 0n) return "userEmpty";
@@ -41,7 +51,7 @@ export class UsersModel {
   }
 
   /** Carries out a change, or returns the reason for refusing it. */
-  change({ change }: AuthChange): RefusalName | undefined {
+  change({ change }: AuthChange, level: number): RefusalName | undefined {
     const users = this.#users;
     switch (change.case) {
       case "enable":
@@ -57,9 +67,15 @@ export class UsersModel {
       case "userAdd":
         if (users.has(change.value.name)) return "userAlreadyExist";
         users.set(change.value.name, new Set());
+        if (level >= hardeningLevel) this.#passwordSetAt.set(change.value.name, this.revision + 1n);
+        break;
+      case "userChangePassword":
+        if (!users.has(change.value.name)) return "userNotFound";
+        if (level >= hardeningLevel) this.#passwordSetAt.set(change.value.name, this.revision + 1n);
         break;
       case "userDelete":
         if (!users.delete(change.value.name)) return "userNotFound";
+        if (level >= hardeningLevel) this.#passwordSetAt.delete(change.value.name);
         break;
       case "userGrantRole": {
         const { user, role } = change.value;

@@ -168,7 +168,7 @@ export class Truth implements CheckerTruth {
     const { model } = this;
     if (command === undefined) return { kind: "other", revision: model.revision };
     const { operation } = command;
-    if (operation.case === "alarm") {
+    if (operation.case === "alarm" && this.users.refusalOf(command) === undefined) {
       const { action, alarm } = operation.value;
       if (action === 1) this.#raised.add(alarm);
       if (action === 2) this.#raised.delete(alarm);
@@ -182,7 +182,8 @@ export class Truth implements CheckerTruth {
       if (grows) return { kind: "refused", name: "noSpace", revision: model.revision };
     }
     const forbidden =
-      operation.case === "auth" ? this.users.change(operation.value) : this.users.refusalOf(command);
+      this.users.refusalOf(command) ??
+      (operation.case === "auth" ? this.users.change(operation.value, command.version) : undefined);
     if (forbidden !== undefined) return { kind: "refused", name: forbidden, revision: model.revision };
     if (operation.case === "leaseRevoke") {
       const { expiredInTerm } = operation.value;

@@ -48,6 +48,7 @@ const changes: readonly Change[] = [
   { case: "userGrantRole", value: guestRole },
   { case: "userRevokeRole", value: guestRole },
   { case: "userDelete", value: { name: "guest" } },
+  { case: "userChangePassword", value: { name: "guest" } },
   ...preparations,
 ];
 const modRevisionField = 3;

@@ -147,7 +147,7 @@ export class GrpcClient {
    * Opens a stream with the headers of gRPC. `more` adds headers or replaces them. Throws ConnectionLost if
    * the connection accepts no new streams.
    */
-  open(path: string, more: Readonly<Record<string, string>> = {}): ClientHttp2Stream {
+  open(path: string, more: Readonly<Record<string, string | string[]>> = {}): ClientHttp2Stream {
     try {
       return this.#session.request({
         ":method": "POST",
@@ -166,7 +166,11 @@ export class GrpcClient {
   async raw(
     path: string,
     bytes: Uint8Array,
-    options: { headers?: Readonly<Record<string, string>>; halfClose?: boolean; timeoutMs?: number } = {},
+    options: {
+      headers?: Readonly<Record<string, string | string[]>>;
+      halfClose?: boolean;
+      timeoutMs?: number;
+    } = {},
   ): Promise<RawReply> {
     const { promise, resolve, reject } = Promise.withResolvers<RawReply>();
     const stream = this.open(path, options.headers);

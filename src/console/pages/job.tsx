@@ -94,15 +94,17 @@ export const jobPage: Page = {
               </Form>
             </div>
           )}
-          <div class="section">
-            <Commands
-              title="By command: its state, and canceling it while it runs"
-              of={[
-                curl(request.origin, `/jobs/${job.id}`),
-                curl(request.origin, `/jobs/${job.id}`, "-X DELETE"),
-              ]}
-            />
-          </div>
+          {request.may.root && (
+            <div class="section">
+              <Commands
+                title="By command: its state, and canceling it while it runs"
+                of={[
+                  curl(request.origin, `/jobs/${job.id}`),
+                  curl(request.origin, `/jobs/${job.id}`, "-X DELETE"),
+                ]}
+              />
+            </div>
+          )}
         </>
       ),
     };

@@ -1,5 +1,6 @@
 /** Wraps each operation in a `Command` for the Raft log. The command records who proposed it and when. */
 import { emptyBytes } from "../../bytes";
+import { hardeningLevel } from "../../feature-level";
 import type { Idempotency } from "../../idempotency";
 import type { MemberId } from "../../ids";
 import type { Identity } from "../../state/auth/auth-table";
@@ -39,23 +40,28 @@ export class Envelopes {
     const remote = author?.remote ?? "";
     const clientIpv4 = ipv4Of(remote);
     const mayDelete = operation.case === "deleteRange" || operation.case === "txn";
+    const version = Math.max(this.#level(), raisedTo);
+    const caller = author?.caller;
+    // Below feature level 5, a name without a login would be trusted if authentication were enabled in the meantime.
+    const isNamed = caller !== undefined && (version >= hardeningLevel || caller.kind !== "certificate");
     return {
       $typeName: "keelson.Command",
-      version: Math.max(this.#level(), raisedTo),
+      version,
       requestId: {
         $typeName: "keelson.RequestId",
         memberId: this.#memberId,
         incarnation: this.#incarnation,
         sequence: ++this.#sequence,
       },
-      user: author?.caller.user ?? "",
-      authRevision: author?.caller.authRevision ?? 0n,
+      user: isNamed ? caller.user : "",
+      authRevision: caller?.authRevision ?? 0n,
       idempotencyKey: author?.idempotency?.key ?? emptyBytes,
       requestHash: author?.idempotency?.requestHash ?? emptyBytes,
       proposedAtMs: BigInt(Math.round(wallMs)),
       clientIpv4,
       clientAddress: clientIpv4 === 0 ? hostOf(remote) : "",
-      byAdminToken: author?.caller.kind === "admin",
+      byAdminToken: caller?.kind === "admin",
+      byMember: version >= hardeningLevel && (caller === undefined || caller.kind === "member"),
       confirm: mayDelete ? (author?.confirm ?? "") : "",
       operation,
     };

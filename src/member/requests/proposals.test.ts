@@ -29,6 +29,7 @@ function command(sequence: number, valueBytes = 1): Command {
     clientIpv4: 0,
     clientAddress: "",
     byAdminToken: false,
+    byMember: false,
     confirm: "",
     operation: {
       case: "put",

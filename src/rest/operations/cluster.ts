@@ -396,7 +396,7 @@ export const clusterOperations: readonly Operation[] = [
     tag: "cluster",
     summary: "Disarm an alarm",
     description: "Of one member, or of all. It comes back if its cause is still there.",
-    rules: rulesOf(Maintenance.method.alarm),
+    rules: { ...rulesOf(Maintenance.method.alarm), permission: "root" },
     write: "local",
     pathParameters: { type: choice(["nospace", "corrupt"], "The alarm.") },
     query: { member: idOf("member", "Only for this member.") },

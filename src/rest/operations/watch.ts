@@ -19,7 +19,7 @@ import {
   type WatchResponse,
   WatchResponseSchema,
 } from "../../proto/gen/etcd/rpc_pb";
-import { type RefusalName, refusals, refuse } from "../../errors";
+import { isRefusal, type RefusalName, refusals, refuse } from "../../errors";
 import { int64Max } from "../../ids";
 import { type Answer, type BodyWriter, jsonText } from "../../transport/http/answer";
 import { keyValueJson, metadataJson } from "../../transport/http/key-json";
@@ -325,6 +325,9 @@ async function watch(
           else await progress.answered(next.header!.revision);
           if (writer.over) return;
         }
+      } catch (error) {
+        // The login has ended or is now required. As above, the client gets the HTTP error when it reconnects.
+        if (!isRefusal(error, "invalidAuthToken", "authJustEnabled")) throw error;
       } finally {
         progress.stop();
         call.cancel();

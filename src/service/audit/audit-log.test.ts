@@ -9,11 +9,26 @@ import type { AuditEntry } from "./entry";
 function world() {
   const clock = new VirtualClock();
   const lines: AuditEntry[] = [];
+  const texts: string[] = [];
   const output = {
     isTerminal: false,
-    write: (text: string) => void lines.push(JSON.parse(text) as AuditEntry),
+    write(text: string) {
+      texts.push(text);
+      lines.push(JSON.parse(text) as AuditEntry);
+    },
   };
-  return { clock, lines, audit: new AuditLog({ clock, log: silentLogger, output, memberName: () => "m1" }) };
+  return {
+    clock,
+    lines,
+    texts,
+    audit: new AuditLog({
+      clock,
+      log: silentLogger,
+      output,
+      memberName: () => "m1",
+      isRoot: (user) => user === "root",
+    }),
+  };
 }
 
 const from = (remote: string) => ({ caller: nobody, remote });
@@ -47,4 +62,40 @@ test("a flood is counted in full, takes few lines, and hides neither others nor 
   audit.flush();
   expect(JSON.stringify(lines).length).toBeLessThan(100_000);
   expect(lines.reduce((sum, { count = 1 }) => sum + count, 0)).toBe(10_002);
+});
+
+const user = (name: string) => ({ caller: { kind: "user", user: name } as const, remote: "10.0.0.1:1" });
+
+test("a user without the role root fills little of the log in hours, and evicts no change of root", () => {
+  const { audit, clock, lines, texts } = world();
+  audit.record(user("root"), { action: "Auth/UserAdd" });
+  const minutes = 120;
+  for (let minute = 1; minute <= minutes; minute++) {
+    for (let at = 0; at < 120; at++) {
+      const detail = `${minute} ${at}`.padEnd(300, "x");
+      for (const error of [undefined, denied.error])
+        audit.record(user("eve"), { action: "POST /ui/leases", detail, error });
+    }
+    clock.run(60_001);
+  }
+  expect(texts.join("").length).toBeLessThan(2.2 * 1024 ** 2);
+  const ofEve = lines.filter((line) => line.user === "eve");
+  expect(ofEve.reduce((sum, { count = 1 }) => sum + count, 0)).toBe(minutes * 240);
+  expect(audit.newest.all().map(({ action }) => action)).toContain("Auth/UserAdd");
+
+  for (let at = 0; at < 2_000; at++) audit.record(user("root"), { action: "Auth/RoleAdd" });
+  expect(lines.filter(({ action }) => action === "Auth/RoleAdd")).toHaveLength(2_000);
+  audit.record(user("alice"), denied);
+  expect(lines.at(-1)).toMatchObject({ user: "alice", action: "KV/Put" });
+  clock.run(25 * 3_600_000);
+  audit.record(user("eve"), denied);
+  expect(lines.at(-1)).toMatchObject({ user: "eve", action: "KV/Put" });
+});
+
+test("characters that a terminal interprets are escaped", () => {
+  const { audit, lines, texts } = world();
+  const detail = "a\u202eb\u009bc\u2028";
+  audit.record(from("10.0.0.1:1"), { ...denied, detail });
+  expect(texts[0]).toMatch(/^[ -~]+\n$/);
+  expect(lines[0]!.detail).toBe(detail);
 });

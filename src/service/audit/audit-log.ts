@@ -1,7 +1,7 @@
 /**
- * Writes this member's audit log, and keeps the newest entries for the console. Every change is logged. Logins and
- * refusals are deduplicated, because any client could flood the log with them: repeats within a minute become one line
- * with a count.
+ * Writes this member's audit log, and keeps the newest entries for the console. Every change by an administrator is
+ * logged. Anything else could be used to flood the log. So logins and refusals that repeat within a minute become one
+ * line with a count, and failures and other users' changes are only counted beyond their allowance.
  */
 import type { Audit, AuditEvent } from "../../api/audit";
 import { isDenial } from "../../api/audit";
@@ -9,31 +9,49 @@ import type { Call } from "../../api/call";
 import { messageOf } from "../../errors";
 import type { Logger, LogOutput } from "../../log";
 import type { Clock } from "../../ports";
+import { printableJson } from "../../printable-json";
 import { hostOf } from "../login-throttle";
+import { Allowance } from "./allowance";
 import type { AuditEntry } from "./entry";
 
 const windowMs = 60_000;
-/**
- * How many distinct failed requests are logged per minute. The first limit is per client host, the second is overall.
- */
-const failuresOfHostMax = 50;
-const failuresMax = 200;
+const mebibyte = 1024 ** 2;
+/** The limits for distinct failed requests: of one user or anonymous host, and overall. */
+const failuresOfSourceMax = { linesPerMinute: 50, bytesPerDay: mebibyte };
+const failuresMax = { linesPerMinute: 200, bytesPerDay: 4 * mebibyte };
+/** The limits for changes by users without the role root: of one user, and overall. */
+const changesOfUserMax = { linesPerMinute: 100, bytesPerDay: mebibyte };
+const changesMax = { linesPerMinute: 1_000, bytesPerDay: 4 * mebibyte };
+const tooMany = "too many to list";
 const keptMax = 1_000;
+const changeListsMax = 32;
 const charactersMax = 300;
 
-const callerWords = { nobody: "anonymous", user: "user", admin: "admin token", member: "member" } as const;
+const callerWords = {
+  nobody: "anonymous",
+  certificate: "certificate",
+  user: "user",
+  admin: "admin token",
+  member: "member",
+} as const;
 
-/** The newest entries. Each kind has its own limit, so that a flood of refusals cannot evict changes. */
+/** The newest entries. Each kind has its own list, and so have each user's changes, so that a flood evicts nothing else. */
 export class NewestEntries {
   readonly #byKind: Record<AuditEntry["kind"], AuditEntry[]> = { change: [], login: [], refusal: [] };
+  readonly #changesByUser = new Map<string, AuditEntry[]>();
 
   add(entry: AuditEntry): void {
-    const entries = this.#byKind[entry.kind];
+    const { kind, user } = entry;
+    const byUser = this.#changesByUser;
+    const isChange = kind === "change" && entry.result !== "refused";
+    if (isChange && !byUser.has(user) && (byUser.size < changeListsMax || user === "root"))
+      byUser.set(user, []);
+    const entries = (isChange ? byUser.get(user) : undefined) ?? this.#byKind[kind];
     if (entries.push(entry) > keptMax) entries.shift();
   }
 
   all(): AuditEntry[] {
-    return Object.values(this.#byKind).flat();
+    return [...Object.values(this.#byKind), ...this.#changesByUser.values()].flat();
   }
 }
 
@@ -43,6 +61,8 @@ interface AuditParts {
   /** Undefined if entries are only kept in memory. */
   readonly output: LogOutput | undefined;
   memberName(): string;
+  /** Whether this user has the role root. */
+  isRoot(user: string): boolean;
 }
 
 export class AuditLog implements Audit {
@@ -52,8 +72,8 @@ export class AuditLog implements Audit {
   readonly #parts: AuditParts;
   /** The distinct logins and refusals of the current minute, each with its number of suppressed repeats. */
   readonly #repeated = new Map<string, { readonly entry: AuditEntry; count: number }>();
-  readonly #failuresByHost = new Map<string, number>();
-  #failures = 0;
+  readonly #failures = new Allowance(failuresOfSourceMax, failuresMax);
+  readonly #changes = new Allowance(changesOfUserMax, changesMax);
   #cancel: (() => void) | undefined;
 
   constructor(parts: AuditParts) {
@@ -76,42 +96,37 @@ export class AuditLog implements Audit {
       result: error === undefined ? "ok" : isDefinite ? "refused" : "unknown",
       ...(error !== undefined && { error: short(messageOf(error)) }),
     };
-    if (entry.kind === "change" && entry.result !== "refused") this.#write(entry);
-    else this.#writeUnlessRepeated(entry);
-  }
-
-  #writeUnlessRepeated(entry: AuditEntry): void {
+    const isChange = entry.kind === "change" && entry.result !== "refused";
+    if (isChange && (caller.kind !== "user" || this.#parts.isRoot(caller.user))) return this.#write(entry);
     this.#cancel ??= this.#parts.clock.after(windowMs, () => this.flush());
-    const host = hostOf(entry.remote);
-    let counted: AuditEntry = { ...entry, remote: host };
-    let name = JSON.stringify(counted);
-    if (!this.#repeated.has(name)) {
-      if (entry.result === "ok" || this.#hasRoom(host)) {
-        this.#repeated.set(name, { entry: counted, count: 0 });
-        return this.#write(entry);
-      }
-      const remote = this.#failuresByHost.has(host) ? host : "";
-      counted = {
-        ...entry,
-        as: "anonymous",
-        user: "",
-        remote,
-        action: "Various",
-        detail: "",
-        error: "too many to list",
-      };
-      name = JSON.stringify(counted);
-      if (!this.#repeated.has(name)) this.#repeated.set(name, { entry: counted, count: 0 });
+    const counted = { ...entry, remote: hostOf(remote) };
+    const repeated = isChange ? undefined : this.#repeated.get(JSON.stringify(counted));
+    if (repeated !== undefined) return void repeated.count++;
+    const allowance = isChange ? this.#changes : this.#failures;
+    const isUser = caller.kind === "user";
+    const source = isUser ? `user ${entry.user}` : counted.remote;
+    const isLogin = entry.kind === "login" && entry.result === "ok";
+    if (
+      isLogin ||
+      allowance.take(source, Buffer.byteLength(printableJson(entry)), this.#parts.clock.monotonicMs())
+    ) {
+      if (!isChange) this.#counterOf(counted);
+      return this.#write(entry);
     }
-    this.#repeated.get(name)!.count++;
+    this.#counterOf({
+      ...entry,
+      ...(!isUser && { as: "anonymous", user: "" }),
+      remote: !isUser && allowance.isActive(source) ? source : "",
+      action: "Various",
+      ...(entry.result === "ok" ? { detail: tooMany } : { detail: "", error: tooMany }),
+    }).count++;
   }
 
-  #hasRoom(host: string): boolean {
-    const ofHost = this.#failuresByHost.get(host) ?? 0;
-    if (ofHost >= failuresOfHostMax || this.#failures >= failuresMax) return false;
-    this.#failuresByHost.set(host, ofHost + 1);
-    this.#failures++;
-    return true;
+  #counterOf(entry: AuditEntry): { count: number } {
+    const name = JSON.stringify(entry);
+    const counter = this.#repeated.get(name) ?? { entry, count: 0 };
+    this.#repeated.set(name, counter);
+    return counter;
   }
 
   /** Writes a summary line for each event with suppressed repeats, and resets the counts. */
@@ -120,15 +135,15 @@ export class AuditLog implements Audit {
     this.#cancel = undefined;
     for (const { entry, count } of this.#repeated.values()) if (count > 0) this.#write({ ...entry, count });
     this.#repeated.clear();
-    this.#failuresByHost.clear();
-    this.#failures = 0;
+    this.#failures.startMinute();
+    this.#changes.startMinute();
   }
 
   #write(event: AuditEntry): void {
     const { output, log } = this.#parts;
     const entry = { ...event, time: this.#now(), member: this.#parts.memberName() };
     this.newest.add(entry);
-    output?.write(`${JSON.stringify(entry)}\n`);
+    output?.write(`${printableJson(entry)}\n`);
     const lost = output?.losses?.take();
     if (lost !== undefined) log.warn("lines of the audit log were lost", { ...lost });
   }

@@ -8,7 +8,7 @@ export const auditEntryShape = () =>
     time: Type.String(),
     member: Type.String(),
     kind: Type.Union(auditKinds.map((kind) => Type.Literal(kind))),
-    /** How the caller is known: "user", "admin token", "member" or "anonymous". */
+    /** How the caller is known: "user", "certificate", "admin token", "member" or "anonymous". */
     as: Type.String(),
     user: Type.String(),
     remote: Type.String(),

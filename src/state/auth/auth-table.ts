@@ -5,6 +5,7 @@
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import { compareBytes } from "../../bytes";
 import type { RefusalName } from "../../errors";
+import { firstLevel, hardeningLevel } from "../../feature-level";
 import {
   type Permission,
   Permission_Type as Type,
@@ -24,6 +25,7 @@ const rootName = "root";
 const stateName = "auth";
 const userPrefix = "auth user ";
 const rolePrefix = "auth role ";
+const passwordRevisionPrefix = "auth password revision ";
 
 /** The user who makes a request, as recorded in the request's log entry. */
 export interface Identity {
@@ -85,7 +87,8 @@ export class AuthTable {
   }
 
   /** Replaces all users, roles and auth settings with those imported from another store. */
-  replace({ enabled, revision, users, roles }: AuthContents): void {
+  replace({ enabled, revision, users, roles }: AuthContents, level = firstLevel): void {
+    if (level >= hardeningLevel) this.#inheritPasswordRevisions(this, users, revision);
     for (const name of this.#users.keys()) this.#settings.remove(rowName(userPrefix, name));
     for (const name of this.#roles.keys()) this.#settings.remove(rowName(rolePrefix, name));
     for (const known of [this.#users, this.#roles, this.#rights]) known.clear();
@@ -94,6 +97,34 @@ export class AuthTable {
     this.enabled = enabled;
     this.revision = revision;
     this.#saveState();
+  }
+
+  /** Called when a restore has replaced the users of `previous` with these. Ends the logins whose password differs. */
+  succeed(previous: AuthTable): void {
+    this.#inheritPasswordRevisions(previous, [...this.#users.values()], this.revision);
+  }
+
+  #inheritPasswordRevisions(previous: AuthTable, users: readonly User[], revision: bigint): void {
+    const inherited = users.map((user) => {
+      const name = textOf(user.name);
+      const before = previous.user(name)?.password;
+      const isSame = before !== undefined && compareBytes(before, user.password) === 0;
+      return [name, isSame ? previous.passwordRevisionOf(name) : revision] as const;
+    });
+    for (const name of this.#users.keys()) this.#settings.remove(rowName(passwordRevisionPrefix, name));
+    for (const [name, setAt] of inherited) this.#setPasswordRevision(name, setAt);
+  }
+
+  /**
+   * The auth revision at which the user was added or last got a new password. Logins from before it are invalid. It is
+   * 0 if that happened below feature level 5.
+   */
+  passwordRevisionOf(name: string): bigint {
+    return BigInt(this.#settings.get(rowName(passwordRevisionPrefix, name)) ?? 0);
+  }
+
+  #setPasswordRevision(name: string, revision: bigint): void {
+    this.#settings.set(rowName(passwordRevisionPrefix, name), String(revision));
   }
 
   /** True while there are neither users nor roles. */
@@ -172,8 +203,18 @@ export class AuthTable {
     return { read: permitted(Type.READ), write: permitted(Type.WRITE) };
   }
 
-  /** Carries out a change, or returns the reason for refusing it. */
-  change({ change }: AuthChange): RefusalName | undefined {
+  /** Carries out a change by the rules of feature level `level`, or returns the reason for refusing it. */
+  change({ change }: AuthChange, level: number): RefusalName | undefined {
+    const refusal = this.#change(change);
+    if (refusal !== undefined || level < hardeningLevel) return refusal;
+    if (change.case === "userAdd" || change.case === "userChangePassword")
+      this.#setPasswordRevision(change.value.name, this.revision);
+    if (change.case === "userDelete")
+      this.#settings.remove(rowName(passwordRevisionPrefix, change.value.name));
+    return undefined;
+  }
+
+  #change(change: AuthChange["change"]): RefusalName | undefined {
     switch (change.case) {
       case "enable":
         return this.#enable();

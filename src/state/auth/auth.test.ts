@@ -2,14 +2,14 @@ import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import type { Database } from "bun:sqlite";
 import fc from "fast-check";
-import { firstLevel, usersLevel } from "../../feature-level";
+import { firstLevel, hardeningLevel, recordsLevel, usersLevel } from "../../feature-level";
 import { Permission_Type as Type } from "../../proto/gen/etcd/auth_pb";
 import type { TxnRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import { type AuthChangeSchema, CommandSchema } from "../../proto/gen/keelson/command_pb";
 import { openStateDatabase } from "../../storage/sqlite";
 import type { ApplyResult } from "../results";
 import { StateMachine } from "../state-machine";
-import { bytes, type Operation, rangeOf } from "../testing";
+import { bytes, type Operation, rangeOf, reopened } from "../testing";
 import { PermittedRanges } from "./permitted-ranges";
 
 let database: Database;
@@ -50,6 +50,58 @@ function enable(): void {
   change({ case: "userGrantRole", value: { user: "alice", role: "b" } });
   expect(change({ case: "enable", value: {} })).toBe("auth");
 }
+
+describe("from feature level 5 on", () => {
+  const level = { version: hardeningLevel };
+  const compaction: Operation = { case: "compaction", value: { revision: 1n } };
+
+  test.each<[Operation, string]>([
+    [compaction, "compaction"],
+    [{ case: "alarm", value: {} }, "alarm"],
+    [{ case: "leaseCheckpoint", value: {} }, "lease-checkpoint"],
+    [{ case: "publishMember", value: {} }, "publish"],
+    [{ case: "updateMember", value: {} }, "memberNotFound"],
+    [{ case: "clusterVersion", value: {} }, "cluster-version"],
+    [{ case: "auth", value: { change: { case: "login", value: { name: "root" } } } }, "login"],
+  ])("operation %# is denied to a user, but not to a member", (operation, result) => {
+    enable();
+    expect(as("alice", operation, level)).toBe("permissionDenied");
+    expect(as("", operation, level)).toMatch(/^(?:userEmpty|permissionDenied)$/);
+    expect(as("", operation, { ...level, byMember: true })).toBe(result);
+  });
+
+  test("older entries keep their results", () => {
+    enable();
+    expect(as("alice", compaction, { version: recordsLevel })).toBe("compaction");
+    const authRevision = state.auth.revision;
+    change({ case: "userChangePassword", value: { name: "root" } });
+    expect(
+      as("root", { case: "auth", value: { change: { case: "disable", value: {} } } }, { authRevision }),
+    ).toBe("auth");
+  });
+
+  test("a lease needs a login, and a certificate's name is none", () => {
+    enable();
+    const grant: Operation = { case: "leaseGrant", value: { ID: 1n, TTL: 60n } };
+    expect(as("", grant, level)).toBe("userEmpty");
+    expect(as("root", compaction, { ...level, authRevision: 0n })).toBe("userEmpty");
+    expect(as("alice", grant, level)).toBe("lease-grant");
+  });
+
+  test("a login from before a password change is refused, also after a restart", () => {
+    enable();
+    const old = { ...level, authRevision: state.auth.revision };
+    const newPassword = (name: string): Operation => ({
+      case: "auth",
+      value: { change: { case: "userChangePassword", value: { name } } },
+    });
+    expect(as("root", newPassword("alice"), old)).toBe("auth");
+    expect(as("root", newPassword("root"), old)).toBe("auth");
+    state = reopened(state);
+    expect(as("root", newPassword("root"), old)).toBe("authOldRevision");
+    expect(as("root", newPassword("root"), level)).toBe("auth");
+  });
+});
 
 describe("[E17] a log entry is judged when it is applied", () => {
   test("by the permissions at its place in the log", () => {

@@ -1,5 +1,6 @@
 /** Permission checks for operations. They run at apply time, so every member reaches the same decision. */
 import type { RefusalName } from "../../errors";
+import { hardeningLevel } from "../../feature-level";
 import type { PutRequest, RequestOp, TxnRequest } from "../../proto/gen/etcd/rpc_pb";
 import type { Command } from "../../proto/gen/keelson/command_pb";
 import type { LeaseId } from "../../ids";
@@ -14,17 +15,33 @@ interface JudgeContext {
   readonly rollbacks: Pick<Rollbacks, "get">;
 }
 
+/** A `Command`, or the caller of an operation that is about to be proposed. */
+interface Proposer extends Identity {
+  /** The command's feature level. Absent before the proposal, when the newest rules apply. */
+  readonly version?: number;
+  /** In a command: a member proposed it on its own behalf. */
+  readonly byMember?: boolean;
+  /** In a caller: "member" has the same meaning as `byMember`. */
+  readonly kind?: string;
+}
+
 /**
- * Returns why the caller may not run an operation, or undefined if it is permitted. Internal operations, such as lease
- * expiry, are always permitted. Some others, such as compaction, are not checked here: as in etcd, they are checked
- * only before they are proposed.
+ * Returns why the caller may not run an operation, or undefined if it is permitted. Call it only while authentication
+ * is enabled. A new kind of operation does not compile until it has a rule here.
  */
 export function refusalOfOperation(
   context: JudgeContext,
-  caller: Identity,
+  caller: Proposer,
   operation: Command["operation"],
 ): RefusalName | undefined {
   const { auth } = context;
+  const isStrict = (caller.version ?? hardeningLevel) >= hardeningLevel;
+  if (isStrict && caller.hasBadToken === true) return "invalidAuthToken";
+  if (isStrict && predatesPassword(auth, caller)) return "authOldRevision";
+  // Below feature level 5, the operations that `isExempt` guards were checked only before they were proposed.
+  const isExempt = !isStrict || caller.byMember === true || caller.kind === "member";
+  // A client certificate names its holder even while authentication is off, but that is not a login.
+  if (isStrict && caller.user !== "" && (caller.authRevision ?? 0n) === 0n) return "userEmpty";
   switch (operation.case) {
     case "put":
       return refusalOfPut(context, caller, operation.value);
@@ -37,7 +54,7 @@ export function refusalOfOperation(
       return expiredInTerm === 0n ? refusalOfLease(context, caller, id, "write") : undefined;
     }
     case "auth":
-      return operation.value.change.case === "login" ? undefined : auth.refusalOfRoot(caller);
+      return operation.value.change.case === "login" && isExempt ? undefined : auth.refusalOfRoot(caller);
     case "putWithRollback": {
       // A put with a rollback also needs read permission: it compares the key's revision and saves its old
       // value.
@@ -54,9 +71,29 @@ export function refusalOfOperation(
       return auth.refusalOfRoot(caller);
     case "record":
       return operation.value.byMember ? undefined : auth.refusalOfRoot(caller);
-    default:
+    case "leaseGrant":
+      return isExempt || caller.user !== "" ? undefined : "userEmpty";
+    case "compaction":
+    case "alarm":
+    case "restore":
+      return isExempt ? undefined : auth.refusalOfRoot(caller);
+    case "leaseCheckpoint":
+    case "publishMember":
+    case "updateMember":
+    case "clusterVersion":
+      return isExempt ? undefined : "permissionDenied";
+    case undefined:
+      // Not refused, so that applying it fails: a member must not skip a command that other members understand.
       return undefined;
+    default:
+      operation satisfies never;
+      return "permissionDenied";
   }
+}
+
+/** Whether the caller logged in before the user's password was set. A member that lags still accepts such logins. */
+function predatesPassword(auth: AuthTable, { user, authRevision = 0n }: Identity): boolean {
+  return authRevision > 0n && authRevision < auth.revision && authRevision < auth.passwordRevisionOf(user);
 }
 
 /** Checks permissions for a lease. The caller needs `access` to every key attached to the lease. */
@@ -112,8 +149,11 @@ function refusalOfOp(
     }
     case "requestTxn":
       return refusalOfTxn(context, caller, op.value);
-    default:
+    case undefined:
       return undefined;
+    default:
+      op satisfies never;
+      return "permissionDenied";
   }
 }
 

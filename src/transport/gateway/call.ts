@@ -10,7 +10,8 @@ import { grpcOverheadBytes } from "../../limits";
 import type { Logger } from "../../log";
 import type { Admission, ClientMetadata } from "../../api/admission";
 import type { Call } from "../../api/call";
-import { type Caller, type Credentials, nobody, tokenIn } from "../../api/caller";
+import { certificateNameOf } from "../http/admin-access";
+import { type Caller, type Credentials, tokenIn, unauthenticated } from "../../api/caller";
 import { Cancelable } from "../../api/cancelable";
 import type { LeaderWatch } from "../../api/leader-watch";
 import type { Deadlines } from "../grpc/deadlines";
@@ -25,6 +26,7 @@ import { remoteAddress } from "../remote-address";
 /** What all calls of a gateway share. */
 export interface GatewayCore {
   readonly admission: Admission;
+  readonly namesClients: boolean;
   readonly requestBytesMax: number;
   readonly observer: GrpcObserver;
   readonly log: Logger;
@@ -130,7 +132,8 @@ export abstract class GatewayCall extends Cancelable implements Call, ClientMeta
   /** The authenticated caller. Not cached for streams, because a token may expire while the stream is open. */
   get caller(): Caller {
     const { admission } = this.core;
-    if (!admission.callers.enabled) return nobody;
+    if (!admission.callers.enabled)
+      return unauthenticated(this.core.namesClients ? certificateNameOf(this.request) : undefined);
     if (this.bound.kind === "stream") return admission.callerOf(this);
     this.#caller ??= admission.callerOf(this);
     return this.#caller;

@@ -22,6 +22,8 @@ export interface GatewayOptions {
   readonly log: Logger;
   /** Admission control for calls. The default assumes a voting member that always has a leader. */
   readonly admission?: Admission;
+  /** Whether a client certificate names its holder in logs and statistics while authentication is off. */
+  readonly namesClients?: boolean;
   /** How often the gateway checks that there is a leader, for streams with `hasleader`. Default 1000. */
   readonly electionTimeoutMs?: number;
   /** etcd's --max-request-bytes. Applies to the encoded message, not to its JSON text. Default 1.5 MiB. */
@@ -73,6 +75,7 @@ export function createGateway(options: GatewayOptions): Gateway {
   const admission = options.admission ?? new Admission();
   const core: GatewayCore = {
     admission,
+    namesClients: options.namesClients ?? false,
     requestBytesMax: options.requestBytesMax ?? requestBytesMaxDefault,
     observer: options.observer ?? {},
     log: options.log,

@@ -32,12 +32,13 @@ export class CallHead implements Credentials {
     headers: RequestHeaders,
     readonly connection: Pick<Credentials, "commonName"> = {},
   ) {
-    this.token = tokenIn((name) => headers.get(name));
+    // Some clients repeat metadata. As in etcd, the first value counts. Only lists are joined.
+    this.token = tokenIn((name) => headers.first(name));
     this.confirm = headers.get("keelson-confirm");
-    this.version = headers.get("client-api-version");
+    this.version = headers.first("client-api-version");
     this.versionIsUtf8 = this.version === undefined || isUtf8Header(this.version);
-    this.hasLeader = headers.get("hasleader") === "true";
-    const given = headers.get("content-type");
+    this.hasLeader = headers.first("hasleader") === "true";
+    const given = headers.first("content-type");
     const contentType = grpcContentType(given);
     if (contentType === undefined) {
       const shown = JSON.stringify(given ?? "");
@@ -50,7 +51,7 @@ export class CallHead implements Credentials {
       this.#refuse(GrpcCode.internal, text, 405);
       return;
     }
-    const timeout = headers.get("grpc-timeout");
+    const timeout = headers.first("grpc-timeout");
     const timeoutMs = timeout === undefined ? undefined : parseTimeoutMs(timeout);
     if (typeof timeoutMs === "string") {
       this.#refuse(GrpcCode.internal, timeoutMs, 400);
@@ -64,7 +65,7 @@ export class CallHead implements Credentials {
       this.refusal = { status: unimplemented(methods, path), httpStatus: 200 };
       return;
     }
-    const encoding = headers.get("grpc-encoding");
+    const encoding = headers.first("grpc-encoding");
     if (encoding === "gzip") {
       const accepted = headers.get("grpc-accept-encoding");
       this.gzip = true;

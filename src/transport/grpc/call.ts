@@ -4,7 +4,7 @@ import { fromBinary } from "@bufbuild/protobuf";
 import { InvariantError } from "../../assert";
 import { GrpcCode, messageOf, refuse, StoreError } from "../../errors";
 import type { Answer, Call } from "../../api/call";
-import { type Caller, nobody } from "../../api/caller";
+import type { Caller } from "../../api/caller";
 import { Cancelable } from "../../api/cancelable";
 import { EncodedMessage } from "../../proto/encoded-message";
 import type { Http2Session } from "../http2/session";
@@ -135,8 +135,7 @@ export abstract class GrpcCall extends Cancelable implements Call, StreamReceive
   /** The authenticated caller. Not cached for streams, because a token may expire while the stream is open. */
   get caller(): Caller {
     const { admission } = this.core.settings;
-    if (!admission.callers.enabled) return nobody;
-    if (this.bound.kind === "stream") return admission.callerOf(this.head);
+    if (!admission.callers.enabled || this.bound.kind === "stream") return admission.callerOf(this.head);
     this.#caller ??= admission.callerOf(this.head);
     return this.#caller;
   }

@@ -7,7 +7,7 @@
 import { createHash, createHmac, timingSafeEqual } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
 import { readSavedText } from "../../saved-text";
-import { admin, type Caller, nobody } from "../../api/caller";
+import { admin, type Caller, unauthenticated } from "../../api/caller";
 import { bearerOf, type HttpLogins } from "../../service/http-logins";
 import { Problem } from "./problem";
 import type { Duplex } from "node:stream";
@@ -50,7 +50,7 @@ export function visitorOf({ message: { headers, httpVersion, socket }, remote }:
 const certificateNames = new WeakMap<Duplex, string | undefined>();
 
 /** The common name in the client certificate. Undefined for a proxied request, whose certificate is the proxy's. */
-function certificateNameOf(visitor: Visitor): string | undefined {
+export function certificateNameOf(visitor: Omit<Visitor, "remoteAddress">): string | undefined {
   const { socket } = visitor;
   if (socket === undefined || proxySign(visitor) !== undefined) return undefined;
   if (!certificateNames.has(socket)) certificateNames.set(socket, clientNameOf(socket));
@@ -66,7 +66,7 @@ function noUser(detail: string, cause?: StoreError): Problem {
 }
 
 /** Describes the evidence that the request came through a proxy, for an error message. Undefined if there is none. */
-function proxySign({ httpVersion, headers }: Visitor): string | undefined {
+function proxySign({ httpVersion, headers }: Pick<Visitor, "httpVersion" | "headers">): string | undefined {
   const header = forwardingHeaders.find((name) => headers[name] !== undefined);
   if (header !== undefined) return `it has a ${header} header`;
   // By default, nginx before 1.29.7 proxies with HTTP/1.0 and "Connection: close". A client that connects directly does
@@ -171,7 +171,8 @@ export class AdminAccess {
     if (this.logins?.enabled === true) return this.#userOf(this.logins, visitor);
     if (this.#tokenDigest === undefined) {
       const passedOn = proxySign(visitor);
-      if (isLoopback(visitor.remoteAddress) && passedOn === undefined) return nobody;
+      if (isLoopback(visitor.remoteAddress) && passedOn === undefined)
+        return unauthenticated(this.logins?.namesUsers === true ? certificateNameOf(visitor) : undefined);
       throw new Problem(
         "forbidden",
         passedOn === undefined

@@ -1,7 +1,8 @@
 /** etcd's page /debug/vars: the command line, the memory in use and the limit of open files. */
 import { openFilesMax } from "../connection-room";
 
-const secretFlag = /^(--?[\w-]*(?:password|secret|token))(=.*)?$/is;
+/** The page needs no login, so it also hides where backups are stored and how they are reached. */
+const secretFlag = /^(--?(?:[\w-]*(?:password|secret|token)|backup-to|s3-[\w-]+))(=.*)?$/is;
 
 /** The command line without secrets: values of secret flags and passwords in URLs are replaced by ***. */
 export function shownCommandLine(words: readonly string[]): string[] {

@@ -368,6 +368,9 @@ describe("the rest of the door", () => {
       memstats: { Alloc: expect.any(Number), Sys: expect.any(Number) },
     });
     expect(
+      shownCommandLine(["--backup-to", "/mnt/a", "--s3-endpoint=http://b", "--backup-keep=last=2"]),
+    ).toEqual(["--backup-to", "***", "--s3-endpoint=***", "--backup-keep=last=2"]);
+    expect(
       shownCommandLine([
         "etcd",
         "--discovery-password=a=b",

@@ -31,6 +31,12 @@ export class RequestHeaders {
   readonly #names: string[] = [];
   readonly #values: string[] = [];
 
+  /** The first value of a header, by its name in lower case. */
+  first(name: string): string | undefined {
+    const at = this.#names.indexOf(name);
+    return at === -1 ? undefined : this.#values[at];
+  }
+
   /** The value of a header, by its name in lower case. Several values are joined with ", ". */
   get(name: string): string | undefined {
     let found: string | undefined;
