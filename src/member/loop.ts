@@ -226,6 +226,15 @@ export class ConsensusLoop {
   }
 
   #persisted(pending: PendingBatch): void {
+    try {
+      this.#confirmPersisted(pending);
+    } catch (error) {
+      return this.#host.fatal(error);
+    }
+    this.#turn();
+  }
+
+  #confirmPersisted(pending: PendingBatch): void {
     assert(this.#unpersisted.shift() === pending, "log batches became durable out of order");
     if (this.#logIsFull) {
       this.#logIsFull = false;
@@ -240,7 +249,6 @@ export class ConsensusLoop {
     }
     if (pending.persist !== undefined) this.#raft.persisted(pending.persist);
     pending.done?.();
-    this.#turn();
   }
 
   /**

@@ -3,18 +3,18 @@ import { messageOf } from "../errors";
 import { Losses, type LogOutput } from "../log";
 import { auditFileOf, type ServerOptions } from "../server-options";
 import { LogFile } from "./log-file";
-import { openLogOutputs } from "./log-outputs";
+import { openLogFile, openLogOutputs } from "./log-outputs";
 
 /** Returns undefined if the audit log is off. Throws if the file given in --audit-log cannot be opened. */
 export function openAuditOutput(options: ServerOptions): LogOutput | undefined {
-  const { auditLog, auditLogRotation } = options;
+  const { auditLog, auditLogRotation, dataDirectory } = options;
   const path = auditFileOf(options);
-  if (path === undefined) return auditLog === "off" ? undefined : openLogOutputs([auditLog])[0];
-  const open = () => new LogFile(path, auditLogRotation);
+  if (path === undefined)
+    return auditLog === "off" ? undefined : openLogOutputs([auditLog], undefined, dataDirectory)[0];
   // The default file is in the data directory, which is not locked yet. So open the file only at the first write.
-  if (auditLog === "default") return openedAtFirstLine(open);
+  if (auditLog === "default") return openedAtFirstLine(() => new LogFile(path, auditLogRotation));
   try {
-    return open();
+    return openLogFile(path, auditLogRotation, dataDirectory);
   } catch (error) {
     throw new Error(`--audit-log ${path}: ${messageOf(error)}`, { cause: error });
   }

@@ -3,10 +3,10 @@ import { writeSync } from "node:fs";
 import type { Losses } from "../log";
 
 /** At most this many bytes wait for a slow reader. Further lines are dropped. */
-const waitingBytesMax = 1024 ** 2;
+export const waitingBytesMax = 1024 ** 2;
 const retryDelayMs = 20;
 /** How long `finish` waits for a slow reader when the process ends. */
-const finishTimeoutMs = 1_000;
+export const finishTimeoutMs = 1_000;
 
 /** Writes as many bytes as possible and returns their number. Throws EAGAIN when none can be written now. */
 type Write = (descriptor: number, bytes: Buffer) => number;

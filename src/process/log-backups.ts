@@ -2,11 +2,23 @@
  * Rotated log files: their names, and which of them are kept. Both follow
  * lumberjack, the library that etcd uses.
  */
-import { createReadStream, createWriteStream } from "node:fs";
+import {
+  appendFileSync,
+  closeSync,
+  createReadStream,
+  createWriteStream,
+  openSync,
+  readdirSync,
+  readSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { readdir, rename, rm, stat } from "node:fs/promises";
 import { basename, dirname, extname, join } from "node:path";
 import { pipeline } from "node:stream/promises";
-import { createGzip } from "node:zlib";
+import { createGzip, gzipSync } from "node:zlib";
 import type { LogRotation } from "../server-options";
 
 const compressedExtension = ".gz";
@@ -68,21 +80,59 @@ export function sortBackups(
   return { remove, compress };
 }
 
+const compressPieceBytes = 4 * 1024 ** 2;
+
+/** The file operations of {@link tidyBackups}. */
+interface Files {
+  list(folder: string): Promise<string[]> | string[];
+  remove(path: string): Promise<void> | void;
+  compress(path: string, into: string): Promise<void> | void;
+  rename(path: string, to: string): Promise<void> | void;
+}
+
+const inThreadPool: Files = {
+  list: (folder) => readdir(folder),
+  remove: (path) => rm(path, { force: true }),
+  async compress(path, into) {
+    const { mode } = await stat(path);
+    await pipeline(createReadStream(path), createGzip(), createWriteStream(into, { mode: mode & 0o777 }));
+  },
+  rename,
+};
+
+/** For a Worker, whose log is on a file system that may hang. The thread pool is shared with the Raft log's syncs. */
+const inThisThread: Files = {
+  list: (folder) => readdirSync(folder),
+  remove: (path) => rmSync(path, { force: true }),
+  compress(path, into) {
+    writeFileSync(into, "", { mode: statSync(path).mode & 0o777 });
+    const descriptor = openSync(path, "r");
+    try {
+      // A gzip file may consist of several compressed pieces.
+      const piece = Buffer.allocUnsafe(compressPieceBytes);
+      for (let bytes = piece.length; bytes > 0;) {
+        bytes = readSync(descriptor, piece);
+        appendFileSync(into, gzipSync(piece.subarray(0, bytes)));
+      }
+    } finally {
+      closeSync(descriptor);
+    }
+  },
+  rename: renameSync,
+};
+
+const files = Bun.isMainThread ? inThreadPool : inThisThread;
+
 async function compress(path: string): Promise<void> {
-  const { mode } = await stat(path);
   const unfinished = `${path}${compressedExtension}.tmp`;
   try {
-    await pipeline(
-      createReadStream(path),
-      createGzip(),
-      createWriteStream(unfinished, { mode: mode & 0o777 }),
-    );
-    await rename(unfinished, `${path}${compressedExtension}`);
+    await files.compress(path, unfinished);
+    await files.rename(unfinished, `${path}${compressedExtension}`);
   } catch (error) {
-    await rm(unfinished, { force: true });
+    await files.remove(unfinished);
     throw error;
   }
-  await rm(path);
+  await files.remove(path);
 }
 
 let last: Promise<void> = Promise.resolve();
@@ -95,11 +145,11 @@ export function tidyBackups(log: string, rotation: LogRotation, wallMs: number):
   const tidy = async (): Promise<void> => {
     const folder = dirname(log);
     const { remove, compress: uncompressed } = sortBackups(
-      backupsAmong(await readdir(folder), log),
+      backupsAmong(await files.list(folder), log),
       rotation,
       wallMs,
     );
-    for (const name of remove) await rm(join(folder, name), { force: true });
+    for (const name of remove) await files.remove(join(folder, name));
     for (const name of uncompressed) await compress(join(folder, name));
   };
   last = last.then(tidy).catch(() => {});

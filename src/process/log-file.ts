@@ -20,9 +20,20 @@ const fileMode = 0o600;
 /** Temporary errors, such as a full disk. After one of these, the file is opened again for the next line. */
 const temporaryErrors: ReadonlySet<string | undefined> = new Set(["ENOSPC", "EDQUOT", "EMFILE", "ENFILE"]);
 
+/** Throws if {@link LogFile} would fail to open this file. */
+export function checkLogFile(path: string, rotation: LogRotation | undefined): void {
+  if (rotation !== undefined) mkdirSync(dirname(path), { recursive: true });
+  // Opening and closing a named pipe would end its reader.
+  if (statSync(path, { throwIfNoEntry: false })?.isFIFO() === true) return;
+  try {
+    closeSync(openSync(path, "a", fileMode));
+  } catch (error) {
+    if (!temporaryErrors.has((error as NodeJS.ErrnoException).code)) throw error;
+  }
+}
+
 export class LogFile implements LogOutput {
   readonly isTerminal = false;
-  readonly losses = new Losses();
   #writer: LineWriter | undefined;
   #size = 0;
   /** Owner and permissions of the file that was just renamed. The next file gets the same. */
@@ -33,6 +44,7 @@ export class LogFile implements LogOutput {
     readonly path: string,
     readonly rotation?: LogRotation,
     private readonly wallMs: () => number = Date.now,
+    readonly losses = new Losses(),
   ) {
     if (rotation !== undefined) mkdirSync(dirname(path), { recursive: true });
     try {

@@ -8,10 +8,12 @@ import { basename } from "node:path";
 import { isatty } from "node:tty";
 import type { LogRotation } from "../server-options";
 import { Losses, type LogOutput } from "../log";
+import { isBesideData } from "../outside-files";
 import { openLibrary } from "../storage/libc";
+import { BackgroundLog } from "./background-log";
 import { datagramsTo, type SendDatagram } from "./datagram";
 import { LineWriter } from "./line-writer";
-import { LogFile } from "./log-file";
+import { checkLogFile, LogFile } from "./log-file";
 import { messageOf } from "../errors";
 
 const standardDescriptors = { stdout: 1, stderr: 2 } as const;
@@ -39,8 +41,15 @@ function withoutWaiting(descriptor: number): number {
   return descriptor;
 }
 
-function standardStream(name: keyof typeof standardDescriptors): LogOutput {
+function standardStream(name: keyof typeof standardDescriptors, dataDirectory?: string): LogOutput {
   const descriptor = standardDescriptors[name];
+  // O_NONBLOCK has no effect if the stream is redirected to a file.
+  if (
+    dataDirectory !== undefined &&
+    fstatSync(descriptor).isFile() &&
+    !isBesideData(`/dev/fd/${descriptor}`, dataDirectory)
+  )
+    return new BackgroundLog({ descriptor });
   const losses = new Losses();
   let open: number = descriptor;
   try {
@@ -100,13 +109,24 @@ export function journal(
   };
 }
 
+/** Opens a log file. If it is on another file system than `dataDirectory`, a Worker writes it. */
+export function openLogFile(path: string, rotation?: LogRotation, dataDirectory?: string): LogOutput {
+  if (dataDirectory === undefined || isBesideData(path, dataDirectory)) return new LogFile(path, rotation);
+  checkLogFile(path, rotation);
+  return new BackgroundLog({ path, rotation });
+}
+
 /** Opens the outputs named by `--log-outputs`. Throws an error with the reason when one cannot be opened. */
-export function openLogOutputs(names: readonly string[], rotation?: LogRotation): LogOutput[] {
+export function openLogOutputs(
+  names: readonly string[],
+  rotation?: LogRotation,
+  dataDirectory?: string,
+): LogOutput[] {
   return names.map((name) => {
-    if (name === "stdout") return standardStream("stdout");
-    if (name === "stderr" || name === "default") return standardStream("stderr");
+    if (name === "stdout") return standardStream("stdout", dataDirectory);
+    if (name === "stderr" || name === "default") return standardStream("stderr", dataDirectory);
     try {
-      return name === "systemd/journal" ? journal() : new LogFile(name, rotation);
+      return name === "systemd/journal" ? journal() : openLogFile(name, rotation, dataDirectory);
     } catch (error) {
       const reason = messageOf(error);
       throw new Error(`--log-outputs ${name}: ${reason}`, { cause: error });

@@ -1,10 +1,11 @@
 /** Runs a server as a process: sets up its log, systemd notifications and signals, and ends the process. */
 import type { ServerOptions } from "../server-options";
-import { loggerOver, type LogOutput, type ProcessLogger } from "../log";
+import { loggerOver, type LogOutput, OncePerMinute, type ProcessLogger } from "../log";
 import { startServer } from "../server/server";
 import { BadBeginning } from "../start/beginning";
 import { whyNoLibc } from "../storage/libc";
 import { etcdLevel, keelsonVersion } from "../version";
+import { exitReasonOf, isFatal } from "./exit-reason";
 import { greeting } from "./greeting";
 import { openLogOutputs } from "./log-outputs";
 import type { StopSignals } from "./stop-signals";
@@ -32,7 +33,7 @@ export async function serve(
   let log: ProcessLogger;
   let auditOutput: LogOutput | undefined;
   try {
-    log = loggerOver(openLogOutputs(options.logOutputs, options.logRotation), {
+    log = loggerOver(openLogOutputs(options.logOutputs, options.logRotation, options.dataDirectory), {
       level: options.logLevel,
       format: options.logFormat,
     });
@@ -56,11 +57,24 @@ export async function serve(
     flags: options.effectiveFlags,
   });
   const fatal = (error: unknown): never => {
-    log.error("the process ends: its state can no longer be trusted", { error: describe(error, true) });
+    log.error("the process ends: its state can no longer be trusted", {
+      error: describe(error, true),
+      ...exitReasonOf(error, options),
+    });
     return end(1);
   };
-  process.on("uncaughtException", fatal);
-  process.on("unhandledRejection", fatal);
+  const unhandledErrors = new OncePerMinute();
+  const unhandled = (error: unknown): void => {
+    if (isFatal(error)) fatal(error);
+    unhandledErrors.run(describe(error, false), (suppressed) =>
+      log.error("unexpected error in a request or background job; please report it", {
+        error: describe(error, true),
+        suppressed,
+      }),
+    );
+  };
+  process.on("uncaughtException", unhandled);
+  process.on("unhandledRejection", unhandled);
 
   const supervisor = supervisorOf(process.env, (reason) => log.warn("systemd is not told", { reason }));
   let server: Awaited<ReturnType<typeof startServer>> | undefined;
@@ -113,7 +127,10 @@ export async function serve(
     log.tellTerminal(greeting(options, server, server.member.state.auth.enabled));
     supervisor.ready();
   } catch (error) {
-    log[asEtcd ? "fatal" : "error"]("could not start", { error: describe(error, false) });
+    log[asEtcd ? "fatal" : "error"]("could not start", {
+      error: describe(error, false),
+      ...exitReasonOf(error, options),
+    });
     if (!(error instanceof BadBeginning)) end(1);
     process.stderr.write(`keelson: ${describe(error, false)}\n`);
     end(2);

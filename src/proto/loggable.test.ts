@@ -61,3 +61,14 @@ test("durations are those of Go", () => {
     "1h2m3s",
   ]);
 });
+
+test("operations beyond the end of the line are not formatted", () => {
+  const range = { request: { case: "requestRange", value: { key: bytes("key") } } } as const;
+  const txn = create(TxnRequestSchema, { success: Array.from({ length: 500 }, () => range) });
+  Object.defineProperty(txn.success, 499, {
+    get() {
+      throw new Error("the last operation was read");
+    },
+  });
+  expect(loggable(TxnRequestSchema, txn)).toEndWith("…");
+});

@@ -18,24 +18,35 @@ const keyBytesMax = 512;
 const textMax = 4_096;
 
 export function loggable(schema: DescMessage, message: Message): string {
-  const text = schema === TxnRequestSchema ? txnText(message as TxnRequest) : fieldsText(schema, message);
+  const text =
+    schema === TxnRequestSchema ? txnText(message as TxnRequest, textMax) : fieldsText(schema, message);
   return text.length > textMax ? `${text.slice(0, textMax)}…` : text;
 }
 
 /** Formats a transaction as etcd does. etcd's spacing here differs from protobuf's text format. */
-function txnText({ compare, success, failure }: TxnRequest): string {
-  const compares = compare.map((one) => fieldsText(CompareSchema, one)).join(" ");
-  return `compare:<${compares}> success:<${opsText(success)}> failure:<${opsText(failure)}>`;
+function txnText({ compare, success, failure }: TxnRequest, lengthMax: number): string {
+  let text = "";
+  const add = <Item>(
+    name: string,
+    items: readonly Item[],
+    textOf: (item: Item, left: number) => string,
+  ): void => {
+    text += `${name}:<`;
+    // Stop where the line will be truncated. Nested transactions can have 100,000 operations.
+    for (let at = 0; at < items.length && text.length <= lengthMax; at++)
+      text += (at > 0 ? " " : "") + textOf(items[at]!, lengthMax - text.length);
+    text += ">";
+  };
+  add("compare", compare, (one) => fieldsText(CompareSchema, one));
+  add(" success", success, opText);
+  add(" failure", failure, opText);
+  return text;
 }
 
-function opsText(ops: readonly RequestOp[]): string {
-  return ops.map(opText).join(" ");
-}
-
-function opText(op: RequestOp): string {
+function opText(op: RequestOp, lengthMax: number): string {
   const { case: kind, value } = op.request;
   if (kind === "requestPut") return `request_put:<${fieldsText(PutRequestSchema, value)}>`;
-  if (kind === "requestTxn") return `request_txn:<${txnText(value)}>`;
+  if (kind === "requestTxn") return `request_txn:<${txnText(value, lengthMax)}>`;
   return fieldsText(RequestOpSchema, op);
 }
 

@@ -4,6 +4,7 @@
  */
 import { promisify } from "node:util";
 import { brotliDecompress, gunzip, inflate } from "node:zlib";
+import { Gate } from "../api/gate";
 import { Problem } from "../transport/http/problem";
 
 type Decompress = (bytes: Uint8Array, options: { readonly maxOutputLength: number }) => Promise<Uint8Array>;
@@ -15,6 +16,9 @@ const codings: ReadonlyMap<string, Decompress> = new Map([
   ["deflate", promisify(inflate) as Decompress],
   ["br", promisify(brotliDecompress) as Decompress],
 ]);
+
+/** One body at a time, because the thread pool also syncs the Raft log, and a sync waits behind all queued work. */
+const gate = new Gate(1);
 
 /** Returns the decompressed body. Throws a Problem if it is damaged or too large. */
 export async function decompressed(
@@ -31,7 +35,7 @@ export async function decompressed(
     });
   }
   try {
-    return await decompress(bytes, { maxOutputLength: bytesMax });
+    return await gate.pass(() => decompress(bytes, { maxOutputLength: bytesMax }));
   } catch (error) {
     if ((error as { code?: unknown }).code === "ERR_BUFFER_TOO_LARGE")
       throw new Problem("too-large", `The body is larger than ${bytesMax} bytes when it is unpacked.`);

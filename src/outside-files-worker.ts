@@ -1,0 +1,41 @@
+/** The Worker of `outside-files.ts`. It uses only blocking calls, because the others would run in the shared thread pool. */
+import { closeSync, fstatSync, openSync, readSync } from "node:fs";
+import { type FileJob, fingerprintOf } from "./outside-files";
+
+declare const self: Worker;
+
+const watchIntervalMs = 250;
+/** Larger than any certificate or revocation list in practice. */
+const watchedBytesMax = 16 * 1024 ** 2;
+
+function tailOf(path: string, bytesMax: number): Uint8Array {
+  let descriptor: number | undefined;
+  try {
+    descriptor = openSync(path, "r");
+    const { size } = fstatSync(descriptor);
+    const bytes = new Uint8Array(Math.min(size, bytesMax));
+    return bytes.subarray(0, readSync(descriptor, bytes, 0, bytes.length, size - bytes.length));
+  } catch {
+    // The file may be missing or write-only.
+    return new Uint8Array(0);
+  } finally {
+    if (descriptor !== undefined) closeSync(descriptor);
+  }
+}
+
+function answer(message: Uint8Array | "changed"): void {
+  // oxlint-disable-next-line unicorn/require-post-message-target-origin -- Workers have no target origin
+  self.postMessage(message);
+}
+
+self.addEventListener("message", ({ data: job }: MessageEvent<FileJob>) => {
+  if (job.kind === "tail") return answer(tailOf(job.path, job.bytesMax));
+  let known = job.fingerprint;
+  setInterval(() => {
+    const current = fingerprintOf(job.paths);
+    if (current === known) return;
+    known = current;
+    for (const path of job.paths) tailOf(path, watchedBytesMax);
+    answer("changed");
+  }, watchIntervalMs);
+});

@@ -1,0 +1,30 @@
+import { afterAll, expect, test } from "bun:test";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { fingerprintOf, isBesideData, readTail, watchFiles } from "./outside-files";
+
+const folder = mkdtempSync(join(tmpdir(), "keelson-outside-"));
+afterAll(() => rmSync(folder, { recursive: true }));
+
+test("only regular files on the data directory's file system are used directly", () => {
+  expect(isBesideData(join(folder, "logs/new.log"), join(folder, "not/created/yet"))).toBe(true);
+  expect(isBesideData("/proc/version", folder)).toBe(false);
+  expect(isBesideData("/dev/null", "/dev")).toBe(false);
+});
+
+test("the end of a file is read, and a missing file is empty", async () => {
+  writeFileSync(join(folder, "tail"), "0123456789");
+  expect(Buffer.from(await readTail(join(folder, "tail"), 4)).toString()).toBe("6789");
+  expect(await readTail(join(folder, "missing"), 4)).toHaveLength(0);
+});
+
+test("a change is reported, even one made before the Worker has started", async () => {
+  const paths = [join(folder, "watched")];
+  const before = fingerprintOf(paths);
+  const { promise, resolve } = Promise.withResolvers<string>();
+  const stop = watchFiles(paths, before, () => resolve(fingerprintOf(paths)));
+  writeFileSync(paths[0]!, "new");
+  expect(await promise).not.toBe(before);
+  stop();
+});

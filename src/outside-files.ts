@@ -1,0 +1,73 @@
+/**
+ * Reads files outside the data directory while the server runs. Their file system may hang, for example NFS. The event
+ * loop must not wait for it, and neither must the thread pool, which syncs the Raft log. So a Worker does.
+ */
+import { statSync } from "node:fs";
+import { dirname, resolve } from "node:path";
+
+export type FileJob =
+  | { readonly kind: "watch"; readonly paths: readonly string[]; readonly fingerprint: string }
+  | { readonly kind: "tail"; readonly path: string; readonly bytesMax: number };
+
+/**
+ * Whether `path` is a regular file, or does not exist yet, on the file system of the data directory. Such a file may be
+ * used directly: if that file system hangs, the member cannot work anyway.
+ */
+export function isBesideData(path: string, dataDirectory: string): boolean {
+  const [file, data] = [nearestExisting(path), nearestExisting(dataDirectory)];
+  return file.dev === data.dev && (file.isFile() || file.isDirectory());
+}
+
+function nearestExisting(path: string) {
+  for (let at = resolve(path); ; at = dirname(at)) {
+    try {
+      return statSync(at);
+    } catch (error) {
+      if (at === dirname(at)) throw error;
+    }
+  }
+}
+
+/** A fingerprint of the files' metadata. It follows symbolic links, which Kubernetes swaps to update a volume. */
+export function fingerprintOf(paths: readonly string[]): string {
+  return paths
+    .map((path) => {
+      try {
+        const { ino, size, mtimeNs, ctimeNs } = statSync(path, { bigint: true });
+        return `${ino} ${size} ${mtimeNs} ${ctimeNs}`;
+      } catch {
+        // The error is reported later, when reading the file fails too.
+        return "";
+      }
+    })
+    .join();
+}
+
+function start<Message>(job: FileJob, received: (message: Message) => void): Worker {
+  const worker = new Worker(new URL("./outside-files-worker.ts", import.meta.url), { smol: true });
+  worker.addEventListener("message", ({ data }: MessageEvent<Message>) => received(data));
+  // oxlint-disable-next-line unicorn/require-post-message-target-origin -- Workers have no target origin
+  worker.postMessage(job);
+  return worker;
+}
+
+/**
+ * Calls `changed` when the files differ from `fingerprint`, and after each further change. The Worker has just read them
+ * then, so their file system responds. The returned function stops watching.
+ */
+export function watchFiles(paths: readonly string[], fingerprint: string, changed: () => void): () => void {
+  const worker = start({ kind: "watch", paths, fingerprint }, changed);
+  worker.unref();
+  return () => worker.terminate();
+}
+
+/** Resolves with the last `bytesMax` bytes of a file, or with none if it is unreadable. Never resolves if it hangs. */
+export function readTail(path: string, bytesMax: number): Promise<Uint8Array> {
+  return new Promise((resolve, reject) => {
+    const worker = start({ kind: "tail", path, bytesMax }, (bytes: Uint8Array) => {
+      worker.terminate();
+      resolve(bytes);
+    });
+    worker.addEventListener("error", ({ message }) => reject(new Error(`cannot read ${path}: ${message}`)));
+  });
+}
