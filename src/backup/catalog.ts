@@ -20,6 +20,11 @@ export interface Contents {
   readonly problems: readonly string[];
 }
 
+export interface SeriesFiles extends Omit<Contents, "segments"> {
+  /** Snapshots without a manifest, manifests without a snapshot, and unfinished files. */
+  readonly leftovers: readonly string[];
+}
+
 export class Catalog {
   /** Manifests never change, so each is read once. */
   readonly #manifests = new Map<string, Backup>();
@@ -34,9 +39,16 @@ export class Catalog {
     return { backups: backups.sort((a, b) => b.takenAtMs - a.takenAtMs), segments, problems };
   }
 
-  /** The backups of one series, newest first. */
-  async backups(series: string): Promise<Backup[]> {
-    return (await this.#read(series)).backups;
+  filesOf(series: string): Promise<SeriesFiles> {
+    return this.#read(series);
+  }
+
+  /** Reads a manifest from the destination, even if it was read before. */
+  async readManifest(file: string): Promise<Backup> {
+    this.#manifests.delete(file);
+    const backup = decodeManifest(file, await readWhole(this.store, file, manifestBytesMax));
+    this.#manifests.set(file, backup);
+    return backup;
   }
 
   async segments(series: string): Promise<Segment[]> {
@@ -51,50 +63,39 @@ export class Catalog {
 
   /**
    * Removes the backups that the retention rules in `keep` do not cover, and the log segments before the oldest
-   * remaining backup. Returns the names of the removed backups.
+   * remaining backup. Returns the names of the removed backups. `backups` is newest first. The caller must have checked
+   * that its cluster wrote all these files.
    */
-  async prune(series: string, keep: string): Promise<string[]> {
-    const backups = await this.backups(series);
+  async prune(backups: readonly Backup[], segments: readonly Segment[], keep: string): Promise<string[]> {
     const kept = retained(backups, parseRetention(keep));
-    const removed = backups.filter((backup) => !kept.includes(backup)).map(({ name }) => name);
+    // Oldest first, because those are the first that Object Lock releases.
+    const removed = backups
+      .filter((backup) => !kept.includes(backup))
+      .map(({ name }) => name)
+      .toReversed();
     const oldestIndex = kept.at(-1)?.appliedIndex ?? 0;
-    const old = (await this.segments(series)).filter(({ lastIndex }) => lastIndex < oldestIndex);
-    const files = [...removed.flatMap((name) => [`${name}.json`, `${name}.db`]), ...old.map(pathOf)];
-    await inParallel(files, (file) => this.store.remove(file));
+    await this.remove(removed.flatMap((name) => [`${name}.json`, `${name}.db`]));
+    await this.remove(segments.filter(({ lastIndex }) => lastIndex < oldestIndex).map(pathOf));
     return removed;
   }
 
-  /**
-   * Cleans up a series: removes the backups that lack their snapshot or their manifest, and returns the others.
-   *
-   * Only the leader may do this, so `confirm` must throw if this member has lost leadership. Otherwise this member
-   * could remove a backup that the new leader is still uploading. Removing a former leader's upload is safe. If its
-   * manifest still arrives, that manifest has no snapshot and is ignored.
-   */
-  async settle(series: string, confirm: () => Promise<void>): Promise<Backup[]> {
-    const { backups, halves } = await this.#read(series);
-    await confirm();
-    await inParallel(halves, (file) => this.store.remove(file));
-    return backups;
+  remove(files: readonly string[]): Promise<void> {
+    return inParallel(files, (file) => this.store.remove(file));
   }
 
-  async #read(onlySeries?: string): Promise<{ backups: Backup[]; halves: string[]; problems: string[] }> {
+  async #read(onlySeries?: string): Promise<{ backups: Backup[]; leftovers: string[]; problems: string[] }> {
     const files = new Set(await this.store.list(""));
     for (const file of this.#manifests.keys()) if (!files.has(file)) this.#manifests.delete(file);
     const backups: Backup[] = [];
-    const halves: string[] = [];
+    const leftovers: string[] = [];
     const problems: string[] = [];
     await inParallel([...files], async (file) => {
       const { name, series } = parseFileName(file) ?? {};
       if (name === undefined || series !== (onlySeries ?? series)) return;
-      if (!files.has(`${name}.db`) || !files.has(`${name}.json`)) return void halves.push(file);
+      if (!files.has(`${name}.db`) || !files.has(`${name}.json`)) return void leftovers.push(file);
       if (!file.endsWith(".json")) return;
       try {
-        const backup =
-          this.#manifests.get(file) ??
-          decodeManifest(file, await readWhole(this.store, file, manifestBytesMax));
-        this.#manifests.set(file, backup);
-        backups.push(backup);
+        backups.push(this.#manifests.get(file) ?? (await this.readManifest(file)));
       } catch (error) {
         // A missing manifest is not an error: retention removed it after the files were listed.
         if (!(error instanceof BackupError) || !["damaged", "missing"].includes(error.kind)) throw error;
@@ -103,7 +104,7 @@ export class Catalog {
     });
     // Sorted by log index first, because a leader's clock may have been wrong.
     backups.sort((a, b) => b.appliedIndex - a.appliedIndex || b.takenAtMs - a.takenAtMs);
-    return { backups, halves, problems };
+    return { backups, leftovers, problems };
   }
 }
 

@@ -1,4 +1,4 @@
-/** Checks whether backups are overdue. The check uses only replicated state, so every member can run it. */
+/** Checks whether backups are overdue or cannot be restored. The check uses only replicated state, so every member can run it. */
 import { parseDurationMs } from "../duration";
 import { messageOf } from "../errors";
 import type { BackupSchedule } from "../server-options";
@@ -10,14 +10,31 @@ export const clockErrorMs = 10 * 60_000;
 /** Unless `maxAge` is set, a backup younger than this is never overdue. This allows for delay by a leader election. */
 const maxAgeMsMin = 60_000;
 
+/** The flags of {@link DestinationHealth} that say what is wrong besides the age of the newest backup, worst first. */
+export const backupProblems = ["unrestorable", "failing"] as const;
+export type BackupProblem = (typeof backupProblems)[number];
+
+/** All users see these texts, so they name no destination. */
+export const backupProblemTexts: Readonly<Record<BackupProblem, string>> = {
+  unrestorable: "The newest scheduled backup is missing, damaged or unreachable.",
+  failing: "Scheduled backups or log archiving are failing.",
+};
+
 export interface DestinationHealth {
   readonly destination: string;
   readonly series: string | undefined;
+  /** The newest good backup. Undefined while `unrestorable` is true. */
   readonly newest: Progress["newest"];
   readonly dueAtMs: number;
-  /** True if the newest good backup is too old. */
+  /** The alarm: the newest good backup is too old, or `unrestorable` is true. */
   readonly overdue: boolean;
+  /** True if the last check found files missing or damaged, or could not read the destination. */
+  readonly unrestorable?: boolean;
+  /** True if the destination may lack backups or log entries that it should have by now. */
+  readonly failing: boolean;
+  /** Why it is failing. Otherwise, why old files cannot be removed. */
   readonly problem: string | undefined;
+  readonly notice?: string | undefined;
 }
 
 export interface BackupHealth {
@@ -36,6 +53,11 @@ export function dueAtMs(
 ): number {
   if ((doneUntilMs ?? beganAtMs) > nowMs + clockErrorMs) return nowMs;
   return doneUntilMs === undefined ? beganAtMs : parseTiming(when)(doneUntilMs);
+}
+
+/** What a check has found missing or damaged since the newest backup was taken. */
+export function lossOf({ lost, newest }: Progress): string | undefined {
+  return lost?.name === newest?.name ? lost?.problem : undefined;
 }
 
 function overdueAtMs({ when, maxAge }: BackupSchedule, newestAtMs: number): number {
@@ -58,6 +80,7 @@ export function healthByDestination(records: Records, nowMs: number): Destinatio
         newest: undefined,
         dueAtMs: nowMs,
         overdue: true,
+        failing: true,
         problem,
       },
     ];
@@ -72,15 +95,26 @@ function readHealth(records: Records, nowMs: number): DestinationHealth[] {
     const progress = storedProgress(records, destination);
     const newest = progress?.newest;
     const neverWorked = newest === undefined && progress?.backupProblem !== undefined;
+    const restoreProblem = progress && (progress.checkProblem ?? lossOf(progress));
+    const unrestorable = restoreProblem !== undefined;
+    const writeProblem =
+      progress?.backupProblem ?? (schedule.logInterval === "off" ? undefined : progress?.archiveProblem);
+    const failure = [...new Set([restoreProblem, writeProblem])]
+      .filter((one) => one !== undefined)
+      .join("; ");
     return {
       destination,
       series: progress?.series,
-      newest,
+      newest: unrestorable ? undefined : newest,
+      unrestorable,
+      failing: failure !== "",
+      notice: progress?.notice,
       dueAtMs: progress === undefined ? nowMs : dueAtMs(schedule, progress, nowMs),
       overdue:
-        neverWorked || nowMs > overdueAtMs(schedule, newest?.takenAtMs ?? progress?.beganAtMs ?? setAtMs),
-      problem:
-        progress?.backupProblem ?? (schedule.logInterval === "off" ? undefined : progress?.archiveProblem),
+        unrestorable ||
+        neverWorked ||
+        nowMs > overdueAtMs(schedule, newest?.takenAtMs ?? progress?.beganAtMs ?? setAtMs),
+      problem: failure || progress?.cleanupProblem,
     };
   });
 }

@@ -2,6 +2,7 @@
 import type { Entry } from "../consensus/types";
 import type { LogIndex, Revision, Term } from "../ids";
 import type { AlarmMember } from "../proto/gen/etcd/rpc_pb";
+import type { Rng } from "../rng";
 import type { Progress } from "./records";
 
 export interface SnapshotSource {
@@ -14,8 +15,19 @@ export interface SnapshotSource {
   close(): unknown;
 }
 
+/** What tells this member apart from a copy of it. */
+export interface Origin {
+  readonly member: string;
+  /** Identifies the data directory on its file system. A copy of the directory has another value. */
+  readonly directory: string;
+  /** The end of the log when --force-new-cluster was last used. */
+  readonly forcedAtIndex?: LogIndex | undefined;
+}
+
 export interface Leader {
   readonly cluster: string;
+  readonly origin: Origin;
+  readonly rng: Rng;
   readonly state: { readonly appliedIndex: LogIndex; readonly revision: Revision };
   readonly log: {
     readonly firstIndex: LogIndex;
@@ -23,6 +35,8 @@ export interface Leader {
   };
   wallMs(): number;
   monotonicMs(): number;
+  /** Lets other work run. */
+  yield(): Promise<void>;
   /** False once the term is over, or the destination has been removed from the backup schedule. */
   isCurrent(): boolean;
   /** Confirms leadership with a quorum and waits until committed entries are applied. Rejects if not the leader. */

@@ -1,9 +1,9 @@
 /**
  * A backup consists of a snapshot, NAME.db, and a manifest, NAME.json, written once the snapshot is verified.
  */
-import { randomBytes } from "node:crypto";
 import { type Static, Type } from "@sinclair/typebox";
 import { Value } from "@sinclair/typebox/value";
+import type { Rng } from "../rng";
 import { BackupError } from "./backup-error";
 
 /** The format version of manifests and log segments. */
@@ -33,14 +33,21 @@ const ManifestShape = Type.Object({
 });
 export type Backup = Readonly<Static<typeof ManifestShape>>;
 
-export function newSeries(): string {
-  return randomBytes(4).toString("hex");
+function randomHex(rng: Rng, digits: number): string {
+  return rng
+    .below(16 ** digits)
+    .toString(16)
+    .padStart(digits, "0");
+}
+
+export function newSeries(rng: Rng): string {
+  return randomHex(rng, 8);
 }
 
 /** The name has a random suffix, so that two leaders never write the same file. */
-export function newBackupName(takenAtMs: number, series: string): string {
+export function newBackupName(takenAtMs: number, series: string, rng: Rng): string {
   const stamp = new Date(takenAtMs).toISOString().replace(/[-:]|\.\d+/g, "");
-  return `${stamp}-${series}-${randomBytes(3).toString("hex")}`;
+  return `${stamp}-${series}-${randomHex(rng, 6)}`;
 }
 
 /** Extracts the backup's name and series from a file name. Returns undefined if the file is not part of a backup. */

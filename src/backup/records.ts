@@ -17,11 +17,27 @@ export interface StoredSchedule {
   readonly flags?: string | undefined;
 }
 
+/** The backups that a cluster has started to write. See `ownership.ts`. */
+export interface Claims {
+  readonly recent: readonly { readonly name: string; readonly appliedIndex: number }[];
+  /** The backups up to this log index are also the cluster's own. */
+  readonly olderUpToIndex: number;
+}
+
 /** The status of the backups to one destination. The record's name is the destination. */
 export interface Progress {
   /** The id of this cluster's backup series, used in the file names. A restored cluster gets a new id. */
   readonly series: string;
   readonly beganAtMs: number;
+  /** The log index at which the series started. Absent if a release before 0.3.0 started it. */
+  readonly beganAtIndex?: number | undefined;
+  /** Why this series has replaced another one. */
+  readonly notice?: string | undefined;
+  readonly claims?: Claims;
+  /** The `Origin.directory` of the members that have written to the series, by member id. */
+  readonly directories?: Readonly<Record<string, string>> | undefined;
+  /** For a folder: the mount point of its file system at the last backup. */
+  readonly mountPoint?: string | undefined;
   /**
    * The schedule is fulfilled up to this time, so the next backup is due later. Absent before the schedule's first
    * backup.
@@ -37,6 +53,12 @@ export interface Progress {
   /** Why the last backup, or the last attempt to archive the log, has failed. */
   readonly backupProblem?: string | undefined;
   readonly archiveProblem?: string | undefined;
+  /** Why the last check could not confirm that a restore would succeed. */
+  readonly checkProblem?: string | undefined;
+  /** Why old files could not be removed after the last backup. */
+  readonly cleanupProblem?: string | undefined;
+  /** A backup that a check found missing or damaged, or the log after it. It counts only while it is the newest. */
+  readonly lost?: { readonly name: string; readonly problem: string } | undefined;
 }
 
 export function storedSchedule(records: Records): StoredSchedule | undefined {

@@ -97,7 +97,7 @@ test("a backlog is split into segments, and what lies outside the archive is ref
     await expect(restored(cluster, point)).rejects.toThrow("its archived log reaches from revision 1");
   cluster.files.delete(pathOf(segments[1]!));
   expect((await restored(cluster, { revision: 3 })).revision).toBe(3);
-  await expect(restored(cluster, { revision: 15 })).rejects.toThrow("breaks off at revision 6");
+  await expect(restored(cluster, { revision: 15 })).rejects.toThrow("breaks off at revision 5");
   await expect(restored(cluster, {})).rejects.toThrow("a file of its archived log is missing");
 });
 

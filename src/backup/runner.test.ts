@@ -47,7 +47,7 @@ test("an upload that reads back differently is no backup, costs no old one, and 
   const dueMs = (cluster.nowMs += hourMs);
   const attempts: number[] = [];
   cluster.step = (what) => {
-    if (!/^read .*db$/.test(what)) return;
+    if (!/^read .*db$/.test(what) || good.includes(what.slice(5))) return;
     attempts.push((cluster.nowMs - dueMs) / 1_000);
     cluster.files.get(what.slice(5))![100]! ^= 1;
   };

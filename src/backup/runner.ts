@@ -1,77 +1,86 @@
-/** Runs the schedule for one destination while this member leads: backups, retention and the log archive. */
+/** Runs the schedule for one destination while this member leads: backups, retention, the log archive and checks. */
 import { parseDurationMs } from "../duration";
-import { isRefusal, messageOf } from "../errors";
+import { isRefusal, messageOf, refuse } from "../errors";
 import type { ReportProgress } from "../ports";
 import type { BackupSchedule } from "../server-options";
 import { Archiver } from "./archiver";
 import type { Catalog } from "./catalog";
-import { clockErrorMs, dueAtMs } from "./health";
+import { Checker, checkIntervalMs } from "./checker";
+import { clockErrorMs, dueAtMs, lossOf } from "./health";
 import type { Leader } from "./leader";
-import { type Backup, newSeries } from "./manifest";
+import type { Backup } from "./manifest";
+import { isOwnLeftover, withClaim, withOrigin } from "./ownership";
+import { Queue } from "./queue";
 import type { Progress } from "./records";
+import { planRestore } from "./restore-plan";
+import { Series, type Survey } from "./series";
 import { uploadBackup } from "./upload";
 
 const retryMsMin = 1_000;
-const retryMsMax = 5 * 60_000;
 
-/** Runs tasks one at a time, and holds the state of their backoff after failures. */
-class Queue {
-  waiting = 0;
-  failures = 0;
-  notBeforeMs = -Infinity;
-  #last: Promise<unknown> = Promise.resolve();
-
-  run<Result>(work: () => Promise<Result>): Promise<Result> {
-    this.waiting++;
-    const result = this.#last.then(work).finally(() => this.waiting--);
-    this.#last = result.catch(() => {});
-    return result;
-  }
-}
+const works = {
+  backup: { failure: "backup failed", retryMsMax: 5 * 60_000 },
+  archive: { failure: "log archiving failed", retryMsMax: 5 * 60_000 },
+  check: { failure: "backup destination check failed", retryMsMax: checkIntervalMs },
+} as const;
+type Work = keyof typeof works;
 
 export class Runner {
   /** Progress of the running backup; undefined when none is running. */
   running: { readonly done: number; readonly total: number } | undefined;
   archiver: Archiver | undefined;
-  readonly #queues = { backup: new Queue(), archive: new Queue() };
-  readonly #saves = new Queue();
+  readonly #series: Series;
+  readonly #checker: Checker;
+  /** Checks share the queue of backups, so that retention removes nothing while they read. */
+  readonly #backups = new Queue();
+  readonly #archives = new Queue();
+  readonly #backoffs = new Map<Work, { readonly failures: number; readonly notBeforeMs: number }>();
   #archivedAtMs = -Infinity;
+  #checkedAtMs = -Infinity;
 
   constructor(
     readonly leader: Leader,
     private readonly catalog: Catalog,
     private schedule: BackupSchedule,
-  ) {}
+  ) {
+    this.#series = new Series(leader, catalog);
+    this.#checker = new Checker(leader, catalog);
+  }
 
   /** Sets the schedule. A change cancels the backoff after a failure. */
   follow(schedule: BackupSchedule): void {
     if (Bun.deepEquals(schedule, this.schedule)) return;
     this.schedule = schedule;
-    for (const queue of Object.values(this.#queues)) queue.notBeforeMs = -Infinity;
+    this.#backoffs.clear();
   }
 
   /** Starts the work that is due. Resolves when it has succeeded or failed. */
   async tick(): Promise<void> {
     const nowMs = this.leader.monotonicMs();
-    const isFree = ({ waiting, notBeforeMs }: Queue) => waiting === 0 && nowMs >= notBeforeMs;
+    const isFree = (work: Work) =>
+      this.#queueOf(work).waiting === 0 && nowMs >= (this.#backoffs.get(work)?.notBeforeMs ?? nowMs);
     const progress = this.leader.progress();
     const intervalMs = parseDurationMs(this.schedule.logInterval);
     if (intervalMs === undefined) this.archiver = undefined;
     const started: Promise<unknown>[] = [];
-    if (isFree(this.#queues.backup) && (progress === undefined || this.#due(progress) !== undefined))
-      started.push(this.#attempt("backup", () => this.#runDue()));
+    const isBackupDue = progress === undefined || this.#needsBackup(progress);
+    const isCheckDue = progress?.newest !== undefined && nowMs >= this.#checkedAtMs + checkIntervalMs;
+    const mustBackUp = isBackupDue && isFree("backup");
+    // A due backup goes first, unless backups fail. They could take so long to fail that the check never gets a turn.
+    if (isCheckDue && isFree("check") && (!isBackupDue || this.#backoffs.has("backup")))
+      started.push(this.check(false));
+    if (mustBackUp) started.push(this.#attempt("backup", () => this.#runDue()));
     // `tick` runs about once a second. Archive up to 500 ms early. Otherwise a tick that comes slightly too soon would
     // delay archiving by a whole second.
-    const isTime = intervalMs !== undefined && nowMs + 500 >= this.#archivedAtMs + intervalMs;
-    if (isTime && isFree(this.#queues.archive)) started.push(this.archive(false));
+    const archivedAtMs = this.archiver?.series === progress?.series ? this.#archivedAtMs : -Infinity;
+    const isTime = intervalMs !== undefined && nowMs + 500 >= archivedAtMs + intervalMs;
+    if (isTime && isFree("archive")) started.push(this.archive(false));
     await Promise.allSettled(started);
   }
 
   /** Takes a backup outside the schedule. */
   backUp(): Promise<Backup> {
-    return this.#attempt("backup", async () =>
-      this.#take((await this.#confirmedProgress()).series, undefined),
-    );
+    return this.#attempt("backup", async () => this.#take(await this.#series.survey(), undefined));
   }
 
   /** Archives the Raft log now, if the schedule enables archiving. See {@link Archiver.archive} for `always`. */
@@ -80,19 +89,53 @@ export class Runner {
     if (this.schedule.logInterval === "off" || leader.progress()?.newest === undefined) return;
     await this.#attempt("archive", async () => {
       const startedAtMs = leader.monotonicMs();
-      const { series } = await this.#confirmedProgress();
-      if (this.archiver?.series !== series) this.archiver = new Archiver(leader, this.catalog, series);
+      const { series } = await this.#series.confirmedProgress();
+      if (this.archiver?.series !== series) {
+        this.archiver = undefined;
+        if ((await this.#series.survey()).series !== series) return;
+        this.archiver = new Archiver(leader, this.catalog, this.#series, series);
+      }
       const outcome = await this.archiver.archive(always);
-      if (outcome === "forked") return this.#queues.backup.run(() => this.#beginSeries());
+      if (outcome === "forked") return;
       if (outcome === "gap") {
         // The archive has a gap, so it must restart from a new backup. A queued or running backup will do.
-        if (this.#queues.backup.waiting > 0) return;
+        if (this.#backups.waiting > 0) return;
         leader.report("warn", "the log archive cannot be continued: taking a backup to go on from", {});
         return void (await this.backUp());
       }
       this.#archivedAtMs = startedAtMs;
       leader.count("archive", "success");
-      await this.#update({ archiveProblem: undefined });
+      await this.#series.update(series, { archiveProblem: undefined });
+    });
+  }
+
+  /** Checks that the newest state can be restored. If not, records why, which raises the alarm. */
+  check(isRequested: boolean): Promise<void> {
+    const { leader } = this;
+    return this.#attempt("check", async () => {
+      const { series: archivedSeries, index: archivedIndex = 0 } = this.archiver ?? {};
+      const { series, backups, problems } = await this.#series.survey();
+      const segments = await this.#series.segments(series);
+      const progress = leader.progress()!;
+      if (segments === undefined || progress.series !== series) return;
+      if (progress.newest !== undefined && lossOf(progress) === undefined) {
+        const { name } = progress.newest;
+        const reachedIndex = archivedSeries === series ? archivedIndex : 0;
+        const problem = await this.#checker.findLoss(name, { backups, segments }, reachedIndex, isRequested);
+        if (problem === undefined) {
+          // Throws if the damaged manifest of another backup makes a restore refuse. A new backup would not fix that.
+          planRestore(this.catalog.store.destination, { backups, segments, problems }, {});
+        } else {
+          // Files also seem to be missing if the folder was unmounted during the check.
+          await this.#series.requireFolder();
+          await this.#series.update(series, { lost: { name, problem } });
+          leader.report("warn", "the newest state cannot be restored: taking a new backup", { problem });
+        }
+      }
+      this.#checkedAtMs = leader.monotonicMs();
+      // The destination works again, so the other work need not wait.
+      if (progress.checkProblem !== undefined) this.#backoffs.clear();
+      await this.#series.update(series, { checkProblem: undefined });
     });
   }
 
@@ -102,109 +145,114 @@ export class Runner {
     return atMs <= nowMs ? atMs : undefined;
   }
 
+  #needsBackup(progress: Progress): boolean {
+    return this.#due(progress) !== undefined || lossOf(progress) !== undefined;
+  }
+
   async #runDue(): Promise<void> {
     // Check again whether a backup is due. A new leader may not yet have applied the entry in which the previous leader
     // recorded its last backup.
-    const progress = await this.#confirmedProgress();
-    const atMs = this.#due(progress);
-    if (atMs !== undefined) await this.#take(progress.series, atMs);
+    if (!this.#needsBackup(await this.#series.confirmedProgress())) return;
+    const survey = await this.#series.survey();
+    await this.#take(survey, this.#due(this.leader.progress()!));
   }
 
-  async #confirmedProgress(): Promise<Progress> {
-    await this.leader.confirm();
-    if (this.leader.progress() === undefined) await this.#beginSeries();
-    return this.leader.progress()!;
-  }
-
-  async #beginSeries(): Promise<void> {
+  async #take(survey: Survey, dueMs: number | undefined): Promise<Backup> {
     const { leader } = this;
-    const series = newSeries();
-    await this.#saves.run(() => leader.save({ series, beganAtMs: leader.wallMs() }));
-    leader.report("info", "a new series of backups begins", { series });
-  }
-
-  async #take(series: string, dueMs: number | undefined): Promise<Backup> {
-    const { leader, catalog } = this;
-    await catalog.store.locate?.(true);
-    const present = await catalog.settle(series, () => leader.confirm());
-    // If a backup is ahead of the applied index, the cluster has lost entries, as after --force-new-cluster. New
-    // backups would have lower log indexes, and retention would delete them as the oldest. So begin a new series.
-    if (present.some(({ appliedIndex }) => appliedIndex > leader.state.appliedIndex)) {
-      await this.#beginSeries();
-      return this.#take((await this.#confirmedProgress()).series, dueMs);
+    const { series, mountPoint } = survey;
+    if ((await this.#series.segments(series)) === undefined) {
+      const next = await this.#series.survey();
+      return this.#take(next, this.#due(leader.progress()!));
     }
+    const leftovers = survey.leftovers.filter((file) => isOwnLeftover(file, survey.claims));
+    const leftoverProblem = await this.#cleanUp("incomplete backups", () => this.catalog.remove(leftovers));
+    const lost = leader.progress()?.lost?.name;
     // The previous leader may have finished this backup but failed to record it.
-    const finished = present.find(
+    const finished = survey.backups.find(
       (backup) =>
-        dueMs !== undefined && backup.dueAtMs === dueMs && backup.takenAtMs < leader.wallMs() + clockErrorMs,
+        dueMs !== undefined &&
+        backup.dueAtMs === dueMs &&
+        backup.takenAtMs < leader.wallMs() + clockErrorMs &&
+        backup.name !== lost,
     );
-    const backup =
-      finished ?? (await this.#upload({ series, ...(dueMs !== undefined && { dueAtMs: dueMs }) }));
+    const backup = finished ?? (await this.#upload(survey, dueMs));
     const { name, takenAtMs, revision, bytes, tookMs } = backup;
-    // The backup is good even if old ones cannot be removed.
-    const backupProblem = await this.#prune(series);
-    await this.#update({
+    const after = await this.#series.survey();
+    const segments = after.series === series ? await this.#series.segments(series) : undefined;
+    if (segments === undefined) return this.#take(await this.#series.survey(), this.#due(leader.progress()!));
+    // Recorded before retention runs. Otherwise the record could name a backup that was removed.
+    await this.#series.update(series, {
       newest: { name, takenAtMs, revision, bytes, tookMs },
       ...(dueMs !== undefined && { doneUntilMs: Math.max(dueMs, takenAtMs) }),
-      backupProblem,
+      mountPoint,
+      lost: undefined,
+      backupProblem: undefined,
     });
+    const pruneProblem = await this.#cleanUp("old backups", async () => {
+      // A damaged backup must not take the place of a good one.
+      const good = after.backups.filter((one) => one.name !== lost);
+      const backups = await this.catalog.prune(good, segments, this.schedule.keep);
+      if (backups.length > 0) leader.report("info", "old backups removed", { backups });
+    });
+    await this.#series.update(series, { cleanupProblem: pruneProblem ?? leftoverProblem });
     leader.count("backup", "success");
     leader.report("info", "backup stored and verified", { backup: name, revision, bytes, tookMs });
     return backup;
   }
 
-  async #upload(run: Pick<Backup, "series" | "dueAtMs">): Promise<Backup> {
+  async #upload({ series, claims }: Survey, dueMs: number | undefined): Promise<Backup> {
+    const { leader } = this;
     const progress: ReportProgress = (done, total) => void (this.running = { done, total });
     progress(0, 0);
     try {
-      return await uploadBackup(this.leader, this.catalog.store, run, progress);
+      const run = { series, ...(dueMs !== undefined && { dueAtMs: dueMs }) };
+      return await uploadBackup(leader, this.catalog.store, run, progress, async (claim) => {
+        const directories = withOrigin(leader.progress()?.directories, leader.origin);
+        await this.#series.update(series, { claims: withClaim(claims, claim), directories });
+        if (leader.progress()?.series !== series) throw refuse("recordChanged");
+      });
     } finally {
       this.running = undefined;
     }
   }
 
-  /** Removes old backups. Returns an error message if that fails. */
-  async #prune(series: string): Promise<string | undefined> {
+  /** Backups continue when files cannot be removed, as in an immutable bucket. Returns the warning in that case. */
+  async #cleanUp(what: string, remove: () => Promise<void>): Promise<string | undefined> {
     try {
-      const backups = await this.catalog.prune(series, this.schedule.keep);
-      if (backups.length > 0) this.leader.report("info", "old backups removed", { backups });
+      await remove();
       return undefined;
     } catch (error) {
-      this.leader.report("warn", "old backups cannot be removed", { error: messageOf(error) });
-      return `old backups cannot be removed: ${messageOf(error)}`;
+      this.leader.report("warn", `${what} cannot be removed`, { error: messageOf(error) });
+      return `${what} cannot be removed: ${messageOf(error)}`;
     }
   }
 
-  #update(change: Partial<Progress>): Promise<void> {
-    return this.#saves.run(async () => {
-      const before = this.leader.progress();
-      if (before === undefined) return;
-      const after = { ...before, ...change };
-      if (!Bun.deepEquals(before, after)) await this.leader.save(after);
-    });
+  #queueOf(work: Work): Queue {
+    return work === "archive" ? this.#archives : this.#backups;
   }
 
-  /** Queues `work`. If it fails, saves the error in the replicated `Progress` record and doubles the backoff. */
-  #attempt<Result>(kind: "backup" | "archive", work: () => Promise<Result>): Promise<Result> {
+  /** Queues `run`. If it fails, saves the error in the replicated `Progress` record and doubles the backoff. */
+  #attempt<Result>(work: Work, run: () => Promise<Result>): Promise<Result> {
     const { leader } = this;
-    const queue = this.#queues[kind];
-    return queue.run(async () => {
+    return this.#queueOf(work).run(async () => {
       try {
-        const result = await work();
-        queue.failures = 0;
-        queue.notBeforeMs = -Infinity;
+        const result = await run();
+        this.#backoffs.delete(work);
         return result;
       } catch (error) {
         if (!leader.isCurrent() || isRefusal(error, "recordChanged")) throw error;
-        const retryInMs = Math.min(retryMsMax, retryMsMin * 2 ** queue.failures++);
-        queue.notBeforeMs = leader.monotonicMs() + retryInMs;
-        leader.count(kind, "failure");
+        const failures = this.#backoffs.get(work)?.failures ?? 0;
+        const retryInMs = Math.min(works[work].retryMsMax, retryMsMin * 2 ** failures);
+        this.#backoffs.set(work, { failures: failures + 1, notBeforeMs: leader.monotonicMs() + retryInMs });
+        // What has made this fail may also prevent a restore.
+        if (failures === 0 || work === "check") this.#checkedAtMs = -Infinity;
+        if (work !== "check") leader.count(work, "failure");
         const problem = messageOf(error);
-        leader.report("warn", kind === "backup" ? "backup failed" : "log archiving failed", {
-          error: problem,
-          retryInMs,
-        });
-        await this.#update({ [`${kind}Problem`]: problem }).catch(() => {});
+        leader.report("warn", works[work].failure, { error: problem, retryInMs });
+        // If the record cannot be saved, the next attempt saves it.
+        await Promise.allSettled([
+          this.#series.update(leader.progress()?.series, { [`${work}Problem`]: problem }),
+        ]);
         throw error;
       }
     });

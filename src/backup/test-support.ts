@@ -3,15 +3,17 @@ import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import type { Entry } from "../consensus/types";
 import { refuse } from "../errors";
 import { newestLevel } from "../feature-level";
-import { encodeCommand } from "../member/requests/command-codec";
-import { CommandSchema } from "../proto/gen/keelson/command_pb";
+import { decodeCommand, encodeCommand } from "../member/requests/command-codec";
+import { systemRng } from "../member/system";
+import { type Command, CommandSchema } from "../proto/gen/keelson/command_pb";
 import { StateMachine } from "../state/state-machine";
 import { SnapshotWriter } from "../storage/etcd-files/snapshot-writer";
 import { openStateDatabase } from "../storage/sqlite";
 import { BackupError } from "./backup-error";
 import { Catalog } from "./catalog";
-import type { Leader } from "./leader";
-import type { Progress } from "./records";
+import { type DestinationHealth, healthByDestination } from "./health";
+import type { Leader, Origin } from "./leader";
+import { type Progress, scheduleRecord } from "./records";
 import { Runner } from "./runner";
 import { checkSchedule, type ScheduleInput } from "./schedule";
 import type { Store } from "./stores/store";
@@ -19,7 +21,6 @@ import type { Store } from "./stores/store";
 export type CommandInit = Omit<MessageInitShape<typeof CommandSchema>, "$typeName" | "$unknown">;
 
 export class TestCluster {
-  readonly files = new Map<string, Buffer>();
   readonly state = StateMachine.open(openStateDatabase(":memory:"));
   readonly entries: Entry[] = [];
   readonly log = {
@@ -28,6 +29,8 @@ export class TestCluster {
   };
   nowMs = Date.UTC(2030, 0, 1);
   term = 0;
+  origin: Origin = { member: "1", directory: "original" };
+  readonly warnings: string[] = [];
   progress: Progress | undefined;
   /** Runs before each access to the destination or the cluster. */
   step: (what: string) => unknown = () => {};
@@ -53,11 +56,36 @@ export class TestCluster {
     },
   };
 
+  constructor(readonly files = new Map<string, Buffer>()) {}
+
+  /** A cluster with the same log and the same destination, as after a copy of the whole disk. */
+  clone(): TestCluster {
+    const copy = new TestCluster(this.files);
+    for (const { term, data } of this.entries) {
+      copy.term = term;
+      copy.#append(data.length === 0 ? undefined : decodeCommand(data));
+    }
+    return Object.assign(copy, { nowMs: this.nowMs, progress: this.progress });
+  }
+
   async *#read(path: string): AsyncIterable<Uint8Array> {
     await this.step(`read ${path}`);
     const bytes = this.files.get(path);
     if (bytes === undefined) throw new BackupError("missing", path);
     yield bytes;
+  }
+
+  /** What every member reports about the destination. */
+  health(): DestinationHealth {
+    const stored = {
+      schedule: checkSchedule({ when: "1h", to: ["/memory"], logInterval: "1s" }),
+      setAtMs: 0,
+    };
+    const get = (kind: string, name: string) => {
+      const value = JSON.stringify(kind === scheduleRecord[0] ? stored : this.progress);
+      return { kind, name, version: 1, value };
+    };
+    return healthByDestination({ get }, this.nowMs)[0]!;
   }
 
   contents() {
@@ -67,6 +95,10 @@ export class TestCluster {
   apply(init: CommandInit | undefined): void {
     const command =
       init && create(CommandSchema, { ...init, version: newestLevel, proposedAtMs: BigInt(++this.nowMs) });
+    this.#append(command);
+  }
+
+  #append(command: Command | undefined): void {
     const index = this.entries.length + 1;
     this.entries.push({
       kind: "command",
@@ -92,6 +124,9 @@ export class TestCluster {
     };
     const leader: Leader = {
       cluster: "0123456789abcdef",
+      origin: this.origin,
+      rng: systemRng,
+      yield: async () => {},
       state: this.state,
       log: this.log,
       wallMs: () => this.nowMs,
@@ -114,7 +149,7 @@ export class TestCluster {
         this.progress = progress;
         this.apply(undefined);
       },
-      report() {},
+      report: (level, message) => void (level === "warn" && this.warnings.push(message)),
       count() {},
     };
     return new Runner(

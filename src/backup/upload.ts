@@ -11,20 +11,21 @@ const chunkBytes = 512 * 1024;
 
 /**
  * Each byte counts twice towards `progress`: once when uploaded, and once when verified. The `progress` callback may
- * throw to abort the backup.
+ * throw to abort the backup. Nothing is written before `claim` has recorded that the files are this cluster's.
  */
 export async function uploadBackup(
   leader: Leader,
   store: Store,
   run: Pick<Backup, "series" | "dueAtMs">,
   progress: (done: number, total: number) => void,
+  claim: (backup: Pick<Backup, "name" | "appliedIndex">) => Promise<void>,
 ): Promise<Backup> {
   const startedAtMs = leader.monotonicMs();
   const snapshot = await leader.pin();
   // The clock is read after the snapshot has begun, so the snapshot contains no write later than this time.
   const takenAtMs = leader.wallMs();
   const { bytes, revision, appliedIndex, appliedTerm } = snapshot;
-  const name = newBackupName(takenAtMs, run.series);
+  const name = newBackupName(takenAtMs, run.series, leader.rng);
   const hash = createHash("sha256");
   let doneBytes = 0;
   const advance = ({ length }: Uint8Array): void => {
@@ -42,13 +43,19 @@ export async function uploadBackup(
       yield chunk;
     }
   }
-  await store.write(`${name}.db`, chunks()).finally(() => snapshot.close());
+  try {
+    await claim({ name, appliedIndex });
+    await store.write(`${name}.db`, chunks());
+  } finally {
+    snapshot.close();
+  }
   const sha256 = hash.digest("hex");
   try {
     for await (const chunk of readChecked(store, `${name}.db`, { bytes, sha256 })) advance(chunk);
     await leader.confirm();
   } catch (error) {
-    await store.remove(`${name}.db`).catch(() => {});
+    // If this fails too, the next backup removes the file.
+    await Promise.allSettled([store.remove(`${name}.db`)]);
     throw error;
   }
   const backup: Backup = {

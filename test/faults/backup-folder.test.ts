@@ -1,11 +1,13 @@
 /** Real members whose backup folder hangs, loses its files or is shared with a copy of the member. */
 import { expect, test } from "bun:test";
+import { cpSync, existsSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { startFolderHelper } from "../../src/backup/stores/folder-helper";
 import type { FolderHelper } from "../../src/backup/stores/folder-port";
 import { FolderStore } from "../../src/backup/stores/folder-store";
-import { put, untilArchived, untilBackedUp } from "../tools/backups";
-import { scratchDir, startKeelson } from "../tools/server";
+import { backupStatus, put, untilArchived, untilBackedUp, untilEachDestination } from "../tools/backups";
+import { keelsonCommand, scratchDir, startKeelson } from "../tools/server";
+import { until } from "../tools/until";
 import { FreezableDisk } from "./disks";
 
 function flagsFor(folders: string, ...more: string[]): string[] {
@@ -67,4 +69,91 @@ test("an operation on a frozen folder times out, and the folder works again afte
     "before",
   ]);
   await store.close();
+});
+
+async function doctorOnBackups(url: string): Promise<{ readonly state: string; readonly text: string }> {
+  const doctor = Bun.spawn([
+    ...keelsonCommand(),
+    "doctor",
+    "--endpoints",
+    url,
+    "--command-timeout=1m",
+    "-w",
+    "json",
+  ]);
+  const { findings } = (await doctor.stdout.json()) as {
+    findings: { check: string; state: string; text: string }[];
+  };
+  return findings.find(({ check }) => check === "backup")!;
+}
+
+test("deleted backups are replaced, and an unmounted folder is not written to the disk below it", async () => {
+  await using disk = new FreezableDisk(join(scratchDir("unmounted"), "disk"));
+  const folders = [disk.path, join(disk.path, "inner")];
+  const server = await startKeelson({ flags: flagsFor(folders.join()) });
+  const { url } = server;
+  try {
+    await untilBackedUp(url);
+    const deleted = (await backupStatus(url)).destinations.map(({ newest }) => newest!.name);
+    for (const [at, name] of deleted.entries()) rmSync(join(folders[at]!, `${name}.db`));
+    await doctorOnBackups(url);
+    await untilEachDestination(
+      url,
+      "a new backup",
+      ({ newest }) => newest !== undefined && !deleted.includes(newest.name),
+    );
+    expect(server.log()).toContain(`the backup ${deleted[0]} is missing`);
+
+    await untilArchived(url);
+    disk.unmount();
+    expect((await doctorOnBackups(url)).state).not.toBe("ok");
+    await put(url, "key", "1");
+    await backUpNow(url);
+    await untilEachDestination(url, "the alarm", ({ overdue, newest }) => overdue && newest === undefined);
+    await until("the backups have failed", () => server.log().split('"backup failed"').length > 2);
+    expect((await backupStatus(url)).destinations.map(({ problem }) => problem)).toEqual([
+      expect.stringContaining("is not mounted"),
+      expect.stringContaining("does not exist"),
+    ]);
+    const metrics = await (await fetch(`${url}/metrics`)).text();
+    expect(metrics).toContain(`keelson_snapshot_overdue{destination="${disk.path}"} 1`);
+    expect(readdirSync(disk.path)).toEqual([]);
+
+    disk.mount();
+    await untilEachDestination(url, "the end of the alarm", ({ overdue }) => !overdue);
+    await untilArchived(url);
+  } finally {
+    await server.kill();
+  }
+});
+
+test("a copied data directory and --force-new-cluster each start a series, and a restart does not", async () => {
+  const folder = scratchDir("shared");
+  const flags = flagsFor(folder, "--backup-keep=1");
+  const original = await startKeelson({ flags });
+  const destination = async (url: string) => (await backupStatus(url)).destinations[0]!;
+  await untilBackedUp(original.url);
+  const first = await destination(original.url);
+  await original.stop();
+  const copied = join(scratchDir("copy"), "data");
+  cpSync(original.dataDir, copied, { recursive: true });
+
+  /** Starts a member, and returns the status after its next backup. */
+  const backUpFrom = async (dataDir: string, ...more: string[]) => {
+    const server = await startKeelson({ dataDir, flags: [...flags, ...more] });
+    try {
+      await backUpNow(server.url);
+      await until("a backup", () =>
+        server.log().slice(server.log().lastIndexOf("starting keelson")).includes("backup stored"),
+      );
+      return await destination(server.url);
+    } finally {
+      await server.stop();
+    }
+  };
+  // The copy runs first, so that it finds nothing foreign at the destination.
+  expect((await backUpFrom(copied)).notice).toContain("is a copy");
+  expect(existsSync(join(folder, `${first.newest!.name}.db`))).toBe(true);
+  expect((await backUpFrom(original.dataDir)).series).toBe(first.series!);
+  expect((await backUpFrom(original.dataDir, "--force-new-cluster")).notice).toContain("--force-new-cluster");
 });

@@ -7,6 +7,8 @@ export interface DestinationJson {
   readonly newest?: { readonly name: string; readonly revision: string };
   readonly archivedUntil?: string;
   readonly problem?: string;
+  readonly series?: string;
+  readonly notice?: string;
 }
 
 export interface StatusJson {

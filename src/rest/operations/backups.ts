@@ -31,7 +31,9 @@ const ScheduleShape = named("BackupSchedule", {
 });
 const StatusShape = named("BackupStatus", {
   schedule: Type.Optional(ScheduleShape),
-  overdue: Type.Boolean({ description: "The alarm: at some destination the newest good backup is too old." }),
+  overdue: Type.Boolean({
+    description: "The alarm: at some destination the newest good backup is too old, or cannot be restored.",
+  }),
   destinations: Type.Array(
     named("BackupDestination", {
       destination: Type.String(),
@@ -42,7 +44,9 @@ const StatusShape = named("BackupStatus", {
         named("NewestBackup", { name: Type.String(), takenAt: Time, revision: Decimal, bytes: Decimal }),
       ),
       archivedUntil: Type.Optional(Time),
-      problem: optionalText("Why the last attempt has failed."),
+      problem: optionalText("Why the last attempt or check has failed."),
+      series: optionalText("The series that this cluster writes."),
+      notice: optionalText("Why this series has replaced another one."),
     }),
   ),
 });
@@ -73,7 +77,7 @@ const ListShape = named("BackupList", {
 });
 
 function destinationJson(status: DestinationStatus): Record<string, unknown> {
-  const { destination, overdue, newest, archivedUntilMs, problem } = status;
+  const { destination, overdue, newest, archivedUntilMs, problem, series, notice } = status;
   return {
     destination,
     overdue,
@@ -87,6 +91,8 @@ function destinationJson(status: DestinationStatus): Record<string, unknown> {
     },
     archivedUntil: archivedUntilMs && timeText(archivedUntilMs),
     problem,
+    series,
+    notice,
   };
 }
 

@@ -1,5 +1,6 @@
 /** The cluster's health and the status of all members, for `keelson status` and `keelson doctor`. */
 import { type Static, type TSchema, Type } from "@sinclair/typebox";
+import { backupProblems } from "../../backup/health";
 import type { ClusterView, MemberView } from "../../service/status/cluster-status";
 import { verdictCauses } from "../../service/status/judged";
 import type { Machine } from "../../service/status/member-status";
@@ -79,7 +80,15 @@ const OverviewShape = named("Overview", {
   }),
   members: Type.Array(MemberShape),
   alarms: Type.Array(named("OverviewAlarm", { type: oneOf(["nospace", "corrupt"]), member: HexId })),
-  backupSchedule: orNull(named("OverviewSchedule", { overdue: Type.Boolean() })),
+  backupSchedule: orNull(
+    named("OverviewSchedule", {
+      overdue: Type.Boolean(),
+      problem: Type.Optional(oneOf(backupProblems)),
+      checkUnfinished: Type.Optional(
+        Type.Boolean({ description: "The check of the destinations did not finish in time." }),
+      ),
+    }),
+  ),
   lastBackup: orNull(named("LastBackup", { takenAt: Time, revision: Decimal, place: Type.String() })),
 });
 export type OverviewJson = Static<typeof OverviewShape>;
@@ -131,6 +140,7 @@ function overviewJson(
   machines: ReadonlyMap<string, Machine> | undefined,
   compacted: number,
   compactedAtMs: number | undefined,
+  isBackupChecked: boolean,
 ): OverviewJson {
   const { verdict, lastBackup } = view;
   return {
@@ -146,7 +156,14 @@ function overviewJson(
     verdict: { ...verdict, reasons: [...verdict.reasons] },
     members: view.members.map((member) => memberJson(member, machines?.get(member.id))),
     alarms: [...view.alarms],
-    backupSchedule: view.backupOverdue === undefined ? null : { overdue: view.backupOverdue },
+    backupSchedule:
+      view.backupOverdue === undefined
+        ? null
+        : {
+            overdue: view.backupOverdue,
+            ...(view.backupProblem && { problem: view.backupProblem }),
+            ...(!isBackupChecked && { checkUnfinished: true }),
+          },
     lastBackup:
       lastBackup === undefined
         ? null
@@ -168,7 +185,11 @@ export const getOverview: Operation = operation({
     "The verdict of the console, and the figures of each member. All are asked now, for up to 1.5 s.",
   rules: { permission: "user", learner: "serve" },
   write: "no",
-  query: { machines: flag("Also file descriptors, certificates and other facts of each member's machine.") },
+  query: {
+    machines: flag(
+      "Also file descriptors, certificates and other facts of each member's machine. For root, the leader first checks the backup destinations, for up to 2.5 s.",
+    ),
+  },
   answers: {
     200: {
       description: "This member's view; no quorum is needed for it.",
@@ -177,12 +198,14 @@ export const getOverview: Operation = operation({
   },
   problems: ["bad-parameter"],
   examples: [{ summary: "Everything", target: "/overview?machines=true", status: 200 }],
-  async handle(request, { status, store, history }) {
+  async handle(request, { status, store, history, backups }) {
     const call = request.call();
-    const [view, machines] = await Promise.all([
-      status.askedView(call),
-      request.query.machines === true ? status.machines(call) : undefined,
+    const isThorough = request.query.machines === true;
+    const [isBackupChecked, machines] = await Promise.all([
+      isThorough ? backups.check(call) : true,
+      isThorough ? status.machines(call) : undefined,
     ]);
+    const view = await status.askedView(call);
     const compacted = store.compactedRevision;
     return json(
       200,
@@ -191,6 +214,7 @@ export const getOverview: Operation = operation({
         machines,
         compacted,
         compacted < 0 ? undefined : history.timeOf(BigInt(compacted), call),
+        isBackupChecked,
       ),
     );
   },

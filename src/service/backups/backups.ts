@@ -4,21 +4,32 @@ import { thisMember } from "../../api/caller";
 import { BackupError } from "../../backup/backup-error";
 import type { Destinations, Listing } from "../../backup/destinations";
 import { type DestinationHealth, healthByDestination } from "../../backup/health";
-import { scheduleRecord, storedProgress, type StoredSchedule, storedSchedule } from "../../backup/records";
+import {
+  type Progress,
+  scheduleRecord,
+  storedProgress,
+  type StoredSchedule,
+  storedSchedule,
+} from "../../backup/records";
 import { endOf, pointText, type RestorePlan, type RestorePoint } from "../../backup/restore-plan";
 import { BadSchedule, checkSchedule, type ScheduleInput } from "../../backup/schedule";
 import { GrpcCode, isRefusal, messageOf, refuse, StoreError } from "../../errors";
 import type { Revision } from "../../ids";
+import { systemRng } from "../../member/system";
 import type { BackupSchedule, ServerOptions } from "../../server-options";
+import { backupProgressKind } from "../../state/record-table";
 import type { JobContext } from "../jobs";
 import { RecordService } from "../records";
 import { type Activity, answerAsLeader, askLeader } from "./leader-calls";
+import { originOf } from "./origin";
 import type { Scheduler, SchedulerParts } from "./scheduler";
 
 const flagsRetryMs = 2_000;
 const progressIntervalMs = 250;
 /** How long a stopping server waits for the remaining Raft log to be archived. */
 const stopPatienceMs = 1_500;
+/** How long `check` waits. `keelson doctor` gives the whole request 5 s. */
+const checkPatienceMs = 2_500;
 
 const codes: Readonly<Record<BackupError["kind"], GrpcCode>> = {
   invalid: GrpcCode.invalidArgument,
@@ -47,7 +58,7 @@ export class Backups {
   #scheduler: Scheduler | undefined;
 
   constructor(
-    private readonly parts: SchedulerParts,
+    private readonly parts: Omit<SchedulerParts, "rng" | "origin" | "pin">,
     private readonly options: Pick<ServerOptions, "backupSchedule" | "s3">,
   ) {
     const { member, log } = parts;
@@ -90,6 +101,22 @@ export class Backups {
   async status(_call: Call): Promise<BackupStatus> {
     if (this.#stored?.schedule === undefined) return this.local();
     return this.local(await askLeader(this.parts.member, "activity").catch(() => []));
+  }
+
+  /**
+   * Has the leader check each destination now. The results then show in the status. Returns false if some check did not
+   * finish in time. A check downloads files, so other users than root get the result of the last periodic one.
+   */
+  async check({ caller }: Call): Promise<boolean> {
+    const { member } = this.parts;
+    if (this.#stored?.schedule === undefined || member.state.auth.refusalOfRoot(caller) !== undefined)
+      return true;
+    const checked = askLeader(member, "check").then(() => member.linearizable());
+    const finished = checked.then(
+      () => true,
+      () => false,
+    );
+    return Promise.race([finished, member.pause(checkPatienceMs).then(() => false)]);
   }
 
   /** Reads the schedule with a linearizable read. */
@@ -260,7 +287,23 @@ export class Backups {
     ifVersion?: number,
   ): Promise<void> {
     const stored: StoredSchedule = { ...this.#stored, ...change, setAtMs: this.parts.clock.wallMs() };
+    const known = this.#stored?.schedule?.to ?? [];
+    for (const to of stored.schedule?.to ?? []) if (!known.includes(to)) await this.#restart(to, call);
     await this.#records.put(...scheduleRecord, JSON.stringify(stored), call, ifVersion);
+  }
+
+  /**
+   * A destination that returns to the schedule continues its series. But nothing has checked it meanwhile, and its
+   * folder may be on another file system now. So it starts with a backup, like a new one.
+   */
+  async #restart(destination: string, call: Pick<Call, "caller">): Promise<void> {
+    const { member, clock } = this.parts;
+    const record = member.state.records.get(backupProgressKind, destination);
+    const before = storedProgress(member.state.records, destination);
+    if (before?.claims === undefined) return;
+    const { series, beganAtIndex, claims, directories } = before;
+    const after = { series, beganAtMs: clock.wallMs(), beganAtIndex, claims, directories } satisfies Progress;
+    await this.#records.put(backupProgressKind, destination, JSON.stringify(after), call, record?.version);
   }
 
   async #using<Result>(work: (destinations: Destinations) => Promise<Result>): Promise<Result> {
@@ -277,7 +320,14 @@ export class Backups {
   }
 
   async #loadScheduler(): Promise<Scheduler> {
-    const [loaded, destinations] = await Promise.all([import("./scheduler"), this.#loadDestinations()]);
-    return (this.#scheduler ??= new loaded.Scheduler(this.parts, destinations));
+    if (this.#scheduler !== undefined) return this.#scheduler;
+    const { member } = this.parts;
+    const [loaded, destinations, origin] = await Promise.all([
+      import("./scheduler"),
+      this.#loadDestinations(),
+      originOf(member),
+    ]);
+    const parts = { ...this.parts, rng: systemRng, origin, pin: () => member.snapshots.pin() };
+    return (this.#scheduler ??= new loaded.Scheduler(parts, destinations));
   }
 }

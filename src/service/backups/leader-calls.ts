@@ -7,12 +7,13 @@ import { decodeJson, encodeJson, oneOf } from "../../member/requests/peer-json";
 import { answerOf } from "../status/other-member";
 
 const method = "backups";
-const QuestionShape = Type.Object({ ask: oneOf("activity", "back-up", "archive") });
+const QuestionShape = Type.Object({ ask: oneOf("activity", "back-up", "archive", "check") });
 export type Ask = Static<typeof QuestionShape>["ask"];
 
 const timeoutsMs: Readonly<Record<Ask, number>> = {
   activity: 1_000,
   archive: 30_000,
+  check: 8_000,
   "back-up": 6 * 3_600_000,
 };
 

@@ -7,6 +7,7 @@ import { scheduleRecord } from "../../backup/records";
 import { checkSchedule } from "../../backup/schedule";
 import { silentLogger } from "../../log";
 import { PutRequestSchema } from "../../proto/gen/etcd/rpc_pb";
+import { SeededRng } from "../../rng";
 import { RecordService } from "../records";
 import { answerAsLeader } from "./leader-calls";
 import { Scheduler } from "./scheduler";
@@ -29,7 +30,13 @@ test("a follower keeps the entries that the leader has not archived", () => {
     region: undefined,
     credentialsFile: undefined,
   });
-  new Scheduler({ member, clock, log: silentLogger, count() {} }, destinations).tick();
+  const ports = {
+    clock,
+    rng: new SeededRng(1),
+    origin: { member: "1", directory: "" },
+    pin: () => member.snapshots.pin(),
+  };
+  new Scheduler({ member, ...ports, log: silentLogger, count() {} }, destinations).tick();
   const writeAndCheckpoint = (): void => {
     const value = create(PutRequestSchema, { key: Uint8Array.of(1), value: new Uint8Array(20_000) });
     for (let at = 0; at < 50; at++) clock.settle(leader.write({ case: "put", value }));

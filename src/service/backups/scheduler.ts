@@ -6,14 +6,14 @@
 import { thisMember } from "../../api/caller";
 import type { Destinations } from "../../backup/destinations";
 import { healthByDestination } from "../../backup/health";
-import type { Leader } from "../../backup/leader";
+import type { Leader, Origin, SnapshotSource } from "../../backup/leader";
 import { storedProgress, storedSchedule } from "../../backup/records";
 import { Runner } from "../../backup/runner";
 import { messageOf, refuse } from "../../errors";
 import { hex16 } from "../../ids";
 import type { Logger } from "../../log";
 import type { Member } from "../../member/member";
-import type { CancelTimer, Clock } from "../../ports";
+import type { CancelTimer, Clock, Rng } from "../../ports";
 import { backupProgressKind, recordLimits } from "../../state/record-table";
 import { RecordService } from "../records";
 import { type Activity, type Ask, askLeader } from "./leader-calls";
@@ -29,7 +29,11 @@ const heldLogBytesMax = 1024 ** 3;
 export interface SchedulerParts {
   readonly member: Member;
   readonly clock: Clock;
-  readonly log: Logger;
+  readonly rng: Rng;
+  readonly origin: Origin;
+  /** Starts a snapshot of the member's state. */
+  readonly pin: () => Promise<SnapshotSource>;
+  readonly log: Pick<Logger, "info" | "warn" | "error">;
   readonly count: Leader["count"];
 }
 
@@ -42,7 +46,7 @@ export class Scheduler {
 
   constructor(
     private readonly parts: SchedulerParts,
-    private readonly destinations: Destinations,
+    private readonly destinations: Pick<Destinations, "catalog">,
   ) {
     parts.member.onStop(() => this.#cancelTimer?.());
   }
@@ -94,7 +98,7 @@ export class Scheduler {
       [...this.#runners].map(async ([destination, runner]) => {
         try {
           if (ask === "back-up") return { destination, backup: (await runner.backUp()).name };
-          await runner.archive(true);
+          await (ask === "check" ? runner.check(true) : runner.archive(true));
           return { destination };
         } catch (error) {
           return { destination, error: messageOf(error) };
@@ -122,7 +126,7 @@ export class Scheduler {
 
   #reportAlarms(): void {
     const { member, clock, log } = this.parts;
-    for (const { destination, series, overdue, newest } of healthByDestination(
+    for (const { destination, series, overdue, unrestorable, problem, newest } of healthByDestination(
       member.state.records,
       clock.wallMs(),
     )) {
@@ -131,18 +135,23 @@ export class Scheduler {
       if (this.#overdue.delete(destination)) log.info("backups are up to date again", fields);
       else {
         this.#overdue.add(destination);
-        log.error("alarm: the newest good backup is too old", fields);
+        if (unrestorable === true)
+          log.error("alarm: the newest backup cannot be restored", { destination, problem });
+        else log.error("alarm: the newest good backup is too old", fields);
       }
     }
   }
 
   #leaderFor(destination: string): Leader {
-    const { member, clock, log, count } = this.parts;
+    const { member, clock, rng, origin, pin, log, count } = this.parts;
     const { term, state } = member;
     const leader: Leader = {
       cluster: hex16(member.clusterId),
+      origin,
+      rng,
       state,
       log: member.log,
+      yield: () => member.yield(),
       wallMs: () => clock.wallMs(),
       monotonicMs: () => clock.monotonicMs(),
       isCurrent: () =>
@@ -158,7 +167,7 @@ export class Scheduler {
         // Take no backups during a CORRUPT alarm. New backups may be corrupt, and they would make the retention policy
         // delete older, good ones.
         if (member.activeAlarm() === "corrupt") throw refuse("corrupt");
-        return member.snapshots.pin();
+        return pin();
       },
       progress: () => storedProgress(state.records, destination),
       async save(progress) {

@@ -4,6 +4,7 @@
  */
 import { Type } from "@sinclair/typebox";
 import type { Call } from "../../api/call";
+import type { BackupProblem } from "../../backup/health";
 import { hex16, type MemberId } from "../../ids";
 import type { Member } from "../../member/member";
 import { decodeJson, encodeJson } from "../../member/requests/peer-json";
@@ -63,6 +64,7 @@ export interface ClusterView {
   readonly lastBackup: LastBackup | undefined;
   /** Whether a scheduled backup is overdue. Undefined if there is no backup schedule. */
   readonly backupOverdue: boolean | undefined;
+  readonly backupProblem?: BackupProblem | undefined;
   /** The latest events of all members, newest first. */
   readonly events: readonly ClusterEvent[];
 }
@@ -200,6 +202,7 @@ export class ClusterStatus {
         self,
         alarms,
         backupOverdue,
+        backupProblem: schedule?.problem,
         isMigrationTarget: state.isMoving,
         members: members.map(({ status, ...member }) => ({
           ...member,
@@ -237,6 +240,7 @@ export class ClusterStatus {
       verdict,
       lastBackup,
       backupOverdue,
+      backupProblem: schedule?.problem,
       events,
     };
   }

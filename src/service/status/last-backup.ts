@@ -3,7 +3,7 @@
  */
 import { readdir, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { healthByDestination } from "../../backup/health";
+import { backupProblems, healthByDestination } from "../../backup/health";
 import type { Records } from "../../backup/records";
 
 /** The file that records the last snapshot download. It is informational: not synced, and ignored if unreadable. */
@@ -70,7 +70,7 @@ export function placed(
 }
 
 /**
- * Returns the newest scheduled backup, and whether any destination is overdue. Undefined if there is no
+ * Returns the newest scheduled backup, whether any destination is overdue, and the worst problem. Undefined if there is no
  * schedule.
  */
 export function scheduledBackups(records: Records, nowMs: number) {
@@ -83,5 +83,6 @@ export function scheduledBackups(records: Records, nowMs: number) {
     place: "by the schedule",
     scheduled: true,
   };
-  return { overdue: all.some(({ overdue }) => overdue), newest: backup };
+  const problem = backupProblems.find((kind) => all.some((health) => health[kind] === true));
+  return { overdue: all.some(({ overdue }) => overdue), problem, newest: backup };
 }

@@ -2,6 +2,7 @@
  * Sums up the state of the cluster in one word and one sentence. The result depends only on the members' status reports
  * and the other arguments. A report that is older than three seconds counts as missing.
  */
+import { type BackupProblem, backupProblemTexts } from "../../backup/health";
 import { isFreezeAlarm } from "../../migration-freeze";
 import { fullSight, type Sight } from "./activity/sight";
 import { blockedWrites, stallOf } from "./blocked-writes";
@@ -43,6 +44,7 @@ interface Judged {
   readonly self: string;
   readonly members: readonly JudgedMember[];
   readonly backupOverdue?: boolean | undefined;
+  readonly backupProblem?: BackupProblem | undefined;
   readonly alarms: readonly JudgedAlarm[];
   readonly isMigrationTarget?: boolean;
 }
@@ -111,7 +113,14 @@ function withSpeed(found: Verdict, [slowness, ...further]: readonly Slowness[]):
   return { ...verdict("slow", slowness.sentence, reasons), slowness };
 }
 
-function judgeStarted({ self, members, alarms, backupOverdue, isMigrationTarget = false }: Judged): Verdict {
+function judgeStarted({
+  self,
+  members,
+  alarms,
+  backupOverdue,
+  backupProblem,
+  isMigrationTarget = false,
+}: Judged): Verdict {
   const own = members.find(({ id }) => id === self);
   if (own === undefined) return verdict("isolated", "This member is not in the cluster's list of members.");
   if (!isFresh(own)) return verdict("unknown", "This member has not measured itself yet.");
@@ -159,7 +168,9 @@ function judgeStarted({ self, members, alarms, backupOverdue, isMigrationTarget 
   const blocked = blockedWrites(members.filter(isFresh), alarms, isMigrationTarget);
   if (blocked !== undefined) return obstructed("read-only", blocked, reasons);
   const dangers = dangersOf(members.filter(isFresh));
-  if (backupOverdue === true) dangers.push("The scheduled backup is overdue.");
+  if (backupOverdue === true && backupProblem !== "unrestorable")
+    dangers.push("The scheduled backup is overdue.");
+  else if (backupProblem !== undefined) dangers.push(backupProblemTexts[backupProblem]);
   const stall = stallOf(answering);
   if (stall !== undefined)
     return obstructed("degraded", { ...stall, word: words.degraded }, [...reasons, ...dangers]);

@@ -1,4 +1,6 @@
 /** Checks of `keelson doctor` that are used for both running clusters and data directories. */
+import { backupProblemTexts } from "../../../backup/health";
+import type { OverviewJson } from "../../../rest/operations/overview";
 import { isFreezeAlarm, unfreezeAdvice } from "../../../migration-freeze";
 import { bytes, count, counted, milliseconds, percent, span } from "../screen";
 
@@ -142,16 +144,17 @@ export function judgeHistory(
 
 export function judgeBackup(
   last: { readonly ageMs: number; readonly place: string } | undefined,
-  schedule: { readonly overdue: boolean } | undefined,
+  schedule: NonNullable<OverviewJson["backupSchedule"]> | undefined,
 ): Finding {
   const text =
     last === undefined ? "No backup is known." : `The newest is ${span(last.ageMs)} old, ${last.place}.`;
-  if (schedule?.overdue === true)
-    return warn(
-      "backup",
-      `${text} The schedule is overdue.`,
-      "The console's page Backups and the leader's log say what fails.",
-    );
+  const fix = "The console's page Backups and the leader's log say what fails.";
+  if (schedule?.overdue === true && schedule.problem !== "unrestorable")
+    return warn("backup", `${text} The schedule is overdue.`, fix);
+  if (schedule?.problem !== undefined)
+    return warn("backup", `${text} ${backupProblemTexts[schedule.problem]}`, fix);
+  if (schedule?.checkUnfinished === true)
+    return unknown("backup", `${text} The leader's check of the destination did not finish in time.`);
   if (last !== undefined && (schedule !== undefined || last.ageMs <= backupAgeMsMax))
     return ok("backup", text);
   return warn(

@@ -104,13 +104,18 @@ function ScheduleFacts({ of: { when, keep, logInterval, maxAge } }: { readonly o
 }
 
 function DestinationFacts({ of, nowMs }: { readonly of: DestinationStatus; readonly nowMs: number }): Html {
-  const { newest, problem, dueAtMs, archivedUntilMs, running, overdue } = of;
+  const { newest, problem, dueAtMs, archivedUntilMs, running, overdue, series, notice } = of;
   return (
     <>
       {problem !== undefined && (
-        <NoticeBox tone={overdue ? "bad" : "warn"} title="The last attempt failed">
+        <NoticeBox tone={overdue ? "bad" : "warn"} title={problemTitleOf(of)}>
           <p>{problem}</p>
           <p>The leader keeps trying. Reads and writes are not affected.</p>
+        </NoticeBox>
+      )}
+      {notice !== undefined && (
+        <NoticeBox tone="warn" title="A new series has started">
+          <p>{notice}</p>
         </NoticeBox>
       )}
       <Facts class="key-facts">
@@ -134,7 +139,8 @@ function DestinationFacts({ of, nowMs }: { readonly of: DestinationStatus; reado
             `Under way, ${Math.floor((100 * running.done) / Math.max(1, running.total))} %`
           )}
         </Fact>
-        {archivedUntilMs !== undefined && (
+        {notice !== undefined && <Fact label="Series">{series}</Fact>}
+        {archivedUntilMs !== undefined && of.unrestorable !== true && (
           <Fact label="Log archived">
             <Time atMs={archivedUntilMs} nowMs={nowMs} />
           </Fact>
@@ -144,9 +150,15 @@ function DestinationFacts({ of, nowMs }: { readonly of: DestinationStatus; reado
   );
 }
 
-function stateOf({ overdue, problem, newest }: DestinationStatus): Html {
+function problemTitleOf({ unrestorable, failing }: DestinationStatus): string {
+  if (unrestorable === true) return "The newest backup cannot be restored";
+  return failing ? "The last attempt failed" : "Old files cannot be removed";
+}
+
+function stateOf({ overdue, unrestorable, failing, newest }: DestinationStatus): Html {
+  if (unrestorable === true) return <State tone="bad">Not restorable</State>;
   if (overdue) return <State tone="bad">Overdue</State>;
-  if (problem !== undefined) return <State tone="warn">Failing</State>;
+  if (failing) return <State tone="warn">Failing</State>;
   return newest === undefined ? (
     <State tone="muted">No backup yet</State>
   ) : (

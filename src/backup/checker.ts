@@ -1,0 +1,85 @@
+/** Checks that the destination still has what a restore of the newest state reads: a backup and the log after it. */
+import { BackupError } from "./backup-error";
+import type { Catalog } from "./catalog";
+import type { Leader } from "./leader";
+import { planRestore, type RestorePlan } from "./restore-plan";
+import { decodeSegment, pathOf, type Segment, segmentBytesMax } from "./segment";
+import type { Survey } from "./series";
+import { readChecked, readWhole } from "./stores/checked";
+
+export const checkIntervalMs = 2 * 60_000;
+/**
+ * Each check may read about this much of the snapshot and of the log. Downloads cost money, so a larger snapshot is
+ * read less often, and a longer log in turns.
+ */
+const bytesPerCheck = 8 * 1024 ** 2;
+const segmentsPerCheck = 100;
+/** A check that a user asks for may read this many times more. */
+const requestedFactor = 8;
+const rereadIntervalMsMax = 24 * 3_600_000;
+
+export class Checker {
+  #snapshotReadAtMs: number;
+  /** The next check reads the segments from this log index on. */
+  #nextIndex = 0;
+
+  constructor(
+    private readonly leader: Leader,
+    private readonly catalog: Catalog,
+  ) {
+    this.#snapshotReadAtMs = leader.monotonicMs();
+  }
+
+  /**
+   * Returns what is missing or damaged, which a new backup fixes. Throws if the destination fails. `archivedIndex` is
+   * the last entry that was archived before the files were listed.
+   */
+  async findLoss(
+    newest: string,
+    files: Pick<Survey, "backups"> & { readonly segments: readonly Segment[] },
+    archivedIndex: number,
+    isRequested: boolean,
+  ): Promise<string | undefined> {
+    const { destination } = this.catalog.store;
+    if (!files.backups.some(({ name }) => name === newest))
+      return `the backup ${newest} is missing from ${destination}, or its manifest is damaged`;
+    try {
+      const plan = planRestore(destination, { ...files, problems: [] }, {});
+      const reachedIndex = plan.segments.at(-1)?.lastIndex ?? plan.backup.appliedIndex;
+      if (reachedIndex < archivedIndex) return `the end of the archived log is missing from ${destination}`;
+      const factor = isRequested ? requestedFactor : 1;
+      await this.#readBackup(plan, factor);
+      await this.#readSegments(plan, factor);
+      return undefined;
+    } catch (error) {
+      if (error instanceof BackupError && error.kind !== "unavailable") return error.message;
+      throw error;
+    }
+  }
+
+  async #readBackup({ backup }: RestorePlan, factor: number): Promise<void> {
+    const { leader, catalog } = this;
+    await catalog.readManifest(`${backup.name}.json`);
+    const intervalMs = Math.min(rereadIntervalMsMax, (backup.bytes / bytesPerCheck) * checkIntervalMs);
+    const isDue = leader.monotonicMs() >= this.#snapshotReadAtMs + intervalMs;
+    if (!isDue && backup.bytes > factor * bytesPerCheck) return;
+    for await (const _ of readChecked(catalog.store, `${backup.name}.db`, backup))
+      if (!leader.isCurrent()) return;
+    this.#snapshotReadAtMs = leader.monotonicMs();
+  }
+
+  async #readSegments({ segments }: RestorePlan, factor: number): Promise<void> {
+    const from = Math.max(
+      0,
+      segments.findIndex(({ firstIndex }) => firstIndex >= this.#nextIndex),
+    );
+    const count = Math.min(segments.length, factor * segmentsPerCheck);
+    for (let done = 0, bytes = 0; done < count && bytes < factor * bytesPerCheck; done++) {
+      const segment = segments[(from + done) % segments.length]!;
+      const file = await readWhole(this.catalog.store, pathOf(segment), segmentBytesMax);
+      await decodeSegment(segment, file);
+      bytes += file.length;
+      this.#nextIndex = segment.firstIndex + 1;
+    }
+  }
+}

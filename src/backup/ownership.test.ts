@@ -1,0 +1,101 @@
+import { expect, test } from "bun:test";
+import { BackupError } from "./backup-error";
+import { spansOf } from "./restore-plan";
+import { TestCluster } from "./test-support";
+
+const hourMs = 3_600_000;
+
+async function started(logInterval: string) {
+  const cluster = new TestCluster();
+  const schedule = { keep: "2", logInterval };
+  const runner = cluster.elect(schedule);
+  for (const _ of [1, 2]) {
+    await runner.backUp();
+    cluster.put("shared");
+    await runner.archive(false);
+  }
+  return { cluster, runner, schedule, series: cluster.progress!.series };
+}
+
+test.each(["off", "1s"])(
+  "a clone that finds the original's files deletes none (log archive: %s)",
+  async (logInterval) => {
+    const { cluster, runner, schedule, series } = await started(logInterval);
+    const clone = cluster.clone();
+    cluster.put("original");
+    await (logInterval === "off" ? runner.backUp() : runner.archive(false));
+    const files = [...cluster.files.keys()];
+    // The clone's log is the longer one, so the indexes alone do not show the fork.
+    const other = clone.elect(schedule);
+    for (let at = 0; at < 20; at++) clone.put("clone");
+    for (let at = 0; at < 4; at++) await other.backUp();
+    expect([...cluster.files.keys()].filter((file) => file.includes(series))).toEqual(files);
+    expect(clone.progress?.notice).toContain("this cluster did not write");
+    expect(clone.warnings).toEqual(["a new series of backups begins"]);
+    expect((await runner.backUp()).series).toBe(series);
+  },
+);
+
+test.each(["backup", "archive", "check"])(
+  "an original that finds a clone's files leaves them at its next %s",
+  async (work) => {
+    const { cluster, runner, schedule, series } = await started("1s");
+    const clone = cluster.clone();
+    const other = clone.elect(schedule);
+    clone.put("clone");
+    await other.archive(false);
+    const files = [...cluster.files.keys()];
+    for (let at = 0; at < 20; at++) cluster.put("original");
+    await (work === "backup"
+      ? runner.backUp()
+      : work === "check"
+        ? runner.check(false)
+        : runner.archive(false));
+    expect(cluster.progress?.notice).toContain(`replaced series ${series}`);
+    await runner.tick();
+    await runner.tick();
+    expect([...cluster.files.keys()].filter((file) => file.includes(series))).toEqual(files);
+    expect(spansOf(await cluster.contents())).toContainEqual(
+      expect.objectContaining({ series: cluster.progress!.series, untilRevision: cluster.state.revision }),
+    );
+  },
+);
+
+test("another cluster's running upload is not removed as a leftover", async () => {
+  const { cluster, runner, series } = await started("off");
+  const upload = `20300101T000001Z-${series}-abcdef.db.part`;
+  cluster.files.set(upload, Buffer.from("half"));
+  cluster.nowMs += hourMs;
+  await runner.backUp();
+  expect(cluster.files.has(upload)).toBe(true);
+});
+
+test("a series of an older release is continued and pruned, also beyond the recent claims", async () => {
+  const { cluster, schedule, series } = await started("1s");
+  const { beganAtMs, newest } = cluster.progress!;
+  cluster.progress = { series, beganAtMs, newest: newest! };
+  const runner = cluster.elect({ ...schedule, keep: "30" });
+  for (let at = 0; at < 35; at++) await runner.backUp();
+  expect((await cluster.contents()).backups.map((backup) => backup.series)).toEqual(Array(30).fill(series));
+});
+
+test("without permission to delete, backups continue after a failed upload", async () => {
+  const { cluster, runner } = await started("off");
+  let failures = 1;
+  cluster.step = (what) => {
+    if (what.startsWith("remove")) throw new BackupError("unavailable", "access denied");
+    if (/^write .*json$/.test(what) && failures-- > 0) throw new BackupError("unavailable", "503");
+  };
+  await expect(runner.backUp()).rejects.toThrow("503");
+  const { name } = await runner.backUp();
+  expect(cluster.health()).toMatchObject({
+    newest: { name },
+    overdue: false,
+    failing: false,
+    problem: "old backups cannot be removed: access denied",
+  });
+  expect(cluster.warnings).toContain("incomplete backups cannot be removed");
+  cluster.step = () => {};
+  await runner.backUp();
+  expect([cluster.files.size, cluster.health().problem]).toEqual([4, undefined]);
+});

@@ -1,0 +1,117 @@
+/** Keeps the replicated `Progress` of one destination, and starts a new series when the current one is not safe to continue. */
+import { BackupError } from "./backup-error";
+import type { Catalog, SeriesFiles } from "./catalog";
+import type { Leader } from "./leader";
+import { newSeries } from "./manifest";
+import { OwnSegments } from "./own-segments";
+import { claimsOf, whyNotOwn, withOrigin } from "./ownership";
+import { Queue } from "./queue";
+import type { Claims, Progress } from "./records";
+import type { Segment } from "./segment";
+
+/** The files of the current series. All its backups were written by this cluster. */
+export interface Survey extends SeriesFiles {
+  readonly series: string;
+  readonly claims: Claims;
+  readonly mountPoint: string | undefined;
+}
+
+export class Series {
+  readonly #saves = new Queue();
+  #segments: OwnSegments | undefined;
+
+  constructor(
+    private readonly leader: Leader,
+    private readonly catalog: Catalog,
+  ) {}
+
+  /** Lists the backups of the current series. Starts a new series first if there is none, or if it is not ours alone. */
+  async survey(): Promise<Survey> {
+    const { leader, catalog } = this;
+    for (;;) {
+      const { series } = await this.confirmedProgress();
+      const mountPoint = await this.requireFolder();
+      const files = await catalog.filesOf(series);
+      // Confirmed after the listing. Otherwise a newer leader's backup would look foreign, and its upload left over.
+      const progress = await this.confirmedProgress();
+      if (progress.series !== series) continue;
+      const reason = whyNotOwn(progress, files.backups, leader.origin, leader.state.appliedIndex);
+      if (reason === undefined)
+        return { ...files, series, claims: claimsOf(progress, files.backups), mountPoint };
+      await this.#begin(series, reason);
+    }
+  }
+
+  ownSegments(series: string): OwnSegments {
+    if (this.#segments?.series !== series)
+      this.#segments = new OwnSegments(this.leader, this.catalog, series);
+    return this.#segments;
+  }
+
+  /** Lists the archived log. If it cannot be continued, starts a new series and returns undefined. */
+  async segments(series: string): Promise<Segment[] | undefined> {
+    const found = await this.ownSegments(series).list();
+    if (typeof found !== "string") return found;
+    await this.#begin(series, found);
+    return undefined;
+  }
+
+  async confirmedProgress(): Promise<Progress> {
+    await this.leader.confirm();
+    if (this.leader.progress() === undefined) await this.#begin(undefined, undefined);
+    return this.leader.progress()!;
+  }
+
+  /**
+   * Creates a folder for its first backup. Later, throws if the folder is gone or unmounted, because backups would then
+   * go to the disk below it. Returns the folder's mount point.
+   */
+  async requireFolder(): Promise<string | undefined> {
+    const { store } = this.catalog;
+    if (store.locate === undefined) return undefined;
+    const { newest, mountPoint: expected } = this.leader.progress() ?? {};
+    const found = await store.locate(newest === undefined && expected === undefined);
+    if (found === undefined) {
+      throw new BackupError(
+        "unavailable",
+        `${store.destination} does not exist on the leader; mount its file system, or create the folder`,
+      );
+    }
+    const isBelow = expected !== found && expected?.startsWith(found === "/" ? found : `${found}/`) === true;
+    // The operator may have moved the backups to another file system.
+    if (!isBelow || (await store.list("")).includes(`${newest?.name}.json`)) return found;
+    throw new BackupError(
+      "unavailable",
+      `${store.destination}: ${expected} is not mounted on the leader; mount it, or remove the folder from the schedule and add it again`,
+    );
+  }
+
+  /** Changes the record, unless another series has started meanwhile. */
+  update(series: string | undefined, change: Partial<Progress>): Promise<void> {
+    return this.#saves.run(async () => {
+      const before = this.leader.progress();
+      if (before === undefined || before.series !== series) return;
+      const after = { ...before, ...change };
+      if (!Bun.deepEquals(before, after)) await this.leader.save(after);
+    });
+  }
+
+  #begin(previous: string | undefined, reason: string | undefined): Promise<void> {
+    const { leader } = this;
+    return this.#saves.run(async () => {
+      const before = leader.progress();
+      if (before?.series !== previous) return;
+      const series = newSeries(leader.rng);
+      await leader.save({
+        series,
+        beganAtMs: leader.wallMs(),
+        beganAtIndex: leader.state.appliedIndex + 1,
+        directories: withOrigin(undefined, leader.origin),
+        mountPoint: before?.mountPoint,
+        notice: reason && `Series ${series} replaced series ${previous}, whose files are kept: ${reason}.`,
+      });
+      if (reason === undefined) leader.report("info", "a new series of backups begins", { series });
+      else leader.report("warn", "a new series of backups begins", { series, previous, reason });
+    });
+  }
+}

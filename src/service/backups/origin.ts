@@ -1,0 +1,29 @@
+/** Reads from the data directory what tells this member apart from a copy of it. */
+import { readdir, readFile, stat } from "node:fs/promises";
+import { join } from "node:path";
+import type { Origin } from "../../backup/leader";
+import { hexId } from "../../ids";
+import type { Member } from "../../member/member";
+import { lockFileName } from "../../storage/lock";
+
+const forcedFileName = "forced-new-cluster";
+
+export async function originOf({ id, options: { dataDirectory } }: Member): Promise<Origin> {
+  const names = await readdir(dataDirectory);
+  // Inode numbers survive a restart, a rename and a remount, but not a copy. Device numbers can change at each boot.
+  // The root directories of volumes all have the same inode number, so the lock file's is used too.
+  const inodes = await Promise.all(
+    [".", ...names.filter((name) => name === lockFileName)].map(
+      async (name) => (await stat(join(dataDirectory, name), { bigint: true })).ino,
+    ),
+  );
+  const marker = names.includes(forcedFileName)
+    ? await readFile(join(dataDirectory, forcedFileName), "utf8")
+    : "";
+  const forcedAtIndex = /\d+/.exec(marker)?.[0];
+  return {
+    member: hexId(id),
+    directory: inodes.join("-"),
+    forcedAtIndex: forcedAtIndex === undefined ? undefined : Number(forcedAtIndex),
+  };
+}
