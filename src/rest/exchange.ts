@@ -42,6 +42,8 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
   /** True if the body of the response is a stream. */
   streaming = false;
   readonly trace = new Trace(performance.now());
+  /** Why the request failed. */
+  problem: Problem | undefined;
   requestBytes = 0;
   answerBytes = 0;
   readonly #calls: PlainCall[] = [];

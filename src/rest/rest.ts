@@ -46,7 +46,7 @@ interface RestOptions {
   readonly requestIdPrefix?: string;
   /** Called when an invariant is violated. The process must then exit. */
   readonly onFatal?: (error: Error) => void;
-  /** Called when a request has ended, successfully or not. Not called for requests that match no operation. */
+  /** Called when a request has ended, successfully or not. Not called for unknown paths and methods. */
   readonly answered?: HttpObserver;
 }
 
@@ -76,6 +76,13 @@ const keyPath = `${basePath}/kv/`;
 
 function onlyReads({ method }: PlainRequest): boolean {
   return method === "GET" || method === "HEAD";
+}
+
+const isRejection = (status: number): boolean => status === 401 || status === 403 || status === 429;
+
+/** An operator who runs `keelson status` without a login must not change the status. */
+function isMonitoring({ target }: PlainRequest): boolean {
+  return target.startsWith(`${basePath}/overview`) || target.startsWith(`${basePath}/activity`);
 }
 
 function isOnlyFrozen(alarms: readonly AlarmMember[]): boolean {
@@ -165,14 +172,25 @@ export class RestApi {
     }
     if (!exchange.streaming) {
       this.#open.delete(exchange);
-      const { operation, trace } = exchange;
-      if (operation !== undefined) {
-        if (typeof answer.body !== "function") exchange.answerBytes = answer.body?.length ?? 0;
-        const durationMs = operation.endless === true ? undefined : performance.now() - trace.startedAtMs;
-        this.#options.answered?.(operation.id, exchange, durationMs, answer.status);
-      }
+      this.#observe(exchange, answer);
     }
     return { ...answer, headers: { ...answer.headers, "x-request-id": exchange.requestId } };
+  }
+
+  #observe(exchange: Exchange, { body, status }: Answer): void {
+    const { operation, trace, problem, plain } = exchange;
+    // Callers are identified before routing, so a request that is rejected there has no operation.
+    const name = operation?.id ?? (isRejection(status) && !isMonitoring(plain) ? "rejected" : undefined);
+    if (name === undefined) return;
+    if (typeof body !== "function") exchange.answerBytes = body?.length ?? 0;
+    // Failed logins are delayed on purpose, so they are not timed.
+    const isTimed = operation !== undefined && operation.endless !== true;
+    const durationMs = isTimed ? performance.now() - trace.startedAtMs : undefined;
+    const failure = problem && {
+      cause: problem.details.cause,
+      hasCredentials: plain.header("authorization") !== undefined,
+    };
+    this.#options.answered?.(name, exchange, durationMs, status, failure);
   }
 
   #requestId(plain: PlainRequest): string {
@@ -279,6 +297,7 @@ export class RestApi {
       const fix = `The data is intact: the cluster is frozen by a migration. ${unfreezeAdvice}`;
       problem = new Problem("corrupt", problem.message, { ...problem.details, fix });
     }
+    exchange.problem = problem;
     if (deniesAccess(problem) || (operation !== undefined && isAudited(operation)))
       this.#report(exchange, problem);
     // If the request was refused before routing, its HTTP method decides whether it counts as a write.

@@ -18,7 +18,7 @@ import { GrpcServer } from "../transport/grpc/server";
 import { createHttpDoor } from "../transport/http/door";
 import { RestApi } from "../rest/rest";
 import { hex16 } from "../ids";
-import { Sampler } from "../service/status/activity/sampler";
+import { hostOf, Sampler } from "../service/status/activity/sampler";
 import { slowRequestMs } from "../service/status/slowness";
 import { rpcMeter } from "./request-meter";
 import { SlowCallLog } from "./slow-calls";
@@ -90,7 +90,15 @@ export async function openClientApis(
     sampler,
     latency: requests,
     slowCalls: new SlowCallLog(options.warningUnaryRequestMs, log),
+    needsLogin: () => access.enabled,
   };
+  ports.onRejected((cause, remote) => sampler.outcomes.failed(cause, { client: hostOf(remote) }));
+  metrics.catalogue.series(
+    "keelson_client_errors_total",
+    "counter",
+    "Failed requests and connections of clients.",
+    () => Array.from(sampler.outcomes.totals, ([cause, value]) => ({ labels: { cause }, value })),
+  );
   const observer = rpcMeter(metrics.grpc, meter);
   const openConnections = (): number => ports.client.connections + (ports.http?.connections ?? 0);
   let stallMs = 0;

@@ -7,11 +7,15 @@ import type { ServerOptions } from "../server-options";
 import type { Logger } from "../log";
 import { reservedFor } from "../transport/connection-room";
 import { type BoundPorts, bindPorts } from "../transport/listener";
+import { formatRemote, type RemoteEnd } from "../transport/remote-address";
 import { tokenOf } from "../transport/http/admin-access";
 import { listenerTls } from "../transport/tls/security";
 import type { TlsDoorOptions } from "../transport/tls/tls-door";
 import type { ServerTls } from "./tls";
 import { messageOf } from "../errors";
+
+/** `remote` is the client's address and port. */
+type RejectionListener = (cause: "tls" | "connection-limit", remote: string) => void;
 
 export interface ServerPorts {
   readonly client: BoundPorts;
@@ -23,6 +27,8 @@ export interface ServerPorts {
    * callers on this machine have access.
    */
   readonly adminToken: string | undefined;
+  /** Sets who is told about connections to the client ports that are rejected before their first request. */
+  onRejected(listener: RejectionListener): void;
   /** Accepts no new connections. Open ones continue. */
   stopAccepting(): void;
   /** Closes the ports and all connections. */
@@ -36,6 +42,7 @@ export async function bindServerPorts(
   tls: ServerTls,
 ): Promise<ServerPorts> {
   const bound: BoundPorts[] = [];
+  let rejected: RejectionListener | undefined;
   const close = async (): Promise<void> => {
     await Promise.all(bound.map((ports) => ports.close()));
   };
@@ -44,11 +51,15 @@ export async function bindServerPorts(
     protocols: TlsDoorOptions["protocols"],
     reserved = 0,
   ): Promise<BoundPorts> => {
+    const tell = (cause: Parameters<RejectionListener>[0], connection: RemoteEnd): void => {
+      if (endpoints !== options.listenMetricsEndpoints) rejected?.(cause, formatRemote(connection));
+    };
     const ports = await bindPorts({
       urls: endpoints.map(({ url }) => url),
       reserved,
       ...listenerTls(tls.client, "client", protocols, log),
       log: (message, fields) => log.warn(message, fields),
+      onLimit: (socket) => tell("connection-limit", socket),
     });
     bound.push(ports);
     return ports;
@@ -64,6 +75,7 @@ export async function bindServerPorts(
       ...(listenMetricsEndpoints.length > 0
         ? { metrics: await bind(listenMetricsEndpoints, ["http/1.1"], reservedFor.metrics) }
         : {}),
+      onRejected: (listener) => void (rejected = listener),
       stopAccepting: () => {
         for (const ports of bound) ports.stopAccepting();
       },

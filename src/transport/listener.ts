@@ -69,6 +69,8 @@ interface PortOptions extends SecurityOptions {
   readonly reserved?: number;
   /** Counts the connections of all ports together. Default: `processRoom`, which the whole process shares. */
   readonly room?: ConnectionRoom;
+  /** Called for each connection that is closed because a limit of connections is reached. */
+  readonly onLimit?: (socket: Socket) => void;
   readonly log?: (message: string, fields: Readonly<Record<string, unknown>>) => void;
 }
 
@@ -256,6 +258,7 @@ class ClientPorts implements BoundPorts, Listener, RoomPort {
     });
     if (!this.#hasRoom()) {
       this.#refused++;
+      this.#options.onLimit?.(socket);
       socket.destroy();
       return;
     }

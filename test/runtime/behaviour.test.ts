@@ -99,15 +99,16 @@ test.if(process.platform === "linux")(
 test("small byte arrays stay inside the heap until subarray is called", async () => {
   const path = program(`
     import { heapStats } from "bun:jsc";
-    const buffers = () => (Bun.gc(true), heapStats().extraMemorySize);
-    const before = buffers();
+    const outsideBytes = () => (Bun.gc(true), heapStats().extraMemorySize);
+    const before = outsideBytes();
     globalThis.arrays = Array.from({ length: 5_000 }, () => new Uint8Array(1_000).slice(1));
-    const copied = buffers() - before;
+    const copied = outsideBytes() - before;
     globalThis.views = arrays.map((array) => array.subarray(1));
-    console.log(JSON.stringify({ copied, viewed: buffers() - before }));
+    console.log(JSON.stringify({ copied, viewed: outsideBytes() - before }));
   `);
   const { copied, viewed } = await Bun.$`${process.execPath} ${path}`.json();
-  expect(viewed - copied).toBeGreaterThan(5_000 * 50);
+  expect(copied).toBeLessThan(1e6);
+  expect(viewed).toBeGreaterThan(4e6);
 }, 60_000);
 
 test("the binding tty_wrap tells terminals from pipes", async () => {

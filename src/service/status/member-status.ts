@@ -20,6 +20,7 @@ import {
   seriesStepMs,
 } from "./series";
 import type { ActivitySources } from "./activity/own-report";
+import { RecentOutcomesShape } from "./activity/outcomes";
 import { methodKinds } from "./activity/sampler";
 import { byBusyTime } from "./activity/tally";
 import { type Pace, PaceShape } from "./slowness";
@@ -114,6 +115,7 @@ export const MemberStatusShape = Type.Object({
   alarms: Type.Array(Type.Object({ type: oneOf("nospace", "corrupt"), member: Type.String() })),
   events: Type.Array(ClusterEventShape),
   pace: Type.Optional(PaceShape),
+  recent: Type.Optional(RecentOutcomesShape),
 });
 export type MemberStatus = Readonly<Static<typeof MemberStatusShape>>;
 
@@ -199,6 +201,8 @@ export class OwnStatus {
   /** The measurements of the last three five-second intervals. `#measurePace` takes the median of each metric. */
   #recent: Figures[] = [];
   #pace: Pace | undefined;
+  /** Cached until the next {@link sample}. */
+  #outcomes: MemberStatus["recent"];
   /** The longest event loop stall since the last point was added to `series`. */
   #stallMs = 0;
   #sampledAtMs = Number.NEGATIVE_INFINITY;
@@ -232,6 +236,7 @@ export class OwnStatus {
       this.#leaderSinceMs = leader === 0n ? undefined : wallMs;
     }
     this.#activity.sampler.tick();
+    this.#outcomes = undefined;
     const stallMs = this.#activity.takeStallMs();
     this.#events.observe(
       {
@@ -276,6 +281,10 @@ export class OwnStatus {
     rate(
       "requestsPerSecond",
       methodKinds.reduce((sum, kind) => sum + byKind[kind], 0),
+    );
+    rate(
+      "errorsPerSecond",
+      this.#activity.sampler.outcomes.totals.values().reduce((sum, count) => sum + count),
     );
     rate("commitsPerSecond", this.#member.status().commit);
     rate("watchEventsPerSecond", hub.stats.eventsSent);
@@ -429,6 +438,7 @@ export class OwnStatus {
       alarms: this.#alarms(),
       events: this.#events.latest.slice(0, eventsTold),
       pace: (this.#pace ??= this.#measurePace()),
+      recent: (this.#outcomes ??= this.#activity.sampler.outcomes.recent()),
     };
   }
 }

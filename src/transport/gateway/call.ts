@@ -224,7 +224,7 @@ export abstract class GatewayCall extends Cancelable implements Call, ClientMeta
     const status = this.statusOf(error);
     if (isDenial(status))
       this.core.admission.member.denied?.(this.bound.method, this, status, this.handled?.request);
-    this.close(status.code);
+    this.close(status.code, status);
     this.writeFailure(status);
     // Discards the rest of the body. Otherwise the connection's next request could not be read.
     this.request.resume();
@@ -243,7 +243,7 @@ export abstract class GatewayCall extends Cancelable implements Call, ClientMeta
    * Ends the call: removes it from all counters, and reports its status to the observer. Returns false if the call had
    * already ended.
    */
-  protected close(code: GrpcCode): boolean {
+  protected close(code: GrpcCode, error?: StoreError): boolean {
     if (this.over) return false;
     this.over = true;
     this.hold(0);
@@ -251,7 +251,7 @@ export abstract class GatewayCall extends Cancelable implements Call, ClientMeta
     this.core.leaderWatch.delete(this);
     if (this.#deadlineTicket !== 0) this.core.deadlines.disarm(this, this.#deadlineTicket);
     const durationMs = (this.#answeredAtMs ?? performance.now()) - this.trace.startedAtMs;
-    this.core.observer.handled?.(this.bound.method, code, durationMs, this.handled, this);
+    this.core.observer.handled?.(this.bound.method, code, durationMs, this.handled, this, error);
     return true;
   }
 

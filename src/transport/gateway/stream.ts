@@ -209,7 +209,7 @@ export class StreamGatewayCall extends GatewayCall implements ServerStream<DescM
     this.hold(0);
     // If the handler has not started yet, the client gets an ordinary error answer instead of a stream.
     if (!this.#began) {
-      if (this.close(status.code)) writeError(this.response, status);
+      if (this.close(status.code, status)) writeError(this.response, status);
       return;
     }
     this.#unreadable = status;

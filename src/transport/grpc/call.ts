@@ -276,13 +276,13 @@ export abstract class GrpcCall extends Cancelable implements Call, StreamReceive
   /** Ends the call with an error status. */
   protected fail(status: StoreError): void {
     if (this.over) return;
-    this.close(status.code);
+    this.close(status.code, status);
     endWithStatus(this.stream, this.head.contentType, status);
     this.connection.wrote();
   }
 
   /** Removes the call from all counters and reports its status to the observer. */
-  protected close(code: GrpcCode): void {
+  protected close(code: GrpcCode, error?: StoreError): void {
     this.over = true;
     if (this.head.hasLeader) this.core.leaderWatch.delete(this);
     const endedAtMs = this.answeredAtMs ?? performance.now();
@@ -296,6 +296,7 @@ export abstract class GrpcCall extends Cancelable implements Call, StreamReceive
       endedAtMs - this.trace.startedAtMs,
       this.handled,
       this,
+      error,
     );
   }
 

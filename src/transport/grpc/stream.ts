@@ -177,8 +177,8 @@ export class StreamCall extends GrpcCall implements ServerStream<DescMessage, De
     super.fail(status);
   }
 
-  protected override close(code: GrpcCode): void {
-    super.close(code);
+  protected override close(code: GrpcCode, error?: StoreError): void {
+    super.close(code, error);
     this.onDrain();
   }
 
