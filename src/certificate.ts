@@ -26,7 +26,14 @@ export interface CertificateRequest {
   readonly uses: readonly ("server" | "client" | "authority")[];
   readonly from: Date;
   readonly until: Date;
+  /** How many intermediates may follow a CA. Default: none. */
+  readonly pathLength?: number;
+  /** A text that tools show with the certificate. ASCII only. */
+  readonly comment?: string;
 }
+
+/** The comment in client certificates of `keelson certs`. The peer port rejects a certificate that has it. */
+export const clientOnlyComment = "Keelson client certificate, not valid for members";
 
 const oid = {
   commonName: objectId("2.5.4.3"),
@@ -36,6 +43,7 @@ const oid = {
   basicConstraints: objectId("2.5.29.19"),
   authorityKeyId: objectId("2.5.29.35"),
   extendedKeyUsage: objectId("2.5.29.37"),
+  comment: objectId("2.16.840.1.113730.1.13"),
   server: objectId("1.3.6.1.5.5.7.3.1"),
   client: objectId("1.3.6.1.5.5.7.3.2"),
   ecdsaWithSha256: objectId("1.2.840.10045.4.3.2"),
@@ -69,7 +77,7 @@ function newKey(): string {
  * key is neither EC nor RSA.
  */
 export function signCertificate(
-  { commonName, hosts = [], uses, from, until }: CertificateRequest,
+  { commonName, hosts = [], uses, from, until, pathLength = 0, comment }: CertificateRequest,
   ownerKey: KeyObject,
   issuer: Pick<CertificatePair, "key"> & Partial<CertificatePair>,
 ): string {
@@ -82,7 +90,7 @@ export function signCertificate(
   const extensions = [
     extension(
       oid.basicConstraints,
-      isAuthority ? sequence(critical, der(derTag.integer, Buffer.of(0))) : sequence(),
+      isAuthority ? sequence(critical, der(derTag.integer, Buffer.of(pathLength))) : sequence(),
       critical,
     ),
     // Key usage bits, from the left: keyCertSign (5) and cRLSign (6) for a CA, otherwise digitalSignature (0).
@@ -102,6 +110,7 @@ export function signCertificate(
           ),
         ]),
     ...(hosts.length === 0 ? [] : [extension(oid.subjectAltName, sequence(...hosts.map(hostName)))]),
+    ...(comment === undefined ? [] : [extension(oid.comment, der(derTag.ia5String, Buffer.from(comment)))]),
   ];
   const signingKey = createPrivateKey(issuer.key);
   const algorithm = algorithmOf(signingKey);
@@ -151,7 +160,7 @@ function hostName(host: string): Buffer {
 }
 
 /** The 4 or 16 bytes of an IP address. */
-function addressBytes(address: string): Buffer {
+export function addressBytes(address: string): Buffer {
   if (isIP(address) === 4) return Buffer.from(address.split(".").map(Number));
   // The URL parser normalises IPv6 addresses: an embedded IPv4 part, as in ::ffff:1.2.3.4, becomes hexadecimal.
   const [left = "", right] = new URL(`http://[${address}]`).hostname.slice(1, -1).split("::");
@@ -180,7 +189,7 @@ function identityOf(certificate: string): { subject: Buffer; keyId: Buffer | und
   };
 }
 
-function pem(label: string, bytes: Buffer): string {
+export function pem(label: string, bytes: Buffer): string {
   const lines = bytes.toString("base64").match(/.{1,64}/g)!;
   return `-----BEGIN ${label}-----\n${lines.join("\n")}\n-----END ${label}-----\n`;
 }

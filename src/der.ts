@@ -16,6 +16,7 @@ export const derTag = {
   octetString: 0x04,
   objectId: 0x06,
   utf8String: 0x0c,
+  ia5String: 0x16,
   utcTime: 0x17,
   generalizedTime: 0x18,
   sequence: 0x30,

@@ -7,6 +7,7 @@ import { connect as connectTls, type TLSSocket } from "node:tls";
 import type { Place } from "./place";
 import { lookup } from "./names";
 import type { TlsOptions } from "./tls";
+import { handshakeOptions, serverProblem } from "./x509/handshake";
 
 export { isSecure, type Place, placeOf } from "./place";
 export type { Target } from "./fast-socket";
@@ -28,8 +29,24 @@ function leavingFrom(localAddress: string | undefined, host: string) {
   return localAddress === undefined || isOther ? {} : { localAddress, family };
 }
 
-/** Opens a TLS socket for HTTP/2. The socket is ready once it emits "secureConnect". */
-export function openSecureSocket(place: Place, tls: TlsOptions, localAddress?: string): TLSSocket {
+interface SecureSocketOptions {
+  readonly localAddress?: string | undefined;
+  /** An open connection to the server through a proxy. */
+  readonly tunnel?: Socket | undefined;
+  /** Replaces the "error" event for a rejected certificate. The function must close the socket. */
+  readonly rejected?: (error: Error) => void;
+}
+
+/**
+ * Opens a TLS socket, by default for HTTP/2. Calls `verified` once the server's certificate has passed; otherwise the
+ * socket emits "error". Nothing may be written before `verified` is called.
+ */
+export function openSecureSocket(
+  place: Place,
+  tls: TlsOptions,
+  verified: () => void,
+  { localAddress, tunnel, rejected }: SecureSocketOptions = {},
+): TLSSocket {
   const server =
     "path" in place
       ? { ...place, host: "localhost" }
@@ -39,6 +56,14 @@ export function openSecureSocket(place: Place, tls: TlsOptions, localAddress?: s
     ...(isIP(server.host) === 0 ? { servername: server.host } : {}),
     ALPNProtocols: ["h2"],
     ...tls,
+    ...handshakeOptions,
+    ...(tunnel && { socket: tunnel }),
+  });
+  socket.once("secureConnect", () => {
+    const problem = serverProblem(socket.getPeerCertificate(true), server.host, tls);
+    if (problem === undefined) verified();
+    else if (rejected === undefined) socket.destroy(problem);
+    else rejected(problem);
   });
   socket.setNoDelay(true);
   return socket;

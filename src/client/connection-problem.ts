@@ -33,6 +33,9 @@ export function connectionProblem(error: unknown, url: string): string {
   if (code === "ERR_TLS_CERT_ALTNAME_INVALID") {
     return "the server's certificate is for other hosts; use one of them, or renew it with this one";
   }
+  if (message.includes("KEY_USAGE_BIT_INCORRECT")) {
+    return "the server's certificate lacks the key usage digitalSignature; reissue it with that usage";
+  }
   if (code === "EPROTO" || code.startsWith("ERR_SSL_")) {
     return (
       "the TLS handshake failed; the server may want a certificate that it trusts (--cert and --key), " +

@@ -5,8 +5,8 @@
 import { isIP } from "node:net";
 
 import { socketPathOf } from "../socket-url";
-import { isSecure } from "./place";
-import { type ClientTls, readClientTls } from "./tls";
+import { isSecure, placeOf } from "./place";
+import type { ClientTls } from "./tls";
 
 /**
  * Sends a request to a member, never through a proxy. `endpoint` is its URL (http, https, unix, unixs), `path`
@@ -18,17 +18,28 @@ export async function fetchMember(
   init: RequestInit = {},
   tls: ClientTls = {},
 ): Promise<Response> {
-  const secured = securedBy(endpoint, init, tls);
+  if (isSecure(endpoint)) return fetchSecurely(endpoint, path, init, tls, false);
   const unix = socketPathOf(endpoint);
-  const scheme = isSecure(endpoint) ? "https" : "http";
-  if (unix !== undefined) return fetch(`${scheme}://localhost${path}`, { ...secured, unix });
-  return fetch(endpoint.replace(/\/$/, "") + path, { ...secured, proxy: false });
+  if (unix !== undefined) return fetch(`http://localhost${path}`, { ...init, unix });
+  return fetch(endpoint.replace(/\/$/, "") + path, { ...init, proxy: false });
 }
 
-function securedBy(endpoint: string, init: RequestInit, tls: ClientTls): RequestInit {
-  if (!isSecure(endpoint)) return init;
-  const secured: BunFetchRequestInit = { ...init, tls: readClientTls(tls) };
-  return secured;
+async function fetchSecurely(
+  endpoint: string,
+  path: string,
+  init: RequestInit,
+  tls: ClientTls,
+  mayUseProxy: boolean,
+): Promise<Response> {
+  // Loaded here, because a health check without TLS starts faster without them.
+  const [{ httpsProxyFor, secureFetch }, { readClientTls }] = await Promise.all([
+    import("./secure-fetch"),
+    import("./tls"),
+  ]);
+  const base = socketPathOf(endpoint) === undefined ? endpoint.replace(/\/$/, "") : "https://localhost";
+  const url = new URL(base + path);
+  const proxy = mayUseProxy ? httpsProxyFor(url) : undefined;
+  return secureFetch(url, placeOf(endpoint), init, readClientTls(tls), proxy);
 }
 
 /**
@@ -43,7 +54,8 @@ export async function fetchServer(
 ): Promise<Response> {
   if (socketPathOf(endpoint) !== undefined || isThisMachine(new URL(endpoint).hostname))
     return fetchMember(endpoint, path, init, tls);
-  return fetch(endpoint.replace(/\/$/, "") + path, securedBy(endpoint, init, tls));
+  if (isSecure(endpoint)) return fetchSecurely(endpoint, path, init, tls, true);
+  return fetch(endpoint.replace(/\/$/, "") + path, init);
 }
 
 /**

@@ -1,6 +1,7 @@
 /** Opens native Bun sockets to servers. */
-import type { SocketHandler } from "bun";
+import type { Socket, SocketHandler } from "bun";
 import type { TlsOptions } from "./tls";
+import type { SentCertificate } from "./x509/handshake";
 
 /** A server to connect to. */
 export interface Target {
@@ -13,13 +14,43 @@ export interface Target {
   readonly tls?: TlsOptions;
 }
 
+interface Handlers extends Omit<SocketHandler<undefined>, "handshake" | "error"> {
+  /** Also called for a failed handshake or a rejected certificate. The handler must stop using the socket. */
+  error(socket: Socket, error: Error): void;
+}
+
 /**
  * Opens a native Bun socket for HTTP/2. Writing to it is cheaper than writing to a `node:net` socket. If the host does
- * not answer, the promise stays pending for minutes.
+ * not answer, the promise stays pending for minutes. The server is verified before `data` is first called, so nothing
+ * confidential may be written until then.
  */
-export function openFastSocket({ host, port, path, secure, tls }: Target, socket: SocketHandler<undefined>) {
-  const secured = secure && { tls: { serverName: host, ALPNProtocols: Buffer.from("\u0002h2"), ...tls } };
+export async function openFastSocket(target: Target, handlers: Handlers) {
+  const { host, port, path, secure } = target;
+  const options = secure ? await secured(target, handlers) : { socket: handlers };
   return path === undefined
-    ? Bun.connect({ hostname: host, port, ...secured, socket })
-    : Bun.connect({ unix: path, ...secured, socket });
+    ? Bun.connect({ hostname: host, port, ...options })
+    : Bun.connect({ unix: path, ...options });
+}
+
+async function secured({ host, tls = { rejectUnauthorized: true } }: Target, handlers: Handlers) {
+  // Loaded here, because commands without TLS start faster without it.
+  const { handshakeOptions, serverProblem } = await import("./x509/handshake");
+  let isVerified = false;
+  const socket: SocketHandler<undefined> = {
+    ...handlers,
+    handshake(opened, _success, error) {
+      // Other errors are the runtime's opinion of the certificate, which does not count.
+      const isBroken = error !== null && /^(?:E[A-Z]+|ERR_SSL_\w+)$/.test(String(Object(error).code));
+      // Unlike in `node:tls`, the argument means "abbreviated".
+      const sent = opened as unknown as { getPeerCertificate(abbreviated: boolean): SentCertificate };
+      const problem = isBroken ? error : serverProblem(sent.getPeerCertificate(false), host, tls);
+      if (problem === undefined) isVerified = true;
+      else handlers.error(opened, problem);
+    },
+    data(opened, chunk) {
+      if (isVerified) void handlers.data?.(opened, chunk);
+    },
+  };
+  const ALPNProtocols = Buffer.from("\u0002h2");
+  return { socket, tls: { serverName: host, ...tls, ...handshakeOptions, ALPNProtocols } };
 }

@@ -1,5 +1,6 @@
 /** Makes one gRPC call to a member's client port. A new member uses this to join the cluster. */
 import { type ClientHttp2Session, connect, constants } from "node:http2";
+import type { Socket } from "node:net";
 import { fromBinary, toBinary, type DescMethodUnary, type MessageShape } from "@bufbuild/protobuf";
 import { GrpcCode, StoreError } from "../errors";
 import { isSecure, openSecureSocket, openSocket, placeOf } from "./connect";
@@ -25,6 +26,7 @@ export function callMember<Method extends DescMethodUnary>(
 ): Promise<MessageShape<Method["output"]>> {
   const { promise, resolve, reject } = Promise.withResolvers<MessageShape<Method["output"]>>();
   let session: ClientHttp2Session | undefined;
+  let socket: Socket | undefined;
   const lost = (reason: string) => {
     reject(new StoreError(GrpcCode.unavailable, reason, false));
   };
@@ -35,15 +37,14 @@ export function callMember<Method extends DescMethodUnary>(
   const settled = promise.finally(() => {
     clearTimeout(timer);
     session?.destroy();
+    socket?.destroy();
   });
-  try {
+  const failed = (error: Error) => lost(isSecure(url) ? connectionProblem(error, url) : error.message);
+  const send = (): void => {
     const scheme = isSecure(url) ? "https" : "http";
     const authority = socketPathOf(url) === undefined ? url : `${scheme}://localhost`;
-    const socket = isSecure(url)
-      ? openSecureSocket(placeOf(url), readClientTls(tls))
-      : openSocket(placeOf(url));
-    session = connect(authority, { createConnection: () => socket });
-    session.on("error", (error) => lost(isSecure(url) ? connectionProblem(error, url) : error.message));
+    session = connect(authority, { createConnection: () => socket! });
+    session.on("error", failed);
     session.on("close", () => lost("the connection was closed"));
     const stream = session.request({
       [constants.HTTP2_HEADER_METHOD]: "POST",
@@ -81,8 +82,21 @@ export function callMember<Method extends DescMethodUnary>(
     frame.writeUInt32BE(body.length, 1);
     frame.set(body, frameHeaderBytes);
     stream.end(frame);
-  } catch (error) {
-    lost(String(error));
-  }
+  };
+  const attempt = (step: () => void): void => {
+    try {
+      step();
+    } catch (error) {
+      lost(String(error));
+    }
+  };
+  attempt(() => {
+    // The request carries a token or a password, so it waits until the server is verified.
+    socket = isSecure(url)
+      ? openSecureSocket(placeOf(url), readClientTls(tls), () => attempt(send))
+      : openSocket(placeOf(url));
+    socket.on("error", failed);
+    if (!isSecure(url)) send();
+  });
   return settled;
 }

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createSecureServer, type Http2SecureServer, type ServerHttp2Stream } from "node:http2";
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
@@ -83,15 +83,16 @@ test("another name is accepted when it is the one asked for, or when nothing is 
 
 test("files are read for each connection", () => {
   const settings = { caFile: file("changing.crt"), serverName: "store.example" };
-  writeFileSync(settings.caFile, "-----BEGIN CERTIFICATE----- 1");
-  expect(readClientTls(settings)).toMatchObject({ ca: "-----BEGIN CERTIFICATE----- 1" });
-  writeFileSync(settings.caFile, "-----BEGIN CERTIFICATE----- 2");
-  expect(readClientTls(settings)).toMatchObject({ ca: "-----BEGIN CERTIFICATE----- 2" });
+  for (const name of ["ca.crt", "client.crt"]) {
+    const ca = readFileSync(file(name), "utf8");
+    writeFileSync(settings.caFile, ca);
+    expect(readClientTls(settings)).toMatchObject({ ca });
+  }
 });
 
 test("files are read as editors save them", () => {
-  const text = "-----BEGIN CERTIFICATE-----\n";
-  writeFileSync(file("marked.crt"), `\ufeff${text.replace("\n", "\r\n")}`);
+  const text = readFileSync(file("ca.crt"), "utf8");
+  writeFileSync(file("marked.crt"), `\ufeff${text.replaceAll("\n", "\r\n")}`);
   writeFileSync(file("wide.crt"), Buffer.from(`\ufeff${text}`, "utf16le"));
   for (const name of ["marked.crt", "wide.crt"])
     expect(readClientTls({ caFile: file(name) })).toMatchObject({ ca: text });

@@ -2,9 +2,12 @@
  * TLS settings for outgoing connections. The files are read again for each connection, so renewed certificates take
  * effect at once.
  */
-import { readFileSync } from "node:fs";
 import { isIP } from "node:net";
-import { readSavedText } from "../saved-text";
+import { coverFor, keyUsageFix, lacksDigitalSignature } from "./x509/key-usage";
+import type { Certificate } from "./x509/parse";
+import { certificatesPem, readCertificates, readPem, readPrivateKey } from "./x509/pem";
+
+export { readPem } from "./x509/pem";
 
 /** The TLS settings of a client. Their names follow etcdctl's. */
 export interface ClientTls {
@@ -17,9 +20,11 @@ export interface ClientTls {
   readonly insecureSkipVerify?: boolean | undefined;
   /** The name that the server's certificate must have. Default: the host being connected to. */
   readonly serverName?: string | undefined;
+  /** Set when one member connects to the peer port of another. */
+  readonly isMember?: boolean;
 }
 
-/** Options for `tls.connect` and `http2.connect`, and for the option `tls` of `fetch`. */
+/** Options for `openSecureSocket` and `openFastSocket`. They are plain data, so they can be sent to a Worker. */
 export interface TlsOptions {
   readonly ca?: string;
   readonly cert?: string;
@@ -31,39 +36,61 @@ export interface TlsOptions {
   /** `node:tls` reads `servername`, and Bun reads `serverName`. */
   readonly servername?: string;
   readonly serverName?: string;
+  /** The name or IP address that the server's certificate must have. Default: the host being connected to. */
+  readonly verifiedName?: string;
+  readonly isMember?: boolean;
+  readonly ALPNProtocols?: string[];
 }
 
 /** Loads the PEM files that `tls` names. On failure, throws an error that names the file. */
 export function readClientTls(tls: ClientTls): TlsOptions {
-  const { caFile, certFile, keyFile, insecureSkipVerify = false, serverName } = tls;
+  const { caFile, certFile, keyFile, insecureSkipVerify = false, serverName, isMember = false } = tls;
   if ((certFile === undefined) !== (keyFile === undefined)) {
     throw new Error("a client certificate needs both files, the certificate and its key");
   }
   return {
     rejectUnauthorized: !insecureSkipVerify,
-    ...(caFile === undefined ? {} : { ca: readPem(caFile) }),
-    ...(certFile === undefined ? {} : { cert: readPem(certFile) }),
-    ...(keyFile === undefined ? {} : { key: readPem(keyFile) }),
+    ...(caFile !== undefined && { ca: readCaFile(caFile) }),
+    ...(certFile !== undefined && readKeyPair(certFile, keyFile!, isMember).texts),
+    ...(isMember && { isMember }),
+    ...(serverName !== undefined && { verifiedName: serverName }),
     // The server name is sent as SNI, which does not allow IP addresses.
     ...(serverName === undefined || isIP(serverName) !== 0 ? {} : { servername: serverName, serverName }),
   };
 }
 
-/** Reads a PEM file with certificates or a key. On failure, throws an error that names the file. */
-export function readPem(path: string): string {
-  let bytes: Buffer;
-  try {
-    bytes = readFileSync(path);
-  } catch (error) {
-    const { code = String(error) } = error as NodeJS.ErrnoException;
-    throw new Error(`cannot read ${path} (${code})`, { cause: error });
+/** The last CA file that was parsed. A bundle is read for each connection, and can hold hundreds of certificates. */
+let lastCaFile: { readonly text: string; readonly ca: string } | undefined;
+
+function readCaFile(path: string): string {
+  const text = readPem(path);
+  if (text !== lastCaFile?.text) lastCaFile = { text, ca: certificatesPem(readCertificates(path)) };
+  return lastCaFile.ca;
+}
+
+interface KeyPair {
+  readonly chain: readonly Certificate[];
+  /** The options for the runtime. */
+  readonly texts: { readonly cert: string; readonly key: string };
+}
+
+/** Reads a certificate chain and its key. On failure, throws an error that names the file and the cause. */
+export function readKeyPair(certFile: string, keyFile: string, isMember: boolean): KeyPair {
+  const chain = readCertificates(certFile);
+  const leaf = chain[0]!;
+  const key = readPrivateKey(keyFile);
+  if (!leaf.x509.checkPrivateKey(key)) {
+    throw new Error(`cannot use ${certFile} with ${keyFile}: the key belongs to another certificate`);
   }
-  try {
-    // Bun finds nothing in PEM text that is indented or has a byte-order mark, so strip both.
-    const text = readSavedText(bytes).replaceAll(/^[ \t]+/gm, "");
-    if (text.includes("-----BEGIN ")) return text;
-  } catch {
-    // The file is binary, for example a DER certificate. The error below covers this case.
+  const type = key.asymmetricKeyType;
+  // The runtime does not even load an ECDSA certificate that lacks the bit.
+  if (!isMember && type === "ec" && lacksDigitalSignature(leaf)) {
+    throw new Error(`cannot use ${certFile}: it lacks the key usage digitalSignature; ${keyUsageFix}`);
   }
-  throw new Error(`${path} holds nothing in PEM form`);
+  const cover = isMember && type !== "ed25519" ? coverFor(leaf, key) : "";
+  const texts = {
+    cert: cover + certificatesPem(chain),
+    key: String(key.export({ type: "pkcs8", format: "pem" })),
+  };
+  return { chain, texts };
 }

@@ -5,6 +5,7 @@ import { hasMember } from "../member/data-directory";
 import { systemDisk } from "../storage/disk";
 import { silentLogger } from "../log";
 import type { ServerOptions } from "../server-options";
+import { sharedCaFix, sharedCaRisk } from "../transport/tls/own-problems";
 import { TlsFiles } from "../transport/tls/tls-files";
 import { type FlagName, logStreams } from "./flags";
 import { readTokenFile } from "./token-file";
@@ -28,14 +29,16 @@ const processOutput: CheckOutput = {
 
 /** Shows the settings. Returns the exit code, which is 2 when a start with these settings would fail. */
 export function showSettings(check: Check, output: CheckOutput = processOutput): number {
-  const { options, warnings, json } = check;
+  const { options, json } = check;
+  const files = checkFiles(options);
+  const warnings = [...check.warnings, ...files.warnings];
   const settings = Object.entries(options.effectiveFlags).map(([name, value]) => ({
     name,
     value,
     from: options.settingOrigins[name] ?? "default",
   }));
   // A member with data ignores the flags for a first start, so errors in them do not matter.
-  const problem = (hasData(options) ? undefined : options.beginningProblem) ?? fileProblem(options);
+  const problem = (hasData(options) ? undefined : options.beginningProblem) ?? files.problem;
   if (json) output.out(`${JSON.stringify({ settings, warnings, ...(problem && { problem }) })}\n`);
   else {
     const width = (texts: readonly string[]): number => Math.max(...texts.map((text) => text.length));
@@ -52,24 +55,38 @@ export function showSettings(check: Check, output: CheckOutput = processOutput):
   return 2;
 }
 
-/** Checks the files that the settings refer to. Returns the first problem that would make a start fail. */
-function fileProblem(options: ServerOptions): string | undefined {
-  const { adminTokenFile, logOutputs, logRotation, settingOrigins, clientTls, peerTls } = options;
+/** Checks the files that the settings refer to. `problem` is the first one that would make a start fail. */
+function checkFiles(options: ServerOptions): { problem?: string; warnings: readonly string[] } {
+  const { adminTokenFile, logOutputs, logRotation, settingOrigins } = options;
   const shownAs = (name: FlagName): string => settingOrigins[name] ?? `--${name}`;
   // With log rotation, the server creates the missing folder itself.
   const files = logRotation === undefined ? logOutputs.filter((output) => !logStreams.has(output)) : [];
   const homeless = files.find((file) => !existsSync(dirname(file)));
-  if (homeless !== undefined) return `${shownAs("log-outputs")}: ${homeless}: its folder does not exist`;
+  if (homeless !== undefined) {
+    return { problem: `${shownAs("log-outputs")}: ${homeless}: its folder does not exist`, warnings: [] };
+  }
   try {
     if (adminTokenFile !== undefined) readTokenFile(adminTokenFile, shownAs("admin-token-file"));
-    for (const tls of [clientTls, peerTls]) {
-      // Self-signed certificates are not checked, because the server generates them when it starts.
-      if (tls !== undefined && tls.selfSigned === undefined) new TlsFiles(tls, silentLogger).current();
-    }
+    return { warnings: certificateWarnings(options) };
   } catch (error) {
-    return (error as Error).message;
+    return { problem: (error as Error).message, warnings: [] };
   }
-  return undefined;
+}
+
+/** Throws if a certificate, key, CA or CRL file cannot be used. */
+function certificateWarnings(options: ServerOptions): string[] {
+  const [client, peer] = (["client", "peer"] as const).map((kind) => {
+    const tls = options[`${kind}Tls`];
+    // Self-signed certificates are not checked, because the server generates them when it starts.
+    return tls === undefined || tls.selfSigned !== undefined
+      ? undefined
+      : new TlsFiles(tls, silentLogger, kind);
+  });
+  const risk = sharedCaRisk(client, peer);
+  return [
+    ...[client, peer].flatMap((files) => files?.current().warnings ?? []),
+    ...(risk === undefined ? [] : [`${risk} ${sharedCaFix}`]),
+  ];
 }
 
 function hasData({ dataDirectory, walDirectory }: ServerOptions): boolean {

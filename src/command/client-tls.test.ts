@@ -131,7 +131,7 @@ describe("files", () => {
       "a certificate in place of the key",
       flags("ca.crt", "client.crt", "client.crt"),
       "--key: ",
-      "holds no private key without a password",
+      "holds no private key in PEM form",
     ],
   ])("%s", (_, given, begin, part) => {
     const read = () => settingsOf(given);

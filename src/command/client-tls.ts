@@ -1,8 +1,10 @@
 /** The TLS settings of Keelson's client commands. They use the same flags and environment variables as etcdctl. */
-import { createPrivateKey, X509Certificate } from "node:crypto";
 import { statSync } from "node:fs";
 import { isSecure } from "../client/place";
-import { type ClientTls, readPem } from "../client/tls";
+import type { ClientTls } from "../client/tls";
+import { keyUsageFix, lacksDigitalSignature } from "../client/x509/key-usage";
+import { readCertificates, readPrivateKey } from "../client/x509/pem";
+import { messageOf } from "../errors";
 import { boolean } from "./flag-types";
 import { BadUsage, inPlace, type Setting } from "./bad-usage";
 
@@ -54,7 +56,7 @@ export class ClientTlsSettings {
    * expired certificate or a world-readable key.
    */
   checked(warn: (line: string) => void): ClientTls {
-    if (this.#authority !== undefined) certificateIn(this.#authority);
+    if (this.#authority !== undefined) readIn(this.#authority, readCertificates);
     if (this.#certificate !== undefined || this.#key !== undefined)
       checkPair(this.#certificate, this.#key, warn);
     return {
@@ -74,20 +76,18 @@ function checkPair(
   if (certificate === undefined)
     throw new BadUsage(`${key!.shownAs} needs --cert, the certificate of the key`);
   if (key === undefined) throw new BadUsage(`${certificate.shownAs} needs --key, the key of the certificate`);
-  const own = certificateIn(certificate);
-  let matches: boolean;
-  try {
-    matches = own.checkPrivateKey(createPrivateKey(contentOf(key)));
-  } catch (error) {
-    if (error instanceof BadUsage) throw error;
-    throw new BadUsage(`${key.shownAs}: ${key.text} holds no private key without a password`);
-  }
-  if (!matches) {
+  const own = readIn(certificate, readCertificates)[0]!;
+  if (!own.x509.checkPrivateKey(readIn(key, readPrivateKey))) {
     throw new BadUsage(
       `${key.shownAs}: ${key.text} is not the key of ${certificate.text}; give both of one pair`,
     );
   }
-  const end = new Date(own.validTo);
+  if (lacksDigitalSignature(own)) {
+    warn(
+      `${certificate.shownAs}: ${certificate.text} lacks the key usage digitalSignature, which Keelson servers require; ${keyUsageFix}`,
+    );
+  }
+  const end = new Date(own.notAfterMs);
   if (end.getTime() < Date.now()) {
     const day = end.toISOString().slice(0, 10);
     warn(`${certificate.shownAs}: ${certificate.text} expired on ${day}; renew it`);
@@ -97,19 +97,10 @@ function checkPair(
   }
 }
 
-function certificateIn(setting: Setting): X509Certificate {
-  const content = contentOf(setting);
+function readIn<Content>({ text, shownAs }: Setting, read: (path: string) => Content): Content {
   try {
-    return new X509Certificate(content);
-  } catch {
-    throw new BadUsage(`${setting.shownAs}: ${setting.text} holds no certificate`);
-  }
-}
-
-function contentOf({ text, shownAs }: Setting): string {
-  try {
-    return readPem(text);
+    return read(text);
   } catch (error) {
-    throw new BadUsage(`${shownAs}: ${error instanceof Error ? error.message : String(error)}`);
+    throw new BadUsage(`${shownAs}: ${messageOf(error)}`);
   }
 }

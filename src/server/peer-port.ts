@@ -91,7 +91,7 @@ export function beginningIo(options: ServerOptions, log: Logger, disk: Disk): Be
   const report = (message: string, fields: Readonly<Record<string, unknown>>) => log.info(message, fields);
   const addresses = async (host: string) => (await names.addresses(host)).map(({ address }) => address);
   const { discoverySrv, name, initialAdvertisePeerUrls: peerUrls } = options;
-  const [joinTls, peerTls] = [joinTlsOf(options), clientTlsOf(options.peerTls)];
+  const [joinTls, peerTls] = [joinTlsOf(options), { ...clientTlsOf(options.peerTls), isMember: true }];
   let discovered: ReturnType<typeof discoverMembers> | undefined;
   const findInitialCluster =
     discoverySrv === undefined

@@ -3,6 +3,8 @@ import type { ServerOptions, TlsSettings } from "../server-options";
 import type { Logger } from "../log";
 import type { Metrics } from "../metrics/metrics";
 import { keepOwnCertificate } from "../transport/tls/own-certificate";
+import { sharedCaFix, sharedCaRisk } from "../transport/tls/own-problems";
+import type { EndpointKind } from "../transport/tls/rejections";
 import { TlsFiles } from "../transport/tls/tls-files";
 
 const dayMs = 86_400_000;
@@ -20,12 +22,12 @@ export interface ServerTls {
 /** Reads all certificates. Throws an error with the name of the file when one cannot be used. */
 export function openTls(options: ServerOptions, log: Logger): ServerTls {
   const { clientTls, peerTls } = options;
-  const open = (settings: TlsSettings | undefined): TlsFiles | undefined => {
+  const open = (settings: TlsSettings | undefined, kind: EndpointKind): TlsFiles | undefined => {
     if (settings === undefined) return undefined;
     keepOwnCertificate(settings);
-    return new TlsFiles(settings, log);
+    return new TlsFiles(settings, log, kind);
   };
-  const [client, peer] = [open(clientTls), open(peerTls)];
+  const [client, peer] = [open(clientTls, "client"), open(peerTls, "peer")];
   const expiries = () =>
     Object.entries({ client, peer }).flatMap(([endpoint, files]) =>
       (files?.current().expiries ?? []).map(({ file, atMs }) => ({
@@ -35,7 +37,9 @@ export function openTls(options: ServerOptions, log: Logger): ServerTls {
         days: (atMs - Date.now()) / dayMs,
       })),
     );
-  const warnOfEnds = (): void => {
+  const warn = (): void => {
+    const risk = sharedCaRisk(client, peer);
+    if (risk !== undefined) log.warn("SECURITY: clients and members share a CA", { risk, fix: sharedCaFix });
     // The Map removes duplicates, because client and peer TLS often use the same files.
     for (const [file, days] of new Map(expiries().map((one) => [one.file, one.days]))) {
       if (days > warningDays) continue;
@@ -50,10 +54,10 @@ export function openTls(options: ServerOptions, log: Logger): ServerTls {
       // The disk may be full. The old certificate stays in use, and renewal is retried the next day.
       log.warn("could not renew the certificate that this member makes itself", { error: String(error) });
     }
-    warnOfEnds();
+    warn();
   };
   if (client !== undefined || peer !== undefined) {
-    warnOfEnds();
+    warn();
     setInterval(check, dayMs).unref();
   }
   return {

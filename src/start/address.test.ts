@@ -10,6 +10,8 @@ interface Place {
   readonly given?: readonly string[];
   /** URLs at which the member can be reached from its own machine. */
   readonly here?: readonly string[];
+  /** Why the TLS handshake fails at all other URLs. */
+  readonly tlsProblem?: string;
   readonly dialed?: boolean;
   readonly others?: readonly string[];
   /** Errors with which the cluster refuses the first attempts to change the address. */
@@ -43,14 +45,26 @@ async function settled(place: Place) {
   await keepAddress(fake, given, {
     isDialed: () => dialed,
     ownUrls: () => ["http://10.0.0.1:1"],
-    leadsHere: async (url) => here.includes(url),
-    report: (level, _message, { toChange }) => void said.push(`${level} ${String(toChange ?? "")}`.trim()),
+    leadsHere: async (url) =>
+      here.includes(url) || (place.tlsProblem !== undefined && { tlsProblem: place.tlsProblem }),
+    report: (level, _message, { toChange, error }) =>
+      void said.push(`${level} ${String(toChange ?? error ?? "")}`.trim()),
   });
   return { published, said };
 }
 
 const old = ["http://old:1"];
 const now = ["http://now:1"];
+
+test("a rejected peer certificate is not blamed on the peer URL", async () => {
+  const tlsProblem = "x509: certificate signed by unknown authority";
+  expect(await settled({ known: old, given: old, tlsProblem })).toEqual({
+    published: [],
+    said: [`warn ${tlsProblem}`],
+  });
+  // Another machine, with another certificate, may have taken over the old address.
+  expect((await settled({ known: old, given: now, here: now, tlsProblem })).published).toEqual(now);
+});
 
 describe("a member's flags", () => {
   test("are silent where they say what the cluster knows", async () => {

@@ -11,8 +11,8 @@ import type { Member } from "../member/member";
 interface AddressIo {
   /** Whether another member has connected to this one, using the peer URLs in the member list. */
   isDialed(): boolean;
-  /** Whether a URL reaches this process. */
-  leadsHere(url: string): Promise<boolean>;
+  /** Whether a URL reaches this process, or the certificate problem that prevents finding out. */
+  leadsHere(url: string): Promise<boolean | { readonly tlsProblem: string }>;
   /** URLs that use an address of this machine. They are suggested in log messages. */
   ownUrls(): readonly string[];
   report(level: "info" | "warn", message: string, fields: Readonly<Record<string, unknown>>): void;
@@ -59,7 +59,9 @@ async function isSettled(
   const update = (urls: readonly string[]): string =>
     `etcdctl member update ${hexId(member.id)} --peer-urls=${urls.join()}`;
 
-  if (io.isDialed() || (await leadHere(known, "some", io))) {
+  const check = (urls: readonly string[]) => Promise.all(urls.map((url) => io.leadsHere(url)));
+  const answers = io.isDialed() ? [true] : await check(known);
+  if (answers.includes(true)) {
     if (differs) {
       const toChange = update(given);
       const message = "keeps the peer URLs by which the cluster knows it; the flags say others";
@@ -69,7 +71,19 @@ async function isSettled(
   }
   if (!differs && others.length === 0) return true;
   const everywhereLocal = others.every(({ peerURLs }) => peerURLs.every(isLocal));
-  const fits = differs && (everywhereLocal || !given.some(isLocal)) && (await leadHere(given, "every", io));
+  const fits =
+    differs &&
+    (everywhereLocal || !given.some(isLocal)) &&
+    (await check(given)).every((answer) => answer === true);
+  const rejection = answers.find((answer) => typeof answer === "object");
+  if (!fits && rejection !== undefined) {
+    io.report("warn", "a peer certificate is rejected at this member's peer URL", {
+      known,
+      error: rejection.tlsProblem,
+      fix: "Check --peer-cert-file, --peer-trusted-ca-file and the allowed names.",
+    });
+    return true;
+  }
   const message = "the peer URLs by which the cluster knows this member do not lead here";
   // The only member of a cluster never updates its peer URLs. No peer connects to it, so it cannot know whether the
   // recorded URLs still work from other machines.
@@ -87,11 +101,6 @@ async function isSettled(
     io.report("warn", message, { known, reason, toChange: update(given) });
     return !(error instanceof StoreError && error.code === GrpcCode.unavailable);
   }
-}
-
-async function leadHere(urls: readonly string[], which: "some" | "every", io: AddressIo): Promise<boolean> {
-  const answers = await Promise.all(urls.map((url) => io.leadsHere(url)));
-  return answers[which](Boolean);
 }
 
 /** Whether a URL works only on the local machine: localhost, a loopback address or a Unix socket. */

@@ -198,12 +198,6 @@ export class Connection implements FrameSink {
             this.#encoder === undefined ? problem(closedAtOnce()) : "the server closed the connection",
           ),
         error: (_, error) => this.#fail(problem(error)),
-        handshake: (_, success, error) => {
-          // Bun also calls this handler when the server's certificate fails verification, so check `error` too.
-          if (this.target.tls?.rejectUnauthorized !== false && (!success || error !== null)) {
-            this.#fail(error === null ? "the TLS handshake failed" : problem(error));
-          }
-        },
       }).then(
         (socket) => this.#failure !== undefined && socket.end(),
         (error: unknown) => this.#fail(problem(error)),

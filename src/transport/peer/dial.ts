@@ -5,7 +5,7 @@ import type { Clock } from "../../ports";
 import { isSecure, openSecureSocket, openSocket, type Place, placeOf } from "../../client/connect";
 import type { TlsOptions } from "../../client/tls";
 import { socketPathOf, socketProblemOf } from "../../socket-url";
-import { handshakeProblem } from "../tls/rejections";
+import { badCertificateNotice, handshakeProblem } from "../tls/rejections";
 
 /** How connections to members are secured. */
 export interface OutgoingTls {
@@ -74,8 +74,11 @@ export function dial(
   let socket: Socket;
   try {
     socket = secure
-      ? openSecureSocket(place, outgoingTls.options(), localAddress)
-      : openSocket(place, localAddress);
+      ? openSecureSocket(place, outgoingTls.options(), () => ready(), {
+          localAddress,
+          rejected: (error) => reject(error.message),
+        })
+      : openSocket(place, localAddress).once("connect", () => ready());
   } catch (error) {
     // A certificate or key file is unusable. Report it asynchronously, like any other dial error.
     return clock.after(0, () => failed(error instanceof Error ? error.message : String(error), false));
@@ -95,11 +98,17 @@ export function dial(
     failed(reason, absences.has(code));
   };
   const cancelTimer = clock.after(timeoutMs, () => giveUp(`no connection to ${authority} in time`));
-  socket.on(secure ? "secureConnect" : "connect", () => {
+  const reject = (reason: string): void => {
+    if (!finish()) return;
+    socket.on("error", () => {});
+    socket.end(badCertificateNotice, () => socket.destroy());
+    failed(reason, false);
+  };
+  const ready = (): void => {
     const problem = secure ? outgoingTls.problemOf(socket as TLSSocket) : undefined;
-    if (problem !== undefined) giveUp(problem);
+    if (problem !== undefined) reject(problem);
     else if (finish()) connected(socket);
-  });
+  };
   socket.on("error", (error: NodeJS.ErrnoException) => {
     const { message, code } = error;
     const reason = secure && !absences.has(code) ? handshakeProblem(error) : message;

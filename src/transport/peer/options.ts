@@ -71,5 +71,5 @@ export interface PeerTransport extends Peers {
   /** Whether another member has successfully dialed one of this member's advertised peer URLs. */
   readonly isDialed: boolean;
   /** Whether a connection to this peer URL reaches this very process. */
-  leadsHere(url: string): Promise<boolean>;
+  leadsHere(url: string): Promise<boolean | { readonly tlsProblem: string }>;
 }

@@ -163,7 +163,7 @@ class HttpPeers implements PeerTransport, PortHost {
     return this.#isDialed;
   }
 
-  async leadsHere(url: string): Promise<boolean> {
+  async leadsHere(url: string): ReturnType<PeerTransport["leadsHere"]> {
     return this.#context !== undefined && leadsHere(this.#context, url);
   }
 

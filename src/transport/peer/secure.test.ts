@@ -91,3 +91,37 @@ test("allowed names hold for those who are dialed too", async () => {
   expect(refused()[0]?.fields["error"]).toBe(cause);
   expect(one.connected(three)).toBe(false);
 });
+
+test("a member that is rejected by those who dial it logs etcd's words, also if it rejects them too", async () => {
+  for (const [id, allowedCommonNames] of [
+    [2n, ["m2"]],
+    [3n, []],
+  ] as const) {
+    const other = await open(id, settings(`m${id}`, { allowedCommonNames }));
+    const name = `dialer${id}`;
+    const dialer = await open(10n + id, settings(name, { allowedCommonNames: [name] }));
+    other.start(dialer);
+    dialer.start(other);
+    await until("it is told", () =>
+      other.log.lines.some(
+        ({ message, fields }) =>
+          message === "rejected connection on peer endpoint" &&
+          fields["error"] === "remote error: tls: bad certificate",
+      ),
+    );
+  }
+});
+
+test("a member that rejects its own certificate knows that its URL is not the cause", async () => {
+  const stranger = await open(1n, settings("stranger", {}, new TestAuthority(directory, "unknown")));
+  const outgoing = authority.issue("elsewhere", { hosts: ["10.0.0.1"] });
+  const misplaced = await open(2n, settings("misplaced", { outgoing }));
+  stranger.start(misplaced);
+  misplaced.start(stranger);
+  expect(await stranger.transport.leadsHere(stranger.url)).toEqual({
+    tlsProblem: expect.stringContaining("unknown authority"),
+  });
+  expect(await misplaced.transport.leadsHere(misplaced.url)).toEqual({
+    tlsProblem: expect.stringContaining("rejected connection"),
+  });
+});

@@ -5,24 +5,31 @@ import type { PeerContext } from "./context";
 import { dial, targetOf } from "./dial";
 import { filePath, helloHeaders, readId } from "./handshake";
 
-export function leadsHere(context: PeerContext, url: string): Promise<boolean> {
+/** Resolves with the cause if a rejected certificate keeps the check from finding out. */
+export function leadsHere(context: PeerContext, url: string): Promise<boolean | { tlsProblem: string }> {
   const { options, identity, budget, dialTimeoutMs } = context;
   const target = targetOf(url);
   if (typeof target === "string") return Promise.resolve(false);
   return new Promise((resolve) => {
     const connected = (socket: ConstructorParameters<typeof Http2ClientSession>[0]): void => {
       let isHere = false;
+      let isLate = false;
       const session = new Http2ClientSession(socket, {
         budget,
         authority: target.authority,
         closed() {
           cancelTimer();
-          resolve(isHere);
+          const isRejected = target.isSecure && !session.heard && !isLate;
+          const tlsProblem = 'closed after the TLS handshake; see "rejected connection on peer endpoint"';
+          resolve(isRejected ? { tlsProblem } : isHere);
         },
         pinged() {},
       });
       const end = (): void => session.destroy("answered");
-      const cancelTimer = options.clock.after(dialTimeoutMs, end);
+      const cancelTimer = options.clock.after(dialTimeoutMs, () => {
+        isLate = true;
+        end();
+      });
       const receiver: ClientReceiver = {
         // The server refuses this request, because we send it with our own member id. That does not matter: the
         // response headers still identify the process that answered.
@@ -40,6 +47,8 @@ export function leadsHere(context: PeerContext, url: string): Promise<boolean> {
       session.start();
       session.request("GET", filePath, helloHeaders(identity, identity.memberId), false, receiver);
     };
-    dial(target, dialTimeoutMs, options, connected, () => resolve(false));
+    dial(target, dialTimeoutMs, options, connected, (reason) =>
+      resolve(reason.includes("certificate") && { tlsProblem: reason }),
+    );
   });
 }

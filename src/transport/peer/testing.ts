@@ -154,7 +154,12 @@ export class TestMember extends StubMember {
       electionTimeoutMs: options.electionTimeoutMs ?? 1000,
       ...(options.helloTimeoutMs === undefined ? {} : { helloTimeoutMs: options.helloTimeoutMs }),
       ...(options.tls !== undefined && {
-        security: listenerTls(new TlsFiles(options.tls, this.log), "peer", ["h2", "http/1.1"], this.log),
+        security: listenerTls(
+          new TlsFiles(options.tls, this.log, "peer"),
+          "peer",
+          ["h2", "http/1.1"],
+          this.log,
+        ),
         outgoingTls: outgoingTls(options.tls),
       }),
       ...(options.localAddress === undefined ? {} : { localAddress: options.localAddress }),

@@ -1,61 +1,52 @@
 /** The checks that etcd makes on a client certificate after CA verification, with etcd's error messages. */
-import { X509Certificate } from "node:crypto";
-import { promises as dns } from "node:dns";
-import { isIP } from "node:net";
 import type { Duplex } from "node:stream";
-import type { PeerCertificate, TLSSocket } from "node:tls";
+import { clientOnlyComment } from "../../certificate";
 import { names } from "../../client/names";
+import { canonicalAddress, hostProblem } from "../../client/x509/host-names";
+import { type Certificate, commonNameOf } from "../../client/x509/parse";
 import type { TlsSettings } from "../../server-options";
+import { namesOfAddress } from "./hosts-file";
 
-/** Whether the certificate's subject alternative names match `host`. As in Go, the common name is ignored. */
-function isFor(certificate: X509Certificate, host: string): boolean {
-  if (isIP(host) !== 0) return certificate.checkIP(host) !== undefined;
-  return certificate.checkHost(host, { subject: "never" }) !== undefined;
-}
+const verified = new WeakMap<Duplex, string>();
 
-/** Returns the DNS names or the IP addresses among a certificate's subject alternative names. */
-export function altNames(
-  { subjectAltName }: { readonly subjectAltName?: string | undefined },
-  kind: "DNS" | "IP Address",
-): string[] {
-  return (subjectAltName ?? "")
-    .split(", ")
-    .filter((one) => one.startsWith(`${kind}:`))
-    .map((one) => one.slice(kind.length + 1));
-}
-
-/** The certificate's common name. If it has several, the last one is used, as in Go. */
-function commonNameOf(certificate: X509Certificate): string {
-  const { CN: names = "" } = certificate.toLegacyObject().subject as { readonly CN?: string | string[] };
-  return typeof names === "string" ? names : names.at(-1)!;
+/** Records that the client's certificate has passed all checks. The socket's own `authorized` is not our verdict. */
+export function markVerified(socket: Duplex, certificate: Certificate): void {
+  verified.set(socket, commonNameOf(certificate));
 }
 
 /** The common name in the client's certificate. Undefined if there is no verified certificate or no common name. */
 export function clientNameOf(socket: Duplex): string | undefined {
-  const { encrypted, authorized } = socket as Partial<TLSSocket>;
-  if (encrypted !== true || authorized !== true) return undefined;
-  const { raw } = (socket as TLSSocket).getPeerCertificate() as Partial<PeerCertificate>;
-  return raw === undefined ? undefined : commonNameOf(new X509Certificate(raw)) || undefined;
+  return verified.get(socket) || undefined;
 }
 
 /**
  * Checks a certificate against the allowed common names and hosts, if any. Returns an error message if none matches.
  */
-export function nameProblem(certificate: X509Certificate, settings: TlsSettings): string | undefined {
+export function nameProblem(certificate: Certificate, settings: TlsSettings): string | undefined {
   const { allowedCommonNames, allowedHosts } = settings;
   if (allowedCommonNames.length === 0 && allowedHosts.length === 0) return undefined;
   const isAllowed =
     allowedCommonNames.includes(commonNameOf(certificate)) ||
-    allowedHosts.some((host) => isFor(certificate, host));
+    allowedHosts.some((host) => hostProblem(certificate, host) === undefined);
   return isAllowed ? undefined : "client certificate authentication failed";
+}
+
+/** Rejects a certificate that `keelson certs` issued to a client. Used on the peer port, whichever CAs it trusts. */
+export function clientOnlyProblem({ comment }: Certificate): string | undefined {
+  if (comment?.includes(clientOnlyComment) !== true) return undefined;
+  return "tls: a client's certificate is not valid on the peer port";
 }
 
 /** The error message if one of the certificates is revoked, otherwise undefined. */
 export function revocationProblem(
-  certificates: readonly X509Certificate[],
+  certificates: readonly Certificate[],
   revoked: ReadonlySet<string>,
 ): string | undefined {
-  const serial = certificates.map(({ serialNumber }) => serialNumber).find((one) => revoked.has(one));
+  const serial = certificates
+    // The runtime appends the root CA to the chain. A revoked certificate may have the same serial number as the root.
+    .filter(({ subject, issuer }, at) => at === 0 || subject !== issuer)
+    .map(({ x509 }) => x509.serialNumber)
+    .find((one) => revoked.has(one));
   return serial === undefined ? undefined : `transport: certificate serial ${serial.toLowerCase()} revoked`;
 }
 
@@ -63,16 +54,12 @@ export function revocationProblem(
  * Checks the client's IP address against the certificate's subject alternative names, resolving DNS names. Returns the
  * error message if the certificate has such names and none matches.
  */
-export async function addressProblem(
-  certificate: X509Certificate,
-  address: string,
-): Promise<string | undefined> {
-  const [addresses, hosts] = [altNames(certificate, "IP Address"), altNames(certificate, "DNS")];
+export async function addressProblem(certificate: Certificate, remote: string): Promise<string | undefined> {
+  const { addresses, dns: hosts } = certificate.names;
+  const address = canonicalAddress(remote);
   if (addresses.length > 0) {
-    if (isFor(certificate, address)) return undefined;
-    if (hosts.length === 0) {
-      return `x509: certificate is valid for ${addresses.join(", ")}, not ${address}`;
-    }
+    const problem = hostProblem(certificate, address);
+    if (problem === undefined || hosts.length === 0) return problem;
   }
   if (hosts.length === 0 || (await leadTo(hosts, address))) return undefined;
   return `tls: "${address}" does not match any of DNSNames ${JSON.stringify(hosts).replaceAll('","', '" "')}`;
@@ -81,12 +68,11 @@ export async function addressProblem(
 async function leadTo(hosts: readonly string[], address: string): Promise<boolean> {
   const isHere = async (host: string): Promise<boolean> => {
     const found = await names.addresses(host).catch(() => []);
-    return found.some((one) => one.address === address);
+    return found.some((one) => canonicalAddress(one.address) === address);
   };
   const plain = hosts.filter((host) => !host.startsWith("*."));
   if ((await Promise.all(plain.map(isHere))).includes(true)) return true;
-  const owners = await dns.reverse(address).catch((): string[] => []);
-  return owners.some((owner) =>
+  return (await namesOfAddress(address)).some((owner) =>
     hosts.some((host) => host === owner || (host.startsWith("*.") && owner.endsWith(host.slice(1)))),
   );
 }

@@ -1,9 +1,8 @@
 /** Logs connections that are refused before their first request. The log messages are the same as etcd's. */
-import { X509Certificate } from "node:crypto";
-import { isIP } from "node:net";
-import type { TLSSocket } from "node:tls";
+import { addressText } from "../../client/x509/host-names";
+import { keyUsageFix } from "../../client/x509/key-usage";
+import type { Certificate } from "../../client/x509/parse";
 import { type Logger, OncePerMinute } from "../../log";
-import { altNames } from "./client-check";
 
 /** The listener on which a connection arrived, by etcd's name for it. */
 export type EndpointKind = "client" | "peer";
@@ -17,6 +16,12 @@ export interface RefusedConnection {
 export const notTls = "tls: first record does not look like a TLS handshake";
 export const tlsToPlain = "tls: a TLS handshake came to an endpoint without TLS";
 
+/**
+ * What a member sends in place of a request when it rejects the certificate of the member that it dialed. Go sends a
+ * TLS alert, which the runtime cannot do. The other member logs this text, as etcd logs the alert.
+ */
+export const badCertificateNotice = "remote error: tls: bad certificate";
+
 export class Rejections {
   readonly #seldom = new OncePerMinute();
 
@@ -26,7 +31,7 @@ export class Rejections {
   ) {}
 
   /** Logs one line per minute for each cause and address. */
-  report(connection: RefusedConnection, error: string, certificate?: X509Certificate, serverName = ""): void {
+  report(connection: RefusedConnection, error: string, certificate?: Certificate, serverName = ""): void {
     const { remoteAddress = "unix", remotePort } = connection;
     // Port scans and load balancer health checks cause "EOF", so it is logged at debug level, as in etcd.
     const level = error === "EOF" ? "debug" : "warn";
@@ -35,8 +40,8 @@ export class Rejections {
         "remote-addr": remotePort === undefined ? remoteAddress : withPort(remoteAddress, remotePort),
         "server-name": serverName,
         ...(certificate !== undefined && {
-          "ip-addresses": altNames(certificate, "IP Address"),
-          "dns-names": altNames(certificate, "DNS"),
+          "ip-addresses": certificate.names.addresses.map(addressText),
+          "dns-names": certificate.names.dns,
         }),
         error,
         ...(suppressed > 0 && { suppressed }),
@@ -50,24 +55,9 @@ function withPort(address: string, port: number): string {
   return plain.includes(":") ? `[${plain}]:${port}` : `${plain}:${port}`;
 }
 
-/** The certificate that the other side sent, if any. */
-export function certificateOf(socket: TLSSocket): X509Certificate | undefined {
-  const raw = socket.getPeerCertificate()?.raw as Buffer | undefined;
-  return raw === undefined ? undefined : new X509Certificate(raw);
-}
-
-const unverified = "tls: failed to verify certificate: x509: ";
-
 /** Maps Bun's TLS error codes to the messages of Go's TLS library, which etcd logs. */
 const wordsOfGo: Readonly<Record<string, string>> = {
-  ERR_SSL_PEER_DID_NOT_RETURN_A_CERTIFICATE: "tls: client didn't provide a certificate",
-  UNABLE_TO_VERIFY_LEAF_SIGNATURE: `${unverified}certificate signed by unknown authority`,
-  UNABLE_TO_GET_ISSUER_CERT: `${unverified}certificate signed by unknown authority`,
-  UNABLE_TO_GET_ISSUER_CERT_LOCALLY: `${unverified}certificate signed by unknown authority`,
-  SELF_SIGNED_CERT_IN_CHAIN: `${unverified}certificate signed by unknown authority`,
-  DEPTH_ZERO_SELF_SIGNED_CERT: `${unverified}certificate signed by unknown authority`,
-  CERT_SIGNATURE_FAILURE: `${unverified}certificate signed by unknown authority`,
-  INVALID_PURPOSE: `${unverified}certificate specifies an incompatible key usage`,
+  ERR_SSL_KEY_USAGE_BIT_INCORRECT: `tls: the other side's certificate lacks the key usage digitalSignature; ${keyUsageFix}`,
   ERR_SSL_HTTP_REQUEST: notTls,
   ERR_SSL_WRONG_VERSION_NUMBER: notTls,
   ERR_SSL_UNSUPPORTED_PROTOCOL: "tls: client offered only unsupported versions",
@@ -90,34 +80,12 @@ const alerts: readonly (readonly [RegExp, string])[] = [
   [/ALERT_UNSUPPORTED_CERTIFICATE$/, "unsupported certificate"],
   [/ALERT_CERTIFICATE_REQUIRED$/, "certificate required"],
   [/ALERT_HANDSHAKE_FAILURE$/, "handshake failure"],
+  [/ALERT_ILLEGAL_PARAMETER$/, "illegal parameter"],
   [/ALERT_PROTOCOL_VERSION$/, "protocol version not supported"],
 ];
 
-/** A TLS error. `host` and `cert` are set if the server's certificate does not match the host name. */
-interface NameError extends NodeJS.ErrnoException {
-  readonly host?: string;
-  readonly cert?: { readonly subjectaltname?: string };
-}
-
-function wrongName({ host = "", cert }: NameError): string {
-  const names = altNames({ subjectAltName: cert?.subjectaltname }, isIP(host) === 0 ? "DNS" : "IP Address");
-  if (names.length > 0) return `${unverified}certificate is valid for ${names.join(", ")}, not ${host}`;
-  return isIP(host) === 0
-    ? `${unverified}certificate is not valid for any names, but wanted to match ${host}`
-    : `${unverified}cannot validate certificate for ${host} because it doesn't contain any IP SANs`;
-}
-
 /** Why a TLS handshake failed. Uses the message of Go's TLS library, as etcd does, if there is an equivalent. */
-export function handshakeProblem(error: NameError, certificate?: X509Certificate): string {
-  const { code = "", message } = error;
-  if (code === "ERR_TLS_CERT_ALTNAME_INVALID") return wrongName(error);
-  if (certificate !== undefined && (code === "CERT_HAS_EXPIRED" || code === "CERT_NOT_YET_VALID")) {
-    const { validFrom, validTo } = certificate;
-    const time = (date: Date): string => date.toISOString().replace(/\.\d+/, "");
-    const [relation, bound] = code === "CERT_HAS_EXPIRED" ? ["after", validTo] : ["before", validFrom];
-    const now = time(new Date());
-    return `${unverified}certificate has expired or is not yet valid: current time ${now} is ${relation} ${time(new Date(bound))}`;
-  }
+export function handshakeProblem({ code = "", message }: NodeJS.ErrnoException): string {
   const alert = alerts.find(([form]) => form.test(code))?.[1];
   if (alert !== undefined) return `remote error: tls: ${alert}`;
   const reason = /OPENSSL_internal:(\w+)/.exec(message)?.[1]?.toLowerCase().replaceAll("_", " ");

@@ -1,14 +1,25 @@
 /** Reads revocation lists (RFC 5280, section 5). */
-import { derChildren, derTag, readDer } from "../../der";
+import { pemBlocks } from "../../client/x509/pem";
+import { derChildren, type DerElement, derTag, readDer } from "../../der";
 
 /**
  * Returns the serial numbers of the revoked certificates, in the format of `X509Certificate.serialNumber`. As in etcd,
- * the CRL's issuer and age are ignored. Throws if `file` is not a CRL in PEM or DER form.
+ * the CRL's issuer and age are ignored. Throws unless `file` holds one or more CRLs, in PEM or DER form.
  */
 export function revokedSerials(file: Buffer): ReadonlySet<string> {
-  const text = /-----BEGIN X509 CRL-----([^-]*)-----END/.exec(file.toString("latin1"))?.[1];
-  const bytes = text === undefined ? file : Buffer.from(text, "base64");
-  const [content] = derChildren(bytes, readDer(bytes, 0));
+  const text = file.toString("latin1");
+  const blocks = pemBlocks(text).filter(({ label }) => label.endsWith("CRL"));
+  // Skipping a damaged list would accept the certificates that it revokes.
+  if (blocks.length !== (text.match(/-----BEGIN [^\n-]*CRL/g)?.length ?? 0)) throw new Error("is damaged");
+  const bytes = blocks.length === 0 ? file : Buffer.concat(blocks.map((block) => block.bytes));
+  const lists: DerElement[] = [];
+  for (let at = 0; bytes[at] === derTag.sequence; at = lists.at(-1)!.end) lists.push(readDer(bytes, at));
+  if (lists.length === 0) throw new Error("is no revocation list");
+  return new Set(lists.flatMap((list) => serialsOf(bytes, list)));
+}
+
+function serialsOf(bytes: Buffer, revocationList: DerElement): string[] {
+  const [content] = derChildren(bytes, revocationList);
   const fields = derChildren(bytes, content!);
   // The CRL's fields are: [version], signature, issuer, thisUpdate, [nextUpdate], [revokedCertificates]. Those in
   // brackets are optional. Start at thisUpdate.
@@ -17,12 +28,10 @@ export function revokedSerials(file: Buffer): ReadonlySet<string> {
   if (!isDate(fields[at]?.tag)) throw new Error("is no revocation list");
   while (isDate(fields[at]?.tag)) at++;
   const list = fields[at];
-  if (list?.tag !== derTag.sequence) return new Set();
-  return new Set(
-    derChildren(bytes, list).map((entry) => {
-      const { start, end } = derChildren(bytes, entry)[0]!;
-      const serial = Buffer.from(bytes.subarray(start, end)).toString("hex").toUpperCase();
-      return serial.replace(/^(?:00)+(?=..)/, "");
-    }),
-  );
+  if (list?.tag !== derTag.sequence) return [];
+  return derChildren(bytes, list).map((entry) => {
+    const { start, end } = derChildren(bytes, entry)[0]!;
+    const serial = Buffer.from(bytes.subarray(start, end)).toString("hex").toUpperCase();
+    return serial.replace(/^(?:00)+(?=..)/, "");
+  });
 }

@@ -1,11 +1,13 @@
 /** Applies TLS settings to listeners, and to the connections that this server opens. */
 import { type ClientTls, readClientTls } from "../../client/tls";
+import { sentChain } from "../../client/x509/handshake";
+import { CertificateError } from "../../client/x509/verify";
 import type { Logger } from "../../log";
 import type { TlsSettings } from "../../server-options";
 import type { SecurityOptions } from "../listener";
 import type { OutgoingTls } from "../peer/dial";
 import { nameProblem } from "./client-check";
-import { certificateOf, type EndpointKind, Rejections } from "./rejections";
+import { type EndpointKind, Rejections } from "./rejections";
 import { TlsDoor, type TlsDoorOptions } from "./tls-door";
 import type { TlsFiles } from "./tls-files";
 
@@ -40,12 +42,13 @@ export function clientTlsOf(settings: TlsSettings | undefined): ClientTls {
  */
 export function outgoingTls(settings: TlsSettings): OutgoingTls {
   const { ciphers, minVersion, maxVersion } = settings;
-  const files = clientTlsOf(settings);
+  const files = { ...clientTlsOf(settings), isMember: true };
   return {
     options: () => ({ ...readClientTls(files), ciphers, minVersion, maxVersion }),
     problemOf(socket) {
-      const certificate = certificateOf(socket);
-      return certificate === undefined ? undefined : nameProblem(certificate, settings);
+      const chain = sentChain(socket.getPeerCertificate(true), true);
+      if (chain instanceof CertificateError) return chain.message;
+      return chain[0] && nameProblem(chain[0], settings);
     },
   };
 }

@@ -1,9 +1,22 @@
 /** Runs the TLS handshake on accepted connections, and refuses clients whose certificate fails a check. */
-import { X509Certificate } from "node:crypto";
 import type { Socket } from "node:net";
 import { createServer, type Server, type TLSSocket } from "node:tls";
-import { addressProblem, nameProblem, revocationProblem } from "./client-check";
-import { certificateOf, handshakeProblem, type RefusedConnection, type Rejections } from "./rejections";
+import { sentChain } from "../../client/x509/handshake";
+import type { Certificate } from "../../client/x509/parse";
+import { CertificateError, verifyChain } from "../../client/x509/verify";
+import {
+  addressProblem,
+  clientOnlyProblem,
+  markVerified,
+  nameProblem,
+  revocationProblem,
+} from "./client-check";
+import {
+  badCertificateNotice,
+  handshakeProblem,
+  type RefusedConnection,
+  type Rejections,
+} from "./rejections";
 import type { TlsFiles } from "./tls-files";
 
 /** A handshake that takes longer is given up. */
@@ -14,6 +27,9 @@ const handshakeTimeoutMs = 10_000;
  * reconnecting clients would delay heartbeats and calls.
  */
 const handshakesPerTurn = 4;
+
+/** How long a rejected member's connection stays open for its first bytes, which may be `badCertificateNotice`. */
+const noticeTimeoutMs = 200;
 
 /** The error logged when a client's certificate cannot be parsed. */
 const unreadable = "tls: the client's certificate cannot be read";
@@ -52,20 +68,14 @@ export class TlsDoor {
       ...this.#contextOptions(),
       ALPNProtocols: [...protocols],
       requestCert: needsClientCertificate,
-      rejectUnauthorized: needsClientCertificate,
+      // `#check` verifies the certificate by Go's rules.
+      rejectUnauthorized: false,
       handshakeTimeout: options.handshakeTimeoutMs ?? handshakeTimeoutMs,
     });
     this.#server.on("secureConnection", (socket) => {
       this.#check(socket).catch(() => this.#refuse(socket, unreadable));
     });
-    this.#server.on("tlsClientError", (error, socket) => {
-      try {
-        const certificate = certificateOf(socket);
-        this.#refuse(socket, handshakeProblem(error, certificate), certificate);
-      } catch {
-        this.#refuse(socket, unreadable);
-      }
-    });
+    this.#server.on("tlsClientError", (error, socket) => this.#refuse(socket, handshakeProblem(error)));
   }
 
   /** Queues a connection for the TLS handshake. The caller must not have read from the socket. */
@@ -99,35 +109,62 @@ export class TlsDoor {
   }
 
   async #check(socket: TLSSocket): Promise<void> {
-    const { settings } = this.#options.files;
+    const { settings, kind } = this.#options.files;
+    const { trust, revoked } = this.#content;
     socket.on("error", () => {});
-    if (!settings.needsClientCertificate) {
-      this.#secured(socket);
-      return;
-    }
-    const certificates = chainOf(socket);
-    const [own] = certificates;
-    const address = socket.remoteAddress?.replace(/^::ffff:(?=\d+\.)|%.*$/g, "");
+    if (trust === undefined) return this.#admit(socket);
+    const chain = sentChain(socket.getPeerCertificate(true), kind === "peer");
+    if (chain instanceof CertificateError) return this.#refuse(socket, chain.message);
+    const [own] = chain;
+    if (own === undefined) return this.#refuse(socket, "tls: client didn't provide a certificate");
+    // The socket itself forgets its address once it is closed.
+    const { remoteAddress } = this.#clientOf(socket);
     let problem =
-      own === undefined
-        ? "tls: client didn't provide a certificate"
-        : (nameProblem(own, settings) ?? revocationProblem(certificates, this.#content.revoked));
-    if (problem === undefined && settings.checksClientAddress && address !== undefined) {
-      problem = await addressProblem(own!, address);
+      verifyChain(chain, { trust, usage: "client" })?.message ??
+      (kind === "peer" ? clientOnlyProblem(own) : undefined) ??
+      nameProblem(own, settings) ??
+      revocationProblem(chain, revoked);
+    if (problem === undefined && settings.checksClientAddress && remoteAddress !== undefined) {
+      problem = await addressProblem(own, remoteAddress);
     }
-    if (problem === undefined) {
-      if (!socket.destroyed) this.#secured(socket);
-      return;
-    }
-    this.#refuse(socket, problem, own);
+    if (problem !== undefined) return this.#refuse(socket, problem, own);
+    markVerified(socket, own);
+    this.#admit(socket);
   }
 
-  #refuse(socket: TLSSocket, problem: string, certificate?: X509Certificate): void {
-    // `_parent` is Bun's undocumented reference from a TLS socket to its underlying TCP socket.
-    const client = this.#clients.get((socket as { _parent?: object })._parent ?? socket) ?? socket;
-    this.#options.rejections.report(client, problem, certificate, nameOf(socket));
+  #admit(socket: TLSSocket): void {
+    if (this.#options.files.kind === "peer") this.#reportNotice(socket);
+    if (!socket.destroyed) this.#secured(socket);
+  }
+
+  /** Logs it if the first bytes from another member say that it has rejected our certificate. */
+  #reportNotice(socket: TLSSocket): void {
+    socket.once("data", (chunk: Buffer) => {
+      if (chunk.length !== badCertificateNotice.length || String(chunk) !== badCertificateNotice) return;
+      this.#report(socket, badCertificateNotice);
+      socket.destroy();
+    });
+  }
+
+  #refuse(socket: TLSSocket, problem: string, certificate?: Certificate): void {
+    this.#report(socket, problem, certificate);
+    if (this.#options.files.kind === "peer" && certificate !== undefined) {
+      this.#reportNotice(socket);
+      const timer = setTimeout(() => socket.destroy(), noticeTimeoutMs);
+      socket.once("data", () => socket.destroy()).once("close", () => clearTimeout(timer));
+      return;
+    }
     // Bun does not close the socket after a handshake timeout.
     socket.destroy();
+  }
+
+  #report(socket: TLSSocket, problem: string, certificate?: Certificate): void {
+    this.#options.rejections.report(this.#clientOf(socket), problem, certificate, nameOf(socket));
+  }
+
+  #clientOf(socket: TLSSocket): RefusedConnection {
+    // `_parent` is Bun's undocumented reference from a TLS socket to its underlying TCP socket.
+    return this.#clients.get((socket as { _parent?: object })._parent ?? socket) ?? socket;
   }
 }
 
@@ -135,17 +172,4 @@ export class TlsDoor {
 function nameOf(socket: TLSSocket): string {
   const { servername } = socket as TLSSocket & { servername?: string | false };
   return servername || "";
-}
-
-/** The certificates of a client: its own, then those that signed it. */
-function chainOf(socket: TLSSocket): X509Certificate[] {
-  const chain: X509Certificate[] = [];
-  let at = socket.getPeerCertificate(true);
-  const seen = new Set<object>();
-  while (at?.raw !== undefined && !seen.has(at)) {
-    seen.add(at);
-    chain.push(new X509Certificate(at.raw));
-    at = at.issuerCertificate;
-  }
-  return chain;
 }

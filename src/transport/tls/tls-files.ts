@@ -1,10 +1,15 @@
 /** Loads the certificate, key, CA and CRL files for client TLS or peer TLS. Reloads them when they change. */
-import { X509Certificate } from "node:crypto";
 import { readFileSync, statSync } from "node:fs";
 import { createSecureContext } from "node:tls";
-import { readPem } from "../../client/tls";
+import { readKeyPair } from "../../client/tls";
+import type { Certificate } from "../../client/x509/parse";
+import { certificatesPem, readCertificates } from "../../client/x509/pem";
+import { TrustStore, trustStoreOf } from "../../client/x509/trust-store";
+import { messageOf } from "../../errors";
 import type { Logger } from "../../log";
 import type { TlsSettings } from "../../server-options";
+import { type OwnChain, ownCertificateWarnings } from "./own-problems";
+import type { EndpointKind } from "./rejections";
 import { revokedSerials } from "./revocation-list";
 
 /** The loaded contents of the certificate, key, CA and CRL files. */
@@ -12,6 +17,10 @@ interface TlsContent {
   readonly cert: string;
   readonly key: string;
   readonly ca: string | undefined;
+  /** The CAs that verify clients. Undefined if clients need no certificate. */
+  readonly trust: TrustStore | undefined;
+  /** Reasons why others may reject our certificates, each with the file and the fix. */
+  readonly warnings: readonly string[];
   readonly revoked: ReadonlySet<string>;
   readonly expiries: readonly CertificateExpiry[];
 }
@@ -32,6 +41,7 @@ export class TlsFiles {
   constructor(
     readonly settings: TlsSettings,
     log: Logger,
+    readonly kind: EndpointKind = "client",
   ) {
     const { certFile, keyFile, trustedCaFile, crlFile, outgoing } = settings;
     this.#log = log;
@@ -39,7 +49,13 @@ export class TlsFiles {
       (path) => path !== undefined,
     );
     this.#state = this.#look();
-    this.#content = read(settings);
+    this.#content = read(settings, kind);
+    this.#warn();
+  }
+
+  #warn(): void {
+    for (const problem of this.#content.warnings)
+      this.#log.warn("a certificate may be rejected", { problem });
   }
 
   /**
@@ -52,8 +68,9 @@ export class TlsFiles {
     if (state === this.#state) return this.#content;
     this.#state = state;
     try {
-      this.#content = read(this.settings);
+      this.#content = read(this.settings, this.kind);
       this.#log.info("took up changed TLS files", { files: this.#paths });
+      this.#warn();
     } catch (error) {
       this.#log.warn("changed TLS files cannot be used; the earlier ones stay in use", {
         error: error instanceof Error ? error.message : String(error),
@@ -78,32 +95,36 @@ export class TlsFiles {
   }
 }
 
-function read(settings: TlsSettings): TlsContent {
-  const { certFile, keyFile, trustedCaFile, crlFile, outgoing } = settings;
+function read(settings: TlsSettings, kind: EndpointKind): TlsContent {
+  const { certFile, keyFile, trustedCaFile, crlFile, outgoing, ciphers, minVersion, maxVersion } = settings;
   const expiries: CertificateExpiry[] = [];
-  const certificates = (path: string, pick = Math.min): string => {
-    const found = readCertificates(path);
-    expiries.push({ file: path, atMs: pick(...found.map(({ validTo }) => Date.parse(validTo))) });
-    return found.join("\n");
-  };
-  const pair = (certPath: string, keyPath: string) => {
-    const { ciphers, minVersion, maxVersion } = settings;
-    const texts = { cert: certificates(certPath), key: readPem(keyPath) };
+  const noteExpiry = (file: string, certificates: readonly Certificate[], pick: typeof Math.min): void =>
+    void expiries.push({ file, atMs: pick(...certificates.map(({ notAfterMs }) => notAfterMs)) });
+  const own: OwnChain[] = [];
+  const pair = (file: string, keyPath: string, usages: OwnChain["usages"]) => {
+    const { chain, texts } = readKeyPair(file, keyPath, kind === "peer");
     try {
       createSecureContext({ ...texts, ciphers, minVersion, maxVersion });
     } catch (error) {
-      const { code, message } = error as NodeJS.ErrnoException;
-      const isOther = code === "ERR_OSSL_X509_KEY_VALUES_MISMATCH";
-      const reason = isOther ? "the key belongs to another certificate" : message;
-      throw new Error(`cannot use ${certPath} with ${keyPath}: ${reason}`, { cause: error });
+      throw new Error(`cannot use ${file} with ${keyPath}: ${messageOf(error)}`, { cause: error });
     }
+    noteExpiry(file, chain, Math.min);
+    own.push({ file, chain, usages });
     return texts;
   };
-  const texts = pair(certFile, keyFile);
-  if (outgoing !== undefined) pair(outgoing.certFile, outgoing.keyFile);
+  const isAlsoClient = kind === "peer" && outgoing === undefined && settings.needsClientCertificate;
+  const texts = pair(certFile, keyFile, isAlsoClient ? ["server", "client"] : ["server"]);
+  if (outgoing !== undefined) pair(outgoing.certFile, outgoing.keyFile, ["client"]);
+  const ca =
+    trustedCaFile === undefined
+      ? undefined
+      : { file: trustedCaFile, trust: new TrustStore(readCertificates(trustedCaFile)) };
+  if (ca !== undefined) noteExpiry(ca.file, ca.trust.anchors, Math.max);
   return {
     ...texts,
-    ca: trustedCaFile === undefined ? undefined : certificates(trustedCaFile, Math.max),
+    ca: ca && certificatesPem(ca.trust.anchors),
+    trust: settings.needsClientCertificate ? (ca?.trust ?? trustStoreOf(undefined)) : undefined,
+    warnings: settings.selfSigned ? [] : own.flatMap((one) => ownCertificateWarnings(one, kind, ca)),
     revoked: crlFile === undefined ? new Set() : readRevoked(crlFile),
     expiries,
   };
@@ -116,16 +137,5 @@ function readRevoked(path: string): ReadonlySet<string> {
     const { code } = error as NodeJS.ErrnoException;
     const reason = code === undefined ? `${path} is no revocation list` : `cannot read ${path} (${code})`;
     throw new Error(reason, { cause: error });
-  }
-}
-
-/** Throws when a file has no certificate, or a damaged one. */
-function readCertificates(path: string): X509Certificate[] {
-  const found = readPem(path).match(/-----BEGIN CERTIFICATE-----[^]+?-----END CERTIFICATE-----/g) ?? [];
-  if (found.length === 0) throw new Error(`${path} holds no certificate in PEM form`);
-  try {
-    return found.map((one) => new X509Certificate(one));
-  } catch (error) {
-    throw new Error(`${path} holds a damaged certificate`, { cause: error });
   }
 }

@@ -1,5 +1,6 @@
 /** Ports with TLS: who gets in, who is told what, and what changes while they serve. */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test";
+import { createPrivateKey } from "node:crypto";
 import { mkdtempSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { createServer as createHttpServer } from "node:http";
 import { connect as connectHttp2 } from "node:http2";
@@ -9,6 +10,7 @@ import { join } from "node:path";
 import { connect, type ConnectionOptions, type TLSSocket } from "node:tls";
 import { create } from "@bufbuild/protobuf";
 import { bindMethods } from "../../api/methods";
+import { pem } from "../../certificate";
 import { CapturingLogger } from "../../log";
 import { RangeResponseSchema } from "../../proto/gen/etcd/rpc_pb";
 import type { TlsSettings } from "../../server-options";
@@ -17,6 +19,7 @@ import { until } from "../../../test/tools/until";
 import { grpcHeaders, message, raw, tcp } from "../grpc/testing";
 import { type Listener, listen } from "../listener";
 import { clientNameOf } from "./client-check";
+import { namesOfAddress } from "./hosts-file";
 import { Rejections } from "./rejections";
 import { revocationList, TestAuthority, tlsSettings } from "./testing";
 import { TlsDoor } from "./tls-door";
@@ -224,11 +227,52 @@ describe("client certificates", () => {
     expect(errors(port)).toEqual([
       expect.stringMatching(/^transport: certificate serial [0-9a-f]+ revoked$/),
     ]);
-    const pem = `-----BEGIN X509 CRL-----\n${revocationList(kept.cert).toString("base64")}\n-----END X509 CRL-----\n`;
-    writeFileSync(crlFile, pem);
+    writeFileSync(crlFile, pem("X509 CRL", revocationList(kept.cert)));
     expect(await ask(port.port, lost)).toContain("/x true");
     expect(await ask(port.port, kept)).toBe("");
   });
+});
+
+test("every revocation list in a file counts, in PEM and in DER", async () => {
+  const [first, second, kept] = [client("first"), client("second"), client("kept")];
+  const lists = [first, second].map(({ cert }) => revocationList(cert));
+  const text = lists.map((list) => pem("X509 CRL", list)).join("");
+  const crlFile = join(directory, "several.crl");
+  for (const content of [text, Buffer.concat(lists)]) {
+    writeFileSync(crlFile, content);
+    const { port } = await open({ trustedCaFile: authority.caFile, crlFile });
+    expect([await ask(port, first), await ask(port, second)]).toEqual(["", ""]);
+    expect(await ask(port, kept)).toContain("/x true");
+  }
+  writeFileSync(crlFile, text.slice(0, -40));
+  await expect(open({ trustedCaFile: authority.caFile, crlFile })).rejects.toThrow(crlFile);
+});
+
+test("every name on a line of the hosts file belongs to the address", async () => {
+  const hostsFile = join(directory, "hosts");
+  const lines = [
+    "10.0.0.1 node.db.example.test node # other",
+    "10.0.0.10 far",
+    " 10.0.0.1\tsecond.",
+    "fd00:0::1 six",
+  ];
+  writeFileSync(hostsFile, lines.join("\n"));
+  expect(await namesOfAddress("10.0.0.1", hostsFile)).toEqual(["node.db.example.test", "node", "second"]);
+  expect(await namesOfAddress("fd00::1", hostsFile)).toEqual(["six"]);
+});
+
+test("a key with a passphrase is named as the cause", () => {
+  const pair = authority.issue("locked");
+  const key = createPrivateKey(readFileSync(pair.keyFile));
+  for (const type of ["pkcs8", "sec1"] as const) {
+    writeFileSync(
+      pair.keyFile,
+      key.export({ type, format: "pem", cipher: "aes-256-cbc", passphrase: "secret" }),
+    );
+    expect(() => new TlsFiles(tlsSettings(pair), new CapturingLogger())).toThrow(
+      `${pair.keyFile} is encrypted with a passphrase`,
+    );
+  }
 });
 
 describe("changed files", () => {

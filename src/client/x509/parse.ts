@@ -1,0 +1,234 @@
+/** Extracts the fields of an X.509 certificate (RFC 5280) that verification needs. Rejects what Go's parser rejects. */
+import { X509Certificate } from "node:crypto";
+import { derChildren, derTag, objectId, readDer } from "../../der";
+
+/** Subject alternative names, or one half of a CA's name constraints. */
+export interface Names {
+  readonly dns: readonly string[];
+  readonly emails: readonly string[];
+  readonly uris: readonly string[];
+  /** 4 or 16 bytes each. In constraints, the address is followed by a mask of the same length. */
+  readonly addresses: readonly Buffer[];
+}
+
+interface Extensions {
+  names: Names;
+  /** Undefined without the basic constraints extension. */
+  isCa?: boolean;
+  pathLengthMax?: number;
+  /** The first two bytes of the key usage bits. See `keyUsageBit`. */
+  keyUsage?: number;
+  extendedKeyUsages?: readonly Oid[];
+  subjectKeyId?: string;
+  authorityKeyId?: string;
+  nameConstraints?: { readonly permitted: Names; readonly excluded: Names };
+  policies?: readonly Oid[];
+  policyMappings?: readonly (readonly [issuer: Oid, subject: Oid])[];
+  requireExplicitPolicy?: number;
+  inhibitPolicyMapping?: number;
+  inhibitAnyPolicy?: number;
+  comment?: string;
+  hasUnhandledCritical?: boolean;
+}
+
+export interface Certificate extends Readonly<Extensions> {
+  readonly raw: Buffer;
+  /** The runtime's view, for public keys and signatures. */
+  readonly x509: X509Certificate;
+  readonly version: number;
+  /** The encoded names and key, in hex. They are only compared. */
+  readonly subject: string;
+  readonly issuer: string;
+  readonly publicKey: string;
+  readonly signatureAlgorithm: Oid;
+  readonly notBeforeMs: number;
+  readonly notAfterMs: number;
+}
+
+/** An encoded object identifier, in hex. */
+export type Oid = string;
+export const oid = (dotted: string): Oid => objectId(dotted).toString("hex");
+
+export const keyUsageBit = { digitalSignature: 0x8000, keyCertSign: 0x0400 } as const;
+
+/** A DER element with its bytes. */
+class Element {
+  constructor(readonly whole: Buffer) {}
+
+  get tag(): number {
+    return this.whole[0]!;
+  }
+
+  get content(): Buffer {
+    const { start, end } = readDer(this.whole, 0);
+    return this.whole.subarray(start, end);
+  }
+
+  get hex(): string {
+    return this.whole.toString("hex");
+  }
+
+  get children(): Element[] {
+    return derChildren(this.whole, readDer(this.whole, 0)).map(
+      ({ at, end }) => new Element(this.whole.subarray(at, end)),
+    );
+  }
+
+  /** The value of a non-negative integer. */
+  get count(): number {
+    const { content } = this;
+    if (content.length === 0 || content[0]! >= 0x80) throw new Error("x509: invalid integer");
+    return content.reduce((sum, byte) => sum * 256 + byte, 0);
+  }
+
+  child(tag: number): Element | undefined {
+    return this.children.find((one) => one.tag === tag);
+  }
+
+  expect(tag: number): this {
+    if (this.tag !== tag) throw new Error("x509: malformed extension");
+    return this;
+  }
+}
+
+const listOf = (value: Element): Element[] => value.expect(derTag.sequence).children;
+const oidOf = (value: Element): Oid => value.expect(derTag.objectId).hex;
+
+/** Throws an error with the cause if `raw` is not a valid certificate. */
+export function parseCertificate(raw: Buffer): Certificate {
+  let x509: X509Certificate;
+  try {
+    x509 = new X509Certificate(raw);
+  } catch (error) {
+    throw new Error("x509: malformed certificate", { cause: error });
+  }
+  const [content, outerAlgorithm] = new Element(raw).children;
+  const fields = content!.children;
+  const version = fields[0]!.tag === 0xa0 ? fields.shift()!.children[0]!.count + 1 : 1;
+  const [serial, algorithm, issuer, , subject, publicKey] = fields;
+  if (serial!.content[0]! >= 0x80) throw new Error("x509: negative serial number");
+  if (algorithm!.hex !== outerAlgorithm!.hex) {
+    throw new Error("x509: inner and outer signature algorithm identifiers don't match");
+  }
+  const [notBeforeMs, notAfterMs] = [x509.validFromDate.getTime(), x509.validToDate.getTime()];
+  if (Number.isNaN(notBeforeMs + notAfterMs)) throw new Error("x509: malformed validity");
+  return {
+    raw,
+    x509,
+    version,
+    subject: subject!.hex,
+    issuer: issuer!.hex,
+    publicKey: publicKey!.hex,
+    signatureAlgorithm: algorithm!.children[0]!.hex,
+    notBeforeMs,
+    notAfterMs,
+    ...parseExtensions(content!.child(0xa3)?.children[0]?.children ?? []),
+  };
+}
+
+type ExtensionParser = (value: Element, isCritical: boolean) => Partial<Extensions>;
+
+/** Marks an extension that RFC 5280 forbids to be critical. */
+function nonCritical(name: string, parse: ExtensionParser): ExtensionParser {
+  return (value, isCritical) => {
+    if (isCritical) throw new Error(`x509: ${name} incorrectly marked critical`);
+    return parse(value, false);
+  };
+}
+
+const unhandledIf = (condition: boolean) => (condition ? { hasUnhandledCritical: true } : {});
+
+const extensionParsers: Readonly<Record<Oid, ExtensionParser>> = {
+  [oid("2.5.29.14")]: nonCritical("subject key identifier", (value) => ({
+    subjectKeyId: value.expect(derTag.octetString).content.toString("hex"),
+  })),
+  [oid("2.5.29.15")](value) {
+    const [, first = 0, second = 0] = value.expect(derTag.bitString).content;
+    return { keyUsage: first * 256 + second };
+  },
+  [oid("2.5.29.17")](value, isCritical) {
+    const names = namesOf(listOf(value), [4, 16]);
+    return { names, ...unhandledIf(isCritical && countOf(names) === 0) };
+  },
+  [oid("2.5.29.19")](value) {
+    const limit = value.expect(derTag.sequence).child(derTag.integer);
+    const isCa = value.child(derTag.boolean)?.content[0] === 0xff;
+    return { isCa, ...(limit && { pathLengthMax: limit.count }) };
+  },
+  [oid("2.5.29.30")](value, isCritical) {
+    const [allow = [], deny = []] = [0xa0, 0xa1].map((tag) =>
+      value.child(tag)?.children.map((subtree) => listOf(subtree)[0]!),
+    );
+    if (allow.length + deny.length === 0) throw new Error("x509: empty name constraints extension");
+    const [permitted, excluded] = [namesOf(allow, [8, 32]), namesOf(deny, [8, 32])];
+    const hasOtherKinds = countOf(permitted) + countOf(excluded) < allow.length + deny.length;
+    return { nameConstraints: { permitted, excluded }, ...unhandledIf(isCritical && hasOtherKinds) };
+  },
+  // CRL distribution points may be critical, although nobody fetches them.
+  [oid("2.5.29.31")]: () => ({}),
+  [oid("2.5.29.32")](value) {
+    const policies = listOf(value).map((policy) => oidOf(listOf(policy)[0]!));
+    if (new Set(policies).size < policies.length) throw new Error("x509: invalid certificate policies");
+    return { policies };
+  },
+  [oid("2.5.29.33")]: (value) => ({
+    policyMappings: listOf(value).map(({ children }) => [oidOf(children[0]!), oidOf(children[1]!)]),
+  }),
+  [oid("2.5.29.35")]: nonCritical("authority key identifier", (value) => {
+    const id = value.expect(derTag.sequence).child(0x80);
+    return id === undefined ? {} : { authorityKeyId: id.content.toString("hex") };
+  }),
+  [oid("2.5.29.36")](value) {
+    const [explicit, mapping] = [value.expect(derTag.sequence).child(0x80), value.child(0x81)];
+    return {
+      ...(explicit && { requireExplicitPolicy: explicit.count }),
+      ...(mapping && { inhibitPolicyMapping: mapping.count }),
+    };
+  },
+  [oid("2.5.29.37")]: (value) => ({ extendedKeyUsages: listOf(value).map(oidOf) }),
+  [oid("2.5.29.54")]: (value) => ({ inhibitAnyPolicy: value.expect(derTag.integer).count }),
+  [oid("1.3.6.1.5.5.7.1.1")]: nonCritical("authority info access", () => ({})),
+  // The comment is only searched for a known text, so its encoding does not matter.
+  [oid("2.16.840.1.113730.1.13")]: (value, isCritical) => ({
+    comment: value.whole.toString("latin1"),
+    ...unhandledIf(isCritical),
+  }),
+};
+
+function parseExtensions(list: readonly Element[]): Extensions {
+  const extensions: Extensions = { names: namesOf([], []) };
+  const seen = new Set<Oid>();
+  for (const { children } of list) {
+    const id = children[0]!.hex;
+    if (seen.has(id)) throw new Error("x509: certificate contains duplicate extension");
+    seen.add(id);
+    const isCritical = children.length === 3 && children[1]!.content[0] !== 0;
+    const value = new Element(children.at(-1)!.content);
+    Object.assign(extensions, extensionParsers[id]?.(value, isCritical) ?? unhandledIf(isCritical));
+  }
+  return extensions;
+}
+
+function namesOf(list: readonly Element[], addressLengths: readonly number[]): Names {
+  const ofTag = (tag: number): Buffer[] => list.filter((one) => one.tag === tag).map((one) => one.content);
+  const texts = (tag: number): string[] =>
+    ofTag(tag).map((bytes) => {
+      if (bytes.some((byte) => byte > 0x7f)) throw new Error("x509: a name is not ASCII");
+      return bytes.toString("latin1");
+    });
+  const addresses = ofTag(0x87);
+  const invalid = addresses.find(({ length }) => !addressLengths.includes(length));
+  if (invalid !== undefined) throw new Error(`x509: cannot parse IP address of length ${invalid.length}`);
+  return { emails: texts(0x81), dns: texts(0x82), uris: texts(0x86), addresses };
+}
+
+function countOf({ dns, emails, uris, addresses }: Names): number {
+  return dns.length + emails.length + uris.length + addresses.length;
+}
+
+/** The certificate's common name, or "". If it has several, the last one is used, as in Go. */
+export function commonNameOf({ x509 }: Pick<Certificate, "x509">): string {
+  const subject = x509.toLegacyObject().subject as { readonly CN?: string | string[] } | undefined;
+  const names = subject?.CN ?? "";
+  return typeof names === "string" ? names : names.at(-1)!;
+}

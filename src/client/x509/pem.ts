@@ -1,0 +1,94 @@
+/** Reads certificates and private keys from PEM files, as tolerantly as Go's `encoding/pem`. */
+import { createPrivateKey, type KeyObject } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { pem } from "../../certificate";
+import { messageOf } from "../../errors";
+import { readSavedText } from "../../saved-text";
+import { type Certificate, parseCertificate } from "./parse";
+
+export interface PemBlock {
+  readonly label: string;
+  readonly bytes: Buffer;
+  readonly isEncrypted: boolean;
+}
+
+/** Finds the blocks of a PEM text. Text between blocks is ignored, and so is a block that is not valid base64. */
+export function pemBlocks(text: string): PemBlock[] {
+  const blocks = text.matchAll(/-----BEGIN ([^\n-]+)-----((?:(?!-----)[^])*)-----END \1-----/g);
+  return [...blocks].flatMap(([, label = "", body = ""]) => {
+    const lines = body.split("\n");
+    const base64 = lines.filter((line) => !line.includes(":")).join("");
+    if (!/^[\w\s+/=]*$/.test(base64)) return [];
+    const isEncrypted = label.startsWith("ENCRYPTED") || /Proc-Type:.*ENCRYPTED/.test(body);
+    return [{ label, bytes: Buffer.from(base64, "base64"), isEncrypted }];
+  });
+}
+
+/** Reads a PEM file. On failure, throws an error that names the file. */
+export function readPem(path: string): string {
+  let bytes: Buffer;
+  try {
+    bytes = readFileSync(path);
+  } catch (error) {
+    const { code = String(error) } = error as NodeJS.ErrnoException;
+    throw new Error(`cannot read ${path} (${code})`, { cause: error });
+  }
+  // Bun finds nothing in PEM text that is indented or has a byte-order mark, so strip both.
+  const text = decode(bytes).replaceAll(/^[ \t]+/gm, "");
+  if (text.includes("-----BEGIN ")) return text;
+  throw new Error(`${path} holds nothing in PEM form`);
+}
+
+function decode(bytes: Buffer): string {
+  try {
+    return readSavedText(bytes);
+  } catch {
+    // Comments between the blocks can be in any encoding, as in the output of `openssl pkcs12`.
+    return bytes.toString("latin1");
+  }
+}
+
+/** The DER bytes of the certificates in a PEM text. */
+export function certificateBlocks(text: string): Buffer[] {
+  return pemBlocks(text)
+    .filter(({ label }) => label === "CERTIFICATE" || label === "X509 CERTIFICATE")
+    .map(({ bytes }) => bytes);
+}
+
+/** Reads all certificates of a file. Throws an error that names the file if it has none, or an invalid one. */
+export function readCertificates(path: string): Certificate[] {
+  const blocks = certificateBlocks(readPem(path));
+  if (blocks.length === 0) throw new Error(`${path} holds no certificate in PEM form`);
+  try {
+    return blocks.map(parseCertificate);
+  } catch (error) {
+    throw new Error(`${path} holds a damaged certificate: ${messageOf(error)}`, { cause: error });
+  }
+}
+
+/** Encodes certificates in the plain PEM form that the runtime reads. */
+export function certificatesPem(certificates: readonly Certificate[]): string {
+  return certificates.map(({ raw }) => pem("CERTIFICATE", raw)).join("");
+}
+
+/** Reads the first private key of a file. Throws an error that names the file and the fix. */
+export function readPrivateKey(path: string): KeyObject {
+  const block = pemBlocks(readPem(path)).find(({ label }) => label.endsWith("PRIVATE KEY"));
+  if (block === undefined) throw new Error(`${path} holds no private key in PEM form`);
+  if (block.isEncrypted) {
+    throw new Error(
+      `${path} is encrypted with a passphrase, which is not supported; ` +
+        `decrypt it with: openssl pkey -in ${path} -out decrypted.key`,
+    );
+  }
+  let cause: unknown;
+  // As in Go, the label does not decide the format.
+  for (const type of ["pkcs8", "pkcs1", "sec1"] as const) {
+    try {
+      return createPrivateKey({ key: block.bytes, format: "der", type });
+    } catch (error) {
+      cause = error;
+    }
+  }
+  throw new Error(`${path} holds a damaged private key, or one that is not RSA, ECDSA or Ed25519`, { cause });
+}

@@ -1,0 +1,198 @@
+/** Verifies certificate chains by the rules of Go's `crypto/x509`, with its error messages. */
+import { messageOf } from "../../errors";
+import { hostProblem } from "./host-names";
+import { nameConstraintProblem } from "./name-constraints";
+import { type Certificate, keyUsageBit, oid, parseCertificate } from "./parse";
+import { hasValidPolicies } from "./policies";
+import type { TrustStore } from "./trust-store";
+
+/** A rejected certificate. `code` is the code that `node:tls` has for the same cause. */
+export class CertificateError extends Error {
+  override readonly name = "CertificateError";
+
+  constructor(
+    readonly reason: string,
+    readonly code = "CERT_REJECTED",
+  ) {
+    super(`tls: failed to verify certificate: ${reason}`);
+  }
+}
+
+export interface Expectation {
+  readonly trust: TrustStore;
+  readonly usage: "server" | "client";
+  /** The host that the certificate must be valid for. */
+  readonly host?: string;
+}
+
+/** How many of the certificates that the other side sends are used. Anyone can send some, so the work is bounded. */
+export const chainLengthMax = 16;
+/** How many intermediates are tried, in all branches together. */
+const searchStepsMax = 100;
+const rsaBitsMin = 1024;
+
+const usageOids = { server: oid("1.3.6.1.5.5.7.3.1"), client: oid("1.3.6.1.5.5.7.3.2") } as const;
+const anyUsage = oid("2.5.29.37.0");
+
+/** RSA and ECDSA with SHA-2, RSA-PSS (which the runtime allows only with SHA-2), and Ed25519. */
+const secureAlgorithms: ReadonlySet<string> = new Set(
+  [
+    ...[10, 11, 12, 13].map((last) => `1.2.840.113549.1.1.${last}`),
+    ...[2, 3, 4].map((last) => `1.2.840.10045.4.3.${last}`),
+    "1.3.101.112",
+  ].map(oid),
+);
+
+/** Parses the certificates of a handshake. */
+export function parseChain(sent: readonly Buffer[]): Certificate[] | CertificateError {
+  try {
+    return sent.map(parseCertificate);
+  } catch (error) {
+    return new CertificateError(messageOf(error));
+  }
+}
+
+/** Verifies the first certificate. The others, in any order, may serve as intermediates. Undefined means valid. */
+export function verifyChain(
+  [leaf, ...intermediates]: readonly Certificate[],
+  { trust, usage, host }: Expectation,
+): CertificateError | undefined {
+  if (leaf === undefined) return new CertificateError("no certificate was sent");
+  const invalid = validityProblem(leaf) ?? keyProblem(leaf);
+  if (invalid !== undefined) return invalid;
+  const search = new ChainSearch(trust, intermediates);
+  const chains = trust.has(leaf) ? [[leaf]] : search.complete([leaf]);
+  if (chains.length === 0) return search.problem ?? unknownAuthority();
+  const problems = chains.map((chain) => chainProblem(chain, usage));
+  if (!problems.includes(undefined)) return problems[0];
+  const mismatch = host === undefined ? undefined : hostProblem(leaf, host);
+  return mismatch === undefined ? undefined : new CertificateError(mismatch, "ERR_TLS_CERT_ALTNAME_INVALID");
+}
+
+function unknownAuthority(): CertificateError {
+  return new CertificateError("x509: certificate signed by unknown authority", "UNABLE_TO_GET_ISSUER_CERT");
+}
+
+/** Finds all chains from a certificate to a trust anchor. */
+class ChainSearch {
+  /** Why a possible issuer was rejected, if one was. */
+  problem: CertificateError | undefined;
+  #steps = 0;
+  readonly #signatures = new Map<Certificate, Map<Certificate, boolean>>();
+
+  constructor(
+    private readonly trust: TrustStore,
+    private readonly intermediates: readonly Certificate[],
+  ) {}
+
+  /** Returns all ways to extend `partial` (leaf first) up to an anchor. */
+  complete(partial: readonly Certificate[]): Certificate[][] {
+    const child = partial.at(-1)!;
+    const isNew = ({ subject, publicKey }: Certificate): boolean =>
+      !partial.slice(1).some((one) => one.subject === subject && one.publicKey === publicKey);
+    const chains = this.trust
+      .possibleIssuers(child)
+      .filter((anchor) => isNew(anchor) && this.#hasIssued(anchor, partial))
+      .map((anchor) => [...partial, anchor]);
+    for (const parent of this.intermediates) {
+      if (parent.subject !== child.issuer || parent.isCa !== true || !isNew(parent)) continue;
+      if (++this.#steps > searchStepsMax) break;
+      // The parent is verified first, so that no signature is checked with a costly key that a stranger chose.
+      const found = this.complete([...partial, parent]);
+      if (found.length > 0 && this.#hasIssued(parent, partial)) chains.push(...found);
+    }
+    return chains;
+  }
+
+  #hasIssued(parent: Certificate, partial: readonly Certificate[]): boolean {
+    const child = partial.at(-1)!;
+    if (!this.#hasSigned(parent, child)) return false;
+    const problem = signatureProblem(child) ?? issuerProblem(parent, partial.length - 1);
+    this.problem ??= problem;
+    return problem === undefined;
+  }
+
+  #hasSigned(parent: Certificate, child: Certificate): boolean {
+    const known = this.#signatures.get(child) ?? new Map<Certificate, boolean>();
+    this.#signatures.set(child, known);
+    if (!known.has(parent)) known.set(parent, isSignedBy(child, parent));
+    return known.get(parent)!;
+  }
+}
+
+/** Whether the signature of `child` was made with the key of `parent`. */
+export function isSignedBy(child: Certificate, parent: Certificate): boolean {
+  try {
+    return child.x509.verify(parent.x509.publicKey);
+  } catch {
+    // The runtime does not support the key's algorithm.
+    return false;
+  }
+}
+
+/** Rejects signatures with SHA-1, MD5 and unknown algorithms. */
+export function signatureProblem({ signatureAlgorithm }: Certificate): CertificateError | undefined {
+  if (secureAlgorithms.has(signatureAlgorithm)) return undefined;
+  return new CertificateError(
+    "x509: cannot verify signature: insecure algorithm such as SHA-1; reissue the certificate with SHA-256",
+  );
+}
+
+function issuerProblem(issuer: Certificate, intermediatesBelow: number): CertificateError | undefined {
+  // Version 1 has no extensions. Such a certificate can be a trust anchor, but not an intermediate.
+  const { isCa = issuer.version < 3, keyUsage = 0, pathLengthMax = Infinity } = issuer;
+  if (!isCa || (keyUsage !== 0 && (keyUsage & keyUsageBit.keyCertSign) === 0)) {
+    return new CertificateError("x509: parent certificate cannot sign this kind of certificate");
+  }
+  if (intermediatesBelow > pathLengthMax) {
+    return new CertificateError("x509: too many intermediates for path length constraint");
+  }
+  return validityProblem(issuer) ?? keyProblem(issuer);
+}
+
+function keyProblem({ x509 }: Certificate): CertificateError | undefined {
+  let bits: number;
+  try {
+    bits = x509.publicKey.asymmetricKeyDetails?.modulusLength ?? Infinity;
+  } catch {
+    return new CertificateError("x509: unsupported public key algorithm");
+  }
+  return bits < rsaBitsMin ? new CertificateError(`crypto/rsa: ${bits}-bit keys are insecure`) : undefined;
+}
+
+function validityProblem(certificate: Certificate): CertificateError | undefined {
+  const { hasUnhandledCritical, notBeforeMs, notAfterMs } = certificate;
+  if (hasUnhandledCritical === true) return new CertificateError("x509: unhandled critical extension");
+  const nowMs = Date.now();
+  if (nowMs >= notBeforeMs && nowMs <= notAfterMs) return undefined;
+  const time = (ms: number): string => new Date(ms).toISOString().replace(/\.\d+/, "");
+  const isExpired = nowMs > notAfterMs;
+  const bound = isExpired ? `after ${time(notAfterMs)}` : `before ${time(notBeforeMs)}`;
+  return new CertificateError(
+    `x509: certificate has expired or is not yet valid: current time ${time(nowMs)} is ${bound}`,
+    isExpired ? "CERT_HAS_EXPIRED" : "CERT_NOT_YET_VALID",
+  );
+}
+
+/** Whether the extended key usage allows `usage`. A certificate without one allows all. */
+export function allowsUsage({ extendedKeyUsages = [] }: Certificate, usage: Expectation["usage"]): boolean {
+  return (
+    extendedKeyUsages.length === 0 ||
+    extendedKeyUsages.some((one) => one === anyUsage || one === usageOids[usage])
+  );
+}
+
+function chainProblem(
+  chain: readonly Certificate[],
+  usage: Expectation["usage"],
+): CertificateError | undefined {
+  if (!chain.every((certificate) => allowsUsage(certificate, usage))) {
+    return new CertificateError("x509: certificate specifies an incompatible key usage", "INVALID_PURPOSE");
+  }
+  if (!hasValidPolicies(chain)) return new CertificateError("x509: the chain has invalid policies");
+  const violation = nameConstraintProblem(chain);
+  if (violation === undefined) return undefined;
+  return new CertificateError(
+    `x509: a root or intermediate certificate is not authorized to sign for this name: ${violation}`,
+  );
+}

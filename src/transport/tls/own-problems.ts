@@ -1,0 +1,81 @@
+/** Finds problems in a member's own certificates that would make others reject them, for the log and `--check`. */
+import { keyUsageFix, lacksDigitalSignature } from "../../client/x509/key-usage";
+import { type Certificate, commonNameOf } from "../../client/x509/parse";
+import type { TrustStore } from "../../client/x509/trust-store";
+import { allowsUsage, isSignedBy, signatureProblem, verifyChain } from "../../client/x509/verify";
+import { clientOnlyProblem } from "./client-check";
+import type { EndpointKind } from "./rejections";
+import type { TlsFiles } from "./tls-files";
+
+export interface OwnChain {
+  readonly file: string;
+  readonly chain: readonly Certificate[];
+  readonly usages: readonly ("server" | "client")[];
+}
+
+/** One sentence for each problem, with the file and the fix. `ca` is the CA file of the same listener. */
+export function ownCertificateWarnings(
+  { file, chain, usages }: OwnChain,
+  kind: EndpointKind,
+  ca: { readonly file: string; readonly trust: TrustStore } | undefined,
+): string[] {
+  const leaf = chain[0]!;
+  const warnings: string[] = [];
+  if (lacksDigitalSignature(leaf)) {
+    const effect =
+      kind === "peer"
+        ? "it works between members, but client certificates like it are rejected"
+        : "etcdctl accepts it, but keelson's own commands and browsers do not, and client certificates like it are rejected";
+    warnings.push(`${file} lacks the key usage digitalSignature: ${effect}; ${keyUsageFix}`);
+  }
+  if (chain.some((one) => one.subject !== one.issuer && signatureProblem(one) !== undefined)) {
+    warnings.push(`${file} is signed with SHA-1 or MD5, which is rejected; reissue it with SHA-256`);
+  }
+  if (usages.includes("server") && leaf.names.dns.length + leaf.names.addresses.length === 0) {
+    warnings.push(
+      `${file} has no subject alternative names, and the common name is not accepted as a host name; ` +
+        "reissue it with a subjectAltName",
+    );
+  }
+  for (const usage of usages.filter((one) => !allowsUsage(leaf, one))) {
+    warnings.push(
+      `${file} is used as a ${usage} certificate; reissue it with the extended key usage ${usage}Auth`,
+    );
+  }
+  if (kind === "peer" && clientOnlyProblem(leaf) !== undefined) {
+    warnings.push(`${file} was issued to a client, so members reject it; use the member's peer.crt`);
+  }
+  // Clients often have another CA than the server, but members normally share theirs.
+  if (kind === "peer" && ca !== undefined && warnings.length === 0) {
+    const problem = verifyChain(chain, { trust: ca.trust, usage: usages[0]! });
+    if (problem !== undefined && problem.code !== "CERT_HAS_EXPIRED") {
+      warnings.push(
+        `${file} is rejected by members that trust ${ca.file} (${problem.reason}); ` +
+          "add the missing CA or intermediate, or reissue the certificate",
+      );
+    }
+  }
+  return warnings;
+}
+
+export const sharedCaFix =
+  'Give the members a CA of their own with "keelson certs --add-peer-ca" (see "Separate the peer CA" in the manual), ' +
+  "or list the members' names in --peer-cert-allowed-cn.";
+
+/** Describes the risk if a certificate that the client port accepts would also pass on the peer port. */
+export function sharedCaRisk(client: TlsFiles | undefined, peer: TlsFiles | undefined): string | undefined {
+  const [clientTrust, peerTrust] = [client?.current().trust, peer?.current().trust];
+  if (clientTrust === undefined || peerTrust === undefined) return undefined;
+  const { allowedCommonNames, allowedHosts } = peer!.settings;
+  if (allowedCommonNames.length + allowedHosts.length > 0) return undefined;
+  const shared = clientTrust.anchors.find(
+    (anchor) =>
+      peerTrust.anchors.some(({ publicKey }) => publicKey === anchor.publicKey) ||
+      peerTrust.possibleIssuers(anchor).some((issuer) => isSignedBy(anchor, issuer)),
+  );
+  if (shared === undefined) return undefined;
+  return (
+    `The client port and the peer port both trust the CA ${JSON.stringify(commonNameOf(shared))}, ` +
+    "so a client's certificate may be used to connect as a member and to read or change all data."
+  );
+}
