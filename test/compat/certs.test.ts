@@ -34,7 +34,8 @@ test("two members of etcd with mutual TLS serve etcdctl, keelson health and keel
       "client-cert-auth": true,
       "peer-cert-file": file("peer.crt"),
       "peer-key-file": file("peer.key"),
-      "peer-trusted-ca-file": file("ca.crt"),
+      // Both work: `peer.crt` also has a chain to `ca.crt`.
+      "peer-trusted-ca-file": file(name === "m1" ? "peer-ca.crt" : "ca.crt"),
       "peer-client-cert-auth": true,
     };
     const words = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);

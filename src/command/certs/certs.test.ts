@@ -55,17 +55,20 @@ describe("members", () => {
 test("keys are readable by their owner alone, and each member's folder has all that it needs", () => {
   const folder = newFolder();
   const made = new CertificateFolder(folder).create(wishes);
-  expect(made.length).toBe(6);
+  expect(made.length).toBe(7);
   expect(readdirSync(join(folder, "m1")).sort()).toEqual([
     "ca.crt",
+    "peer-ca.crt",
     "peer.crt",
     "peer.key",
     "server.crt",
     "server.key",
   ]);
   for (const { key } of made) expect(statSync(key!).mode & 0o777).toBe(0o600);
-  const authority = read(folder, "ca.crt");
-  for (const { certificate } of made) expect(read(certificate).verify(authority.publicKey)).toBe(true);
+  for (const { certificate } of made) {
+    const authority = read(folder, /peer(?:-ca)?\.crt$/.test(certificate) ? "peer-ca.crt" : "ca.crt");
+    expect(read(certificate).verify(authority.publicKey)).toBe(true);
+  }
   expect(read(folder, "m2", "peer.crt").subjectAltName).toStartWith(
     "DNS:m2, DNS:localhost, IP Address:127.0.0.1",
   );
@@ -113,9 +116,10 @@ test("an expired authority signs nothing until it is renewed, and what it signed
   new CertificateFolder(folder, Date.parse("2026-01-01")).create(wishes);
   const later = new CertificateFolder(folder, Date.parse("2036-06-01"));
   expect(() => later.renew(wishes)).toThrow("expired on 2035-12-30; renew it first, with --renew ca");
-  later.renewAuthority(1);
+  later.renewAuthorities(1);
   const authority = read(folder, "m1/ca.crt");
   expect(read(folder, "ca.crt").fingerprint256).toBe(authority.fingerprint256);
+  expect(read(folder, "m1/peer-ca.crt").validTo).toBe(authority.validTo);
   const old = read(folder, "m1/server.crt");
   expect([old.checkIssued(authority), old.verify(authority.publicKey)]).toEqual([true, true]);
   // No certificate outlives its authority.
@@ -132,7 +136,7 @@ test("other authorities that were added to a file stay in it", () => {
   for (const file of files) appendFileSync(file, added);
   new CertificateFolder(folder).renew(wishes);
   for (const file of files) expect(readFileSync(file, "utf8")).toBe(before + added);
-  new CertificateFolder(folder).renewAuthority(1);
+  new CertificateFolder(folder).renewAuthorities(1);
   for (const file of files) {
     const text = readFileSync(file, "utf8");
     expect(text).toEndWith(`-----END CERTIFICATE-----\n${added}`);
@@ -188,7 +192,7 @@ test("the command says what it made, and problems in one line", () => {
     { certificate: join(folder, "alice.crt"), key: join(folder, "alice.key") },
   ]);
   expect([...certs("--renew", "ca", "m1").out.matchAll(/^\S+/gm)].map(String)).toEqual(
-    ["ca.crt", "m1/server.crt", "m1/peer.crt"].map((name) => join(folder, name)),
+    ["ca.crt", "peer-ca.crt", "m1/server.crt", "m1/peer.crt"].map((name) => join(folder, name)),
   );
   expect(certs("m2=0.0.0.0")).toMatchObject({ code: 2, out: "" });
   expect(certs("m2=10.0.0.2", "--dir=")).toMatchObject({ code: 2, out: "" });

@@ -2,7 +2,7 @@
 import { Command, CommanderError, InvalidArgumentError, Option } from "commander";
 import { BadValue } from "../flag-types";
 import { BadFolder, CertificateFolder, type Made, type Wishes } from "./folder";
-import { authorityName, type MemberHosts, ownerName, parseMembers } from "./owners";
+import { authorityName, type MemberHosts, ownerName, parseMembers, peerAuthorityName } from "./owners";
 
 const clientDefault = "client";
 /** Limit for --days. X.509 years have four digits, so a certificate must expire before the year 10000. */
@@ -13,18 +13,21 @@ interface Flags {
   readonly client?: readonly string[];
   readonly days: number;
   readonly renew?: boolean;
+  readonly addPeerCa?: boolean;
   readonly writeOut: "text" | "json";
 }
 
 const details = `
 A member is given as name=address, with more addresses behind commas, or as a name that DNS knows. The value of
---initial-cluster is understood too. The first call also makes the authority and a certificate for a client.
+--initial-cluster is understood too. The first call also makes two CAs and a client certificate.
 
-  certs/ca.key          signs certificates: keep it safe, no member needs it
+  certs/ca.key          signs server and client certificates; keep it off the members
+  certs/peer-ca.key     signs peer certificates; keep it off the members
   certs/ca.crt          --cacert of etcdctl
   certs/client.crt      --cert of etcdctl, with client.key as --key
-  certs/m1/ca.crt       --trusted-ca-file and --peer-trusted-ca-file of the member m1
+  certs/m1/ca.crt       --trusted-ca-file of the member m1
   certs/m1/server.crt   --cert-file, with server.key as --key-file
+  certs/m1/peer-ca.crt  --peer-trusted-ca-file
   certs/m1/peer.crt     --peer-cert-file, with peer.key as --peer-key-file
 
 Examples:
@@ -33,17 +36,23 @@ Examples:
   keelson certs --client alice         one more client
   keelson certs --renew m1             for another year; the key stays the same
   keelson certs --renew                all members and clients
-  keelson certs --renew ${authorityName}             the authority; what it signed stays valid
+  keelson certs --renew ${authorityName}             both CAs; what they signed stays valid
 `;
 
 function command(): Command {
   return new Command("keelson certs")
-    .description("Makes an authority and certificates for the members and clients of a cluster.")
+    .description("Makes CAs and certificates for the members and clients of a cluster.")
     .argument("[name=address...]", "members, and where others reach them")
     .option("--dir <folder>", "where the files lie", folderPath, "certs")
     .option("--client <name>", "make one for a client of this name; may be repeated", addClient)
     .option("--days <number>", "how long they are valid; an authority at least ten years", wholeDays, 365)
     .option("--renew", "renew certificates that exist, instead of making new ones")
+    .addOption(
+      new Option(
+        "--add-peer-ca",
+        "add a CA for peer certificates to a folder that has only one CA",
+      ).conflicts(["renew", "client"]),
+    )
     .addOption(new Option("-w, --write-out <form>", "text or json").choices(["text", "json"]).default("text"))
     .addHelpText("after", details)
     .exitOverride()
@@ -59,7 +68,8 @@ function folderPath(text: string): string {
 function addClient(text: string, others: readonly string[] = []): readonly string[] {
   try {
     const name = ownerName(text);
-    if (name === authorityName) throw new BadValue(`"${name}" is the authority`);
+    if (name === authorityName || name === peerAuthorityName)
+      throw new BadValue(`"${name}" is the name of a CA`);
     return [...others, name];
   } catch (error) {
     if (error instanceof BadValue) throw new InvalidArgumentError(error.message);
@@ -80,8 +90,10 @@ export function runCerts(argv: readonly string[]): number {
     program.parse([...argv], { from: "user" });
     const flags = program.opts<Flags>();
     const members = parseMembers(program.args);
-    const made = flags.renew === true ? renew(members, flags) : create(members, flags);
+    const action = flags.addPeerCa === true ? addPeerCa : flags.renew === true ? renew : create;
+    const made = action(members, flags);
     process.stdout.write(flags.writeOut === "json" ? `${JSON.stringify(made)}\n` : textOf(made));
+    process.stderr.write(adviceFor(flags));
     return 0;
   } catch (error) {
     if (error instanceof CommanderError && error.exitCode === 0) return 0;
@@ -104,10 +116,28 @@ function create(members: readonly MemberHosts[], { dir, client, days }: Flags): 
   return folder.create({ members, clients, days });
 }
 
+function addPeerCa(members: readonly MemberHosts[], { dir, days }: Flags): Made[] {
+  if (members.length > 0)
+    throw new BadValue("--add-peer-ca takes no members; it applies to the whole folder");
+  return [new CertificateFolder(dir).addPeerAuthority(days)];
+}
+
+function adviceFor({ dir, addPeerCa: isAdded }: Flags): string {
+  if (isAdded === true) {
+    return `Next steps, each on all members before the next one:
+  1. Copy ${dir}/NAME/peer-ca.crt to the member, and restart it with that file as --peer-trusted-ca-file.
+  2. Run "keelson certs --renew" once, and copy ${dir}/NAME/peer.crt to the member.
+  3. Replace the member's peer-ca.crt with ${dir}/peer-ca.crt, which lacks the old CA, and restart it.
+`;
+  }
+  if (new CertificateFolder(dir).hasPeerAuthority) return "";
+  return `warning: ${dir} has one CA for clients and members; separate them with "keelson certs --add-peer-ca"\n`;
+}
+
 function renew(named: readonly MemberHosts[], { dir, client = [], days }: Flags): Made[] {
   const folder = new CertificateFolder(dir);
   const members = named.filter(({ name }) => name !== authorityName);
-  const made = members.length < named.length ? [folder.renewAuthority(days)] : [];
+  const made = members.length < named.length ? folder.renewAuthorities(days) : [];
   let wishes: Wishes = { members, clients: client, days };
   if (named.length === 0 && client.length === 0) {
     const all = folder.owners();

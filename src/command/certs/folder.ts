@@ -1,5 +1,8 @@
-/** The folder in which `keelson certs` keeps a certificate authority (CA) and the certificates that the CA issued. */
-import { createPrivateKey, X509Certificate } from "node:crypto";
+/**
+ * The folder in which `keelson certs` keeps its CAs and the certificates that they issued. `ca` signs server and client
+ * certificates, and `peer-ca` signs peer certificates. In a folder without `peer-ca`, `ca` signs all of them.
+ */
+import { createPrivateKey, createPublicKey, X509Certificate } from "node:crypto";
 import {
   existsSync,
   mkdirSync,
@@ -12,14 +15,14 @@ import {
 } from "node:fs";
 import { isIP } from "node:net";
 import { dirname, join } from "node:path";
-import { type CertificatePair, makeCertificate, signCertificate } from "../../certificate";
-import { authorityName, type MemberHosts, parseHost } from "./owners";
+import { type CertificatePair, clientOnlyComment, makeCertificate, signCertificate } from "../../certificate";
+import { parseCertificate } from "../../client/x509/parse";
+import { authorityName, type MemberHosts, parseHost, peerAuthorityName } from "./owners";
 
 const dayMs = 24 * 60 * 60 * 1000;
 /** Certificates are backdated by this time, because the clocks of other machines may be behind. */
 const clockSkewMs = 60 * 60 * 1000;
 const authorityDays = 3650;
-const authorityCommonName = "keelson-ca";
 const keyMode = 0o600;
 const firstCertificate = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/;
 /** The addresses that local programs use to reach a member. They are added to every member's certificates. */
@@ -27,6 +30,14 @@ const localHosts = ["localhost", "127.0.0.1", "::1"];
 
 function withLocalHosts(hosts: readonly string[]): string[] {
   return [...new Set([...hosts, ...localHosts])];
+}
+
+type AuthorityName = typeof authorityName | typeof peerAuthorityName;
+const commonNameOf = (name: AuthorityName): string => `keelson-${name}`;
+
+interface Authorities {
+  readonly ca: CertificatePair;
+  readonly peerCa: CertificatePair | undefined;
 }
 
 /** A certificate that was made. */
@@ -52,6 +63,8 @@ interface Item {
   /** Undefined for a member whose hosts were not given. */
   readonly hosts: readonly string[] | undefined;
   readonly uses: readonly ("server" | "client")[];
+  readonly comment?: string;
+  readonly isPeer?: boolean;
 }
 
 /** A file to write. An existing file is overwritten only if `replace` is true. */
@@ -84,21 +97,24 @@ export class CertificateFolder {
     return existsSync(this.#path("ca.crt")) || existsSync(this.#path("ca.key"));
   }
 
-  /** Creates new certificates and keys. If the folder has no CA, creates one first. Never overwrites a file. */
+  /** Whether peer certificates have a CA of their own. */
+  get hasPeerAuthority(): boolean {
+    return existsSync(this.#path("peer-ca.crt")) || existsSync(this.#path("peer-ca.key"));
+  }
+
+  /** Creates new certificates and keys. If the folder has no CA, creates both first. Never overwrites a file. */
   create(wishes: Wishes): Made[] {
     const made: Made[] = [];
     const outputs: Output[] = [];
-    let authority: CertificatePair;
-    if (this.hasAuthority) authority = this.#readAuthority();
-    else {
-      const until = this.#after(Math.max(wishes.days, authorityDays));
-      authority = makeCertificate({ ...this.#authority(), until });
-      const files = { certificate: this.#path("ca.crt"), key: this.#path("ca.key") };
-      outputs.push({ path: files.key, text: authority.key, mode: keyMode });
-      outputs.push({ path: files.certificate, text: authority.certificate });
-      made.push({ ...files, hosts: [], until });
-    }
-    const until = this.#untilOf(authority, wishes.days);
+    const newAuthority = (name: AuthorityName): CertificatePair => {
+      const created = this.#newAuthority(name, wishes.days);
+      made.push(created.made);
+      outputs.push(...created.outputs);
+      return created.pair;
+    };
+    const authorities = this.hasAuthority
+      ? this.#readAuthorities(wishes)
+      : { ca: newAuthority(authorityName), peerCa: newAuthority(peerAuthorityName) };
     for (const item of this.#items(wishes)) {
       const files = { certificate: `${item.path}.crt`, key: `${item.path}.key` };
       const present = Object.values(files).find((path) => existsSync(path));
@@ -106,22 +122,22 @@ export class CertificateFolder {
         throw new BadFolder(`${present} exists already; --renew renews a certificate, and keeps its key`);
       }
       const hosts = item.hosts ?? withLocalHosts([parseHost(item.commonName)]);
-      const pair = makeCertificate({ ...item, hosts, from: this.#from, until }, authority);
+      const { issuer, until, chain } = this.#signing(item, authorities, wishes.days);
+      const pair = makeCertificate({ ...item, hosts, from: this.#from, until }, issuer);
       outputs.push({ path: files.key, text: pair.key, mode: keyMode });
-      outputs.push({ path: files.certificate, text: pair.certificate });
+      outputs.push({ path: files.certificate, text: pair.certificate + chain });
       made.push({ ...files, hosts, until });
     }
-    write([...outputs, ...this.#copies(wishes.members, authority)]);
+    write([...outputs, ...this.#copies(wishes.members, authorities)]);
     return made;
   }
 
   /**
    * Renews certificates without changing their keys. A running member therefore never sees a mismatched certificate and
-   * key. Only the CA's private key is needed. Each certificate keeps its hosts unless `wishes` lists new ones.
+   * key. Only the CAs' private keys are needed. Each certificate keeps its hosts unless `wishes` lists new ones.
    */
   renew(wishes: Wishes): Made[] {
-    const authority = this.#readAuthority();
-    const until = this.#untilOf(authority, wishes.days);
+    const authorities = this.#readAuthorities(wishes);
     const made: Made[] = [];
     const outputs: Output[] = [];
     for (const item of this.#items(wishes)) {
@@ -131,36 +147,68 @@ export class CertificateFolder {
         throw new BadFolder(`${path} was not made by this command; renew it where it was made`);
       }
       const hosts = item.hosts ?? hostsOf(present);
-      const text = signCertificate({ ...item, hosts, from: this.#from, until }, present.publicKey, authority);
-      outputs.push({ path, text, replace: true });
+      const { issuer, until, chain } = this.#signing(item, authorities, wishes.days);
+      const text = signCertificate({ ...item, hosts, from: this.#from, until }, present.publicKey, issuer);
+      outputs.push({ path, text: text + chain, replace: true });
       made.push({ certificate: path, key: undefined, hosts, until });
     }
-    write([...outputs, ...this.#copies(wishes.members, authority)]);
+    write([...outputs, ...this.#copies(wishes.members, authorities)]);
     return made;
   }
 
   /**
-   * Renews the CA certificate. The CA key stays the same, so all issued certificates stay valid. Members trust each
-   * other whether they have the old or the new `ca.crt`.
+   * Adds the peer CA to a folder that has only one CA. Each member's `peer-ca.crt` gets both CAs, so that members keep
+   * accepting each other until all have a new peer certificate.
    */
-  renewAuthority(days: number): Made {
-    const { key, certificate } = this.#readAuthority(true);
-    if (new X509Certificate(certificate).subject !== `CN=${authorityCommonName}`) {
-      throw new BadFolder(`${this.#path("ca.crt")} was not made by this command; renew it where it was made`);
+  addPeerAuthority(days: number): Made {
+    if (this.hasPeerAuthority) {
+      throw new BadFolder(
+        `${this.#path("peer-ca.crt")} exists already; --renew signs the peer certificates with it`,
+      );
     }
+    const old = this.#readAuthority(authorityName);
+    const { pair, made, outputs } = this.#newAuthority(peerAuthorityName, days);
+    const text = pair.certificate + old.certificate;
+    write([
+      ...outputs,
+      ...this.owners().members.map((name) => ({ path: this.#path(name, "peer-ca.crt"), text })),
+    ]);
+    return made;
+  }
+
+  /**
+   * Renews the CA certificates. Their keys stay the same, so all issued certificates stay valid. Members trust each
+   * other whether they have the old or the new files.
+   */
+  renewAuthorities(days: number): Made[] {
+    const names: AuthorityName[] = this.hasPeerAuthority
+      ? [authorityName, peerAuthorityName]
+      : [authorityName];
     const until = this.#after(Math.max(days, authorityDays));
-    const renewed = makeCertificate({ ...this.#authority(), until }, undefined, key);
-    const path = this.#path("ca.crt");
-    const copies = this.owners().members.map((name) => this.#path(name, "ca.crt"));
-    // Only the old certificate is replaced in each file: during a CA rotation, a file also holds other CAs.
-    const [old] = firstCertificate.exec(certificate)!;
-    const outputs = [path, ...copies.filter((copy) => existsSync(copy))].map((file) => ({
-      path: file,
-      text: readFileSync(file, "utf8").replace(old, () => renewed.certificate.trimEnd()),
-      replace: true,
+    const replacements = names.map((name) => {
+      const { key, certificate } = this.#readAuthority(name, true);
+      if (!isOwnAuthority(name, certificate)) {
+        throw new BadFolder(
+          `${this.#path(`${name}.crt`)} was not made by this command; renew it where it was made`,
+        );
+      }
+      const request = { ...this.#authority(name), until, pathLength: pathLengthOf(certificate) ?? 0 };
+      const renewed = makeCertificate(request, undefined, key).certificate.trimEnd();
+      return { old: firstCertificate.exec(certificate)![0], renewed };
+    });
+    const files = [".", ...this.owners().members]
+      .flatMap((folder) => names.map((name) => this.#path(folder, `${name}.crt`)))
+      .filter((file) => existsSync(file));
+    // Only the old certificates are replaced in each file: during a CA rotation, a file also holds other CAs.
+    const renew = (text: string): string =>
+      replacements.reduce((sofar, { old, renewed }) => sofar.replace(old, () => renewed), text);
+    write(files.map((path) => ({ path, text: renew(readFileSync(path, "utf8")), replace: true })));
+    return names.map((name) => ({
+      certificate: this.#path(`${name}.crt`),
+      key: undefined,
+      hosts: [],
+      until,
     }));
-    write(outputs);
-    return { certificate: path, key: undefined, hosts: [], until };
   }
 
   /** The names of all members and clients that have certificates here. */
@@ -170,7 +218,7 @@ export class CertificateFolder {
     return {
       members: names.filter((name) => existsSync(join(this.#folder, name, "server.crt"))),
       clients: names
-        .filter((name) => name.endsWith(".crt") && name !== "ca.crt")
+        .filter((name) => name.endsWith(".crt") && name !== "ca.crt" && name !== "peer-ca.crt")
         .map((name) => name.slice(0, -".crt".length)),
     };
   }
@@ -187,8 +235,38 @@ export class CertificateFolder {
     return join(this.#folder, ...names);
   }
 
-  #authority() {
-    return { commonName: authorityCommonName, uses: ["authority"], from: this.#from } as const;
+  #authority(name: AuthorityName) {
+    return { commonName: commonNameOf(name), uses: ["authority"], from: this.#from } as const;
+  }
+
+  #newAuthority(name: AuthorityName, days: number) {
+    const until = this.#after(Math.max(days, authorityDays));
+    // `ca` also signs the peer CA; see `#signing`.
+    const pair = makeCertificate({
+      ...this.#authority(name),
+      until,
+      pathLength: name === authorityName ? 1 : 0,
+    });
+    const files = { certificate: this.#path(`${name}.crt`), key: this.#path(`${name}.key`) };
+    const outputs: Output[] = [
+      { path: files.key, text: pair.key, mode: keyMode },
+      { path: files.certificate, text: pair.certificate },
+    ];
+    return { pair, outputs, made: { ...files, hosts: [], until } };
+  }
+
+  /**
+   * Chooses the issuer and the expiry of a certificate, and the `chain` to append to it. A peer certificate is followed
+   * by the peer CA, cross-signed by `ca`, so that scripts which pass `ca.crt` as --peer-trusted-ca-file keep working.
+   */
+  #signing({ isPeer = false }: Item, { ca, peerCa }: Authorities, days: number) {
+    if (!isPeer || peerCa === undefined) return { issuer: ca, until: this.#untilOf(ca, days), chain: "" };
+    const until = this.#untilOf(peerCa, days);
+    const canCrossSign =
+      pathLengthOf(ca.certificate) !== 0 && isOwnAuthority(peerAuthorityName, peerCa.certificate);
+    const request = { ...this.#authority(peerAuthorityName), until };
+    const chain = canCrossSign ? signCertificate(request, createPublicKey(peerCa.key), ca) : "";
+    return { issuer: peerCa, until, chain };
   }
 
   /** Lists the requested certificates. A member also opens connections, so its certificates allow client use too. */
@@ -200,6 +278,7 @@ export class CertificateFolder {
           commonName: name,
           hosts: hosts && withLocalHosts(hosts),
           uses: ["server", "client"] as const,
+          isPeer: file === "peer",
         })),
       ),
       ...clients.map((name) => ({
@@ -207,14 +286,20 @@ export class CertificateFolder {
         commonName: name,
         hosts: [],
         uses: ["client"] as const,
+        comment: clientOnlyComment,
       })),
     ];
   }
 
-  /** Returns a `ca.crt` to write for each member's folder that has none, so that the folder can be deployed alone. */
-  #copies(members: readonly MemberHosts[], { certificate }: CertificatePair): Output[] {
+  /** Returns the CA files that each member's folder lacks, so that the folder can be deployed alone. */
+  #copies(members: readonly MemberHosts[], { ca, peerCa }: Authorities): Output[] {
     return members
-      .map(({ name }) => ({ path: this.#path(name, "ca.crt"), text: certificate }))
+      .flatMap(({ name }) => [
+        { path: this.#path(name, "ca.crt"), text: ca.certificate },
+        ...(peerCa === undefined
+          ? []
+          : [{ path: this.#path(name, "peer-ca.crt"), text: peerCa.certificate }]),
+      ])
       .filter(({ path }) => !existsSync(path));
   }
 
@@ -224,8 +309,15 @@ export class CertificateFolder {
     return new Date(Math.min(this.#after(days).getTime(), end.getTime()));
   }
 
-  #readAuthority(expiredAllowed = false): CertificatePair {
-    const [path, keyPath] = [this.#path("ca.crt"), this.#path("ca.key")];
+  /** The peer CA is read only if it has to sign, so whoever issues client certificates does not need its key. */
+  #readAuthorities({ members }: Wishes): Authorities {
+    const ca = this.#readAuthority(authorityName);
+    const needsPeerCa = members.length > 0 && this.hasPeerAuthority;
+    return { ca, peerCa: needsPeerCa ? this.#readAuthority(peerAuthorityName) : undefined };
+  }
+
+  #readAuthority(name: AuthorityName, expiredAllowed = false): CertificatePair {
+    const [path, keyPath] = [this.#path(`${name}.crt`), this.#path(`${name}.key`)];
     const certificate = readCertificate(path, "bring it back, or name another folder with --dir");
     if (!existsSync(keyPath)) {
       throw new BadFolder(
@@ -255,6 +347,14 @@ export class CertificateFolder {
     }
     return { certificate: readFileSync(path, "utf8"), key };
   }
+}
+
+function isOwnAuthority(name: AuthorityName, certificate: string): boolean {
+  return new X509Certificate(certificate).subject === `CN=${commonNameOf(name)}`;
+}
+
+function pathLengthOf(certificate: string): number | undefined {
+  return parseCertificate(new X509Certificate(certificate).raw).pathLengthMax;
 }
 
 /** Reads a certificate. `fix` is the advice for the error message if the file is missing. */
