@@ -1,5 +1,5 @@
 /** The Worker of `outside-files.ts`. It uses only blocking calls, because the others would run in the shared thread pool. */
-import { closeSync, fstatSync, openSync, readSync } from "node:fs";
+import { closeSync, constants, fstatSync, openSync, readSync } from "node:fs";
 import { type FileJob, fingerprintOf } from "./outside-files";
 
 declare const self: Worker;
@@ -11,7 +11,8 @@ const watchedBytesMax = 16 * 1024 ** 2;
 function tailOf(path: string, bytesMax: number): Uint8Array {
   let descriptor: number | undefined;
   try {
-    descriptor = openSync(path, "r");
+    // Without O_NONBLOCK, opening a named pipe would wait for a writer.
+    descriptor = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
     const { size } = fstatSync(descriptor);
     const bytes = new Uint8Array(Math.min(size, bytesMax));
     return bytes.subarray(0, readSync(descriptor, bytes, 0, bytes.length, size - bytes.length));

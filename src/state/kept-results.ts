@@ -7,19 +7,17 @@ import type { Statement } from "bun:sqlite";
 import { toBinaryString } from "../bytes";
 import type { RefusalName } from "../errors";
 import { hardeningLevel } from "../feature-level";
-import { idempotencyKeptMs as keptMs } from "../limits";
+import { idempotencyKeptMs as keptMs, keptResultsBytesMax } from "../limits";
 import type { Command } from "../proto/gen/keelson/command_pb";
 import { openMessage, sealMessage } from "../seal";
 import { DamagedStateError } from "./damage";
 import type { Journal } from "./position";
-import { decodeResult, encodeResult } from "./result-codec";
+import { decodeResult, encodeResult, keptBytesOf } from "./result-codec";
 import type { ApplyResult } from "./results";
 import { type RowSum, rowChecksum } from "../row-sum";
 
 /** When this many results are kept, writes with a new idempotency key are refused. */
 const resultsMax = 100_000;
-/** When the kept results total this many bytes, writes with a new idempotency key are refused. */
-const resultBytesMax = 256 * 1024 ** 2;
 /** Applying one log entry removes at most this many expired results. */
 const expireMax = 64;
 const loadPageRows = 1_000;
@@ -66,7 +64,7 @@ export class KeptResults {
           throw new DamagedStateError("a kept result does not match its checksum");
         }
         sum.add(checksum);
-        found.push({ key, timeMs, requestHash, bytes: result.length });
+        found.push({ key, timeMs, requestHash, bytes: keptBytesOf(result) });
         last = rowid;
       }
       if (rows.length < loadPageRows) break;
@@ -138,7 +136,7 @@ export class KeptResults {
     if (earlier !== undefined) return this.#resultOf(earlier);
     // An expired result that was not removed yet is replaced by the new one with the same key.
     if (kept !== undefined) this.#forget(kept);
-    return this.#kept.size >= resultsMax || this.#bytes >= resultBytesMax
+    return this.#kept.size >= resultsMax || this.#bytes >= keptResultsBytesMax
       ? "tooManyIdempotencyKeys"
       : undefined;
   }
@@ -167,7 +165,7 @@ export class KeptResults {
     this.#journal.position.rows.add(checksum);
     this.#save.run(key, nowMs, requestHash, encoded, checksum);
     this.#journal.kept?.wrote(() => this.#save.run(key, nowMs, requestHash, encoded, checksum));
-    this.#hold({ key, timeMs: nowMs, requestHash, bytes: encoded.length });
+    this.#hold({ key, timeMs: nowMs, requestHash, bytes: keptBytesOf(encoded) });
   }
 
   #expire(nowMs: number): void {

@@ -15,7 +15,7 @@ import { parseRecord, RecordFields } from "./mvcc/record";
 import type { MvccStore } from "./mvcc/store";
 import type { ApplyResult } from "./results";
 import type { SettingsTable } from "./settings-table";
-import { type Slice, spend, type Steps } from "./txn";
+import { type Slice, spend, type Steps } from "./slices";
 
 interface MoveContext {
   readonly store: MvccStore;

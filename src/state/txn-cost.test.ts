@@ -139,6 +139,9 @@ describe("an entry of an older level", () => {
     expect(apply(state, operation, 1, { ...older, ...idempotent("one") }).result).toEqual(dropped);
     state = reopened(state);
     expect(apply(state, operation, 1, { ...older, ...idempotent("one") }).result).toEqual(dropped);
+    expect(apply(state, txnOf(mark), 1, { ...older, ...idempotent("two") }).result).toMatchObject({
+      name: "tooManyIdempotencyKeys",
+    });
     expect(encodeResult(dropped)!.length).toBeLessThan(20);
   });
 });

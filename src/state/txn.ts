@@ -35,8 +35,6 @@ import { keyValueOf, type ResponseRecords } from "./response-records";
 import { batchKeys, type Slice, sliceBytes, spend, type Steps } from "./slices";
 import { measurerOf, type TxnCost, type TxnLimits } from "./txn-cost";
 
-export { type Slice, spend, type Steps };
-
 /** A read-only transaction that runs in slices at a pinned revision. Call `next` until it returns the response. */
 export interface SlicedTxn {
   next(): TxnResponse | undefined;

@@ -1,11 +1,10 @@
 /** Reads the newest entries of the audit logs of all members, for the console. */
-import { createReadStream } from "node:fs";
-import { stat } from "node:fs/promises";
 import { Type } from "@sinclair/typebox";
 import type { Call } from "../../api/call";
 import { hex16 } from "../../ids";
 import type { Member } from "../../member/member";
 import { decodeJson, encodeJson } from "../../member/requests/peer-json";
+import { readTail } from "../../outside-files";
 import { checkRoot } from "../permissions";
 import { type AuditLog, NewestEntries } from "./audit-log";
 import { type AuditEntry, auditEntryShape } from "./entry";
@@ -13,6 +12,7 @@ import { type AuditEntry, auditEntryShape } from "./entry";
 const method = "audit-entries";
 const answerTimeoutMs = 2_000;
 const pageEntries = 100;
+const sliceLines = 250;
 /** How many bytes at the end of the audit file are read to find entries from before the last restart. */
 const earlierBytesMax = 10 * 1024 ** 2;
 
@@ -66,7 +66,7 @@ export class AuditReader {
   }
 
   async #own({ kind, text, before }: AuditQuestion): Promise<AuditEntry[]> {
-    const earlier = await (this.#earlier ??= entriesIn(this.file, this.#log.startTime));
+    const earlier = await (this.#earlier ??= entriesIn(this.#member, this.file, this.#log.startTime));
     const wanted = text.toLowerCase();
     const matches = (entry: AuditEntry): boolean =>
       (kind === "" || entry.kind === kind) &&
@@ -86,29 +86,25 @@ function firstPage(entries: AuditEntry[]): AuditEntry[] {
   return entries.filter(({ time }) => time >= last);
 }
 
-async function entriesIn(file: string | undefined, before: string): Promise<readonly AuditEntry[]> {
+async function entriesIn(
+  member: Member,
+  file: string | undefined,
+  before: string,
+): Promise<readonly AuditEntry[]> {
+  if (file === undefined) return [];
   const found = new NewestEntries();
-  const facts = file === undefined ? undefined : await stat(file).catch(() => undefined);
-  if (file === undefined || facts?.isFile() !== true) return [];
   const shape = auditEntryShape();
-  const start = Math.max(0, facts.size - earlierBytesMax);
-  let rest = "";
-  try {
-    for await (const piece of createReadStream(file, { start, encoding: "utf8" })) {
-      const lines = (rest + piece).split("\n");
-      rest = lines.pop()!;
-      for (const line of lines) {
-        try {
-          const entry = decodeJson(shape, Buffer.from(line));
-          if (entry.time < before) found.add(entry);
-        } catch {
-          // Skip incomplete lines: reading may start mid-line, and a crash or a full disk may have truncated
-          // one.
-        }
-      }
+  const bytes = await readTail(file, earlierBytesMax);
+  for (let start = 0, lines = 1; ; lines++) {
+    const end = bytes.indexOf(0x0a, start);
+    if (end < 0) return found.all();
+    try {
+      const entry = decodeJson(shape, bytes.subarray(start, end));
+      if (entry.time < before) found.add(entry);
+    } catch {
+      // Skip incomplete lines: reading may start mid-line, and a crash or a full disk may have truncated one.
     }
-  } catch {
-    // The file may be write-only. The entries in memory are still shown.
+    start = end + 1;
+    if (lines % sliceLines === 0) await member.yield();
   }
-  return found.all();
 }

@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, test } from "bun:test";
+import { afterEach, beforeEach, describe, expect, spyOn, test } from "bun:test";
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import type { Database } from "bun:sqlite";
 import fc from "fast-check";
@@ -253,4 +253,18 @@ test("permitted ranges cover what all of them together contain", () => {
       expect(new PermittedRanges(valid.map(bounds)).covers(bounds(asked))).toBe(expected);
     }),
   );
+});
+
+test("a transaction checks the keys of a lease once, however many puts name it", () => {
+  enable();
+  as("root", { case: "leaseGrant", value: { ID: 7n, TTL: 60n } });
+  for (let at = 0; at < 100; at++) as("alice", put(`b${at}`, { lease: 7n }));
+  const success = Array.from({ length: 100 }, (_, at) => ({
+    request: { case: "requestPut", value: { key: bytes(`bb${at}`), lease: 7n } } as const,
+  }));
+  const checks = spyOn(state.auth, "refusalOf");
+  expect(as("alice", { case: "txn", value: { success } })).toBe("txn");
+  expect(checks).toHaveBeenCalledTimes(200);
+  as("root", put("x", { lease: 7n }));
+  expect(as("alice", { case: "txn", value: { success } })).toBe("permissionDenied");
 });

@@ -117,14 +117,17 @@ export function refusalOfTxn(
   context: JudgeContext,
   caller: Identity,
   { compare, success, failure }: TxnRequest,
+  checkedLeases?: Set<LeaseId>,
 ): RefusalName | undefined {
   for (const { key, rangeEnd } of compare) {
     const refusal = context.auth.refusalOf(caller, keyRange(key, rangeEnd), "read");
     if (refusal !== undefined) return refusal;
   }
+  // Checking a lease visits all its keys, so each lease is checked only once, however many puts name it.
+  const leases = checkedLeases ?? new Set();
   for (const branch of [success, failure]) {
     for (const { request } of branch) {
-      const refusal = refusalOfOp(context, caller, request);
+      const refusal = refusalOfOp(context, caller, request, leases);
       if (refusal !== undefined) return refusal;
     }
   }
@@ -135,20 +138,24 @@ function refusalOfOp(
   context: JudgeContext,
   caller: Identity,
   op: RequestOp["request"],
+  checkedLeases?: Set<LeaseId>,
 ): RefusalName | undefined {
   const { auth } = context;
   switch (op.case) {
     case "requestRange":
       return auth.refusalOf(caller, keyRange(op.value.key, op.value.rangeEnd), "read");
-    case "requestPut":
-      return refusalOfPut(context, caller, op.value);
+    case "requestPut": {
+      const isChecked = checkedLeases?.has(op.value.lease) === true;
+      if (op.value.lease !== 0n) checkedLeases?.add(op.value.lease);
+      return refusalOfPut(context, caller, isChecked ? { ...op.value, lease: 0n } : op.value);
+    }
     case "requestDeleteRange": {
       const range = keyRange(op.value.key, op.value.rangeEnd);
       const refusal = auth.refusalOf(caller, range, "write");
       return refusal ?? (op.value.prevKv ? auth.refusalOf(caller, range, "read") : undefined);
     }
     case "requestTxn":
-      return refusalOfTxn(context, caller, op.value);
+      return refusalOfTxn(context, caller, op.value, checkedLeases);
     case undefined:
       return undefined;
     default:
