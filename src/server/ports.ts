@@ -57,7 +57,7 @@ export async function bindServerPorts(
     const ports = await bindPorts({
       urls: endpoints.map(({ url }) => url),
       reserved,
-      ...listenerTls(tls.client, "client", protocols, log),
+      ...listenerTls(tls.client, "client", protocols, log, (connection) => tell("tls", connection)),
       log: (message, fields) => log.warn(message, fields),
       onLimit: (socket) => tell("connection-limit", socket),
     });

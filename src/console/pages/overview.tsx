@@ -93,6 +93,11 @@ function VerdictWords({ view, nowMs }: { readonly view: ClusterView; readonly no
           ))}
         </ul>
       )}
+      {(verdict.cause === "clients-rejected" || verdict.cause === "requests-failing") && (
+        <p>
+          <a href="/ui/activity?range=1m&list=errors">Show errors by cause and client</a>
+        </p>
+      )}
       {verdict.slowness && (
         <p>
           <a href={ways[verdict.slowness.cause][0]}>{ways[verdict.slowness.cause][1]}</a>

@@ -6,6 +6,7 @@ import { type BackupProblem, backupProblemTexts } from "../../backup/health";
 import { isFreezeAlarm } from "../../migration-freeze";
 import { fullSight, type Sight } from "./activity/sight";
 import { blockedWrites, stallOf } from "./blocked-writes";
+import { failingRequests } from "./failing-requests";
 import { type JudgedAlarm, type JudgedMember, named, type Obstacle, type VerdictCause } from "./judged";
 import { type Slowness, slownessOf } from "./slowness";
 
@@ -91,7 +92,7 @@ export function judge({ members, ...cluster }: Judged, sight: Sight = fullSight)
   const awaited = members.filter(({ learner, name }) => learner && name === "");
   const started = members.filter((member) => !awaited.includes(member));
   const found = withSpeed(
-    judgeStarted({ ...cluster, members: started }),
+    withFailures(judgeStarted({ ...cluster, members: started }), started.filter(isFresh), sight),
     slownessOf(started.filter(isFresh), sight),
   );
   const notes: string[] = [];
@@ -100,6 +101,15 @@ export function judge({ members, ...cluster }: Judged, sight: Sight = fullSight)
   const own = members.find(({ id }) => id === cluster.self);
   if (own?.learner === true) notes.push(`${named([own])} is a learner: it serves only serializable reads.`);
   return { ...found, reasons: [...found.reasons, ...notes] };
+}
+
+/** If most requests fail although the cluster accepts writes, the verdict becomes "degraded". */
+function withFailures(found: Verdict, members: readonly JudgedMember[], sight: Sight): Verdict {
+  if (!["healthy", "at-risk", "degraded"].includes(found.kind) || found.cause !== undefined) return found;
+  const { obstacle, note } = failingRequests(members, sight);
+  if (obstacle !== undefined)
+    return obstructed("degraded", obstacle, found.kind === "healthy" ? [] : [found.sentence]);
+  return note === undefined ? found : { ...found, reasons: [...found.reasons, note] };
 }
 
 /** If the cluster is slow, "healthy" and "at-risk" become "slow", and "degraded" gets one more reason. */

@@ -28,6 +28,8 @@ export class Rejections {
   constructor(
     private readonly log: Logger,
     private readonly endpoint: EndpointKind,
+    /** Called for every rejection, also those that are not logged, except when the client has just left. */
+    private readonly onRejected?: (connection: RefusedConnection) => void,
   ) {}
 
   /** Logs one line per minute for each cause and address. */
@@ -35,6 +37,7 @@ export class Rejections {
     const { remoteAddress = "unix", remotePort } = connection;
     // Port scans and load balancer health checks cause "EOF", so it is logged at debug level, as in etcd.
     const level = error === "EOF" ? "debug" : "warn";
+    if (error !== "EOF") this.onRejected?.(connection);
     this.#seldom.run(`${remoteAddress} ${error.replaceAll(/\d+/g, "#")}`, (suppressed) =>
       this.log[level](`rejected connection on ${this.endpoint} endpoint`, {
         "remote-addr": remotePort === undefined ? remoteAddress : withPort(remoteAddress, remotePort),

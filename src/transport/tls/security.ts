@@ -7,7 +7,7 @@ import type { TlsSettings } from "../../server-options";
 import type { SecurityOptions } from "../listener";
 import type { OutgoingTls } from "../peer/dial";
 import { nameProblem } from "./client-check";
-import { type EndpointKind, Rejections } from "./rejections";
+import { type EndpointKind, type RefusedConnection, Rejections } from "./rejections";
 import { TlsDoor, type TlsDoorOptions } from "./tls-door";
 import type { TlsFiles } from "./tls-files";
 
@@ -17,8 +17,9 @@ export function listenerTls(
   kind: EndpointKind,
   protocols: TlsDoorOptions["protocols"],
   log: Logger,
+  onRejected?: (connection: RefusedConnection) => void,
 ): SecurityOptions {
-  const rejections = new Rejections(log, kind);
+  const rejections = new Rejections(log, kind, onRejected);
   return {
     rejections,
     ...(files !== undefined && {
