@@ -106,3 +106,9 @@ test("a terminal is spared the list of all settings", () => {
   expect(terminal.text).not.toContain("m1");
   expect(file.text).toContain('"flags":{"name":"m1"}');
 });
+
+test.each([false, true])("characters that a terminal interprets are escaped (terminal: %j)", (isTerminal) => {
+  const output = new Collecting(isTerminal);
+  loggerOver([output]).warn("slow request", { user: "a\u202eb\u009bc" });
+  expect(output.text).toContain("a\\u202eb\\u009bc");
+});

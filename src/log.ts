@@ -5,6 +5,7 @@
  */
 import pino from "pino";
 import { messageOf } from "./errors";
+import { printable } from "./printable-json";
 
 type LogLevel = "debug" | "info" | "warn" | "error" | "panic" | "fatal";
 
@@ -162,7 +163,8 @@ export function loggerOver(outputs: readonly LogOutput[], options: LogOptions = 
   const format = options.format ?? "auto";
   const put = (output: LogOutput, line: string): void => {
     const asText = format === "console" || (format === "auto" && output.isTerminal);
-    output.write(asText ? formatForTerminal(line, output.isTerminal) : line);
+    // Fields may hold what clients sent, such as user names.
+    output.write(printable(asText ? formatForTerminal(line, output.isTerminal) : line));
   };
   const sink = {
     write(line: string): void {

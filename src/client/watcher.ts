@@ -39,7 +39,7 @@ export class Watcher implements AsyncIterable<WatchResponse> {
       );
       try {
         for await (const response of this.#stream) {
-          if (hasOldToken(response) && logins++ < loginsMax) {
+          if (needsLogin(response) && logins++ < loginsMax) {
             await this.client.logIn(this.options);
             break;
           }
@@ -64,8 +64,9 @@ export class Watcher implements AsyncIterable<WatchResponse> {
   }
 }
 
-function hasOldToken({ cancelReason }: WatchResponse): boolean {
-  return [refusals.invalidAuthToken, refusals.authOldRevision].some(({ text }) =>
+/** Whether the token is too old, or authentication was enabled after the client had found it off. */
+function needsLogin({ cancelReason }: WatchResponse): boolean {
+  return [refusals.invalidAuthToken, refusals.authOldRevision, refusals.userEmpty].some(({ text }) =>
     cancelReason.endsWith(text),
   );
 }

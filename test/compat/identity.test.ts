@@ -4,6 +4,8 @@ import { createHmac } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { create, toBinary } from "@bufbuild/protobuf";
+import { GrpcClient as OwnClient } from "../../src/client/grpc-client";
+import { Watcher } from "../../src/client/watcher";
 import { pages } from "../../src/console/pages";
 import { GrpcCode, refusals } from "../../src/errors";
 import { hardeningLevel } from "../../src/feature-level";
@@ -138,6 +140,14 @@ test("after auth enable, a watch with credentials resumes and misses nothing, an
   cleanups.push(() => Promise.all([resuming.interrupt(), failing.interrupt()]));
   await client.call(KV.method.put, { key: bytes("a"), value: bytes("before") });
   for (const watch of [resuming, failing]) await watch.until((output) => output.includes("before"), 30_000);
+  // The client of `keelson ctl`.
+  const own = new OwnClient({
+    endpoints: [server.url],
+    login: { name: "root", password: passwordOf("root") },
+  });
+  cleanups.push(() => own.close());
+  const responses = new Watcher(own, { key: bytes("a") })[Symbol.asyncIterator]();
+  await responses.next();
   await enableUsers(client);
   await client.call(
     KV.method.put,
@@ -147,6 +157,8 @@ test("after auth enable, a watch with credentials resumes and misses nothing, an
   expect(await resuming.until((output) => output.includes("after"), 30_000)).toBe(
     "PUT\na\nbefore\nPUT\na\nafter\n",
   );
+  expect((await responses.next()).value).toMatchObject({ created: true, canceled: false });
+  expect((await responses.next()).value).toMatchObject({ events: [{ kv: { version: 2n } }] });
   const { stdout, stderr } = await failing.done;
   expect(stdout).not.toContain("after");
   expect(stderr).toContain(refusals.userEmpty.text);
@@ -156,7 +168,7 @@ describe("with several users", () => {
   const users = { alice: [Type.READWRITE, "a"], bob: [Type.READWRITE, "b"], guest: undefined } as const;
 
   test("requests are attributed to the right user", async () => {
-    const { client, rest } = await start();
+    const { server, client, rest } = await start();
     await enableUsers(client, users);
 
     // Python's etcd3 sends the token twice over TLS.
@@ -167,6 +179,10 @@ describe("with several users", () => {
     expect(await putWith(token, token)).toMatchObject({ code: GrpcCode.ok });
     expect(await putWith(token, "wrong")).toMatchObject({ code: GrpcCode.ok });
     expect(await putWith("wrong", token)).toEqual(invalidToken);
+    const headers = [1, 2].map((): [string, string] => ["grpc-metadata-token", token]);
+    expect(
+      (await fetch(`${server.url}/v3/kv/put`, { method: "POST", headers, body: '{"key":"YQ=="}' })).status,
+    ).toBe(200);
 
     const grant = async (user: string) => {
       const answer = await rest(user, "POST", "/leases", { ttl: 60 }, { "idempotency-key": "same" });
@@ -189,7 +205,14 @@ describe("with several users", () => {
   test("no page tells a user without roles about others' keys or the backup destination", async () => {
     const hidden = "classified";
     const destination = scratchDir(hidden);
-    const { server, client, rest } = await start("--backup-schedule=1h", "--backup-to", destination);
+    // The second destination fails, so that errors and alarms are checked too.
+    const failing = join(destination, "a-file", "backups");
+    writeFileSync(join(destination, "a-file"), "");
+    const { server, client, rest } = await start(
+      "--backup-schedule=1h",
+      "--backup-to",
+      `${join(destination, "good")},${failing}`,
+    );
     await client.call(KV.method.put, { key: bytes(`${hidden}/key`), value: bytes(hidden) });
     await enableUsers(client, users);
     for (const [name, prefix] of Object.entries({ others: `${hidden}/`, own: "a/", all: undefined }))
@@ -200,8 +223,8 @@ describe("with several users", () => {
       };
       return moments.map(({ name }) => name).sort();
     };
-    await until("backups are configured", async () =>
-      (await (await rest("root", "GET", "/backups")).text()).includes(hidden),
+    await until("a backup has failed", async () =>
+      /^keelson_snapshot_failing.* 1$/m.test(await (await fetch(`${server.url}/metrics`)).text()),
     );
 
     const leaks: string[] = [];

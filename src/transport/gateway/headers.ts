@@ -46,7 +46,9 @@ export function metadataOf(headers: IncomingHttpHeaders, name: string): string |
     const header = name.slice(gatewayPrefix.length);
     return permanentHeaders.has(header) ? printable(headers[header]) : undefined;
   }
-  const given = printable(headers[metadataPrefix + name]);
+  const joined = printable(headers[metadataPrefix + name]);
+  // The runtime joins repeated headers. As over gRPC, the first value counts, unless the metadata is a list.
+  const given = name === "keelson-confirm" ? joined : joined?.split(", ", 1)[0];
   if (name !== "authorization") return given;
   return printable(headers.authorization) ?? given;
 }
