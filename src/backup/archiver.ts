@@ -6,6 +6,7 @@ import type { Catalog } from "./catalog";
 import type { Leader } from "./leader";
 import { type ArchivedEntry, encodeEntries, encodeSegment, pathOf, type Segment } from "./segment";
 import type { Series } from "./series";
+import { ArchiveHasher } from "./state-hash";
 import { writeChecked } from "./stores/checked";
 
 const sliceBytes = 64 * 1024;
@@ -23,24 +24,29 @@ export class Archiver {
   index: LogIndex | undefined;
   /** The backup destination has every write that was acknowledged up to this time. */
   untilMs: number | undefined;
+  readonly #hasher: ArchiveHasher;
 
   constructor(
     private readonly leader: Leader,
     private readonly catalog: Catalog,
     private readonly guard: Series,
     readonly series: string,
-  ) {}
+  ) {
+    this.#hasher = new ArchiveHasher(leader);
+  }
 
   /**
    * Archives all applied entries. If there are no new entries and `always` is true, writes an empty segment, which
-   * records that the archive is complete up to now.
+   * records that the archive is complete up to now. A hash that is finished after the last entry gets one too.
    */
   async archive(always: boolean): Promise<ArchiveOutcome> {
     const { leader } = this;
     const untilMs = leader.wallMs();
     await leader.confirm();
     const { appliedIndex: lastIndex, revision } = leader.state;
-    if (this.index === undefined || this.index < lastIndex || always) {
+    await this.#hasher.update(always);
+    const isWanted = always || this.#hasher.unrecorded !== undefined;
+    if (this.index === undefined || this.index < lastIndex || isWanted) {
       await this.guard.requireFolder();
       if (this.index === undefined || this.guard.ownSegments(this.series).areFew) {
         const segments = await this.guard.segments(this.series);
@@ -48,7 +54,7 @@ export class Archiver {
         this.index ??= segments.findLast((one) => one.lastIndex >= one.firstIndex)?.lastIndex ?? -1;
       }
     }
-    for (let isOwed = always; this.index < lastIndex || isOwed; isOwed = false) {
+    for (let isOwed = isWanted; this.index < lastIndex || isOwed; isOwed = false) {
       if (!leader.isCurrent()) throw refuse("leaderChanged");
       if (await this.#writeSegment(this.index + 1, { lastIndex, revision, untilMs })) continue;
       const earliest: LogIndex = Math.max(this.index + 1, leader.log.firstIndex - 1);
@@ -90,7 +96,9 @@ export class Archiver {
         : { lastIndex: next - 1, revision: 0, untilMs: Math.max(0, proposedAtMs - 1) };
     const segment = { series: this.series, firstIndex, ...reached };
     this.guard.ownSegments(this.series).claim(segment);
-    await writeChecked(this.catalog.store, pathOf(segment), await encodeSegment(segment, parts));
+    const hash = reached === end ? this.#hasher.unrecorded : undefined;
+    await writeChecked(this.catalog.store, pathOf(segment), await encodeSegment(segment, parts, hash));
+    if (hash === this.#hasher.unrecorded) this.#hasher.unrecorded = undefined;
     this.index = segment.lastIndex;
     return goesOn;
   }

@@ -18,9 +18,11 @@ export interface Contents {
   readonly segments: readonly Segment[];
   /** One error message for each manifest that cannot be read. */
   readonly problems: readonly string[];
+  /** The manifests whose snapshot is missing. */
+  readonly orphans?: readonly string[];
 }
 
-export interface SeriesFiles extends Omit<Contents, "segments"> {
+export interface SeriesFiles extends Omit<Contents, "segments" | "orphans"> {
   /** Snapshots without a manifest, manifests without a snapshot, and unfinished files. */
   readonly leftovers: readonly string[];
 }
@@ -32,11 +34,12 @@ export class Catalog {
   constructor(readonly store: Store) {}
 
   async contents(): Promise<Contents> {
-    const { backups, problems } = await this.#read();
+    const { backups, problems, leftovers } = await this.#read();
+    const orphans = leftovers.filter((file) => file.endsWith(".json"));
     let segments: Segment[] = [];
     for (const series of new Set(backups.map((backup) => backup.series)))
       segments = segments.concat(await this.segments(series));
-    return { backups: backups.sort((a, b) => b.takenAtMs - a.takenAtMs), segments, problems };
+    return { backups: backups.sort((a, b) => b.takenAtMs - a.takenAtMs), segments, problems, orphans };
   }
 
   filesOf(series: string): Promise<SeriesFiles> {

@@ -1,16 +1,18 @@
 /** Gives a running server access to the backups in folders and buckets. */
-import type { Revision } from "../ids";
 import type { OnCancel, ReportProgress } from "../ports";
 import type { S3Settings } from "../server-options";
 import { JobThread } from "../storage/jobs/job-thread";
 import { Catalog } from "./catalog";
-import type { FetchJob } from "./fetch-worker";
+import type { Fetched, FetchJob } from "./fetch-worker";
 import type { Backup } from "./manifest";
 import { planRestore, type RestorePlan, type RestorePoint, type Span, spansOf } from "./restore-plan";
 import { probe } from "./stores/checked";
 import { openStore } from "./stores/open-store";
+import type { Verification } from "./verify";
 
 const catalogsMax = 16;
+
+type Job = Omit<FetchJob, "kind" | "s3">;
 
 export interface Listing {
   readonly backups: readonly Backup[];
@@ -45,11 +47,23 @@ export class Destinations {
     return planRestore(destination, await this.catalog(destination).contents(), point);
   }
 
-  async fetch(job: Omit<FetchJob, "s3">, progress: ReportProgress, onCancel: OnCancel): Promise<Revision> {
+  fetch(job: Job, progress: ReportProgress, onCancel: OnCancel): Promise<Fetched> {
+    return this.#inWorker({ ...job, kind: "fetch" }, progress, onCancel);
+  }
+
+  verify(job: Job, progress: ReportProgress, onCancel: OnCancel): Promise<Verification> {
+    return this.#inWorker({ ...job, kind: "verify" }, progress, onCancel);
+  }
+
+  async #inWorker<Result>(
+    job: Omit<FetchJob, "s3">,
+    progress: ReportProgress,
+    onCancel: OnCancel,
+  ): Promise<Result> {
     const thread = new JobThread<FetchJob>(new Worker(new URL("./fetch-worker.ts", import.meta.url)));
     onCancel(() => thread.close("given up"));
     try {
-      return await thread.run<Revision>({ ...job, s3: this.s3 }, progress);
+      return await thread.run<Result>({ ...job, s3: this.s3 }, progress);
     } finally {
       thread.close("its work is done");
     }

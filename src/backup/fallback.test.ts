@@ -67,6 +67,13 @@ test("a damaged manifest is bridged by the log too", async () => {
   expect(await restored({})).toMatchObject({ revision: 6, backup: names[1], warnings: { length: 1 } });
 });
 
+test("a deleted snapshot is bridged by the log, and refused without one", async () => {
+  const [archived, plain] = [await history("1s"), await history("off")];
+  for (const { cluster, names } of [archived, plain]) cluster.files.delete(`${names[0]}.db`);
+  expect(await archived.restored({})).toMatchObject({ revision: 6, warnings: { length: 1 } });
+  await expect(plain.restored({})).rejects.toThrow(`--backup ${plain.names[1]}`);
+});
+
 test("with a gap in the log the restore is refused, and names the newest point before it", async () => {
   const { cluster, names, segments, damage, restored } = await history("1s");
   damage(`${names[0]}.db`);

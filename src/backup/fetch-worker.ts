@@ -1,31 +1,51 @@
-/** The Worker in which a server runs `fetchSnapshot`, so that its event loop is not blocked. */
-import { statfsSync } from "node:fs";
+/** The Worker in which a server runs `fetchSnapshot` and `verifyPlan`, so that its event loop is not blocked. */
+import { mkdirSync, rmSync, statfsSync } from "node:fs";
 import { dirname } from "node:path";
+import type { Revision } from "../ids";
+import type { ReportProgress } from "../ports";
 import type { S3Settings } from "../server-options";
 import { answerJobs } from "../storage/jobs/job-thread";
+import { restoreWithFallback } from "./fallback";
 import { fetchSnapshot } from "./fetch";
 import type { RestorePlan } from "./restore-plan";
 import { openStore } from "./stores/open-store";
 import { requireRoom } from "./stores/room";
+import { verifyPlan } from "./verify";
+
+export interface Fetched {
+  readonly revision: Revision;
+  readonly warnings: readonly string[];
+}
 
 export interface FetchJob {
+  readonly kind: "fetch" | "verify";
   readonly destination: string;
   readonly s3: S3Settings;
   readonly plan: RestorePlan;
+  /** The snapshot file to write, or the temporary folder of a verification. */
   readonly path: string;
   /** The disk space to leave free for the member's next SQLite checkpoint. */
   readonly checkpointBytes: number;
 }
 
-answerJobs<FetchJob>(async ({ destination, s3, plan, path, checkpointBytes }, tell, unwanted) => {
+answerJobs<FetchJob>(async ({ kind, destination, s3, plan, path, checkpointBytes }, tell, unwanted) => {
   const store = openStore(destination, s3);
+  const progress: ReportProgress = (done, total) => {
+    if (Atomics.load(unwanted, 0) === 1) throw new Error("given up");
+    requireRoom(dirname(path), statfsSync(dirname(path)), checkpointBytes);
+    tell(done, total);
+  };
   try {
-    return await fetchSnapshot(store, plan, path, (done, total) => {
-      if (Atomics.load(unwanted, 0) === 1) throw new Error("given up");
-      requireRoom(dirname(path), statfsSync(dirname(path)), checkpointBytes);
-      tell(done, total);
-    });
+    if (kind === "verify") {
+      mkdirSync(path, { recursive: true, mode: 0o700 });
+      return await verifyPlan(store, plan, path, progress);
+    }
+    const { result, warnings } = await restoreWithFallback(store, plan, (tried) =>
+      fetchSnapshot(store, tried, path, progress),
+    );
+    return { revision: result, warnings } satisfies Fetched;
   } finally {
+    if (kind === "verify") rmSync(path, { recursive: true, force: true });
     await store.close?.();
   }
 });

@@ -4,6 +4,7 @@ import type { LogIndex, Revision, Term } from "../ids";
 import type { AlarmMember } from "../proto/gen/etcd/rpc_pb";
 import type { Rng } from "../rng";
 import type { Progress } from "./records";
+import type { HashSource } from "./state-hash";
 
 export interface SnapshotSource {
   readonly bytes: number;
@@ -28,11 +29,12 @@ export interface Leader {
   readonly cluster: string;
   readonly origin: Origin;
   readonly rng: Rng;
-  readonly state: { readonly appliedIndex: LogIndex; readonly revision: Revision };
+  readonly state: HashSource["state"] & { readonly appliedIndex: LogIndex };
   readonly log: {
     readonly firstIndex: LogIndex;
     read(low: LogIndex, high: LogIndex, bytesMax: number): Entry[];
   };
+  /** The wall clock without its jumps: log time, as in the archived entries. */
   wallMs(): number;
   monotonicMs(): number;
   /** Lets other work run. */

@@ -5,6 +5,7 @@ import { type Static, Type } from "@sinclair/typebox";
 import { Value } from "@sinclair/typebox/value";
 import type { Rng } from "../rng";
 import { BackupError } from "./backup-error";
+import { StateHashShape } from "./state-hash";
 
 /** The format version of manifests and log segments. */
 export const backupFormat = 1;
@@ -30,6 +31,8 @@ const ManifestShape = Type.Object({
   bytes: Count,
   /** SHA-256 of the whole snapshot file, as `sha256sum` prints it. */
   sha256: Type.String({ pattern: "^[0-9a-f]{64}$" }),
+  /** The hash of the live store. Absent before release 0.3.0, and if a compaction came first. */
+  hashkv: Type.Optional(StateHashShape),
 });
 export type Backup = Readonly<Static<typeof ManifestShape>>;
 

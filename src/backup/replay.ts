@@ -66,12 +66,16 @@ export async function download(
   });
 }
 
-/** Writes a new state database. Blocks for long, so a server runs it in a Worker. */
+/**
+ * Writes a new state database. Blocks for long, so a server runs it in a Worker. If the plan has log segments, `observe`
+ * is called with the backup's state and after each entry.
+ */
 export async function buildDatabase(
   store: Store,
   plan: RestorePlan,
   path: string,
   progress: ReportProgress,
+  observe: (state: StateMachine) => void = () => {},
 ): Promise<Reached> {
   const step = (at: number) => stepOf(progress, plan.backup.bytes, at, 3);
   const snapshot = `${path}.snapshot`;
@@ -91,7 +95,8 @@ export async function buildDatabase(
   database.run("PRAGMA wal_autocheckpoint = 10000");
   raiseAlarms(database, plan.backup);
   const state = StateMachine.open(database);
-  await replay(state, store, plan, step(2));
+  observe(state);
+  await replay(state, store, plan, step(2), observe);
   const { revision, appliedIndex } = state;
   if (revision !== (plan.point.revision ?? revision)) {
     throw new BackupError(
@@ -128,6 +133,7 @@ async function replay(
   store: Store,
   plan: RestorePlan,
   progress: ReportProgress,
+  observe: (state: StateMachine) => void,
 ): Promise<void> {
   const { backup, segments, laterSegments = [], point, untilIndex = Infinity } = plan;
   const mismatch = (file: string) =>
@@ -159,6 +165,7 @@ async function replay(
       state.apply(index, term, command);
       while (state.pending) state.resume();
       while (state.compactionPending) state.compactionStep(sweepRows);
+      observe(state);
     }
     const isApplied = state.appliedIndex === segment.lastIndex;
     if (isApplied && segment.revision !== 0 && segment.revision !== state.revision)

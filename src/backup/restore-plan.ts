@@ -22,7 +22,7 @@ export interface RestorePlan {
   readonly point: RestorePoint;
   /** Set if the log is replayed to rebuild a damaged backup: that backup's last entry. */
   readonly untilIndex?: LogIndex;
-  /** The errors of newer backups whose manifests are damaged, and which this plan replaces. */
+  /** The errors of newer backups that cannot be used, and which this plan replaces. */
   readonly skipped?: readonly string[];
 }
 
@@ -101,7 +101,12 @@ export function planRestore(destination: string, contents: Contents, point: Rest
   const plans = bySeries(backups).flatMap((ofSeries) => planIn(ofSeries, contents.segments, point) ?? []);
   if (plans.length === 1) {
     if (given > 0) return plans[0]!;
-    return withoutManifests(destination, requireNewest(destination, plans[0]!, contents), problems);
+    const plan = requireNewest(destination, plans[0]!, contents);
+    const orphans = (contents.orphans ?? []).filter(
+      (file) => parseFileName(file)?.series === plan.backup.series,
+    );
+    const missing = orphans.map((file) => `the snapshot of ${file} is missing`);
+    return withoutUnusable(destination, plan, [...problems, ...missing]);
   }
   if (plans.length === 0)
     throw new BackupError("missing", `${destination} ${whyNot({ ...contents, backups }, point)}`);
@@ -137,16 +142,16 @@ function requireNewest(destination: string, plan: RestorePlan, contents: Content
 }
 
 /**
- * An unreadable manifest may belong to the newest backup. The plan is only good if it reaches the time in that backup's
- * name, which is rounded down to a second.
+ * A backup with an unreadable manifest or without a snapshot may be the newest. The plan is only good if it reaches the
+ * time in that backup's name, which is rounded down to a second. What a newer release wrote is never bypassed.
  */
-function withoutManifests(destination: string, plan: RestorePlan, problems: readonly string[]): RestorePlan {
+function withoutUnusable(destination: string, plan: RestorePlan, problems: readonly string[]): RestorePlan {
   const { revision, time } = endOf(plan);
   const skipped: string[] = [];
   for (const problem of problems) {
     const { name = "", series } = parseFileName(/[\w-]+\.json\b/.exec(problem)?.[0] ?? "") ?? {};
     const takenAtMs = Date.parse(name.replace(/^(....)(..)(..T..)(..)(..Z).*/, "$1-$2-$3:$4:$5")) + 1_000;
-    if (series !== plan.backup.series || takenAtMs > Date.parse(time)) {
+    if (series !== plan.backup.series || problem.includes("newer Keelson") || takenAtMs > Date.parse(time)) {
       const flag =
         revision === plan.backup.revision ? `--backup ${plan.backup.name}` : `--to-revision ${revision}`;
       throw new BackupError(

@@ -1,7 +1,7 @@
 /**
  * A segment is a file of the log archive. It holds consecutive committed entries. The file is gzipped, and gzip's CRC
  * detects damage. The content begins with the line `keelson-log <format> <path>`. Each entry follows as: term (8
- * bytes), data length (4 bytes), data.
+ * bytes), data length (4 bytes), data. A hash of the store may be in gzip's comment field, which older releases skip.
  */
 import { promisify } from "node:util";
 import { gunzip, gzip } from "node:zlib";
@@ -9,6 +9,7 @@ import type { Entry } from "../consensus/types";
 import type { LogIndex, Revision } from "../ids";
 import { BackupError } from "./backup-error";
 import { backupFormat, refuseNewerFormat } from "./manifest";
+import type { StateHash } from "./state-hash";
 
 /**
  * A segment's metadata. All of it is encoded in the file's path, so listing files shows what can be restored.
@@ -30,6 +31,8 @@ export type ArchivedEntry = Pick<Entry, "index" | "term" | "data">;
 
 export const segmentBytesMax = 1024 ** 3;
 const headBytes = 12;
+/** The size of a gzip header without optional fields, the offset of its flags, and the flag for a comment (RFC 1952). */
+const gzipHeader = { bytes: 10, flagsAt: 3, hasComment: 0x10 } as const;
 
 export function folderOf(series: string): string {
   return `log-${series}`;
@@ -58,9 +61,25 @@ export function encodeEntries(entries: readonly ArchivedEntry[]): Buffer {
 }
 
 /** Builds a segment file from the results of {@link encodeEntries}. Compression runs in another thread. */
-export function encodeSegment(segment: Segment, parts: readonly Buffer[]): Promise<Buffer> {
+export async function encodeSegment(
+  segment: Segment,
+  parts: readonly Buffer[],
+  hash?: StateHash,
+): Promise<Buffer> {
   const line = Buffer.from(`keelson-log ${backupFormat} ${pathOf(segment)}\n`);
-  return promisify(gzip)(Buffer.concat([line, ...parts]), { level: 1, chunkSize: 256 * 1024 });
+  const file = await promisify(gzip)(Buffer.concat([line, ...parts]), { level: 1, chunkSize: 256 * 1024 });
+  if (hash === undefined) return file;
+  file[gzipHeader.flagsAt] = gzipHeader.hasComment;
+  const comment = Buffer.from(`hashkv ${hash.revision} ${hash.compactRevision} ${hash.hash}\0`);
+  return Buffer.concat([file.subarray(0, gzipHeader.bytes), comment, file.subarray(gzipHeader.bytes)]);
+}
+
+export function hashOfSegment(file: Buffer): StateHash | undefined {
+  if (file[gzipHeader.flagsAt] !== gzipHeader.hasComment) return undefined;
+  const found = /^hashkv (\d+) (-?\d+) (\d+)/.exec(file.toString("latin1", gzipHeader.bytes, 100));
+  if (found === null) return undefined;
+  const [revision = 0, compactRevision = 0, hash = 0] = found.slice(1).map(Number);
+  return { revision, compactRevision, hash };
 }
 
 export async function decodeSegment(segment: Segment, file: Uint8Array): Promise<ArchivedEntry[]> {

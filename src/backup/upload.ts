@@ -4,6 +4,7 @@ import { refuse } from "../errors";
 import { hex16 } from "../ids";
 import type { Leader } from "./leader";
 import { type Backup, encodeManifest, newBackupName } from "./manifest";
+import { hashState } from "./state-hash";
 import { readChecked, writeChecked } from "./stores/checked";
 import type { Store } from "./stores/store";
 
@@ -26,6 +27,7 @@ export async function uploadBackup(
   const takenAtMs = leader.wallMs();
   const { bytes, revision, appliedIndex, appliedTerm } = snapshot;
   const name = newBackupName(takenAtMs, run.series, leader.rng);
+  const hashing = hashState(leader, revision);
   const hash = createHash("sha256");
   let doneBytes = 0;
   const advance = ({ length }: Uint8Array): void => {
@@ -50,6 +52,7 @@ export async function uploadBackup(
     snapshot.close();
   }
   const sha256 = hash.digest("hex");
+  const hashkv = await hashing;
   try {
     for await (const chunk of readChecked(store, `${name}.db`, { bytes, sha256 })) advance(chunk);
     await leader.confirm();
@@ -70,6 +73,7 @@ export async function uploadBackup(
     alarms: snapshot.alarms.map(({ memberID, alarm }) => ({ member: hex16(memberID), type: alarm })),
     bytes,
     sha256,
+    ...(hashkv !== undefined && { hashkv }),
   };
   await writeChecked(store, `${name}.json`, encodeManifest(backup));
   return backup;

@@ -325,6 +325,7 @@ test("every block of the manual's page runs", async () => {
   const restored = run("restore from a folder");
   expect(restored).toContain("revisions 1 to 5");
   expect([...restored.matchAll(/^keys +(\d+)/gm)].map(([, keys]) => keys)).toEqual(["4", "2", "3"]);
+  expect(run("verify a folder")).toMatch(/^comparedRevision +5$/m);
   writeFileSync(join(folder, "s3-credentials"), block("S3 credentials"));
   await serve("backups to a bucket", async () => {
     await until("the new flags count", async () => (await backupStatus(url)).schedule?.when === "1h");

@@ -68,6 +68,9 @@ test("a wiped cluster comes back from its bucket at a chosen moment", async () =
   const moment = await momentBetween();
   await put(base, "b", "mistake");
   await untilArchived(base);
+  await press("Verify");
+  await page.getByText("The hash at revision 4 matches").waitFor();
+  expect(await accessFindings(page)).toEqual([]);
   // An open page would reload by itself when its member returns.
   await page.goto("about:blank");
 

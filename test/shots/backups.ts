@@ -2,6 +2,7 @@
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { backupStatus, put, setSchedule, untilArchived } from "../tools/backups";
+import { RestoreClient } from "../tools/restores";
 import { scratchDir, startKeelson } from "../tools/server";
 import { until } from "../tools/until";
 import type { Camera } from "./camera";
@@ -22,6 +23,11 @@ export async function backups(camera: Camera): Promise<void> {
     });
     await put(url, "a", "1");
     await untilArchived(url);
+    const { id } = await new RestoreClient(url).ok<{ id: string }>("POST", "/backups/verify");
+    await new RestoreClient(url).resultOf(id);
+    await camera.visit(page, url, {
+      "backups-verification": `/ui/backups/verification?job=${id}&from=${join(folder, "local")}`,
+    });
     rmSync(broken, { recursive: true });
     writeFileSync(broken, "");
     await until("the alarm", async () => (await backupStatus(url)).destinations[1]!.overdue);

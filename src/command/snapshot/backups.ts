@@ -10,10 +10,12 @@ import { fetchSnapshot } from "../../backup/fetch";
 import { listingJson } from "../../backup/json";
 import { parseMoment, parseRevision } from "../../backup/point-text";
 import { buildDatabase } from "../../backup/replay";
+import { failedVerification, verifyPlan } from "../../backup/verify";
 import { BadUsage } from "../bad-usage";
 import { type MemberFlags, newMemberOf } from "./member-flags";
 import { type OutputFlags, print, tell, withOutputFlags, withProgress } from "./output";
 import { makeDataDirectory } from "./restore";
+import { workFolderIn } from "./verify";
 
 export interface BackupFlags extends OutputFlags {
   readonly s3Endpoint?: string;
@@ -25,8 +27,8 @@ export interface BackupFlags extends OutputFlags {
   readonly series?: string;
 }
 
-/** Adds the `list` and `fetch` commands, and adds the backup options to the `restore` command. */
-export function addBackupCommands(program: Command, restoring: Command): void {
+/** Adds the `list` and `fetch` commands, and adds the backup options to the `restore` and `verify` commands. */
+export function addBackupCommands(program: Command, restoring: Command, verifying: Command): void {
   const listing = withOutputFlags(program.command("list <destination>"))
     .description("show the backups in a folder or s3://bucket/prefix, and the moments that can be restored")
     .action(runList);
@@ -47,10 +49,12 @@ export function addBackupCommands(program: Command, restoring: Command): void {
       )
       .addOption(
         parsed("--to-time <time>", "the store at this moment, such as 2030-01-02T03:04:05Z", parseMoment),
-      )
-      .option("--series <id>", "whose backups, if those of several clusters are there");
+      );
   }
-  for (const command of [restoring, fetching, listing]) {
+  verifying.optionsGroup("For a folder of backups or s3://bucket/prefix:");
+  for (const command of [restoring, fetching, verifying])
+    command.option("--series <id>", "whose backups, if those of several clusters are there");
+  for (const command of [restoring, fetching, verifying, listing]) {
     command
       .addOption(
         new Option("--s3-endpoint <url>", "unless given, AWS_ENDPOINT_URL or Amazon's").env(
@@ -80,7 +84,7 @@ function parsed(flags: string, description: string, parse: (text: string) => num
   });
 }
 
-/** Whether the source of `restore` is a backup folder or bucket rather than a snapshot file. */
+/** Whether the source of `restore` or `verify` is a backup folder or bucket rather than a snapshot file. */
 export function isDestination(source: string, { backup, toRevision, toTime, series }: BackupFlags): boolean {
   // A folder with a `member` subfolder is an etcd data directory. It is passed to the snapshot file reader, which
   // rejects it with a helpful error.
@@ -130,6 +134,21 @@ export async function restoreBackup(source: string, flags: BackupFlags & MemberF
     }),
   );
   printWithWarnings(flags, { ...restored, ...reached });
+}
+
+export async function verifyBackups(
+  source: string,
+  flags: BackupFlags & { readonly workDir: string },
+): Promise<void> {
+  using folder = workFolderIn(flags.workDir);
+  const verification = await planOf(source, flags).then(
+    ({ plan, store }) => withProgress(flags, (report) => verifyPlan(store, plan, folder.path, report)),
+    (error: unknown) => failedVerification(source, error),
+  );
+  const { problem, revision } = verification;
+  if (flags.writeOut === "json") print(flags, verification);
+  else if (revision !== undefined) print(flags, { ...verification, problem: undefined });
+  if (problem !== undefined) throw new BackupError("damaged", problem);
 }
 
 async function runFetch(source: string, file: string, flags: BackupFlags): Promise<void> {

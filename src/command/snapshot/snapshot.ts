@@ -6,7 +6,7 @@ import { type ClientTlsFlags, clientTlsFlags, ClientTlsSettings } from "../clien
 import { endpointDefault, variableOf } from "../connection-flags";
 import { BadValue } from "../flag-types";
 import { readTokenFile } from "../token-file";
-import { addBackupCommands, type BackupFlags, isDestination, restoreBackup } from "./backups";
+import { addBackupCommands, type BackupFlags, isDestination, restoreBackup, verifyBackups } from "./backups";
 import { checkSnapshot, type SnapshotFacts } from "./file";
 import { addMemberFlags, type MemberFlags, newMemberOf } from "./member-flags";
 import { type OutputFlags, print, runProgram, tell, withOutputFlags, withProgress } from "./output";
@@ -63,8 +63,8 @@ export async function runSnapshot(argv: readonly string[]): Promise<number> {
     .description("check all of a snapshot and say what it holds")
     .option(...skipHashCheck)
     .action(runStatus);
-  withOutputFlags(program.command("verify <file>"))
-    .description("restore a snapshot on trial, and print its hashkv")
+  const verifying = withOutputFlags(program.command("verify <file>"))
+    .description("test-restore a snapshot, or the newest point of a backup destination, and print its hashkv")
     .option("--work-dir <directory>", "has room for the trial", tmpdir())
     .option(...skipHashCheck)
     .action(runVerify);
@@ -75,7 +75,7 @@ export async function runSnapshot(argv: readonly string[]): Promise<number> {
     .option("--initial-memory-map-size <bytes>", "of etcdutl; no effect")
     .action(runRestore);
   addMemberFlags(restoring);
-  addBackupCommands(program, restoring);
+  addBackupCommands(program, restoring, verifying);
   for (const command of [program, ...program.commands]) {
     const own = Object.entries(examples).filter(([name]) => command === program || name === command.name());
     if (own.length > 0)
@@ -140,7 +140,11 @@ async function runStatus(file: string, flags: FileFlags): Promise<void> {
   showStatus(printerFor(flags.writeOut), file, facts);
 }
 
-async function runVerify(file: string, flags: FileFlags & { readonly workDir: string }): Promise<void> {
+async function runVerify(
+  file: string,
+  flags: FileFlags & BackupFlags & { readonly workDir: string },
+): Promise<void> {
+  if (isDestination(file, flags)) return verifyBackups(file, flags);
   print(flags, await withProgress(flags, (report) => verify(file, flags.workDir, report, flags)));
 }
 

@@ -20,6 +20,7 @@ const titles: Readonly<Record<string, string>> = {
   snapshot: "Taking a snapshot",
   backup: "Taking a backup",
   verify: "Checking a snapshot",
+  "verify backups": "Verifying backups",
   compact: "Compacting",
   defragment: "Defragmenting",
   hashes: "Comparing members",
@@ -119,7 +120,7 @@ export function JobFacts({ job }: { readonly job: JobView }): Html {
   const { kind, state, done, total, error } = job;
   // Jobs that count bytes show only a percentage. They read a snapshot several times, so a byte count would be larger
   // than the snapshot.
-  const inBytes = kind === "snapshot" || kind === "verify" || kind === "backup";
+  const inBytes = kind === "snapshot" || kind.startsWith("verify") || kind === "backup";
   const percent = `${Math.floor((100 * done) / Math.max(1, total))} %`;
   return (
     <div class="job stack" data-state={state}>

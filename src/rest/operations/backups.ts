@@ -4,7 +4,7 @@ import { rulesOf } from "../../api/methods";
 import { listingJson, timeText } from "../../backup/json";
 import { BadSchedule, keepDefault } from "../../backup/schedule";
 import { Maintenance } from "../../proto/gen/etcd/rpc_pb";
-import type { DestinationStatus } from "../../service/backups/backups";
+import { type DestinationStatus, verifyJobKind } from "../../service/backups/backups";
 import type { ApiServices } from "../../service/services";
 import { json } from "../../transport/http/answer";
 import { Problem } from "../../transport/http/problem";
@@ -112,6 +112,12 @@ const destinationParameter = textParameter(
   { example: exampleFolder },
 );
 
+const seriesParameter = word(
+  "Whose backups, if those of several clusters are there.",
+  "^[0-9a-f]{8}$",
+  "1a2b3c4d",
+);
+
 async function destinationOf(
   request: RestRequest<unknown, { destination: Uint8Array }, unknown>,
   backups: ApiServices["backups"],
@@ -172,6 +178,35 @@ export const backupOperations: readonly Operation[] = [
   }),
   operation({
     ...shared,
+    id: "verifyBackups",
+    method: "POST",
+    path: "/backups/verify",
+    summary: "Verify a destination with a trial restore",
+    description:
+      "This member restores the newest point into a temporary directory and compares its hash with the recorded one. " +
+      "The job's result has `sound`, and `problem` if that is false. `compared` says what was compared.",
+    write: "local",
+    query: { destination: destinationParameter, series: seriesParameter },
+    answers: { 202: acceptedAnswer },
+    problems: ["bad-parameter", "not-found"],
+    examples: [
+      {
+        summary: "Verify the backups",
+        target: "/backups/verify",
+        status: 202,
+        after: [...after, "takeBackup"],
+      },
+    ],
+    async handle(request, { backups, jobs }) {
+      const destination = await destinationOf(request, backups);
+      const { series } = request.query;
+      return accepted(
+        jobs.start(verifyJobKind, request.call(), (job) => backups.verify(destination, series, job)),
+      );
+    },
+  }),
+  operation({
+    ...shared,
     id: "openBackup",
     method: "POST",
     path: "/backups/previews",
@@ -187,7 +222,7 @@ export const backupOperations: readonly Operation[] = [
       ),
       revision: decimal("The store at this revision.", 1n),
       time: { ...timeParameter, description: "The store at this moment (RFC 3339)." },
-      series: word("Whose backups, if those of several clusters are there.", "^[0-9a-f]{8}$", "1a2b3c4d"),
+      series: seriesParameter,
     },
     answers: { 202: openingAnswer },
     problems: ["bad-parameter", "bad-request", "not-found", "conflict"],

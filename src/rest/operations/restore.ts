@@ -21,6 +21,7 @@ const PreviewShape = named("Preview", {
   state: Type.Union(["opening", "open", "failed"].map((state) => Type.Literal(state))),
   job: Type.String({ description: "The job that opens it." }),
   error: Type.Optional(Type.String()),
+  warnings: Type.Optional(Type.Array(Type.String(), { description: "Damaged backups that were bypassed." })),
   holds: Type.Optional(
     named("PreviewContents", {
       revision: Decimal,

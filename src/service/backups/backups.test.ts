@@ -55,7 +55,7 @@ async function restore(point: RestorePoint, situation: Partial<typeof healthy>):
     s3: { endpoint: undefined, region: undefined, credentialsFile: undefined },
   });
   const { fetch } = await backups.find(destination, point, ownCall);
-  return fetch(join(root, "fetched"), { ...ownCall, progress() {} });
+  return (await fetch(join(root, "fetched"), { ...ownCall, progress() {} })).revision;
 }
 
 test.each([

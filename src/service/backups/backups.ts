@@ -1,8 +1,10 @@
 /** The service for scheduled backups, used by REST, the console and flags. The backup code is loaded lazily. */
+import { join } from "node:path";
 import type { Call } from "../../api/call";
 import { thisMember } from "../../api/caller";
 import { BackupError } from "../../backup/backup-error";
 import type { Destinations, Listing } from "../../backup/destinations";
+import type { Fetched } from "../../backup/fetch-worker";
 import { type DestinationHealth, healthByDestination } from "../../backup/health";
 import {
   type Progress,
@@ -13,16 +15,20 @@ import {
 } from "../../backup/records";
 import { endOf, pointText, type RestorePlan, type RestorePoint } from "../../backup/restore-plan";
 import { BadSchedule, checkSchedule, type ScheduleInput } from "../../backup/schedule";
+import type { Verification } from "../../backup/verify";
 import { GrpcCode, isRefusal, messageOf, refuse, StoreError } from "../../errors";
-import type { Revision } from "../../ids";
+import { hex16 } from "../../ids";
 import { systemRng } from "../../member/system";
 import type { BackupSchedule, ServerOptions } from "../../server-options";
 import { backupProgressKind } from "../../state/record-table";
 import type { JobContext } from "../jobs";
 import { RecordService } from "../records";
+import { previewFolderOf } from "../restore/previews";
 import { type Activity, answerAsLeader, askLeader } from "./leader-calls";
 import { originOf } from "./origin";
 import type { Scheduler, SchedulerParts } from "./scheduler";
+
+export const verifyJobKind = "verify backups";
 
 const flagsRetryMs = 2_000;
 const progressIntervalMs = 250;
@@ -49,7 +55,7 @@ export interface BackupStatus {
 
 interface FoundPoint {
   readonly label: string;
-  readonly fetch: (path: string, job: JobContext) => Promise<Revision>;
+  readonly fetch: (path: string, job: JobContext) => Promise<Fetched>;
 }
 
 export class Backups {
@@ -83,11 +89,11 @@ export class Backups {
 
   /** The backup status from local state, without asking the leader. */
   local(activity = this.#scheduler?.activity() ?? []): BackupStatus {
-    const { member, clock } = this.parts;
+    const { member } = this.parts;
     return {
       schedule: this.#stored?.schedule,
       version: this.#version,
-      destinations: healthByDestination(member.state.records, clock.wallMs()).map((health) => ({
+      destinations: healthByDestination(member.state.records, member.logTimeMs()).map((health) => ({
         ...health,
         ...activity.find(({ destination }) => destination === health.destination),
       })),
@@ -230,6 +236,33 @@ export class Backups {
   }
 
   /**
+   * Restores the newest point of a destination into a temporary folder of the data directory, in a Worker. `series`
+   * defaults to this cluster's. Damage is part of the result. Rejects if the destination cannot be read.
+   */
+  verify(destination: string, series: string | undefined, job: JobContext): Promise<Verification> {
+    const { member } = this.parts;
+    return this.#using(async (destinations) => {
+      const { failedVerification } = await import("../../backup/verify");
+      const isScheduled = this.#stored?.schedule?.to.includes(destination) === true;
+      // If archiving fails, what the destination has is verified. The result says how far that reaches.
+      if (isScheduled) await Promise.allSettled([askLeader(member, "archive")]);
+      const own = isScheduled ? storedProgress(member.state.records, destination)?.series : undefined;
+      const path = join(previewFolderOf(member), `${hex16(member.randomId())}.verify`);
+      try {
+        const plan = await destinations.plan(destination, { series: series ?? own });
+        if (job.canceled) throw refuse("canceled");
+        return await destinations.verify(
+          { destination, plan, path, checkpointBytes: member.housekeeping.checkpointBytes },
+          (done, total) => job.progress(done, total),
+          (listener) => job.onCancel(listener),
+        );
+      } catch (error) {
+        return failedVerification(destination, error);
+      }
+    });
+  }
+
+  /**
    * Asks the leader to archive the newest writes, and then plans the restore. If archiving fails, for example without a
    * leader, the archive may lack writes. Restoring the newest state is then refused, but the user can still restore to
    * an explicit revision or time.
@@ -286,7 +319,7 @@ export class Backups {
     call: Pick<Call, "caller">,
     ifVersion?: number,
   ): Promise<void> {
-    const stored: StoredSchedule = { ...this.#stored, ...change, setAtMs: this.parts.clock.wallMs() };
+    const stored: StoredSchedule = { ...this.#stored, ...change, setAtMs: this.parts.member.logTimeMs() };
     const known = this.#stored?.schedule?.to ?? [];
     for (const to of stored.schedule?.to ?? []) if (!known.includes(to)) await this.#restart(to, call);
     await this.#records.put(...scheduleRecord, JSON.stringify(stored), call, ifVersion);
@@ -297,12 +330,18 @@ export class Backups {
    * folder may be on another file system now. So it starts with a backup, like a new one.
    */
   async #restart(destination: string, call: Pick<Call, "caller">): Promise<void> {
-    const { member, clock } = this.parts;
+    const { member } = this.parts;
     const record = member.state.records.get(backupProgressKind, destination);
     const before = storedProgress(member.state.records, destination);
     if (before?.claims === undefined) return;
     const { series, beganAtIndex, claims, directories } = before;
-    const after = { series, beganAtMs: clock.wallMs(), beganAtIndex, claims, directories } satisfies Progress;
+    const after = {
+      series,
+      beganAtMs: member.logTimeMs(),
+      beganAtIndex,
+      claims,
+      directories,
+    } satisfies Progress;
     await this.#records.put(backupProgressKind, destination, JSON.stringify(after), call, record?.version);
   }
 

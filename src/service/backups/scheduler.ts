@@ -125,10 +125,10 @@ export class Scheduler {
   }
 
   #reportAlarms(): void {
-    const { member, clock, log } = this.parts;
+    const { member, log } = this.parts;
     for (const { destination, series, overdue, unrestorable, problem, newest } of healthByDestination(
       member.state.records,
-      clock.wallMs(),
+      member.logTimeMs(),
     )) {
       if (series === undefined || overdue === this.#overdue.has(destination)) continue;
       const fields = { destination, newest: newest?.name ?? "none" };
@@ -152,7 +152,7 @@ export class Scheduler {
       state,
       log: member.log,
       yield: () => member.yield(),
-      wallMs: () => clock.wallMs(),
+      wallMs: () => member.logTimeMs(),
       monotonicMs: () => clock.monotonicMs(),
       isCurrent: () =>
         member.isLeader &&

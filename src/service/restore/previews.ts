@@ -34,12 +34,14 @@ export interface Preview {
   readonly job: string;
   /** A summary of the snapshot's contents. Undefined until the snapshot is open. */
   readonly facts?: SnapshotFacts;
+  /** Damaged backups that were bypassed to get this snapshot. Absent if there are none. */
+  readonly warnings?: readonly string[];
   /** Why the snapshot could not be opened. */
   readonly error?: string;
 }
 
-/** Writes a snapshot file to `path`. */
-type Fetch = (path: string, job: JobContext) => Promise<unknown>;
+/** Writes a snapshot file to `path`. May resolve with warnings. */
+type Fetch = (path: string, job: JobContext) => Promise<{ readonly warnings: readonly string[] } | void>;
 
 interface PreviewsParts {
   readonly member: Member;
@@ -68,6 +70,11 @@ const lookMs = 60_000;
 const receivedStepBytes = 4 * 1024 ** 2;
 const sourceLengthMax = 200;
 
+/** The folder for temporary copies of snapshots. It is emptied at each start. */
+export function previewFolderOf({ options }: Pick<Member, "options">): string {
+  return join(options.dataDirectory, "previews");
+}
+
 /** The query that only counts the keys of a prefix. */
 export function countsQuery(prefix: string): LevelQuery {
   return { prefix, delimiter: "", from: "", onlyDiffering: false, rowsMax: 0 };
@@ -80,7 +87,7 @@ export class Previews {
 
   constructor(parts: PreviewsParts) {
     this.#parts = parts;
-    this.#folder = join(parts.member.options.dataDirectory, "previews");
+    this.#folder = previewFolderOf(parts.member);
     try {
       for (const name of readdirSync(this.#folder)) void this.#removeFiles(name);
     } catch {
@@ -193,12 +200,16 @@ export class Previews {
     job.onCancel(() => snapshot.close());
     try {
       await mkdir(dirname(file), { recursive: true, mode: 0o700 });
-      await obtain(file, partOf(job, 0, 3));
+      const { warnings = [] } = (await obtain(file, partOf(job, 0, 3))) ?? {};
       const { checkpointBytes } = this.#parts.member.housekeeping;
       const facts = await snapshot.open(file, checkpointBytes, partOf(job, 1, 3).progress);
       await this.#follow(snapshot, partOf(job, 2, 3).progress);
       const { same, changed, deleted } = (await snapshot.level(countsQuery(""))).counts;
-      held.preview = { ...preview, facts: { ...facts, keys: same + changed + deleted } };
+      held.preview = {
+        ...preview,
+        facts: { ...facts, keys: same + changed + deleted },
+        ...(warnings.length > 0 && { warnings }),
+      };
       return { preview: preview.id };
     } catch (cause) {
       const error = messageOf(cause).replaceAll(file, () => preview.source);

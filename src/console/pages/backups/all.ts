@@ -3,12 +3,14 @@ import type { Action, Page } from "../../page";
 import { listPage, openPoint } from "./list";
 import { saveSchedule, schedulePage, showScheduleCommand, stopPage, stopSchedule } from "./schedule";
 import { backUpNow, statusPage } from "./status";
+import { startVerification, verificationPage } from "./verify";
 
-export const backupPages: readonly Page[] = [statusPage, schedulePage, stopPage, listPage];
+export const backupPages: readonly Page[] = [statusPage, schedulePage, stopPage, listPage, verificationPage];
 export const backupActions: readonly Action[] = [
   backUpNow,
   saveSchedule,
   showScheduleCommand,
   stopSchedule,
   openPoint,
+  startVerification,
 ];

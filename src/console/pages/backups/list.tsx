@@ -14,7 +14,7 @@ import { Amount, Commands, shellQuoted } from "../../components/values";
 import type { Html } from "../../html";
 import type { Action, Page, PageContent, PageRequest } from "../../page";
 import { bytesOf } from "../../text";
-import { backupsArea, trail } from "./status";
+import { backupsArea, trail, VerifyButton } from "./status";
 
 const rowsMax = 500;
 
@@ -171,7 +171,7 @@ function PointForm({ request, from, listing, refused }: Shown): Html {
 
 function BackupTable({ request, from, listing: { backups, problems } }: Shown): Html {
   return (
-    <Section title="Backups">
+    <Section title="Backups" actions={backups.length > 0 && <VerifyButton request={request} from={from} />}>
       {problems.map((problem) => (
         <NoticeBox tone="warn" title="A backup cannot be listed">
           <p>{problem}</p>

@@ -10,7 +10,7 @@ import { Live } from "../../components/live";
 import { State } from "../../components/state";
 import { Commands, Fact, Facts, Time } from "../../components/values";
 import type { Html } from "../../html";
-import type { Action, Page } from "../../page";
+import type { Action, Page, PageRequest } from "../../page";
 import { address } from "../../query";
 import { bytesOf, written } from "../../text";
 import { JobFacts } from "../job";
@@ -56,9 +56,12 @@ export const statusPage: Page = {
             <Section
               title={status.destination}
               actions={
-                <LinkButton href={address("/ui/backups/list", { from: status.destination })}>
-                  List and restore
-                </LinkButton>
+                <>
+                  <VerifyButton request={request} from={status.destination} />
+                  <LinkButton href={address("/ui/backups/list", { from: status.destination })}>
+                    List and restore
+                  </LinkButton>
+                </>
               }
             >
               <Live id={`destination-${position}`} as="div" class="stack" still>
@@ -77,6 +80,21 @@ export const statusPage: Page = {
     };
   },
 };
+
+export function VerifyButton({
+  request,
+  from,
+}: {
+  readonly request: PageRequest;
+  readonly from: string;
+}): Html {
+  return (
+    <Form request={request} action="/backups/verify" class="bare">
+      <input type="hidden" name="from" value={from} />
+      <Button>Verify</Button>
+    </Form>
+  );
+}
 
 function NoSchedule(): Html {
   return (

@@ -3,7 +3,7 @@
 import { emptyBytes, fromBinaryString, toBinaryString } from "../../../bytes";
 import type { Counts, LevelRow, Preview, SnapshotFacts } from "../../../service/restore/previews";
 import type { Answer } from "../../../transport/http/answer";
-import { Empty, Section } from "../../components/boxes";
+import { Empty, NoticeBox, Section } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
 import { Checkbox, Field, QueryForm, TextInput } from "../../components/form";
 import { type Column, Table } from "../../components/table";
@@ -72,6 +72,11 @@ export const browsePage: Page = {
       ),
       body: (
         <div class="restore">
+          {preview.warnings?.map((warning) => (
+            <NoticeBox tone="warn" title="A damaged backup was bypassed">
+              <p>{warning}</p>
+            </NoticeBox>
+          ))}
           <p class="lead">
             From <Mono text={preview.source} charactersMax={60} />
             {`. Its keys, compared with revision ${revision} of the store:`}

@@ -1,0 +1,143 @@
+/** Verifies a destination: restores its newest point into a temporary folder, and compares it with the recorded hash. */
+import { join } from "node:path";
+import type { ReportProgress } from "../ports";
+import { DamagedStateError } from "../state/damage";
+import { StateMachine } from "../state/state-machine";
+import { openStateDatabase } from "../storage/sqlite";
+import { BackupError, isDamage } from "./backup-error";
+import { restoreWithFallback } from "./fallback";
+import { buildDatabase, stepOf } from "./replay";
+import { endOf, type RestorePlan } from "./restore-plan";
+import { hashOfSegment, pathOf, segmentBytesMax } from "./segment";
+import type { StateHash } from "./state-hash";
+import { readWhole } from "./stores/checked";
+import type { Store } from "./stores/store";
+
+/** The same in the CLI and in REST, where 64-bit numbers are strings. */
+export interface Verification {
+  readonly destination: string;
+  /** True if the newest point was restored, and no file that it needs is damaged. */
+  readonly sound: boolean;
+  readonly problem?: string;
+  /** The remaining fields are absent if the restore failed. */
+  readonly series?: string;
+  readonly backup?: string;
+  readonly revision?: string;
+  readonly time?: string;
+  readonly keys?: number;
+  /** The HashKV of the restored store. */
+  readonly hashkv?: number;
+  /** The revision at which the restored store matched a recorded hash. Absent if none is recorded. */
+  readonly comparedRevision?: string;
+  /** Says in words what was compared. */
+  readonly compared?: string;
+}
+
+const sliceRows = 50_000;
+/** The newest hash is looked for in this many segments. At one segment per second, that is more than an hour. */
+const searchedSegmentsMax = 4_096;
+
+/** Blocks for long, so a server runs it in a Worker. The caller creates and removes `folder`. */
+export async function verifyPlan(
+  store: Store,
+  plan: RestorePlan,
+  folder: string,
+  progress: ReportProgress,
+): Promise<Verification> {
+  const { destination } = store;
+  try {
+    const recorded = await newestHashIn(store, plan);
+    const { result, backup, warnings } = await restoreWithFallback(store, plan, (tried) =>
+      trialRestore(store, tried, recorded, join(folder, `${tried.backup.name}.state`), progress),
+    );
+    return {
+      destination,
+      sound: warnings.length === 0,
+      ...(warnings.length > 0 && { problem: warnings.join("; ") }),
+      series: backup.series,
+      backup: backup.name,
+      time: endOf(plan).time,
+      ...result,
+    };
+  } catch (error) {
+    return failedVerification(destination, error);
+  }
+}
+
+/** Turns an error about a damaged or missing file into a result, and throws any other. */
+export function failedVerification(destination: string, error: unknown): Verification {
+  if (!isDamage(error) && !(error instanceof DamagedStateError)) throw error;
+  return { destination, sound: false, problem: error.message };
+}
+
+async function newestHashIn(store: Store, { backup, segments }: RestorePlan): Promise<StateHash | undefined> {
+  for (const segment of segments.slice(-searchedSegmentsMax).toReversed()) {
+    // The replay reports a missing file, together with the newest point before it.
+    const file = await readWhole(store, pathOf(segment), segmentBytesMax).catch((error: unknown) => {
+      if (!isDamage(error)) throw error;
+    });
+    const hash = file === undefined ? undefined : hashOfSegment(file);
+    if (hash !== undefined) return hash.revision > backup.revision ? hash : (backup.hashkv ?? hash);
+  }
+  return backup.hashkv;
+}
+
+async function trialRestore(
+  store: Store,
+  plan: RestorePlan,
+  recorded: StateHash | undefined,
+  path: string,
+  progress: ReportProgress,
+) {
+  const { bytes } = plan.backup;
+  const restoring = (done: number, total: number) =>
+    progress(Math.round((0.9 * bytes * done) / total), bytes);
+  let matched: StateHash | undefined;
+  const compare = (state: StateMachine, hashOf: () => number): void => {
+    if (state.revision !== recorded?.revision || state.compactedRevision !== recorded.compactRevision) return;
+    const hash = hashOf();
+    if (hash !== recorded.hash) {
+      throw new BackupError(
+        "damaged",
+        `${store.destination}: at revision ${recorded.revision} the restored store has the hash ${hash}, but the cluster recorded ${recorded.hash}; take a new backup`,
+      );
+    }
+    matched = recorded;
+  };
+  const endRevision = endOf(plan).revision;
+  await buildDatabase(store, plan, path, restoring, (state) => {
+    const isLast = state.revision === endRevision && state.appliedIndex >= plan.segments.at(-1)!.lastIndex;
+    if (matched === undefined && !isLast) compare(state, () => hashOf(state, () => {}));
+  });
+  // Opening the database checks every row, as the start of a restored member would.
+  using database = openStateDatabase(path);
+  const state = StateMachine.open(database);
+  const hashkv = hashOf(state, () => stepOf(progress, bytes, 9, 10)(0, 1));
+  compare(state, () => hashkv);
+  progress(bytes, bytes);
+  const { revision } = state;
+  return {
+    revision: String(revision),
+    keys: state.sizes().keys,
+    hashkv,
+    ...(matched !== undefined && { comparedRevision: String(matched.revision) }),
+    compared: comparedText(plan, revision, matched),
+  };
+}
+
+function hashOf(state: StateMachine, sliced: () => void): number {
+  for (const run = state.hashKV(0); ; sliced()) {
+    const answer = run.next(sliceRows);
+    if (answer !== undefined) return answer.hash;
+  }
+}
+
+function comparedText({ segments }: RestorePlan, revision: number, matched: StateHash | undefined): string {
+  if (matched?.revision === revision)
+    return `the hash at revision ${revision} matches the one that the cluster recorded`;
+  const log = "the checksums and revisions of the archived log";
+  if (matched !== undefined)
+    return `the hash at revision ${matched.revision} matches the one that the cluster recorded; after that revision, only ${log} were checked`;
+  const checked = `the snapshot's SHA-256${segments.length > 0 ? ` and ${log} were` : " was"} checked`;
+  return `no hash of the store is recorded for this point (releases before 0.3.0 record none); only ${checked}`;
+}

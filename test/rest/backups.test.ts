@@ -1,0 +1,79 @@
+/** Reading backups through REST: across a clock jump, past a damaged backup, and to verify them. */
+import { afterAll, beforeAll, expect, spyOn, test } from "bun:test";
+import { readdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { backupStatus, momentBetween, untilArchived, untilBackedUp } from "../tools/backups";
+import { RestoreClient } from "../tools/restores";
+import { scratchDir } from "../tools/server";
+import { until } from "../tools/until";
+import { RestHarness } from "./harness";
+
+const dayMs = 86_400_000;
+const folder = scratchDir("rest-backups");
+let store: RestHarness;
+let api: RestoreClient;
+beforeAll(async () => {
+  store = await RestHarness.start([
+    "--backup-schedule=@yearly",
+    `--backup-to=${folder}`,
+    "--backup-log-interval=1s",
+  ]);
+  api = new RestoreClient(store.url);
+  await untilBackedUp(store.url);
+}, 60_000);
+afterAll(() => store.stop());
+
+async function preview(query: string): Promise<Record<string, unknown>> {
+  const { id, job } = await api.ok<{ id: string; job: string }>("POST", `/backups/previews?${query}`);
+  await api.resultOf(job);
+  return api.ok("GET", `/previews/${id}`);
+}
+
+test("a clock that is eight days ahead for a while deletes no moment and hides no write", async () => {
+  await api.ok("PUT", "/moments/before", {});
+  const readAt = (time: string) => api.send("GET", `/kv/during?time=${time}`);
+  const isRecorded = () => store.server.member.state.records.get("clock", "jumps") !== undefined;
+  const now = Date.now;
+  const clock = spyOn(Date, "now").mockImplementation(() => now() + 8 * dayMs);
+  try {
+    await api.put({ during: "1" });
+    await api.ok("PUT", "/moments/during", {});
+    await until("the jump is recorded", isRecorded);
+    const refused = await readAt(new Date(Date.now()).toISOString());
+    expect([refused.status, await refused.text()]).toEqual([409, expect.stringContaining("revision 2")]);
+    // Deadlines are checked once per second.
+    await Bun.sleep(1_100);
+  } finally {
+    clock.mockRestore();
+  }
+  await until("the record is withdrawn", () => !isRecorded());
+  await api.put({ a: "1", b: "1", c: "1" });
+  const time = await momentBetween();
+  await api.put({ later: "1" });
+  expect(await (await readAt(time)).text()).toBe("1");
+  expect(await preview(`time=${time}`)).toMatchObject({ holds: { keys: 4 } });
+  expect(await api.ok("GET", "/moments")).toMatchObject({ moments: { length: 2 } });
+}, 60_000);
+
+test("a verification compares the end of the log, and reports a damaged backup that a preview bypasses", async () => {
+  await api.run("/backups");
+  await api.put({ last: "1" });
+  await untilArchived(store.url);
+  const revision = String(store.server.member.revision);
+  expect(await api.run("/backups/verify")).toMatchObject({
+    sound: true,
+    revision,
+    comparedRevision: revision,
+  });
+  expect(readdirSync(join(store.directory, "previews")).filter((name) => name.endsWith(".verify"))).toEqual(
+    [],
+  );
+
+  const { name } = (await backupStatus(store.url)).destinations[0]!.newest!;
+  // Otherwise the leader could notice the damage, and replace the backup.
+  await api.ok("DELETE", "/backups/schedule");
+  writeFileSync(join(folder, `${name}.db`), "damaged");
+  const [problem, destination] = [expect.stringContaining(`${name}.db was cut`), `destination=${folder}`];
+  expect(await api.run(`/backups/verify?${destination}`)).toMatchObject({ sound: false, revision, problem });
+  expect(await preview(destination)).toMatchObject({ holds: { revision }, warnings: [problem] });
+}, 60_000);
