@@ -12,6 +12,7 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
+import { until } from "../../test/tools/until";
 import { loggerOver, lostLogLines } from "../log";
 import { BackgroundLog } from "./background-log";
 import { openLogOutputs } from "./log-outputs";
@@ -21,10 +22,6 @@ beforeEach(() => {
   folder = mkdtempSync(join(tmpdir(), "keelson-background-log-"));
 });
 afterEach(() => rmSync(folder, { recursive: true }));
-
-async function until(condition: () => boolean): Promise<void> {
-  while (!condition()) await Bun.sleep(10);
-}
 
 test("a log file whose writes block loses lines, reports them later, and does not block the caller", async () => {
   const path = join(folder, "pipe");
@@ -36,7 +33,7 @@ test("a log file whose writes block loses lines, reports them later, and does no
   expect(lostLogLines() - before).toBeGreaterThan(1_000);
   let text = "";
   const buffer = Buffer.alloc(65_536);
-  await until(() => {
+  await until("the loss is reported", () => {
     try {
       for (;;) text += buffer.toString("latin1", 0, readSync(reader, buffer));
     } catch (error) {
@@ -57,11 +54,12 @@ test("the Worker rotates and compresses files", async () => {
   log.write("first line\n");
   log.write("second line\n");
   await until(
+    "the file is compressed",
     () => readdirSync(folder).length === 2 && readdirSync(folder).some((name) => name.endsWith(".gz")),
   );
   const compressed = readdirSync(folder).find((name) => name.endsWith(".gz"))!;
   expect(gunzipSync(readFileSync(join(folder, compressed))).toString()).toBe("first line\n");
-  await until(() => readFileSync(path, "utf8") === "second line\n");
+  await until("the line is written", () => readFileSync(path, "utf8") === "second line\n");
 });
 
 test("a file on the data directory's file system is written directly, and a wrong path is refused either way", () => {

@@ -112,3 +112,12 @@ test("the check of a txn takes time in proportion to its size, however it mixes 
   // 40,000 puts and 40,000 deletes of other keys: comparing each pair would take more than a billion steps.
   expect(await withinDeadline(3_000, () => checkTxn(txn, 128))).toBeUndefined();
 });
+
+test("nested transactions may have 100,000 operations in all", () => {
+  const tree = (...widths: number[]): Op[] => {
+    const [width, ...rest] = widths;
+    return width === undefined ? [] : Array<Op>(width).fill(nest(tree(...rest)));
+  };
+  check({ success: tree(64, 64), failure: tree(64, 64) });
+  expect(() => check({ success: tree(20, 20, 20, 13) })).toThrow("too many operations");
+});

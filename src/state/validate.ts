@@ -13,6 +13,9 @@ import {
 } from "../proto/gen/etcd/rpc_pb";
 import { KeyRanges } from "./mvcc/key-ranges";
 
+/** Limits the comparisons and operations of all nested transactions together. etcd's rule allows a million. */
+const nestedOpsMax = 100_000;
+
 /** Throws `emptyKey` or `invalidSortOption`. */
 export function checkRange(request: RangeRequest): void {
   if (request.key.length === 0) throw refuse("emptyKey");
@@ -42,7 +45,7 @@ export function checkDeleteRange(request: DeleteRangeRequest): void {
  * parent's longest list.
  */
 export function checkTxn(request: TxnRequest, txnOpsMax: number): void {
-  checkShape(request, txnOpsMax);
+  if (checkShape(request, txnOpsMax) > Math.max(nestedOpsMax, 3 * txnOpsMax)) throw refuse("tooManyOps");
   // Only one of `success` and `failure` runs, so each is checked for duplicate keys separately.
   if (mayConflict(request.success)) touchedBy(request.success);
   if (mayConflict(request.failure)) touchedBy(request.failure);
@@ -52,26 +55,33 @@ function mayConflict(ops: readonly RequestOp[]): boolean {
   return ops.length > 1 || ops[0]?.request.case === "requestTxn";
 }
 
-function checkShape(request: TxnRequest, opsMax: number): void {
+/** Returns the number of comparisons and operations, including nested ones. */
+function checkShape(request: TxnRequest, opsMax: number): number {
   const longest = Math.max(request.compare.length, request.success.length, request.failure.length);
   if (longest > opsMax) throw refuse("tooManyOps");
   for (const compare of request.compare) checkCompare(compare);
-  for (const op of request.success) checkOp(op, opsMax - longest);
-  for (const op of request.failure) checkOp(op, opsMax - longest);
+  let count = request.compare.length;
+  for (const op of request.success) count += 1 + checkOp(op, opsMax - longest);
+  for (const op of request.failure) count += 1 + checkOp(op, opsMax - longest);
+  return count;
 }
 
 function checkCompare(compare: Compare): void {
   if (compare.key.length === 0) throw refuse("emptyKey");
 }
 
-function checkOp({ request }: RequestOp, opsMax: number): void {
+/** Returns the number of comparisons and operations that are nested in the operation. */
+function checkOp({ request }: RequestOp, opsMax: number): number {
   switch (request.case) {
     case "requestRange":
-      return checkRange(request.value);
+      checkRange(request.value);
+      return 0;
     case "requestPut":
-      return checkPut(request.value);
+      checkPut(request.value);
+      return 0;
     case "requestDeleteRange":
-      return checkDeleteRange(request.value);
+      checkDeleteRange(request.value);
+      return 0;
     case "requestTxn":
       return checkShape(request.value, opsMax);
     default:

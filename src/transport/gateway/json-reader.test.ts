@@ -366,3 +366,8 @@ describe("a body may be cut anywhere", () => {
     );
   });
 });
+
+test("reading stops when a request has more messages than any valid one", () => {
+  const body = `{"success":[${Array(300_000).fill("{}").join()}]}`;
+  expect(problem(TxnRequestSchema, body)).toContain("more than 250000 messages");
+});

@@ -13,6 +13,8 @@ import { JsonSyntaxError } from "./json-scanner";
  * Limit for nested messages. The decoder for binary messages, which the other APIs use, has the same limit.
  */
 export const messageDepthMax = 100;
+/** Limit for the messages in one request. It is enough for the largest valid transaction. */
+const messageCountMax = 250_000;
 
 const scalarNames: Readonly<Partial<Record<ScalarType, string>>> = {
   [ScalarType.STRING]: "string",
@@ -110,6 +112,7 @@ const plainToken = /[^\s,\]}:]+/y;
 class Reader {
   #at = 0;
   #depth = 0;
+  #messages = 0;
 
   constructor(
     private readonly text: string,
@@ -207,6 +210,8 @@ class Reader {
       throw this.#refuseSyntax(this.#at, `unexpected token ${this.#token(this.#at)}`);
     }
     if (++this.#depth > messageDepthMax) throw this.#refuse(this.#at, "exceeded max recursion depth");
+    if (++this.#messages > messageCountMax)
+      throw this.#refuse(this.#at, `more than ${messageCountMax} messages`);
     const message = create(desc);
     const fields = fieldsByName(desc);
     const seen = new Set<number>();

@@ -1,5 +1,5 @@
 /** Loads the certificate, key, CA and CRL files for client TLS or peer TLS. Reloads them when they change. */
-import { readFileSync, statSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { createSecureContext } from "node:tls";
 import { readKeyPair } from "../../client/tls";
 import type { Certificate } from "../../client/x509/parse";
@@ -7,6 +7,7 @@ import { certificatesPem, readCertificates } from "../../client/x509/pem";
 import { TrustStore, trustStoreOf } from "../../client/x509/trust-store";
 import { messageOf } from "../../errors";
 import type { Logger } from "../../log";
+import { fingerprintOf, isBesideData, watchFiles } from "../../outside-files";
 import type { TlsSettings } from "../../server-options";
 import { type OwnChain, ownCertificateWarnings } from "./own-problems";
 import type { EndpointKind } from "./rejections";
@@ -36,6 +37,7 @@ export class TlsFiles {
   readonly #paths: readonly string[];
   #state: string;
   #content: TlsContent;
+  #isWatched = false;
 
   /** Loads the files. If a file is unusable, throws an error that names it. */
   constructor(
@@ -48,7 +50,7 @@ export class TlsFiles {
     this.#paths = [certFile, keyFile, trustedCaFile, crlFile, outgoing?.certFile, outgoing?.keyFile].filter(
       (path) => path !== undefined,
     );
-    this.#state = this.#look();
+    this.#state = fingerprintOf(this.#paths);
     this.#content = read(settings, kind);
     this.#warn();
   }
@@ -64,7 +66,21 @@ export class TlsFiles {
    * before its key.
    */
   current(): TlsContent {
-    const state = this.#look();
+    return this.#isWatched ? this.#content : this.#reloaded();
+  }
+
+  /**
+   * If a file is not on the file system of `dataDirectory`, a Worker looks for changes from now on, so that new connections
+   * do not wait for a file system that hangs. The returned function stops the Worker.
+   */
+  watchIfOutside(dataDirectory: string): () => void {
+    if (this.#paths.every((path) => isBesideData(path, dataDirectory))) return () => {};
+    this.#isWatched = true;
+    return watchFiles(this.#paths, this.#state, () => this.#reloaded());
+  }
+
+  #reloaded(): TlsContent {
+    const state = fingerprintOf(this.#paths);
     if (state === this.#state) return this.#content;
     this.#state = state;
     try {
@@ -77,21 +93,6 @@ export class TlsFiles {
       });
     }
     return this.#content;
-  }
-
-  /** A fingerprint of the files' metadata. It follows symbolic links, which Kubernetes swaps to update a volume. */
-  #look(): string {
-    return this.#paths
-      .map((path) => {
-        try {
-          const { ino, size, mtimeNs, ctimeNs } = statSync(path, { bigint: true });
-          return `${ino} ${size} ${mtimeNs} ${ctimeNs}`;
-        } catch {
-          // The error is reported later, when reading the file fails too.
-          return "";
-        }
-      })
-      .join();
   }
 }
 

@@ -411,3 +411,14 @@ test("when many come at once, other work goes on between their handshakes", asyn
   }
   expect(new Set(begun).size).toBeGreaterThanOrEqual(10);
 });
+
+test("files on another file system than the data are reloaded in the background, not for a connection", async () => {
+  const [first, second] = [authority.issue("watched-1"), authority.issue("watched-2")];
+  const files = new TlsFiles(tlsSettings(first), new CapturingLogger());
+  closers.push(files.watchIfOutside("/proc"));
+  const before = files.current();
+  renameSync(second.keyFile, first.keyFile);
+  renameSync(second.certFile, first.certFile);
+  expect(files.current()).toBe(before);
+  await until("the files are reloaded", () => files.current().cert !== before.cert);
+});
