@@ -5,7 +5,7 @@ import { hasMember } from "../member/data-directory";
 import { systemDisk } from "../storage/disk";
 import { silentLogger } from "../log";
 import type { ServerOptions } from "../server-options";
-import { sharedCaFix, sharedCaRisk } from "../transport/tls/own-problems";
+import { sharedCaWarning } from "../transport/tls/own-problems";
 import { TlsFiles } from "../transport/tls/tls-files";
 import { type FlagName, logStreams } from "./flags";
 import { readTokenFile } from "./token-file";
@@ -82,10 +82,10 @@ function certificateWarnings(options: ServerOptions): string[] {
       ? undefined
       : new TlsFiles(tls, silentLogger, kind);
   });
-  const risk = sharedCaRisk(client, peer);
+  const shared = sharedCaWarning(client, peer);
   return [
     ...[client, peer].flatMap((files) => files?.current().warnings ?? []),
-    ...(risk === undefined ? [] : [`${risk} ${sharedCaFix}`]),
+    ...(shared === undefined ? [] : [`${shared.risk} ${shared.fix}`]),
   ];
 }
 

@@ -40,7 +40,7 @@ import type {
 import { actions, pages } from "./pages";
 import { address, Query } from "./query";
 import { cookiesOf, isFormOf, originOf, type Session, Sessions } from "./session";
-import { document, Strip, stripTarget } from "./shell";
+import { document, Strip, stripTarget, type SecurityWarning } from "./shell";
 import { themeCookie } from "./theme";
 import { deniesAccess, requestEvent } from "../transport/http/audit-event";
 import { Clicks, ClicksBySession } from "./clicks";
@@ -76,8 +76,8 @@ interface ConsoleOptions {
   readonly admission: Admission;
   readonly access: AdminAccess;
   readonly askRest: AskRest;
-  /** Returns a warning if other machines can access this member or read its traffic. */
-  readonly exposure: () => { readonly risk: string; readonly fix: string } | undefined;
+  /** Returns the security problems of this member, such as ports that are open to other machines. */
+  readonly warnings: () => readonly SecurityWarning[];
   readonly log: Logger;
   readonly wallMs: () => number;
   /** Identifies this run of the process. It is part of request ids, and open pages use it to detect a restart. */
@@ -480,8 +480,7 @@ export class Console implements RestHandler {
             ? this.#notices.find(request.query.text("done"), request.call.caller.user, request.nowMs)
             : undefined,
           mayLogOut: this.#sessions.callerOf(visit.session) !== undefined,
-          exposure:
-            known && request.may.root && warningPaths.has(visit.path) ? this.#options.exposure() : undefined,
+          warnings: known && request.may.root && warningPaths.has(visit.path) ? this.#options.warnings() : [],
           view: known ? this.#options.services.status.view(request.call) : undefined,
           bootId: this.#options.bootId,
           posted: visit.node.method === "POST",

@@ -16,6 +16,12 @@ import { address } from "./query";
 import { entries, sectionHref } from "./navigation";
 import { nameOf } from "./words";
 
+export interface SecurityWarning {
+  readonly title: string;
+  readonly risk: string;
+  readonly fix: string;
+}
+
 interface ShellInput {
   readonly request: PageRequest;
   readonly content: PageContent;
@@ -23,8 +29,8 @@ interface ShellInput {
   readonly live: boolean;
   readonly notice: Notice | undefined;
   readonly mayLogOut: boolean;
-  /** A warning, if other machines can access this member or read its traffic. */
-  readonly exposure: { readonly risk: string; readonly fix: string } | undefined;
+  /** Security problems of this member, shown above the content. */
+  readonly warnings: readonly SecurityWarning[];
   /** Undefined if the user is not allowed to see the cluster status. */
   readonly view: ClusterView | undefined;
   readonly bootId: string;
@@ -100,15 +106,15 @@ export function document(input: ShellInput): Html {
             </div>
             {content.actions !== undefined && <div class="actions">{content.actions}</div>}
           </header>
-          {input.exposure !== undefined && (
-            <NoticeBox tone="warn" title="This member is not protected from other machines">
-              <p>{input.exposure.risk}</p>
+          {input.warnings.map(({ title, risk, fix }) => (
+            <NoticeBox tone="warn" title={title}>
+              <p>{risk}</p>
               <p>
-                {input.exposure.fix} See <a href="/ui/help/access">users</a> and{" "}
-                <a href="/ui/help/tls">TLS</a> in the manual.
+                {fix} See <a href="/ui/help/access">users</a> and <a href="/ui/help/tls">TLS</a> in the
+                manual.
               </p>
             </NoticeBox>
-          )}
+          ))}
           {content.body}
         </main>
         {view !== undefined && <Palette />}

@@ -3,6 +3,7 @@ import type { ClusterView, MemberView } from "../service/status/cluster-status";
 import { freshMs } from "../service/status/verdict";
 import type { Tone } from "./components/state";
 import { shellQuoted } from "./components/values";
+import { isSecure, memberFlags, type Model } from "./member-flags";
 import { countOf, shortened, spanOf, written } from "./text";
 import { plainLine } from "./values/visible";
 
@@ -114,7 +115,13 @@ export interface NewPlace {
 }
 
 /** The command that starts a new member which joins by itself. */
-export function joinCommand(view: ClusterView, name: string, fallback: string, place?: NewPlace): string {
+export function joinCommand(
+  view: ClusterView,
+  name: string,
+  fallback: string,
+  model: Model,
+  place?: NewPlace,
+): string {
   const ownUrl = clientUrlOf(view, fallback);
   // A new member on another machine cannot reach this one at a loopback address, so a placeholder is shown.
   const isOutOfReach = isLocalUrl(ownUrl) && !isLocalUrl(place?.peerUrl ?? "");
@@ -132,22 +139,8 @@ export function joinCommand(view: ClusterView, name: string, fallback: string, p
     `--join ${shellQuoted(clusterUrl)}`,
     `--listen-client-urls ${listenUrls(client)} --advertise-client-urls ${client}`,
     `--listen-peer-urls ${listenUrls(peer)} --initial-advertise-peer-urls ${peer}`,
-    ...certificateFlags(name, clientUrl, ownPeerUrl),
+    ...memberFlags(model, name, clientUrl, ownPeerUrl),
   ].join(" \\\n  ");
-}
-
-const isSecure = (url: string): boolean => url.startsWith("https:");
-
-/** The flags that a member with these URLs needs for TLS. The files lie where `keelson certs` puts them. */
-export function certificateFlags(name: string, clientUrl: string, peerUrl: string): string[] {
-  const flags = (prefix: string, pair: string): string =>
-    Object.entries({ "cert-file": `${pair}.crt`, "key-file": `${pair}.key`, "trusted-ca-file": "ca.crt" })
-      .map(([flag, file]) => `--${prefix}${flag} ${shellQuoted(`certs/${name}/${file}`)}`)
-      .join(" ");
-  return [
-    ...(isSecure(clientUrl) ? [flags("", "server")] : []),
-    ...(isSecure(peerUrl) ? [flags("peer-", "peer")] : []),
-  ];
 }
 
 /** Shortens a member's name. If it is a long host name, the domain is dropped first, since members usually share it. */

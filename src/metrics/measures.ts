@@ -7,6 +7,7 @@ import { hasTls, isLoopback, type ServerOptions } from "../server-options";
 import { quotaBytesDefault } from "../limits";
 import type { Disk } from "../ports";
 import type { Machine, Measures, Posture } from "../service/status/member-status";
+import { comparableSettings } from "../service/status/settings";
 import { type Buckets, quantileMs } from "../service/status/series";
 import { Histogram } from "./instruments";
 import type { Metrics } from "./metrics";
@@ -59,7 +60,7 @@ export function consoleMeasures(
   disk: Disk,
   requests: Histogram,
   roundTripMs: Measures["roundTripMs"],
-  certificates: () => Readonly<Machine["certificates"]>,
+  tls: { expiries(): Readonly<Machine["certificates"]>; sharedCa: Measures["sharedCa"] },
 ): Measures {
   const settings = Object.entries(options.effectiveFlags).map(([name, value]) => ({
     name,
@@ -87,7 +88,9 @@ export function consoleMeasures(
       return (user + system) / 1_000;
     },
     snapshotsTaken: () => metrics.backend.snapshot.counts.reduce((sum, count) => sum + count, 0),
+    sharedCa: tls.sharedCa,
     async machine() {
+      const sharedCa = tls.sharedCa();
       const fsyncP99Ms = quantileMs(metrics.wal.fsync.bounds, metrics.wal.fsync.counts, 0.99);
       return {
         openFiles: (await readdir("/proc/self/fd")).length,
@@ -95,7 +98,9 @@ export function consoleMeasures(
         autoCompaction: options.autoCompaction !== undefined,
         syncs: !options.unsafeNoFsync,
         ...(fsyncP99Ms === undefined ? {} : { fsyncP99Ms }),
-        certificates: certificates().map(({ file, atMs }) => ({ file, atMs })),
+        certificates: tls.expiries().map(({ file, atMs }) => ({ file, atMs })),
+        ...(sharedCa && { sharedCa }),
+        settings: comparableSettings(settings),
       };
     },
     wallMs: () => Date.now(),

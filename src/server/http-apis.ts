@@ -128,7 +128,11 @@ export function createHttpApis(parts: HttpApiParts) {
   );
   const pages = new Console({
     askRest: (request, callerOf) => rest.api.ask(request, callerOf),
-    exposure: () => exposureOf(options, logins.enabled),
+    warnings: () =>
+      Object.entries({
+        "Clients and members share a CA": measures.sharedCa(),
+        "This member is not protected from other machines": exposureOf(options, logins.enabled),
+      }).flatMap(([title, warning]) => (warning === undefined ? [] : [{ title, ...warning }])),
     services: {
       ...restServices,
       auth: parts.auth,

@@ -140,14 +140,7 @@ async function startLocked(
     ]);
     const late = !known;
     if (late) log.warn("timed out waiting for the ready notification: serving what needs no leader");
-    const measures = consoleMeasures(
-      options,
-      metrics,
-      disk,
-      requests,
-      (to) => peers.roundTripMs(to),
-      tls.expiries,
-    );
+    const measures = consoleMeasures(options, metrics, disk, requests, (to) => peers.roundTripMs(to), tls);
     const server = await openClientApis(
       options,
       log,

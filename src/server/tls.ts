@@ -3,7 +3,7 @@ import type { ServerOptions, TlsSettings } from "../server-options";
 import type { Logger } from "../log";
 import type { Metrics } from "../metrics/metrics";
 import { keepOwnCertificate } from "../transport/tls/own-certificate";
-import { sharedCaFix, sharedCaRisk } from "../transport/tls/own-problems";
+import { sharedCaWarning } from "../transport/tls/own-problems";
 import type { EndpointKind } from "../transport/tls/rejections";
 import { TlsFiles } from "../transport/tls/tls-files";
 
@@ -16,6 +16,8 @@ export interface ServerTls {
   readonly peer: TlsFiles | undefined;
   /** When the certificates expire, in milliseconds since 1970. */
   readonly expiries: () => readonly { readonly file: string; readonly atMs: number }[];
+  /** Checks the files that are in use now. Undefined if clients cannot pass as members. */
+  readonly sharedCa: () => ReturnType<typeof sharedCaWarning>;
   showIn(metrics: Metrics): void;
 }
 
@@ -37,9 +39,10 @@ export function openTls(options: ServerOptions, log: Logger): ServerTls {
         days: (atMs - Date.now()) / dayMs,
       })),
     );
+  const sharedCa = () => sharedCaWarning(client, peer);
   const warn = (): void => {
-    const risk = sharedCaRisk(client, peer);
-    if (risk !== undefined) log.warn("SECURITY: clients and members share a CA", { risk, fix: sharedCaFix });
+    const shared = sharedCa();
+    if (shared !== undefined) log.warn("SECURITY: clients and members share a CA", shared);
     // The Map removes duplicates, because client and peer TLS often use the same files.
     for (const [file, days] of new Map(expiries().map((one) => [one.file, one.days]))) {
       if (days > warningDays) continue;
@@ -64,6 +67,7 @@ export function openTls(options: ServerOptions, log: Logger): ServerTls {
     client,
     peer,
     expiries,
+    sharedCa,
     showIn: (metrics) =>
       metrics.onScrape(() => {
         for (const { endpoint, file, days } of expiries()) {

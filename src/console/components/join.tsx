@@ -2,6 +2,7 @@
 /** The commands with which new members join by themselves. */
 import type { ClusterView } from "../../service/status/cluster-status";
 import type { Html } from "../html";
+import { certificateAdvice, joinLogin, modelOf } from "../member-flags";
 import type { PageRequest } from "../page";
 import { clientUrlOf, isLocalUrl, joinCommand, localPeerUrl, type NewPlace } from "../words";
 import { NoticeBox } from "./boxes";
@@ -14,7 +15,7 @@ export function JoinCommands({
   place,
 }: {
   readonly view: ClusterView;
-  readonly request: Pick<PageRequest, "origin" | "needsUser">;
+  readonly request: PageRequest;
   readonly names: readonly string[];
   readonly place?: NewPlace | undefined;
 }): Html {
@@ -23,7 +24,10 @@ export function JoinCommands({
     view.members.map(localPeerUrl).find((url) => url !== undefined) ??
     (isLocalUrl(ownUrl) ? ownUrl : undefined);
   const isElsewhere = place === undefined || !isLocalUrl(place.peerUrl);
-  const login = request.needsUser ? " \\\n  --join-user root --join-password-file root.password" : "";
+  const model = modelOf(view, request);
+  const root = request.may.root ? request.services.rights.user("root", request.call) : undefined;
+  const login = request.needsUser ? joinLogin(model, root?.hasPassword ?? true) : undefined;
+  const advice = `${certificateAdvice(model)} ${login?.needs ?? ""}`.trim();
   return (
     <>
       {local !== undefined && isElsewhere && (
@@ -36,15 +40,14 @@ export function JoinCommands({
           </p>
         </NoticeBox>
       )}
+      {advice !== "" && <p class="muted">{advice}</p>}
       <Commands
-        title={
-          request.needsUser
-            ? "With the password of root in the file root.password, which can go afterwards"
-            : ""
-        }
+        title=""
         of={names.map((name) => ({
           tool: names.length > 1 ? name : "shell",
-          text: joinCommand(view, name, request.origin, place) + login,
+          text:
+            joinCommand(view, name, request.origin, model, place) +
+            (login === undefined ? "" : ` \\\n  ${login.flags}`),
         }))}
       />
     </>

@@ -2,6 +2,7 @@
 /** The page of one member: its state, its replication and its settings. */
 import type { ClusterView, MemberView } from "../../service/status/cluster-status";
 import type { Setting } from "../../service/status/member-status";
+import { comparableSettings } from "../../service/status/settings";
 import { Problem } from "../../transport/http/problem";
 import { Disclosure, Empty, NoticeBox, Section } from "../components/boxes";
 import { LinkButton } from "../components/button";
@@ -10,9 +11,10 @@ import { State, Tag } from "../components/state";
 import { type Column, Table } from "../components/table";
 import { Amount, Commands, Fact, Facts, Mono, shellQuoted, Time } from "../components/values";
 import type { Child, Html } from "../html";
+import { memberFlags, type Model, modelOf } from "../member-flags";
 import type { Page, StoreAccess } from "../page";
 import { bytesOf, countOf, millisecondsOf, spanOf, written } from "../text";
-import { certificateFlags, isFresh, lagOf, listenUrls, nameOf, plainText, roleOf } from "../words";
+import { isFresh, lagOf, listenUrls, nameOf, plainText, roleOf } from "../words";
 import { Feed, followerOf, isSilent, MemberStateWords, tripTo } from "./members";
 import type { LogLine } from "../../service/status/recent-log";
 import { memberPlots } from "../components/member-plots";
@@ -74,6 +76,7 @@ export const member: Page = {
           <Live id="start" as="div" still>
             {shown.name === "" && (
               <StartIt
+                model={modelOf(view, request)}
                 member={shown}
                 view={view}
                 name={request.query.text("name")}
@@ -167,11 +170,13 @@ function Silence({ member: shown, nowMs }: { readonly member: MemberView; readon
 function StartIt({
   member: added,
   view,
+  model,
   name = "NAME",
   clientUrl = "http://ADDRESS:2379",
 }: {
   readonly member: MemberView;
   readonly view: ClusterView;
+  readonly model: Model;
   readonly name?: string | undefined;
   readonly clientUrl?: string | undefined;
 }): Html {
@@ -180,7 +185,7 @@ function StartIt({
       title="Start it now"
       lead="On the machine of its peer URL, in the folder for its data. Until then it cannot catch up."
     >
-      <Commands title="" of={[{ tool: "shell", text: startCommand(view, added, name, clientUrl) }]} />
+      <Commands title="" of={[{ tool: "shell", text: startCommand(view, model, added, name, clientUrl) }]} />
     </Section>
   );
 }
@@ -188,6 +193,7 @@ function StartIt({
 /** The command that starts an added member with an empty data directory. */
 function startCommand(
   view: ClusterView,
+  model: Model,
   added: Pick<MemberView, "id" | "peerUrls">,
   name: string,
   clientUrl: string,
@@ -204,7 +210,7 @@ function startCommand(
     `--initial-cluster-state existing --initial-cluster ${shellQuoted(cluster)}`,
     `--listen-peer-urls ${shellQuoted(listenUrls(peerUrls))} --initial-advertise-peer-urls ${shellQuoted(peerUrls)}`,
     `--listen-client-urls ${shellQuoted(listenUrls(clientUrl))} --advertise-client-urls ${shellQuoted(clientUrl)}`,
-    ...certificateFlags(name, clientUrl, peerUrls),
+    ...memberFlags(model, name, clientUrl, peerUrls),
   ].join(" \\\n  ");
 }
 
@@ -421,19 +427,15 @@ async function settingsOf(
     ),
   );
   const own = answers.find((answer) => answer?.one.id === shown.id)?.settings;
+  const compared = answers.flatMap((answer) =>
+    answer === undefined ? [] : [{ one: answer.one, values: comparableSettings(answer.settings) }],
+  );
+  const ownValues = comparableSettings(own ?? []);
   return own?.map((setting) => {
-    const others = answers.flatMap((answer) => {
-      const value = answer?.settings.find(({ name }) => name === setting.name)?.value ?? "";
-      return answer === undefined || answer.one.id === shown.id || value === setting.value
-        ? []
-        : [`${nameOf(answer.one)}: ${value}`];
-    });
-    const personal =
-      /^(?:name|data-dir|wal-dir|listen-|advertise-|initial-|join|log-|audit-log$|(?:peer-)?(?:cert|key|trusted-ca)-file|force-new|admin-token)/;
-    return {
-      ...setting,
-      differs: others.length === 0 || personal.test(setting.name) ? undefined : others.join(", "),
-    };
+    const others = compared
+      .filter(({ values }) => values[setting.name] !== ownValues[setting.name])
+      .map(({ one, values }) => `${nameOf(one)}: ${values[setting.name] ?? "not set"}`);
+    return { ...setting, differs: others.length === 0 ? undefined : others.join(", ") };
   });
 }
 

@@ -52,6 +52,17 @@ const MemberShape = named("OverviewMember", {
       syncs: Type.Boolean({ description: "False with --unsafe-no-fsync." }),
       fsyncP99Ms: orNull(Type.Number(), "Since its start."),
       certificates: Type.Array(named("CertificateEnd", { file: Type.String(), expiresAt: Time })),
+      sharedCa: Type.Optional(
+        named("SharedCaWarning", {
+          risk: Type.String({ description: "Why a client's certificate can also pass as a member's." }),
+          fix: Type.String(),
+        }),
+      ),
+      settings: Type.Optional(
+        Type.Record(Type.String(), Type.String(), {
+          description: "The settings that should be the same on all members, by flag name. Only for root.",
+        }),
+      ),
     }),
   ),
 });

@@ -6,6 +6,7 @@ import { Type } from "@sinclair/typebox";
 import type { Call } from "../../api/call";
 import type { BackupProblem } from "../../backup/health";
 import { hex16, type MemberId } from "../../ids";
+import { RightsService } from "../rights";
 import type { Member } from "../../member/member";
 import { decodeJson, encodeJson } from "../../member/requests/peer-json";
 import type { Clock } from "../../ports";
@@ -274,14 +275,14 @@ export class ClusterStatus {
   }
 
   /** Returns the host details of all members that answer, by member id. */
-  async machines(_call: Call): Promise<ReadonlyMap<string, Machine>> {
+  async machines(call: Call): Promise<ReadonlyMap<string, Machine>> {
     const found = new Map<string, Machine>();
+    const isRoot = this.#isRoot(call);
     await Promise.allSettled(
       this.#member.state.members().map(async ({ ID }) => {
-        found.set(
-          hex16(ID),
-          decodeJson(MachineShape, await this.#member.call(ID, machineMethod, nothing, answerTimeoutMs)),
-        );
+        const answer = await this.#member.call(ID, machineMethod, nothing, answerTimeoutMs);
+        const { settings, ...machine } = decodeJson(MachineShape, answer);
+        found.set(hex16(ID), { ...machine, ...(isRoot && settings && { settings }) });
       }),
     );
     return found;
@@ -403,6 +404,16 @@ export class ClusterStatus {
       .then((body) => series.take(decodeJson(SeriesPieceShape, body)))
       .catch(() => {});
     return copy;
+  }
+
+  /** Settings can name the backup destination, so only root may see them. */
+  #isRoot(call: Call): boolean {
+    return new RightsService(this.#member).of(call).root;
+  }
+
+  /** The settings of this member. Empty unless the caller is root. */
+  ownSettings(call: Call): readonly Setting[] {
+    return this.#isRoot(call) ? this.#measures.settings : [];
   }
 
   /** Returns the settings of a member. Rejects like {@link Member.call}. */

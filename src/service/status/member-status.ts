@@ -23,6 +23,7 @@ import type { ActivitySources } from "./activity/own-report";
 import { RecentOutcomesShape } from "./activity/outcomes";
 import { methodKinds } from "./activity/sampler";
 import { byBusyTime } from "./activity/tally";
+import { comparableSettings } from "./settings";
 import { type Pace, PaceShape } from "./slowness";
 
 /** The settings with which a member runs. */
@@ -131,6 +132,10 @@ export const MachineShape = Type.Object({
   /** The p99 fsync latency since the member started. */
   fsyncP99Ms: Type.Optional(Type.Number()),
   certificates: Type.Array(Type.Object({ file: Type.String(), atMs: Type.Number() })),
+  /** Present if a client's certificate can also pass on the peer port. */
+  sharedCa: Type.Optional(Type.Object({ risk: Type.String(), fix: Type.String() })),
+  /** The settings that should be the same on all members. Releases before 0.3.0 do not send them. */
+  settings: Type.Optional(Type.Record(Type.String(), Type.String())),
 });
 export type Machine = Readonly<Static<typeof MachineShape>>;
 
@@ -149,12 +154,10 @@ export interface Measures {
   /** The processor time of the process since its start. */
   cpuMs(): number;
   snapshotsTaken(): number;
+  sharedCa(): Machine["sharedCa"];
   machine(): Promise<Machine>;
 }
 
-/** Settings that may differ between members. */
-const ownSettings =
-  /^(?:name|data-dir|wal-dir|listen-|advertise-|initial-|join|log-|config-file|discovery|cacert|cert|key|peer-cert|peer-key|admin-token-file|force-new)/;
 const p99 = 0.99;
 /** The number of five-second intervals that the recent percentiles cover: one minute. */
 const latelyPoints = 12;
@@ -219,8 +222,7 @@ export class OwnStatus {
     this.#self = hex16(member.id);
     this.#startedAtMs = member.monotonicMs();
     this.#events = new RecentEvents(this.#self);
-    const shared = measures.settings.filter(({ name }) => !ownSettings.test(name));
-    const text = shared.map(({ name, value }) => `${name}=${value}`).join("\n");
+    const text = JSON.stringify(comparableSettings(measures.settings));
     this.#settingsHash = createHash("sha256").update(text).digest("hex").slice(0, 12);
   }
 

@@ -58,12 +58,15 @@ export function ownCertificateWarnings(
   return warnings;
 }
 
-export const sharedCaFix =
-  'Give the members a CA of their own with "keelson certs --add-peer-ca" (see "Separate the peer CA" in the manual), ' +
+const sharedCaFix =
+  'Give --peer-trusted-ca-file a CA of its own (see "Separate the peer CA" in the manual; "keelson certs --add-peer-ca" creates one), ' +
   "or list the members' names in --peer-cert-allowed-cn.";
 
 /** Describes the risk if a certificate that the client port accepts would also pass on the peer port. */
-export function sharedCaRisk(client: TlsFiles | undefined, peer: TlsFiles | undefined): string | undefined {
+export function sharedCaWarning(
+  client: TlsFiles | undefined,
+  peer: TlsFiles | undefined,
+): { risk: string; fix: string } | undefined {
   const [clientTrust, peerTrust] = [client?.current().trust, peer?.current().trust];
   if (clientTrust === undefined || peerTrust === undefined) return undefined;
   const { allowedCommonNames, allowedHosts } = peer!.settings;
@@ -74,8 +77,8 @@ export function sharedCaRisk(client: TlsFiles | undefined, peer: TlsFiles | unde
       peerTrust.possibleIssuers(anchor).some((issuer) => isSignedBy(anchor, issuer)),
   );
   if (shared === undefined) return undefined;
-  return (
+  const risk =
     `The client port and the peer port both trust the CA ${JSON.stringify(commonNameOf(shared))}, ` +
-    "so a client's certificate may be used to connect as a member and to read or change all data."
-  );
+    "so a client's certificate may be used to connect as a member and to read or change all data.";
+  return { risk, fix: sharedCaFix };
 }

@@ -1,9 +1,11 @@
-/** A client's certificate does not open the peer port, and a cluster where it does is warned and can be repaired. */
+/** Clusters with the certificates of `keelson certs`: separate trust for peers, and what doctor and the console say. */
 import { afterEach, expect, test } from "bun:test";
+import { spawn } from "node:child_process";
 import { copyFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { makeCertificate } from "../../../src/certificate";
 import { fetchMember } from "../../../src/client/direct-fetch";
+import { killAtExit } from "../../tools/children";
 import { runToEnd } from "../../tools/install";
 import { freePorts, keelsonCommand, scratchDir, type Server, startKeelson } from "../../tools/server";
 import { until } from "../../tools/until";
@@ -48,14 +50,41 @@ class Site {
     ].flat();
   }
 
-  async start(member: number, size: number, peerCa: string): Promise<Server> {
+  async start(member: number, size: number, peerCa: string, ...more: string[]): Promise<Server> {
     await servers[member]?.stop();
     const place = {
       port: this.ports[4 + member]!,
       dataDir: this.file(`data${member}`),
       readyTimeoutMs: 60_000,
     };
-    return (servers[member] = await startKeelson({ ...place, flags: this.flags(member, size, peerCa) }));
+    return (servers[member] = await startKeelson({
+      ...place,
+      flags: [...this.flags(member, size, peerCa), ...more],
+    }));
+  }
+
+  /** Options of `keelson` commands for the first member, as this client. */
+  as(client: string): string[] {
+    const files = [
+      `--cacert=${this.file("ca.crt")}`,
+      `--cert=${this.file(`${client}.crt`)}`,
+      `--key=${this.file(`${client}.key`)}`,
+    ];
+    return [`--endpoints=${this.#url(2)}`, ...files];
+  }
+
+  async doctor(client: string): Promise<string> {
+    const { stdout } = Bun.spawn([...keelsonCommand(), "doctor", ...this.as(client)]);
+    return (await stdout.text()).replaceAll(/\s+/g, " ");
+  }
+
+  async page(client: string, path: string): Promise<string> {
+    const tls = {
+      certFile: this.file(`${client}.crt`),
+      keyFile: this.file(`${client}.key`),
+      caFile: this.file("ca.crt"),
+    };
+    return (await fetchMember(this.#url(2), path, {}, tls)).text();
   }
 
   /** Whether the first member answers the holder of this certificate. */
@@ -110,6 +139,10 @@ test("a cluster with one CA is warned, and moves to a separate peer CA by the ma
     runToEnd([...keelsonCommand(), "--check", "-w", "json", ...site.flags(0, 2, "ca.crt"), ...more]);
   expect(check()).toContain('both trust the CA \\"keelson-ca\\"');
   expect(check("--peer-cert-allowed-cn=m0,m1")).not.toContain("both trust");
+  expect(await site.doctor("web")).toMatch(
+    /m\d, m\d: The client port and the peer port both trust.*--add-peer-ca/,
+  );
+  expect(await site.page("web", "/ui/")).toMatch(/Clients and members share a CA.*--add-peer-ca/s);
 
   // With two voters, a member is healthy after its restart only if the other one accepts it.
   site.certs("--add-peer-ca");
@@ -124,4 +157,41 @@ test("a cluster with one CA is warned, and moves to a separate peer CA by the ma
   expect([await site.answers("client", "web"), await site.answers("peer", "web")]).toEqual([true, false]);
   await until("the rejection is logged", () => servers[0]!.log().includes("unknown authority"));
   expect(servers[0]!.log()).not.toContain(warning);
+  expect(await site.page("web", "/ui/")).not.toContain("share a CA");
+}, 180_000);
+
+test("doctor names only real differences, and the console's join command works without a password", async () => {
+  const site = new Site(await freePorts(6));
+  site.certs("m0=127.0.0.1", "m1=127.0.0.1", "n3=127.0.0.1", "--client=root");
+  await Promise.all([site.start(0, 2, "peer-ca.crt", "--client-cert-auth"), site.start(1, 2, "peer-ca.crt")]);
+  expect((await site.doctor("root")).match(/The settings differ.*?\./g)).toEqual([
+    expect.stringMatching(/--client-cert-auth is (?:true on m0; false on m1|false on m1; true on m0)\./),
+  ]);
+  await site.start(1, 2, "peer-ca.crt", "--client-cert-auth");
+  const ctl = (words: string) =>
+    runToEnd([...keelsonCommand(), "ctl", ...site.as("root"), ...words.split(" ")]);
+  for (const words of [
+    "user add root --no-password",
+    "role add root",
+    "user grant-role root root",
+    "auth enable",
+  ])
+    ctl(words);
+
+  const [client, peer] = await freePorts(2);
+  const text = (await site.page("root", "/ui/members")).replaceAll(/<[^>]+>/g, "");
+  const command = /keelson --name n3 (?:.*\\\n)*.*?root\.key/
+    .exec(text)![0]
+    .replace(/--join \S+/, `--join https://127.0.0.1:${site.ports[2]}`)
+    .replaceAll("ADDRESS:2379", `127.0.0.1:${client}`)
+    .replaceAll("ADDRESS:2380", `127.0.0.1:${peer}`);
+  const [program, ...words] = [...keelsonCommand(), ...command.split(/[\s\\]+/).slice(1)];
+  const joiner = spawn(program!, words, { cwd: site.file("."), stdio: "ignore" });
+  killAtExit(joiner);
+  try {
+    await until("it is a voter", () => /n3.*false$/m.test(ctl("member list")), 90_000);
+    expect(await site.doctor("root")).not.toContain("settings differ");
+  } finally {
+    joiner.kill("SIGKILL");
+  }
 }, 180_000);

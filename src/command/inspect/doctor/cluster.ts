@@ -128,12 +128,32 @@ function versions(members: readonly Answering[]): Finding {
       `${names(older)} cannot be examined fully.`,
       "That is an older build. Finish the upgrade, one member at a time.",
     );
+  return ok("versions", text);
+}
+
+/** One warning for each setting that differs, with each member's value. */
+function settings(members: readonly Answering[]): Finding[] {
   const alike = [...Map.groupBy(members, ({ figures }) => figures.settingsHash).values()];
-  if (alike.length <= 1) return ok("versions", text);
-  return warn(
-    "versions",
-    `The settings differ: ${alike.map(names).join(" against ")}.`,
-    "Compare them on the console's member pages, and use the same flags.",
+  if (alike.length <= 1) return [];
+  if (members.some(({ machine }) => machine?.settings === undefined)) {
+    const text = `The settings differ: ${alike.map(names).join(" against ")}.`;
+    return [warn("versions", text, "Run keelson doctor as the user root to see which.")];
+  }
+  const flags = new Set(members.flatMap(({ machine }) => Object.keys(machine!.settings!)));
+  return [...flags].flatMap((flag) => {
+    const groups = [...Map.groupBy(members, ({ machine }) => machine!.settings![flag] ?? "not set")];
+    if (groups.length === 1) return [];
+    const values = groups.map(([value, group]) => `${value} on ${names(group)}`).join("; ");
+    return [
+      warn("versions", `The settings differ: --${flag} is ${values}.`, "Use the same value on all members."),
+    ];
+  });
+}
+
+function sharedCas(members: readonly Answering[]): Finding[] {
+  const affected = members.filter(({ machine }) => machine?.sharedCa !== undefined);
+  return [...Map.groupBy(affected, ({ machine }) => machine!.sharedCa!.risk)].map(([risk, group]) =>
+    warn("certificates", `${names(group)}: ${risk}`, group[0]!.machine!.sharedCa!.fix),
   );
 }
 
@@ -168,6 +188,7 @@ export function examineCluster({ overview, problems }: Survey): Finding[] {
     const p99Ms = member.figures.fsyncP99Ms ?? member.machine?.fsyncP99Ms;
     return typeof p99Ms === "number" ? [{ name: nameOf(member), p99Ms }] : [];
   });
+  const releases = versions(members);
   const open = members.filter(({ figures }) => figures.openWithoutTls);
   const certificates = machines.flatMap(({ name, certificates: own }) =>
     own.map(({ file, expiresAt }) => ({ name: `${file} of ${name}`, atMs: Date.parse(expiresAt) })),
@@ -216,11 +237,13 @@ export function examineCluster({ overview, problems }: Survey): Finding[] {
                 "Make certificates with keelson certs, and listen on https:// URLs.",
               ),
             ]),
+        ...sharedCas(members),
         ...judgeCertificates(certificates, nowMs),
       ],
       ok("certificates", "None is in use."),
     ),
-    versions(members),
+    // Releases have different settings, so these are compared only when the versions agree.
+    ...(releases.state === "ok" ? problemsOr(settings(members), releases) : [releases]),
     ...problemsOr(
       worstFirst(machines, ({ openFiles, openFilesMax }) => openFiles / openFilesMax).map(
         ({ name, openFiles, openFilesMax }) => judgeOpenFiles(name, openFiles, openFilesMax),
