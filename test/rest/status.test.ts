@@ -49,6 +49,7 @@ test("the target of a migration is read-only until the cut-over, but stays live 
   expect(during.overview.verdict).toMatchObject({ kind: "read-only", cause: "migration" });
   expect(during.canWrite).toBe(false);
   expect(during.text).toStartWith("Migration in progress: Read-only until cut-over.");
+  expect((await client.call("status", {})).errors).toEqual([expect.stringContaining("keelson migrate")]);
   expect(during.doctor).toContain("keelson migrate --release");
   expect(await get("/health")).toMatch(/^503 .*MIGRATION IN PROGRESS/);
   for (const probe of ["/livez", "/readyz", "/health?serializable=true", "/health?exclude=MIGRATION"])
@@ -63,12 +64,15 @@ test("a frozen source is not called corrupt", async () => {
   member = await RestHarness.start();
   using source = new Store("--from", { endpoints: [member.url] }, new AbortController().signal);
   await source.freeze(true);
+  await until("the event is listed", async () =>
+    /recent-events[^]*Frozen by a migration/.test(await get("/ui/")),
+  );
   const frozen = await status();
   expect(frozen.overview.verdict).toMatchObject({ kind: "read-only", cause: "frozen" });
   const refused = await member.ask("PUT", "/kv/a", { body: "1" });
   for (const text of [frozen.text, frozen.doctor, refused.text, await get("/ui/")]) {
     expect(text).toMatch(/frozen by a migration[^]*alarm disarm/i);
-    expect(text).not.toMatch(/differs|replace the member|member remove|join it again/);
+    expect(text).not.toMatch(/differs|replace the member|member remove|join it again|CORRUPT raised/);
   }
   for (const probe of ["/health", "/readyz"])
     expect(await get(probe)).toMatch(/^503 [^]*frozen by a migration/);

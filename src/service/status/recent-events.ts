@@ -5,6 +5,7 @@
 
 import { type Static, Type } from "@sinclair/typebox";
 import { oneOf } from "../../member/requests/peer-json";
+import { isFreezeAlarm } from "../../migration-freeze";
 import { marks } from "./series";
 
 export const ClusterEventShape = Type.Object({
@@ -115,12 +116,14 @@ export class RecentEvents {
     const isIn = (alarms: Observed["alarms"], type: string, member: string): boolean =>
       alarms.some((alarm) => alarm.type === type && alarm.member === member);
     for (const { type, member } of now.alarms) {
-      if (!isIn(before.alarms, type, member))
-        tell("bad", `Alarm ${type.toUpperCase()} raised for ${nameOf(member)}`);
+      if (isIn(before.alarms, type, member)) continue;
+      if (isFreezeAlarm({ type, member })) tell("warn", "Frozen by a migration");
+      else tell("bad", `Alarm ${type.toUpperCase()} raised for ${nameOf(member)}`);
     }
     for (const { type, member } of before.alarms) {
-      if (!isIn(now.alarms, type, member))
-        tell("ok", `Alarm ${type.toUpperCase()} of ${nameOf(member)} disarmed`);
+      if (isIn(now.alarms, type, member)) continue;
+      if (isFreezeAlarm({ type, member })) tell("ok", "No longer frozen by a migration");
+      else tell("ok", `Alarm ${type.toUpperCase()} of ${nameOf(member)} disarmed`);
     }
     if (now.quotaCompactions > before.quotaCompactions)
       tell("warn", `${nameOf(this.#self)} was near its quota and compacted old history`);
