@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import { BackupError } from "./backup-error";
 import { spansOf } from "./restore-plan";
+import { probe } from "./stores/checked";
 import { TestCluster } from "./test-support";
 
 const hourMs = 3_600_000;
@@ -87,6 +88,7 @@ test("without permission to delete, backups continue after a failed upload", asy
     if (/^write .*json$/.test(what) && failures-- > 0) throw new BackupError("unavailable", "503");
   };
   await expect(runner.backUp()).rejects.toThrow("503");
+  await probe(cluster.store);
   const { name } = await runner.backUp();
   expect(cluster.health()).toMatchObject({
     newest: { name },
@@ -97,5 +99,6 @@ test("without permission to delete, backups continue after a failed upload", asy
   expect(cluster.warnings).toContain("incomplete backups cannot be removed");
   cluster.step = () => {};
   await runner.backUp();
-  expect([cluster.files.size, cluster.health().problem]).toEqual([4, undefined]);
+  // Two backups, and the file of the probe.
+  expect([cluster.files.size, cluster.health().problem]).toEqual([5, undefined]);
 });

@@ -254,7 +254,7 @@ async function founding(options: DataDirectoryOptions): Promise<Founding> {
 }
 
 /** A marker file that shows that --force-new-cluster was used before. While it exists, the flag is ignored. */
-const forcedFileName = "forced-new-cluster";
+export const forcedFileName = "forced-new-cluster";
 
 /**
  * Handles --force-new-cluster on a member without data. As in etcd, the flag has no effect there. But the marker file
@@ -313,7 +313,9 @@ async function forceNewCluster(
       changes: rewritten.entries.length,
     });
   }
-  if (!done) await noteForced(options.dataDirectory, recovered.lastIndex, disk);
+  // Backups start a new series after the index in the marker, so it must be that of the latest use.
+  if (done) disk.remove(marker);
+  await noteForced(options.dataDirectory, recovered.lastIndex, disk);
   if (rewritten === undefined) return recovered;
   return {
     ...recovered,

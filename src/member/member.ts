@@ -21,6 +21,7 @@ import { ClusterChanges } from "./membership/cluster-changes";
 import { connect } from "./connect";
 import { consensusOf } from "./consensus-of";
 import { keepRoomForStart, type OpenedData, openMemberData } from "./data-directory";
+import { DamageWatch } from "./damage-watch";
 import { Deadlines } from "./deadlines";
 import { Consistency } from "./consistency";
 import { type Author, Envelopes } from "./requests/envelopes";
@@ -80,6 +81,7 @@ export class Member {
   readonly requestTimeoutMs: number;
   /** Counted for metrics. */
   leaderChanges = 0;
+  readonly damage: DamageWatch;
   readonly stalls = new StallDetector();
   readonly #ports: Ports;
   readonly #events: MemberEvents;
@@ -165,6 +167,12 @@ export class Member {
       ...shared,
       electionTimeoutMs: options.electionTimeoutMs,
       wake,
+    });
+    this.damage = new DamageWatch({
+      member: this,
+      stepDown: (mayLead) => this.#leaderTransfer.stepDown(mayLead),
+      report: (message, fields) =>
+        events.log("error", message, { ...fields, dataDirectory: options.dataDirectory }),
     });
     this.#shortage = new Shortage({
       ...shared,
@@ -384,6 +392,7 @@ export class Member {
       this.#shortage.check();
       this.#featureLevel.check();
       this.#checkStalls();
+      this.damage.check();
     });
     this.space.measure();
     this.housekeeping.start();

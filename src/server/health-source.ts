@@ -24,6 +24,7 @@ export function healthSource(member: Member): HealthSource {
       if (cause === "log-sync") return "an fsync of the log does not return";
       return cause === "commit" ? "the leader cannot commit" : undefined;
     },
+    damage: () => member.damage.current,
     hasLeader: () => member.leader !== 0n,
     isLearner: () => member.isLearner,
     serializableRead: async () => readKey(),

@@ -11,3 +11,9 @@ export class DamagedStateError extends Error {
     );
   }
 }
+
+/** Whether an error says that rows or SQLite's pages are damaged. */
+export function isDamage(error: unknown): error is Error {
+  const { code } = Object(error) as { code?: unknown };
+  return error instanceof DamagedStateError || /^SQLITE_(?:CORRUPT|NOTADB)/.test(String(code));
+}

@@ -155,5 +155,12 @@ test("a copied data directory and --force-new-cluster each start a series, and a
   expect((await backUpFrom(copied)).notice).toContain("is a copy");
   expect(existsSync(join(folder, `${first.newest!.name}.db`))).toBe(true);
   expect((await backUpFrom(original.dataDir)).series).toBe(first.series!);
-  expect((await backUpFrom(original.dataDir, "--force-new-cluster")).notice).toContain("--force-new-cluster");
+  const series = new Set([first.series]);
+  for (const count of [2, 3]) {
+    const forced = await backUpFrom(original.dataDir, "--force-new-cluster");
+    expect([series.add(forced.series).size, forced.notice]).toEqual([
+      count,
+      expect.stringContaining("--force-new"),
+    ]);
+  }
 });

@@ -58,15 +58,15 @@ export async function writeChecked(store: Store, path: string, content: Uint8Arr
   }
 }
 
-/** Tests that the store permits all operations that backups need. */
+/** Tests that files can be listed, written and read. Backups also work without the permission to delete. */
 export async function probe(store: Store): Promise<void> {
   const path = `probe-${randomBytes(8).toString("hex")}`;
   await store.list("");
-  await writeChecked(store, path, Buffer.from(path)).catch(async (error: unknown) => {
-    await store.remove(path).catch(() => {});
-    throw error;
-  });
-  await store.remove(path);
+  try {
+    await writeChecked(store, path, Buffer.from(path));
+  } finally {
+    await Promise.allSettled([store.remove(path)]);
+  }
 }
 
 function damaged(store: Store, path: string, problem: string): BackupError {

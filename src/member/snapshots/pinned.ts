@@ -13,6 +13,7 @@ interface PinnedParts {
   /** True while the database must not be written. */
   readonly holding: () => boolean;
   readonly observer: Pick<WorkObserver, "snapshotTaken"> | undefined;
+  readonly onDamage?: (error: Error) => void;
   readonly fatal: (error: unknown) => void;
 }
 
@@ -34,11 +35,15 @@ export class PinnedSnapshots {
     while (this.#mustWait) await this.#pause();
     const pin = this.#commitAndPin();
     const startedAtMs = clock.monotonicMs();
-    const snapshot = beginSnapshot(databasePath(), () => {
-      pin.release();
-      this.#open.delete(snapshot);
-      observer?.snapshotTaken(clock.monotonicMs() - startedAtMs);
-    });
+    const snapshot = beginSnapshot(
+      databasePath(),
+      () => {
+        pin.release();
+        this.#open.delete(snapshot);
+        observer?.snapshotTaken(clock.monotonicMs() - startedAtMs);
+      },
+      this.#parts.onDamage,
+    );
     this.#open.add(snapshot);
     onCancel?.(() => snapshot.close());
     return snapshot.ready;

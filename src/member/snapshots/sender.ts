@@ -28,6 +28,8 @@ interface SnapshotSenderParts {
   readonly firstIndex: () => LogIndex;
   /** Wakes the consensus loop, because Raft has new output. */
   readonly wake: () => void;
+  /** Called when a snapshot could not be taken. */
+  readonly onFailure?: (error: unknown) => void;
   readonly report: (level: "info" | "warn", message: string, fields?: Record<string, unknown>) => void;
 }
 
@@ -301,6 +303,7 @@ export class SnapshotSender {
       image?.close();
       if (this.#stopped) return;
       this.#backOff();
+      this.#parts.onFailure?.(error);
       report("warn", "could not take a snapshot for a member that lags, which waits for it", {
         error: String(error),
         retryMs: this.#notBeforeMs - clock.monotonicMs(),

@@ -12,6 +12,7 @@ import { beginSnapshot, type PinnedSnapshot } from "../../storage/jobs/pinned-sn
 import type { DurableLog } from "../../storage/wal/types";
 import type { WatchHub } from "../../watch/hub";
 import type { Applier } from "../applier";
+import type { DamageWatch } from "../damage-watch";
 import type { Housekeeping } from "../housekeeping";
 import type { Lessor } from "../leases/lessor";
 import type { ConsensusLoop } from "../loop";
@@ -35,6 +36,7 @@ interface SnapshotsHost {
   readonly state: StateMachine;
   readonly hub: Pick<WatchHub, "flush" | "reset">;
   readonly leases: Pick<Lessor, "demote">;
+  readonly damage: Pick<DamageWatch, "note">;
   readonly space: Pick<SpaceGuard, "measureDatabase">;
   readonly housekeeping: Pick<
     Housekeeping,
@@ -91,6 +93,7 @@ export class Snapshots {
       databasePath: () => this.#databasePath,
       holding: () => member.housekeeping.holding,
       observer,
+      onDamage: (error) => member.damage.note(error),
       fatal: parts.fatal,
     });
     this.staged = new StagedFiles(dataDirectory, ports, () =>
@@ -117,6 +120,7 @@ export class Snapshots {
       dataDirectory,
       // `true` allows a snapshot that lacks the newest applied entries. The follower gets those from the log.
       hold: () => member.housekeeping.holdImage(true),
+      onFailure: (error) => member.damage.note(error),
       // The log on disk is truncated by whole files, so it may still contain entries that Raft has already dropped.
       firstIndex: () => Math.max(log.firstIndex, raft.status().startIndex + 1),
       wake: () => loop.wake(),

@@ -3,10 +3,9 @@ import { readdir, readFile, stat } from "node:fs/promises";
 import { join } from "node:path";
 import type { Origin } from "../../backup/leader";
 import { hexId } from "../../ids";
+import { forcedFileName } from "../../member/data-directory";
 import type { Member } from "../../member/member";
 import { lockFileName } from "../../storage/lock";
-
-const forcedFileName = "forced-new-cluster";
 
 export async function originOf({ id, options: { dataDirectory } }: Member): Promise<Origin> {
   const names = await readdir(dataDirectory);

@@ -3,7 +3,7 @@ import type { Statement } from "bun:sqlite";
 import type { Revision } from "../../ids";
 import { emptyBytes } from "../../bytes";
 import { open, plainKeyId, seal, sealOverheadBytes } from "../../seal";
-import { DamagedStateError } from "../damage";
+import { DamagedStateError, isDamage } from "../damage";
 import type { RowValues } from "../kept-writes";
 import type { Journal } from "../position";
 import { rowChecksum } from "../../row-sum";
@@ -26,6 +26,8 @@ const pageBytesMax = 1024 ** 2;
 const loadPageRows = 128;
 
 export class RevisionRows {
+  /** Set when a read has found damage. Such a read fails, but the member continues. */
+  damage: string | undefined;
   readonly #journal: Journal;
   readonly #cache = new RecordCache();
   #longestBytes = 0;
@@ -111,8 +113,26 @@ export class RevisionRows {
 
   #readRow(sequence: number): Uint8Array {
     this.#journal.read();
-    const row = this.#one.values(sequence)[0] as RowValues | undefined;
-    return checked(row ?? this.#journal.lost?.row(sequence), sequence);
+    try {
+      const row = this.#one.values(sequence)[0] as RowValues | undefined;
+      return checked(row ?? this.#journal.lost?.row(sequence), sequence);
+    } catch (error) {
+      throw this.#noted(error);
+    }
+  }
+
+  #readBatch(sequences: readonly number[]): Uint8Array[] {
+    try {
+      const rows = this.#many.values(...sequences) as RowValues[];
+      return sequences.map((sequence, at) => checked(rows[at], sequence));
+    } catch (error) {
+      throw this.#noted(error);
+    }
+  }
+
+  #noted(error: unknown): unknown {
+    if (isDamage(error)) this.damage ??= error.message;
+    return error;
   }
 
   /**
@@ -152,10 +172,10 @@ export class RevisionRows {
     const batched = this.#journal.lost === undefined ? missing.length : 0;
     for (; at + batchRows <= batched; at += batchRows) {
       const places = missing.slice(at, at + batchRows);
-      const rows = this.#many.values(...places.map((place) => sequences[place]!)) as RowValues[];
+      const batch = this.#readBatch(places.map((place) => sequences[place]!));
       for (let i = 0; i < batchRows; i++) {
         const place = places[i]!;
-        const record = checked(rows[i], sequences[place]!);
+        const record = batch[i]!;
         if (keep) this.#cache.set(sequences[place]!, record);
         records[place] = record;
       }
@@ -173,9 +193,13 @@ export class RevisionRows {
    */
   page(sequence: number, rowsMax: number): RevisionRow[] {
     this.#journal.read();
-    const found = this.#pageValues(sequence, rowsMax);
-    const rows = found.length > 0 ? found : (this.#journal.lost?.rowsBehind(sequence, rowsMax) ?? found);
-    return rows.map(fromValues);
+    try {
+      const found = this.#pageValues(sequence, rowsMax);
+      const rows = found.length > 0 ? found : (this.#journal.lost?.rowsBehind(sequence, rowsMax) ?? found);
+      return rows.map(fromValues);
+    } catch (error) {
+      throw this.#noted(error);
+    }
   }
 
   #pageValues(sequence: number, rowsMax: number): RowValues[] {

@@ -1,5 +1,6 @@
 /** Runs jobs in a Worker, one after another. This file has both sides: the caller's and the Worker's. */
 import type { ReportProgress } from "../../ports";
+import { isDamage } from "../../state/damage";
 
 /** A job has failed. If the job was a SQLite checkpoint, the state on disk is unknown and the process must end. */
 export class DatabaseJobError extends Error {
@@ -11,6 +12,9 @@ export class DatabaseJobError extends Error {
  * tried again.
  */
 export class DatabaseFullError extends DatabaseJobError {}
+
+/** The job has found altered or missing data in the database that it read. */
+export class DatabaseDamagedError extends DatabaseJobError {}
 
 /** Thrown inside a Worker when there is no disk space. The caller gets a {@link DatabaseFullError}. */
 export class NoRoomError extends Error {
@@ -28,7 +32,13 @@ type JobAnswer =
   /** The job is not finished. Reports how much of it is done. */
   | { readonly sequence: number; readonly progress: { readonly done: number; readonly total: number } }
   | { readonly sequence: number; readonly ok: true; readonly outcome: unknown }
-  | { readonly sequence: number; readonly ok: false; readonly message: string; readonly noRoom: boolean };
+  | {
+      readonly sequence: number;
+      readonly ok: false;
+      readonly message: string;
+      readonly noRoom: boolean;
+      readonly damaged: boolean;
+    };
 
 interface Waiting {
   resolve(outcome: unknown): void;
@@ -46,8 +56,11 @@ export class JobThread<Job> {
   #answeredTo = 0;
   #closed: DatabaseJobError | undefined;
 
-  /** Takes ownership of the Worker. {@link close} terminates it. */
-  constructor(worker: Worker) {
+  /** Takes ownership of the Worker. {@link close} terminates it. `onDamage` is called before such a job rejects. */
+  constructor(
+    worker: Worker,
+    private readonly onDamage?: (error: DatabaseDamagedError) => void,
+  ) {
     this.#worker = worker;
     this.#worker.addEventListener("message", (event: MessageEvent<JobAnswer>) => this.#answered(event.data));
     this.#worker.addEventListener("error", ({ message }) => {
@@ -98,7 +111,11 @@ export class JobThread<Job> {
     this.#answeredTo = answer.sequence;
     this.#endWhenIdle();
     if (answer.ok) waiting?.resolve(answer.outcome);
-    else waiting?.reject(new (answer.noRoom ? DatabaseFullError : DatabaseJobError)(answer.message));
+    else if (answer.damaged && waiting !== undefined) {
+      const error = new DatabaseDamagedError(answer.message);
+      this.onDamage?.(error);
+      waiting.reject(error);
+    } else waiting?.reject(new (answer.noRoom ? DatabaseFullError : DatabaseJobError)(answer.message));
   }
 
   #rejectAll(error: Error): void {
@@ -145,6 +162,7 @@ export function answerJobs<Job>(
         ok: false,
         message,
         noRoom: error instanceof NoRoomError || noRoomCodes.test(code),
+        damaged: isDamage(error),
       });
     }
   });

@@ -12,7 +12,7 @@ import type { StateMachine } from "../../state/state-machine";
 import { systemDisk } from "../disk";
 import type { CheckpointJob, CheckpointOutcome, HeldFile } from "./checkpoint-worker";
 import { HeldImage } from "./image";
-import { DatabaseFullError, DatabaseJobError, JobThread } from "./job-thread";
+import { DatabaseDamagedError, DatabaseFullError, DatabaseJobError, JobThread } from "./job-thread";
 import type { ExaminedFile, PatientJob } from "./patient-worker";
 
 export { DatabaseFullError, DatabaseJobError };
@@ -155,7 +155,7 @@ class WorkerJobs implements DatabaseJobs {
 
   async #checkRows(workers: Set<JobThread<PatientJob>>): Promise<void> {
     const damage = await this.#patiently<string[]>({ kind: "check-rows", path: this.path }, workers);
-    if (damage.length > 0) throw new DatabaseJobError(`the database is damaged: ${damage.join("; ")}`);
+    if (damage.length > 0) throw new DatabaseDamagedError(`the database is damaged: ${damage.join("; ")}`);
   }
 
   /**

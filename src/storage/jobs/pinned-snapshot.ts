@@ -30,8 +30,12 @@ export interface PinnedSnapshot extends WrittenFacts {
 export function beginSnapshot(
   path: string,
   closed: () => void,
+  onDamage?: (error: Error) => void,
 ): Pick<PinnedSnapshot, "close"> & { readonly ready: Promise<PinnedSnapshot> } {
-  const worker = new JobThread<SnapshotJob>(new Worker(new URL("./snapshot-worker.ts", import.meta.url)));
+  const worker = new JobThread<SnapshotJob>(
+    new Worker(new URL("./snapshot-worker.ts", import.meta.url)),
+    onDamage,
+  );
   let isOpen = true;
   const close = (reason = "the snapshot was given up"): void => {
     if (!isOpen) return;

@@ -70,6 +70,8 @@ export class HealthChecks {
   ) {
     this.#checks = {
       data_corruption: async () => {
+        const damage = source.damage?.();
+        if (damage !== undefined) throw new Error(damage);
         if (source.alarms().some((alarm) => alarm.type === "CORRUPT"))
           throw new Error(`alarm activated: CORRUPT${freezeNote(source.alarms())}`);
       },
@@ -128,6 +130,8 @@ export class HealthChecks {
       if (alarm.type === "CORRUPT") return `ALARM CORRUPT${freezeNote(this.source.alarms())}`;
       return `ALARM ${alarm.type === "NOSPACE" ? alarm.type : "UNKNOWN"}`;
     }
+    const damage = excluded.has("CORRUPT") ? undefined : this.source.damage?.();
+    if (damage !== undefined) return `DATABASE DAMAGED: ${damage}`;
     const serializable = query.get("serializable") === "true";
     if (!serializable && !this.source.hasLeader()) return "RAFT NO LEADER";
     // Liveness probes set `serializable`. A restart would help in neither case.

@@ -22,6 +22,8 @@ export interface HealthSource {
   isMigrationTarget?(): boolean;
   /** Why writes make no progress although reads may work. Undefined if they do. */
   writeStall?(): string | undefined;
+  /** The damage that this member has found in its own database. */
+  damage?(): string | undefined;
   hasLeader(): boolean;
   isLearner(): boolean;
   /** Reads one key from this member's own state. Rejects with the reason if that fails. */
