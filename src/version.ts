@@ -7,6 +7,6 @@ export const keelsonVersion: string = version;
  * The etcd release whose behaviour Keelson implements and is tested against. Status and /version report it,
  * because clients choose features by it (E19).
  */
-export const etcdLevel = "3.6.16";
+export const etcdLevel = "3.7.4";
 /** The cluster version and storage version that this build reports, in etcd's numbering. */
-export const etcdClusterVersion = "3.6.0";
+export const etcdClusterVersion = "3.7.0";

@@ -6,6 +6,7 @@ import { fragmentOverheadBytes } from "../watch/bounds";
 import { WatchHub } from "../watch/hub";
 import type { Headers } from "./headers";
 import type { MemberOptions } from "./options";
+import { TimedWatchHub } from "./timed-watch-hub";
 import type { Ports } from "../ports";
 import type { StateMachine } from "../state/state-machine";
 
@@ -13,7 +14,7 @@ import type { StateMachine } from "../state/state-machine";
 interface WatchHost {
   readonly state: Pick<StateMachine, "history">;
   readonly headers: Pick<Headers, "bytes">;
-  readonly options: Pick<MemberOptions, "requestBytesMax" | "watchProgressIntervalMs">;
+  readonly options: Pick<MemberOptions, "requestBytesMax" | "watchProgressIntervalMs" | "observer">;
   readonly stopping: boolean;
 }
 
@@ -33,13 +34,15 @@ export function watchHubOf(
       }
     });
   };
-  const hub = new WatchHub({
+  const options: ConstructorParameters<typeof WatchHub>[0] = {
     history: member.state.history,
     header: (revision) => member.headers.bytes(revision),
     wake: feed,
     fragmentBytes: member.options.requestBytesMax + fragmentOverheadBytes,
     progressIntervalMs: member.options.watchProgressIntervalMs,
     jitter: () => rng.below(1_000_000) / 1_000_000,
-  });
+  };
+  const { observer } = member.options;
+  const hub = observer === undefined ? new WatchHub(options) : new TimedWatchHub(options, clock, observer);
   return hub;
 }

@@ -10,6 +10,13 @@ export interface WorkObserver {
   /** A transaction that only reads was answered. */
   txnRead(request: TxnRequest, response: TxnResponse): void;
 
+  /** A batch of events was passed to the connections of its watchers. */
+  watchEventsSent(tookMs: number, events: number): void;
+  /** A watcher was created or canceled, and the response was passed to its connection. */
+  watchControlSent(tookMs: number): void;
+  /** A watch stream's progress request was handled. */
+  watchProgressSent(tookMs: number): void;
+
   /** One step of physical compaction has removed key versions from the database and from the key index. */
   compactionStep(tookMs: number, removedRows: number): void;
   /** Physical compaction has finished. */

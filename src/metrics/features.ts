@@ -2,7 +2,7 @@
 import type { ServerOptions } from "../server-options";
 import type { Metrics } from "./metrics";
 
-/** Reports each feature gate of etcd 3.6 as on or off. Gates without a counterpart here are off. */
+/** Reports each feature gate of etcd 3.7 as on or off. Gates without a counterpart here are off. */
 export function showFeatures(
   { server }: Metrics,
   options: Pick<
@@ -17,6 +17,7 @@ export function showFeatures(
     LeaseCheckpoint: options.leaseCheckpoint,
     // Keelson always persists lease checkpoints, so this gate equals LeaseCheckpoint.
     LeaseCheckpointPersist: options.leaseCheckpoint,
+    PriorityRequest: false,
     SetMemberLocalAddr: options.peerLocalAddress !== undefined,
     StopGRPCServiceOnDefrag: false,
   };
@@ -24,4 +25,5 @@ export function showFeatures(
     server.featureEnabled.of(name, "ALPHA").set(enabled ? 1 : 0);
   for (const name of ["AllBeta", "TxnModeWriteWithSharedBuffer"])
     server.featureEnabled.of(name, "BETA").set(0);
+  server.featureEnabled.of("FastLeaseKeepAlive", "BETA").set(1);
 }

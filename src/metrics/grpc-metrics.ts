@@ -2,7 +2,7 @@
  * The grpc_server_* metrics. Each is one typed array, indexed by the method's position in the method table.
  */
 import { GrpcCode, grpcCodeNames } from "../errors";
-import type { GrpcObserver } from "../api/observer";
+import type { GrpcObserver, HandledCall } from "../api/observer";
 import type { Method } from "../api/methods";
 import type { Catalogue } from "./catalogue";
 import {
@@ -13,6 +13,7 @@ import {
   type Sample,
   sortedLabels,
 } from "./instruments";
+import { RequestDurations } from "./request-durations";
 
 /** The default buckets of the Go middleware (prometheus.DefBuckets), in seconds. */
 const handlingBounds = Float64Array.of(0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10);
@@ -41,6 +42,7 @@ export class GrpcMetrics implements Required<GrpcObserver> {
   readonly #received: Float64Array;
   readonly #sent: Float64Array;
   readonly #handling: readonly Histogram[] | undefined;
+  readonly #durations: RequestDurations;
   readonly #clientRequests: Labelled<Counter>;
   readonly #clientVersions = {
     unary: new Map<string, Counter>(),
@@ -50,6 +52,7 @@ export class GrpcMetrics implements Required<GrpcObserver> {
 
   constructor(catalogue: Catalogue, methods: readonly Method[], options: GrpcMetricsOptions) {
     methods.forEach((method, index) => this.#index.set(method, index));
+    this.#durations = new RequestDurations(catalogue, methods);
     this.#started = new Float64Array(methods.length);
     this.#handled = new Float64Array(methods.length * grpcCodeNames.length);
     this.#received = new Float64Array(methods.length);
@@ -126,9 +129,10 @@ export class GrpcMetrics implements Required<GrpcObserver> {
     this.#started[this.#index.get(method)!]! += 1;
   }
 
-  handled(method: Method, code: GrpcCode, durationMs: number): void {
+  handled(method: Method, code: GrpcCode, durationMs: number, unary?: HandledCall): void {
     const index = this.#index.get(method)!;
     this.#handled[index * grpcCodeNames.length + code]! += 1;
+    this.#durations.observe(index, unary?.request, code === GrpcCode.ok, durationMs);
     if (this.#handling !== undefined) this.#handling[index]!.observe(durationMs / 1000);
   }
 

@@ -155,7 +155,8 @@ describe("instruments", () => {
       metrics.grpc.sent(put, 30);
       metrics.grpc.handled(put, GrpcCode.ok, 0.4);
     }
-    expect(lookups).toHaveBeenCalledTimes(1);
+    // One for the client's version, one for the request type.
+    expect(lookups).toHaveBeenCalledTimes(2);
     expect(await metrics.text()).toContain(
       'client_requests_total{client_api_version="3.6",type="unary"} 1000\n',
     );

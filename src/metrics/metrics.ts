@@ -176,6 +176,30 @@ export function createMetrics(options: MetricsOptions = {}) {
       slowWatchers: c.gauge("etcd_debugging_mvcc_slow_watcher_total", "Watchers that are fed from history."),
       events: c.counter("etcd_debugging_mvcc_events_total", "Events sent to watchers."),
       pendingEvents: c.gauge("etcd_debugging_mvcc_pending_events_total", "Events that wait to be sent."),
+      /** Seconds. */
+      sendEvents: c.histogram(
+        "etcd_debugging_server_watch_send_loop_watch_stream_duration_seconds",
+        "Time to send one batch of events to all its watchers.",
+        milliseconds,
+      ),
+      /** Seconds. */
+      sendEvent: c.histogram(
+        "etcd_debugging_server_watch_send_loop_watch_stream_duration_per_event_seconds",
+        "Average time to send one event of a batch.",
+        milliseconds,
+      ),
+      /** Seconds. */
+      sendControl: c.histogram(
+        "etcd_debugging_server_watch_send_loop_control_stream_duration_seconds",
+        "Time to create or cancel a watcher and send the response.",
+        milliseconds,
+      ),
+      /** Seconds. */
+      sendProgress: c.histogram(
+        "etcd_debugging_server_watch_send_loop_progress_duration_seconds",
+        "Time to answer a progress request.",
+        milliseconds,
+      ),
     },
 
     lease: {

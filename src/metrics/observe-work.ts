@@ -40,7 +40,7 @@ function countOperations(metrics: Metrics, request: TxnRequest, response: TxnRes
 }
 
 export function workObserver(metrics: Metrics): WorkObserver {
-  const { mvcc, backend, server, snap } = metrics;
+  const { mvcc, backend, server, snap, watch } = metrics;
   const answered = server.rangeDuration.of("true");
   return {
     ranged(tookMs, succeeded) {
@@ -48,6 +48,12 @@ export function workObserver(metrics: Metrics): WorkObserver {
       (succeeded ? answered : server.rangeDuration.of("false")).observe(tookMs / 1_000);
     },
     txnRead: (request, response) => countTxn(metrics, request, response),
+    watchEventsSent(tookMs, events) {
+      watch.sendEvents.observe(tookMs / 1_000);
+      watch.sendEvent.observe(tookMs / 1_000 / events);
+    },
+    watchControlSent: (tookMs) => watch.sendControl.observe(tookMs / 1_000),
+    watchProgressSent: (tookMs) => watch.sendProgress.observe(tookMs / 1_000),
     compactionStep(tookMs, removedRows) {
       mvcc.compactedKeys.inc(removedRows);
       // One compaction step cleans both the database and the key index, so both metrics get the same duration.

@@ -85,7 +85,7 @@ export function rpcMeter(
     clientRequest: (type, version) => counts.clientRequest(type, version),
     streamFailed: (method, direction) => counts.streamFailed(method, direction),
     handled(method, code, durationMs, unary, call) {
-      counts.handled(method, code, durationMs);
+      counts.handled(method, code, durationMs, unary);
       if (call === undefined || method.kind === "bidi_streaming") return;
       const { counter, timed } = rowOf(method);
       if (timed && call.trace.keys !== undefined) latency.observe(durationMs / 1_000);

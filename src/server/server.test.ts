@@ -141,8 +141,8 @@ test("probes are answered before there is a leader, clients once it is clear tha
   // Some clients fail when the version is "not_decided".
   expect(await (await early).json()).toEqual({
     etcdserver: expect.any(String),
-    etcdcluster: "3.6.0",
-    storage: "3.6.0",
+    etcdcluster: "3.7.0",
+    storage: "3.7.0",
   });
   await server.stop();
 }, 20_000);

@@ -109,7 +109,13 @@ test("[E19] header, more and count travel with the last keys, and all parts toge
     { key: bytes("x") },
     { key: bytes("x"), rangeEnd: bytes("z") },
   ];
-  const views: Shape[] = [{}, { keysOnly: true }, { countOnly: true }, { serializable: true, sortOrder: 1 }];
+  const views: Shape[] = [
+    {},
+    { keysOnly: true },
+    { countOnly: true },
+    { serializable: true, sortOrder: 1 },
+    { sortTarget: 3 },
+  ];
   for (const range of ranges) {
     for (const revision of [0n, complete - 1n, complete, shortened]) {
       for (const limit of [0n, 1n, 9n, 10n, 11n, 20n, 25n, 29n, 30n, 44n, 45n, 46n]) {

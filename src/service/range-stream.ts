@@ -118,11 +118,14 @@ function part(fields: readonly Uint8Array[]): EncodedMessage {
   return new EncodedMessage([prefix, ...fields]);
 }
 
-/** Refuses ranges that cannot be answered by reading the keys once, in their order. */
+/**
+ * Refuses the ranges that etcd does not stream. Like etcd, it accepts a sort target without an order. etcd then sorts each
+ * part separately, while here the parts together equal the response of Range.
+ */
 export function refuseUnstreamable(request: RangeRequest): void {
   const natural =
-    request.sortTarget === SortTarget.KEY &&
-    (request.sortOrder === SortOrder.NONE || request.sortOrder === SortOrder.ASCEND);
+    request.sortOrder === SortOrder.NONE ||
+    (request.sortTarget === SortTarget.KEY && request.sortOrder === SortOrder.ASCEND);
   if (!natural) {
     throw new StoreError(GrpcCode.unimplemented, "RangeStream does not support custom sort orders");
   }

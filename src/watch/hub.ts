@@ -153,6 +153,16 @@ export class WatchHub implements StreamHub {
 
   // --- Methods that the member calls -----------------------------------------------------------------------------
 
+  /** Whether {@link flush} has anything to send. */
+  get hasUnflushed(): boolean {
+    return this.#dirty.length > 0;
+  }
+
+  /** The same as in {@link stats}, without visiting the streams. */
+  get eventsSent(): number {
+    return this.#eventsSent;
+  }
+
   /** Queues the changes of one revision for the next {@link flush}. Revisions must be published in order. */
   publish(source: RevisionChanges): void {
     assert(

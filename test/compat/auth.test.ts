@@ -57,7 +57,7 @@ const questions: readonly (readonly [DescMethodUnary, ...JsonObject[]])[] = [
   [Auth.method.roleRevokePermission, {}, { role: "r", key: a }],
   [
     Maintenance.method.downgrade,
-    ...["", "3", "3.0", "3.4", "3.6", "3.7", "4.0", "x.y", "3.5.0.0", "3.-5", " 3.5", "3.0.1-rc.1+x"].map(
+    ...["", "3", "3.0", "3.5", "3.7", "3.8", "4.0", "x.y", "3.5.0.0", "3.-5", " 3.5", "3.0.1-rc.1+x"].map(
       (version) => ({ version }),
     ),
     { action: "ENABLE", version: "3.0" },

@@ -58,7 +58,7 @@ export class ClusterNames {
   /** Words and numbers of one text under common names. */
   text(text: string): string {
     // A learner of etcd says 3.5.0 until it is promoted.
-    let named = text.replaceAll(/(?<![\d.])3\.5\.0(?![\d.])/g, "3.6.0");
+    let named = text.replaceAll(/(?<![\d.])3\.5\.0(?![\d.])/g, "3.7.0");
     for (const [id, name] of this.#names) {
       named = named.replaceAll(new RegExp(`(?<![0-9a-zA-Z])${id}(?![0-9a-zA-Z])`, "g"), name);
     }

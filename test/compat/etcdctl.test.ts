@@ -125,7 +125,8 @@ describe.each(["plain text", "TLS"])("over %s, etcdctl says the same of Keelson 
     await same(["txn"], 'value("t") = "1"\n\nput t 2\nget t\n\nget t\n\n');
     await same(["txn"], 'value("t") = "1"\n\nput t 3\n\nget t\ndel t\n\n');
     await same(["txn"], 'version("t") = "0"\ncreate("t") = "0"\n\nput t 9\n\nget t\n\n');
-    await same(["txn"], 'mod("t") > "1"\nlease("t") = "0"\n\nget t\n\ndel t\n\n');
+    // etcdctl 3.7.4 crashes when it parses a comparison of leases. The differential test sends those.
+    await same(["txn"], 'mod("t") > "1"\n\nget t\n\ndel t\n\n');
     await same(["txn"], "\n\nput t 1\nput t 2\n\n\n");
   }, 30_000);
 

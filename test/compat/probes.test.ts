@@ -6,7 +6,7 @@ import { startEtcd, startKeelson, type Server } from "../tools/server";
 import { Context, probes, survivalProbes } from "./probes";
 
 /**
- * Probes that a real etcd 3.6 does not pass itself, with the reason; Debian's 3.4 is not held to probes at all,
+ * Probes that a real etcd 3.7 does not pass itself, with the reason; Debian's 3.4 is not held to probes at all,
  * because it predates some of what they ask.
  */
 const notOnReference: ReadonlyMap<number, string> = new Map();

@@ -18,8 +18,14 @@ beforeAll(async () => {
 }, 600_000);
 afterAll(() => rmSync(directory, { recursive: true }));
 
+/** etcd 3.7 removed the experimental flags. Keelson must accept them with the values that their successors accept. */
+const withCurrentName = (word: string): string =>
+  word
+    .replace("--experimental-initial-corrupt-check=", "--feature-gates=InitialCorruptCheck=")
+    .replace("--experimental-", "--");
+
 async function etcdTakes(argv: readonly string[]): Promise<boolean> {
-  const etcd = Bun.spawn([reference.etcd, ...argv], {
+  const etcd = Bun.spawn([reference.etcd, ...argv.map(withCurrentName)], {
     cwd: directory,
     env: {},
     stdout: "ignore",
@@ -145,7 +151,7 @@ const flags: Readonly<Record<string, readonly string[]>> = {
 };
 
 test("flags", async () => {
-  if (!reference.version.startsWith("3.6.")) return;
+  if (!reference.version.startsWith("3.7.")) return;
   const cases = Object.entries(flags).flatMap(([name, values]) =>
     values.map((value) => [`--data-dir=${noDirectory}`, `--${name}=${value}`]),
   );
@@ -196,7 +202,7 @@ const documents = [
 ];
 
 test("configuration files", async () => {
-  if (!reference.version.startsWith("3.6.")) return;
+  if (!reference.version.startsWith("3.7.")) return;
   const cases = documents.map((document, position) => {
     // The name shows in a failure which document it was.
     const path = join(directory, `${position} ${document.replaceAll(/[^\w: -]/g, "_")}`);

@@ -36,7 +36,7 @@ import { scratchDir, type Server, startEtcd, startKeelson } from "../tools/serve
 
 const { version } = await ensureEtcd();
 /** Earlier releases check less. */
-const isReference = version.startsWith("3.6.");
+const isReference = version.startsWith("3.7.");
 
 const password = "secret";
 const bytes = (text: string) => Buffer.from(text);

@@ -31,9 +31,12 @@ function answered(answer: unknown): boolean {
   return field(answer, "code") === 0 || field(answer, "status") === 200;
 }
 
+function textOf(answer: unknown): string {
+  return String(field(answer, "text") ?? field(field(answer, "body"), "message"));
+}
+
 function refusedAsCompacted(answer: unknown): boolean {
-  const text = String(field(answer, "text") ?? field(field(answer, "body"), "message"));
-  return text.includes("required revision has been compacted");
+  return textOf(answer).includes("required revision has been compacted");
 }
 
 /** The revision that a HashKV request asked for, when the step is one. */
@@ -42,7 +45,55 @@ function hashedRevision(step: Step): bigint | undefined {
   return (step.request as unknown as { revision: bigint }).revision;
 }
 
+/** A response without the leases in its keys-only ranges, at any depth of a transaction. */
+function withoutLeasesOfKeysOnly(request: unknown, answer: unknown): unknown {
+  if (typeof answer !== "object" || answer === null) return answer;
+  const { kvs, responses, succeeded } = answer as {
+    kvs?: object[];
+    responses?: object[];
+    succeeded?: boolean;
+  };
+  if (kvs !== undefined && field(request, "keysOnly") === true)
+    return { ...answer, kvs: kvs.map((kv) => ({ ...kv, lease: undefined })) };
+  const branch = field(request, succeeded === true ? "success" : "failure") as object[] | undefined;
+  if (responses === undefined || branch === undefined) return answer;
+  // Each response wraps its value once or twice, depending on the API.
+  const unwrapped = (one: unknown): unknown =>
+    field(field(one, "response"), "value") ?? Object.values(one as object)[0];
+  return {
+    ...answer,
+    responses: responses.map((one, at) => ({
+      kind: field(field(one, "response"), "case") ?? Object.keys(one),
+      value: withoutLeasesOfKeysOnly(field(field(branch[at], "request"), "value"), unwrapped(one)),
+    })),
+  };
+}
+
 export const knownDifferences: readonly KnownDifference[] = [
+  {
+    name: "the lease in a keys-only range",
+    reason:
+      "etcd 3.7 answers from its index and reports no lease; Keelson reports the key's lease, as etcd 3.6 does",
+    fits({ step, reference, subject }) {
+      if (step.kind !== "unary" || !answered(reference) || !answered(subject)) return false;
+      const [theirs, ours] = [reference, subject].map((answer) =>
+        JSON.stringify(
+          withoutLeasesOfKeysOnly(step.request, field(answer, "message") ?? field(answer, "body")),
+        ),
+      );
+      return theirs === ours;
+    },
+  },
+  {
+    name: "a put in a transaction with two faults",
+    reason:
+      "when both its lease and the key whose value it keeps are missing, etcd 3.7 names the lease, and 3.6 and Keelson the key",
+    fits: ({ step, reference, subject }) =>
+      step.kind === "unary" &&
+      step.method.name === "Txn" &&
+      textOf(reference) === "etcdserver: requested lease not found" &&
+      textOf(subject) === "etcdserver: key not found",
+  },
   {
     name: "the decoder's own words for malformed protobuf",
     reason: "the text comes from the protobuf library of each server; status and code are compared",

@@ -26,10 +26,29 @@ const withoutNumbers = (text: string) =>
   text.replace(/\b[\da-f]{12,}\b|[\d.]+(?:[µm]?s\b| [kM]B)?/g, "N").replace(/([ -])\1+/g, "$1");
 const nothing = () => undefined;
 
+/** etcdctl 3.7 draws tables with Unicode lines. Keelson keeps the ASCII borders that scripts split on. */
+const withAsciiBorders = (latin1: string) =>
+  Buffer.from(
+    Buffer.from(latin1, "latin1")
+      .toString()
+      .replaceAll("─", "-")
+      .replaceAll("│", "|")
+      .replace(/[┌┬┐├┼┤└┴┘]/g, "+"),
+  ).toString("latin1");
+
 export const knownDifferences: Readonly<Record<string, Difference>> = {
   numbers: {
     reason: "no difference: ids, times and sizes vary from run to run",
     same: ({ out, error, code }) => [withoutNumbers(out), withoutNumbers(error), code],
+  },
+  released: {
+    reason:
+      "etcdctl 3.7 dropped a trailing space and prints null for no events; Keelson keeps its released output",
+    same: ({ out, error, code }) => [
+      out.replace(/ $/gm, "").replace('"Events":[]', '"Events":null'),
+      error,
+      code,
+    ],
   },
   help: {
     reason: "help is in our own words; a mistake gets one line with a hint instead of the whole help",
@@ -93,6 +112,7 @@ async function play(
   const read = (at: number, part: string) =>
     readFileSync(join(folder, `.${at}.${part}`), "latin1")
       .replaceAll("\xc2\xb5s", "µs")
+      .replace(/^\xe2\x94.*$/gm, withAsciiBorders)
       // The original logs calls that a signal has cancelled. Scripts show such output of background commands too.
       .replace(/^\{"level":"(?:warn|info)".*\n/gm, "");
   return lines.map((_, at) => ({

@@ -26,7 +26,7 @@ async function differencesOn(kind: ServerKind, script: string): Promise<string[]
     const versions = async () => (await fetch(`${member.clientUrl}/version`)).text();
     await until(
       "the storage version is set",
-      async () => (await versions()).includes('"storage":"3.6.0"'),
+      async () => (await versions()).includes('"storage":"3.7.0"'),
       30_000,
     );
     await run({ endpoint: `127.0.0.1:${member.clientPort}`, closed }).finally(() => member.kill());

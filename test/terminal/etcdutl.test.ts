@@ -23,7 +23,7 @@ beforeAll(async () => {
     const script = `set -e
       head -c 1000000 /dev/urandom | etcdctl put large; etcdctl del large; etcdctl put a 1; etcdctl compaction 4 --physical
       for n in 1 2 3; do { echo; seq -f "put k$n/%g $(printf %0500d 1)" 100; echo; echo; } | etcdctl txn; done; etcdctl del k2/1
-      until [ ${server.kind} = keelson ] || etcdctl endpoint status | grep -q ' 3.6.0,'; do sleep 0.1; done
+      until [ ${server.kind} = keelson ] || etcdctl endpoint status | grep -q ' 3.7.0,'; do sleep 0.1; done
       etcdctl snapshot save ${files}/${server.kind}.db
       etcdutl defrag --data-dir ${server.dataDir}`;
     expect((await shell(script, { ETCDCTL_ENDPOINTS: server.url })).error).toMatch(

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { cacheDirs, ensureDebianProgram, progress, runToEnd, which, writableCacheDir } from "./install";
 
 /** The version that is built. test/tools/etcd/go.mod must have the same one. */
-const etcdVersion = "3.6.16";
+const etcdVersion = "3.7.4";
 
 interface EtcdTools {
   /** The path of the server. */
@@ -16,7 +16,7 @@ interface EtcdTools {
   readonly etcdctl: string;
   /** The path of the tool for files. In 3.4 that was a part of etcdctl. */
   readonly etcdutl: string;
-  /** The version, such as "3.6.16". */
+  /** The version, such as "3.7.4". */
   readonly version: string;
 }
 

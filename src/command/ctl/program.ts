@@ -73,7 +73,9 @@ async function answerWithHelp(
   isLink: boolean,
 ): Promise<void> {
   const { helpOf, unknownCommand } = await import("./help");
-  const topic = line.path[0] === "help" && !line.isOn("help") ? new CommandLine(root, line.arguments) : line;
+  // The top-level help lists the flags that `options` is asked for.
+  const isTopic = ["help", "options"].includes(line.path[0] ?? "") && !line.isOn("help");
+  const topic = isTopic ? new CommandLine(root, line.arguments) : line;
   // etcdctl and etcdutl exit with 0 for an unknown subcommand. Only an unknown top-level command fails.
   if (topic.hasUnknownCommand)
     throw new Failure(isLink && line.path.length > 0 ? 0 : exit.error, unknownCommand(name, topic));

@@ -452,6 +452,7 @@ export const ctlTree: Command<Session> = {
         cancel: { summary: "call it off", run: aDowngrade.run },
       },
     },
+    options: { summary: "print the flags that every command accepts" },
     ...commonCommands("etcdctl"),
   },
 };

@@ -61,6 +61,7 @@ function show(session: Session, response: WatchResponse): void {
       CompactRevision: compactRevision,
       Canceled: canceled,
       Created: false,
+      CancelReason: "",
     },
     simple: () =>
       events.flatMap((event) => [

@@ -2,10 +2,10 @@
 import { existsSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { databaseName } from "../../member/snapshots/generations";
-import { type Buckets, rewriteBoltFile } from "../../storage/etcd-files/bolt-copy";
+import { BoltFileLockedError, type Buckets, rewriteBoltFile } from "../../storage/etcd-files/bolt-copy";
 import { buckets, metaKeys } from "../../storage/etcd-files/buckets";
 import { EtcdDatabase } from "../../storage/etcd-files/database";
-import { lockDirectory } from "../../storage/lock";
+import { DirectoryLockedError, lockDirectory } from "../../storage/lock";
 import type { Progress } from "../../storage/snapshot-file";
 import { openStateDatabase } from "../../storage/sqlite";
 import { badArguments, exit, failsWith } from "../ctl/failure";
@@ -41,6 +41,21 @@ function conclude(printer: Printer, sentence: string, json: object): void {
   else printer.tell([sentence], json);
 }
 
+const lockRetryMs = 100;
+
+/** Runs `work`. With --timeout, tries again for that long while another process uses the data. */
+async function whenUnlocked<Result>({ line }: Printer, work: (report: Progress) => Result): Promise<Result> {
+  const timeoutMs = line.given("timeout") === undefined ? 0 : line.durationMs("timeout") || Infinity;
+  for (const deadlineMs = performance.now() + timeoutMs; ; await Bun.sleep(lockRetryMs)) {
+    try {
+      return await withProgress(work);
+    } catch (error) {
+      const isInUse = error instanceof DirectoryLockedError || error instanceof BoltFileLockedError;
+      if (!isInUse || performance.now() >= deadlineMs) throw error;
+    }
+  }
+}
+
 function vacuum(directory: string, path: string, report: Progress): void {
   using held = new DisposableStack();
   held.adopt(lockDirectory(directory), (lock) => lock.release());
@@ -57,7 +72,7 @@ function vacuum(directory: string, path: string, report: Progress): void {
 export async function defrag(printer: Printer): Promise<void> {
   requireFlags(printer, "data-dir");
   const directory = printer.line.text("data-dir");
-  const sizes = await withProgress((report) => {
+  const sizes = await whenUnlocked(printer, (report) => {
     const { ofEtcd, paths } = databasesIn(directory);
     const bytes = () =>
       paths
@@ -72,7 +87,7 @@ export async function defrag(printer: Printer): Promise<void> {
   }).catch(failsWith(exit.error, `Failed to defragment etcd data[${directory}]`));
   conclude(
     printer,
-    `Defragmented ${directory}: ${humanBytes(sizes.beforeBytes)} before, ${humanBytes(sizes.afterBytes)} now`,
+    `finished defragmenting directory ${directory}: ${humanBytes(sizes.beforeBytes)} before, ${humanBytes(sizes.afterBytes)} now`,
     sizes,
   );
 }
@@ -86,7 +101,7 @@ function storageVersionOf(path: string): string {
 
 /**
  * Sets the storage version key in the meta bucket, or removes it for version 3.5. This key is the only difference
- * between the schemas of etcd 3.5 and 3.6.
+ * between the schemas of etcd 3.5, 3.6 and 3.7.
  */
 function withStorageVersion(source: Buckets, version: string): Buckets {
   const key = Buffer.from(metaKeys.storageVersion);
@@ -117,14 +132,14 @@ export async function migrate(printer: Printer): Promise<void> {
     });
   const current = storageVersionOf(path);
   if (current === target) return conclude(printer, "storage version up-to-date", { changed: false });
-  // etcd 3.5 and 3.6 write the same kinds of WAL entries.
-  const isSafe = [current, target].every((version) => version === "3.5" || version === "3.6");
+  // etcd 3.5 to 3.7 write the same kinds of WAL entries.
+  const isSafe = [current, target].every((version) => ["3.5", "3.6", "3.7"].includes(version));
   if (!isSafe && !line.isOn("force")) {
     throw new Error(
       `etcd ${target} may not understand this data of ${current} or its log; --force sets the version anyway`,
     );
   }
-  await withProgress((report) =>
+  await whenUnlocked(printer, (report) =>
     rewriteBoltFile(path, report, (source) => withStorageVersion(source, target)),
   );
   conclude(printer, `storage version set to ${target}`, { changed: true });

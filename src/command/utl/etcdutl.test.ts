@@ -32,7 +32,7 @@ test("the hash of a snapshot in SQLite's format is the beginning of its SHA-256"
   expect(JSON.parse(etcdutl("snapshot", "status", file, "-w", "json").out)).toMatchObject({
     hash: bytes.readUInt32BE(bytes.length - 32),
     totalSize: bytes.length - 32,
-    version: "3.6.0",
+    version: "3.7.0",
   });
 });
 

@@ -12,7 +12,10 @@ const dataDirectory = flag("text", "the data directory of a stopped member, Keel
 
 export const utlTree: Command<Printer> = {
   summary: "work on snapshots and data directories of Keelson and etcd",
-  flags: { "write-out": writeOutFlag },
+  flags: {
+    "write-out": writeOutFlag,
+    timeout: flag("duration", "how long to wait for a data directory that is in use; 0 waits forever"),
+  },
   commands: {
     snapshot: {
       summary: "check and restore snapshots",
@@ -65,7 +68,7 @@ export const utlTree: Command<Printer> = {
       examples: ["% --data-dir /var/lib/etcd --target-version 3.6"],
       flags: {
         "data-dir": dataDirectory,
-        "target-version": flag("text", "the release of etcd", { offer: ["3.5", "3.6"] }),
+        "target-version": flag("text", "the release of etcd", { offer: ["3.5", "3.6", "3.7"] }),
         force: flag("switch", "also when that release may not understand the data"),
       },
       run: async (printer) => (await import("./directories")).migrate(printer),

@@ -4,6 +4,7 @@
  * are rejected (`transport/peer/handshake.ts`), so a downgrade is no longer possible.
  */
 import type { Raft } from "../../consensus/raft";
+import { hardeningLevel } from "../../feature-level";
 import type { MemberId, Term } from "../../ids";
 import type { Command } from "../../proto/gen/keelson/command_pb";
 import type { StateMachine } from "../../state/state-machine";
@@ -54,7 +55,8 @@ export class FeatureLevel {
     const featureLevel = this.#supportedByAll();
     if (featureLevel <= state.featureLevel) return;
     this.#raising = true;
-    const version = state.clusterVersion ?? etcdClusterVersion;
+    // Members of earlier releases implement an earlier version of etcd, so the cluster version rises with the last of them.
+    const version = (featureLevel < hardeningLevel ? state.clusterVersion : undefined) ?? etcdClusterVersion;
     const value = { $typeName: "keelson.ClusterVersion" as const, version, featureLevel };
     void propose({ case: "clusterVersion", value }, term).finally(() => {
       this.#raising = false;

@@ -22,6 +22,11 @@ import { type BucketSource, planBoltFile } from "./bolt-writer";
 /** `LOCK_EX | LOCK_NB` for `flock`: takes an exclusive lock without waiting. */
 const lockAloneAtOnce = 2 | 4;
 
+/** A running etcd holds the file. */
+export class BoltFileLockedError extends Error {
+  override readonly name = "BoltFileLockedError";
+}
+
 export interface Buckets {
   bucketNames(): readonly string[];
   /** The entries of a bucket, in key order. */
@@ -76,7 +81,8 @@ export function rewriteBoltFile(
 ): void {
   using opened = new DisposableStack();
   const original = opened.adopt(openSync(path, "r"), closeSync);
-  if (libc()?.flock(original, lockAloneAtOnce) !== 0) throw new Error(`${path} is in use; stop etcd first`);
+  if (libc()?.flock(original, lockAloneAtOnce) !== 0)
+    throw new BoltFileLockedError(`${path} is in use; stop etcd first`);
   const read = (file: string) => opened.adopt(new BoltReader(file), (reader) => reader.close());
   const create = (file: string) => {
     rmSync(file, { force: true });
