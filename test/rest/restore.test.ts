@@ -75,16 +75,6 @@ test("a prefix comes back with its leases, but without the locks of holders that
   expect(await api.values("lock/")).toEqual({ "lock/dead": "1" });
 });
 
-test("a lock taken after the snapshot is free after a restore, while its lease can still be renewed", async () => {
-  await api.ok("POST", "/leases", { id: "b1", ttl: 600 });
-  await api.run("/snapshots");
-  await api.put({ "taken/later?lease=b1": "1" });
-  await api.run(`${await api.open()}/restore`, { withUsers: false });
-  expect(await api.values("taken/")).toEqual({});
-  expect((await api.send("POST", "/leases/b1/keepalive")).status).toBe(200);
-  await api.ok("DELETE", "/leases/b1");
-});
-
 test("a wrong, cut, altered or interrupted upload says so and leaves nothing", async () => {
   const files = () => readdirSync(join(server.dataDir, "previews")).length;
   const before = files();
@@ -118,6 +108,16 @@ test("the counts of a large prefix follow the store from one comparison to the n
   await api.ok("DELETE", "/keys?prefix=large/");
   await api.put({ "large/0": "1" });
   expect(await compared()).toEqual(counts(1, 0, 119, 0));
+});
+
+test("a lock taken after the snapshot is free after a restore, while its lease can still be renewed", async () => {
+  await api.ok("POST", "/leases", { id: "b1", ttl: 600 });
+  await api.run("/snapshots");
+  await api.put({ "taken/later?lease=b1": "1" });
+  await api.run(`${await api.open()}/restore`, { withUsers: false });
+  expect(await api.values("taken/")).toEqual({});
+  expect((await api.send("POST", "/leases/b1/keepalive")).status).toBe(200);
+  await api.ok("DELETE", "/leases/b1");
 });
 
 test("a snapshot of an earlier release replaces the store; a repeated write is still applied once", async () => {

@@ -196,7 +196,7 @@ export class ClusterStatus {
       };
     });
     const alarms = members.find((member) => member.id === self)?.status?.alarms ?? [];
-    const schedule = scheduledBackups(state.records, this.#clock.wallMs());
+    const schedule = scheduledBackups(state.records, this.#member.logTimeMs());
     const backupOverdue = schedule?.overdue;
     const verdict = judge(
       {
