@@ -27,7 +27,9 @@ export function openTls(options: ServerOptions, log: Logger): ServerTls {
   const open = (settings: TlsSettings | undefined, kind: EndpointKind): TlsFiles | undefined => {
     if (settings === undefined) return undefined;
     keepOwnCertificate(settings);
-    return new TlsFiles(settings, log, kind);
+    const files = new TlsFiles(settings, log, kind);
+    files.watchIfOutside(options.dataDirectory);
+    return files;
   };
   const [client, peer] = [open(clientTls, "client"), open(peerTls, "peer")];
   const expiries = () =>
