@@ -1,7 +1,9 @@
 /** Who a client is, how long its login lasts, and what other users can learn. */
 import { afterEach, describe, expect, test } from "bun:test";
 import { createHmac } from "node:crypto";
+import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
+import { connect } from "node:net";
 import { join } from "node:path";
 import { create, toBinary } from "@bufbuild/protobuf";
 import { GrpcClient as OwnClient } from "../../src/client/grpc-client";
@@ -106,6 +108,44 @@ describe.each([
   }, 60_000);
 });
 
+test("a new password ends downloads from REST and the console", async () => {
+  const { server, client } = await start();
+  const value = Buffer.alloc(1024 ** 2, "v");
+  for (const name of [...Array(24).keys(), "last"])
+    await client.call(KV.method.put, { key: bytes(`a/${name}`), value });
+  await enableUsers(client, { alice: [Type.READ, "a"] });
+  const downloads = ["/api/v1/keys?prefix=a/", "/ui/keys/export?prefix=a/&format=ndjson"].map(
+    async (target) => {
+      const socket = connect(Number(new URL(server.url).port), "127.0.0.1");
+      cleanups.push(() => socket.destroy());
+      const { authorization } = basic("alice");
+      const headers = `Host: 127.0.0.1\r\nAuthorization: ${authorization}\r\nAccept: application/x-ndjson\r\nConnection: close`;
+      socket.write(`GET ${target} HTTP/1.1\r\n${headers}\r\n\r\n`);
+      await once(socket, "readable");
+      return socket;
+    },
+  );
+  const sockets = await Promise.all(downloads);
+  await client.call(
+    Auth.method.userChangePassword,
+    { name: "alice", password: "new" },
+    await loggedIn(client, "root"),
+  );
+  for (const socket of sockets) {
+    let text = "";
+    // The server resets the connection, so that the client can tell that the download is incomplete.
+    socket
+      .on("data", (piece: Buffer) => (text += piece.toString("latin1")))
+      .on("error", () => socket.destroy());
+    await until("the download ends", () => socket.closed);
+    expect([text.slice(0, 12), text.includes("a/0"), text.includes("a/last")]).toEqual([
+      "HTTP/1.1 200",
+      true,
+      false,
+    ]);
+  }
+}, 60_000);
+
 test("a JWT is refused with padding, with a future revision, or from before its user was recreated", async () => {
   const { client } = await start(jwtFlag);
   await enableUsers(client, { alice: undefined });
@@ -200,6 +240,17 @@ describe("with several users", () => {
     expect(leases).toHaveLength(2);
     expect((await rest("guest", "DELETE", "/alarms/nospace")).status).toBe(403);
     expect((await rest("root", "DELETE", "/alarms/nospace")).status).toBe(200);
+
+    // Only root may use the REST operations for jobs.
+    const alice = await signedIn(server.url, "alice");
+    const file = { name: "keys.ndjson", bytes: bytes('{"key":"a/imported","value":"1"}\n') };
+    const plan = await alice.submit((await alice.get("/ui/keys/import")).form("/ui/keys/import/preview"), {
+      file,
+    });
+    const job = await alice.ended(await alice.submit(plan.form("/ui/keys/write")));
+    expect(job.text).toContain("Keys written");
+    expect(job.text).not.toContain("/api/v1/jobs/");
+    expect((await (await signedIn(server.url, "root")).get(job.url)).text).toContain("/api/v1/jobs/");
   }, 60_000);
 
   test("no page tells a user without roles about others' keys or the backup destination", async () => {
@@ -279,7 +330,7 @@ test("without users, a client certificate names its holder in the history, the a
   await fetch(`${url}/v3/kv/put`, { method: "POST", body: '{"key":"YQ=="}', tls: tlsOf("over-gateway") });
   await fetch(`${url}/api/v1/kv/a`, { method: "PUT", body: "1", tls: tlsOf("over-rest") });
   const history = (await harness.ask("GET", "/history/a")).text;
-  for (const name of ["over-grpc", "over-gateway", "over-rest"]) expect(history).toContain(name);
+  for (const name of ["over-grpc", "over-gateway (gateway)", "over-rest"]) expect(history).toContain(name);
   await until("the activity names the client", async () => {
     await client.call(KV.method.put, { key: bytes("a") });
     return (await harness.ask("GET", "/activity")).text.includes("over-grpc");

@@ -33,8 +33,6 @@ export function print(text: string): Promise<boolean> {
   );
 }
 
-export { printableJson as jsonText } from "../../printable-json";
-
 const escapes: Readonly<Record<string, string>> = { "U+0009": "\\t", "U+000A": "\\n", "U+000D": "\\r" };
 
 /** Escapes control characters, invisible characters and invalid UTF-8. */

@@ -1,4 +1,5 @@
 /** The command `keelson status`. It shows the cluster's health, its members, alarms and the last backup. */
+import { printableJson } from "../../printable-json";
 import { isFreezeAlarm } from "../../migration-freeze";
 import type { OverviewJson } from "../../rest/operations/overview";
 import { exitCodes, Failure, program, runProgram, withConnection } from "./program";
@@ -9,7 +10,6 @@ import {
   count,
   counted,
   hanging,
-  jsonText,
   milliseconds,
   print,
   rate,
@@ -46,7 +46,7 @@ export function runStatus(words: readonly string[]): Promise<number> {
     for (const problem of problems) process.stderr.write(`keelson status: ${safe(problem)}\n`);
     const lines =
       form === "json"
-        ? [jsonText({ ...overview, endpointProblems: problems })]
+        ? [printableJson({ ...overview, endpointProblems: problems })]
         : statusLines(overview, screenFor(form));
     await print(`${lines.join("\n")}\n`);
     return exitCodeOf(survey);

@@ -132,8 +132,11 @@ export abstract class GatewayCall extends Cancelable implements Call, ClientMeta
   /** The authenticated caller. Not cached for streams, because a token may expire while the stream is open. */
   get caller(): Caller {
     const { admission } = this.core;
-    if (!admission.callers.enabled)
-      return unauthenticated(this.core.namesClients ? certificateNameOf(this.request) : undefined);
+    if (!admission.callers.enabled) {
+      // The gateway never logs a client in by its certificate, so the name must not look like that user's.
+      const name = this.core.namesClients ? certificateNameOf(this.request) : undefined;
+      return unauthenticated(name && `${name} (gateway)`);
+    }
     if (this.bound.kind === "stream") return admission.callerOf(this);
     this.#caller ??= admission.callerOf(this);
     return this.#caller;

@@ -1,8 +1,9 @@
 /** The command `keelson doctor`: finds current and upcoming problems, and says how to fix them. */
+import { printableJson } from "../../../printable-json";
 import { BadUsage } from "../../bad-usage";
 import { exitCodes, Failure, program, runProgram, withConnection } from "../program";
 import { Remote, type RemoteFlags } from "../remote";
-import { counted, hanging, jsonText, print, safe, type Screen, screenFor } from "../screen";
+import { counted, hanging, print, safe, type Screen, screenFor } from "../screen";
 import { examineCluster } from "./cluster";
 import type { Finding } from "./findings";
 
@@ -77,7 +78,7 @@ export function runDoctor(words: readonly string[]): Promise<number> {
   return runProgram(command, words, exitCodes.down, async (form) => {
     const findings = await examine(command.opts<Flags>(), command.args[0]);
     await print(
-      `${form === "json" ? jsonText({ findings }) : reportLines(findings, screenFor(form)).join("\n")}\n`,
+      `${form === "json" ? printableJson({ findings }) : reportLines(findings, screenFor(form)).join("\n")}\n`,
     );
     const has = (wanted: Finding["state"]): boolean => findings.some(({ state }) => state === wanted);
     return has("fail") ? exitCodes.down : has("warn") ? exitCodes.attention : exitCodes.ok;

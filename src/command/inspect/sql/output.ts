@@ -1,5 +1,6 @@
 /** Streams the rows of a query result, so that memory use does not grow with the number of rows. */
-import { counted, jsonText, safe, screenFor, table } from "../screen";
+import { printableJson } from "../../../printable-json";
+import { counted, safe, screenFor, table } from "../screen";
 
 export type Value = string | number | bigint | Uint8Array | null;
 type Rows = Iterable<readonly Value[]>;
@@ -31,7 +32,7 @@ function csv(value: Value): string {
 function json(value: Value): string {
   return typeof value === "bigint"
     ? String(value)
-    : jsonText(value instanceof Uint8Array ? { base64: value.toBase64() } : value);
+    : printableJson(value instanceof Uint8Array ? { base64: value.toBase64() } : value);
 }
 
 /** The text of a table cell. The middle of a long value is dropped before escaping, since it would not fit anyway. */
@@ -76,7 +77,7 @@ export function* resultText(form: string, names: readonly string[], rows: Rows):
     yield `${names.map(csv).join()}\n`;
     for (const row of rows) yield `${row.map(csv).join()}\n`;
   } else {
-    const labels = names.map(jsonText);
+    const labels = names.map(printableJson);
     let before = "[";
     for (const row of rows) {
       yield `${before}{${row.map((value, at) => `${labels[at]}:${json(value)}`).join()}}`;

@@ -1,4 +1,5 @@
 /** `keelson top` shows client activity. It refreshes on a terminal, and prints one report when piped. */
+import { printableJson } from "../../../printable-json";
 import { Option } from "commander";
 import type { ActivityJson } from "../../../rest/operations/activity";
 import type { OverviewJson } from "../../../rest/operations/overview";
@@ -6,7 +7,7 @@ import { type WindowName, windowNames } from "../../../service/status/activity/w
 import { BadUsage } from "../../bad-usage";
 import { exitCodes, program, runProgram, withConnection } from "../program";
 import { durationMs, Remote, type RemoteFlags } from "../remote";
-import { jsonText, print, safe, screenFor, table } from "../screen";
+import { print, safe, screenFor, table } from "../screen";
 import { nameOf } from "../status";
 import { keyHelp, Panel, type Reading, summaryLines } from "./panel";
 import { columnsOf, views } from "./views";
@@ -42,7 +43,7 @@ function memberId({ members }: OverviewJson, given: string): string {
 
 function printed(reading: Reading, list: string | undefined, form: string): string[] {
   const screen = screenFor(form);
-  if (form === "json") return [jsonText(reading.activity)];
+  if (form === "json") return [printableJson(reading.activity)];
   const chosen = views.find(({ name }) => name === list);
   if (chosen !== undefined) return table(columnsOf(chosen), chosen.rows(reading.activity), screen);
   const lists = views.flatMap((view) => {
