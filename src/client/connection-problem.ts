@@ -13,7 +13,7 @@ const authorityUnknown: ReadonlySet<string> = new Set([
 export function connectionProblem(error: unknown, url: string): string {
   if (!(error instanceof Error)) return String(error);
   const code = "code" in error ? String(error.code) : "";
-  if (code === "ECONNREFUSED") return "nobody listens there";
+  if (code === "ECONNREFUSED") return "connection refused";
   if (code === "ENOENT" && url.startsWith("unix")) return "there is no such socket";
   if (/ENOTFOUND|EAI_AGAIN/.test(code)) return "no address is known for this name";
   // Strip the hint that Bun appends to the message: it is meant for programmers, not for users.

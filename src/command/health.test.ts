@@ -61,7 +61,7 @@ test("one of several that does not answer gives code 1, as JSON when asked for",
   expect(code).toBe(1);
   expect(JSON.parse(text)).toMatchObject([
     { endpoint: `http://${address}`, health: true },
-    { endpoint: "http://127.0.0.1:1", health: false, reason: "nobody listens there" },
+    { endpoint: "http://127.0.0.1:1", health: false, reason: "connection refused" },
   ]);
 });
 

@@ -137,7 +137,12 @@ export class Consistency {
     this.#every(compactionIntervalMs, async () => {
       const { compactedRevision } = member.state;
       if (compactedRevision <= this.#comparedCompaction) return;
-      if (await this.compare(compactedRevision)) this.#comparedCompaction = compactedRevision;
+      const { checks } = this;
+      const equal = await this.compare(compactedRevision);
+      if (equal) this.#comparedCompaction = compactedRevision;
+      // etcd's text, which scripts wait for. A skipped check has logged its own line.
+      if (equal || this.checks > checks)
+        this.#parts.report("info", "finished compaction hash check", { revision: compactedRevision, equal });
     });
   }
 

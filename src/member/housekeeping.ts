@@ -292,7 +292,14 @@ export class Housekeeping {
         if (!step.done) return this.#compactionStep(step.waiting ? pinnedPauseMs : nextPauseMs);
         this.#compacting = false;
         this.#reportLostMoments();
-        observer?.compactionEnded(this.#clock.monotonicMs() - this.#compactingSinceMs);
+        const tookMs = this.#clock.monotonicMs() - this.#compactingSinceMs;
+        observer?.compactionEnded(tookMs);
+        // etcd's text and field names, which scripts wait for.
+        this.#parts.report("info", "finished scheduled compaction", {
+          "compact-revision": member.state.compactedRevision,
+          "number-of-keys-compacted": this.#compactedRows,
+          tookMs: Math.round(tookMs),
+        });
         for (const { resolve } of this.#compactionWaiters.splice(0)) resolve();
         this.#vacuumAfterCompaction = true;
         this.#vacuum();

@@ -35,7 +35,8 @@ export async function serve(
   try {
     log = loggerOver(openLogOutputs(options.logOutputs, options.logRotation, options.dataDirectory), {
       level: options.logLevel,
-      format: options.logFormat,
+      // etcd logs JSON to terminals too, and its test tools run it on one.
+      format: asEtcd && options.logFormat === "auto" ? "json" : options.logFormat,
     });
     auditOutput = openAuditOutput(options);
   } catch (error) {

@@ -34,6 +34,8 @@ const blockBytes = 512;
 const formatOffset = 60;
 const ownerOffset = 68;
 const headerBytes = 100;
+/** The usual page size of a bbolt file. */
+const boltPageBytes = 4096;
 const keelsonOwner = 0x4b65656c;
 
 /** Magic bytes of common compression formats, each with the command that unpacks it. */
@@ -215,16 +217,21 @@ export function checkDigest(
   const hash = new Bun.CryptoHasher("sha256");
   for (const piece of piecesOf(path, databaseBytes, progress)) hash.update(piece);
   const digest = Buffer.from(hash.digest());
-  if (!skipHashCheck && !digest.equals(bytesAt(path, databaseBytes, digestBytes))) {
+  const expected = bytesAt(path, databaseBytes, digestBytes);
+  if (!skipHashCheck && !digest.equals(expected)) {
+    // The words from "expected" on are etcdutl's.
     throw new BadSnapshot(
-      `${path} was altered, or broke on its way: its content does not match the digest at its end`,
+      `${path} was altered or damaged: expected sha256 ${expected.toHex()}, got ${digest.toHex()}`,
     );
   }
   return { sha256: digest.toString("hex"), databaseBytes, ...kind };
 }
 
 function kindOf(path: string, header: Buffer): Pick<WholeFile, "format" | "layout"> {
-  if (header.readUInt32LE(metaOffsets.magic) === boltMagic) return { format: stateFormat, layout: "etcd" };
+  // bbolt has two meta pages. If only the second has the magic number, the file is a damaged snapshot, not another kind of file.
+  const metas = [header, bytesAt(path, boltPageBytes, headerBytes)];
+  if (metas.some((meta) => meta.readUInt32LE(metaOffsets.magic) === boltMagic))
+    return { format: stateFormat, layout: "etcd" };
   const text = header.toString("latin1");
   const tool = archives.find(([start]) => text.startsWith(start))?.[1];
   if (tool !== undefined) throw new BadSnapshot(`${path} is compressed; unpack it first, with ${tool}`);

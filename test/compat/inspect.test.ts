@@ -272,7 +272,7 @@ test("sql reads a snapshot of etcd; status says that etcd is no Keelson", async 
 test("bad input gets one line and its exit code", async () => {
   const closed = `127.0.0.1:${(await freePorts(1))[0]}`;
   const cases: [string[], number, string][] = [
-    [["status", "--endpoints", closed], 2, `${closed}: nobody listens there`],
+    [["status", "--endpoints", closed], 2, `${closed}: connection refused`],
     [["status", "--endpoint", closed], 128, "Did you mean --endpoints?"],
     [["top", "--member", "m9"], 128, "the members are m1, m2, m3"],
     [["top", "--interval", "soon"], 128, '--interval: "soon" is not a duration'],
@@ -297,7 +297,7 @@ test("with members down: exit codes 1 and 2, and doctor reads their directories 
   const [degraded, top] = await Promise.all([keelson("status"), keelson("top")]);
   expect(degraded).toMatchObject({
     code: 1,
-    error: `keelson status: ${third!.clientUrl}: nobody listens there\n`,
+    error: `keelson status: ${third!.clientUrl}: connection refused\n`,
   });
   expect(degraded.out).toMatch(/^Degraded: m3 does not answer[^]*^m3 +silent/m);
   expect([top.code, top.out]).toEqual([0, expect.stringContaining("No figures from m3.")]);

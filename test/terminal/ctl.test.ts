@@ -150,7 +150,7 @@ test("each failure is one line with endpoint and cause", async () => {
       `127.0.0.1:${closed},127.0.0.1:${silent.port},${server.url}`,
       "k put a 2 --dial-timeout 1m",
     ),
-  ).toBe(`OK\nWarning: http://127.0.0.1:${closed}: nobody listens there; ${server.url} answered\n`);
+  ).toBe(`OK\nWarning: http://127.0.0.1:${closed}: connection refused; ${server.url} answered\n`);
   expect(
     await transcript(
       server.url,
@@ -159,7 +159,7 @@ test("each failure is one line with endpoint and cause", async () => {
   ).toMatch(/^Error: .*protected.*\nexit 1\n1\n$/);
   await transcript(server.url, "k user add root:a; k user add ada:b; k auth enable");
   const cases = [
-    [`http://127.0.0.1:${closed}`, "", "nobody listens there", 1],
+    [`http://127.0.0.1:${closed}`, "", "connection refused", 1],
     [`http://127.0.0.1:${silent.port}`, "", "no answer", 1],
     [`http://127.0.0.1:${web.port}`, "", "not gRPC", 1],
     [`${socket}2`, "", "no such socket", 1],

@@ -150,8 +150,12 @@ export async function restoreSnapshot(printer: Printer): Promise<void> {
   };
   const restored = await withProgress((report) => restoreMemberFolder(options, report));
   if (line.text("write-out") === "json") printLines([JSON.stringify(restored)]);
-  else
+  else {
+    // Scripts wait for these words of etcdutl.
+    for (const { name: added, peerUrls } of member.initialCluster)
+      complain(`added member ${added} (${peerUrls.join(",")})`);
     complain(
       `restored snapshot ${file} to ${restored.dataDirectory}: ${restored.keys} keys at revision ${restored.revision}`,
     );
+  }
 }

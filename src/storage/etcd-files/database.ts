@@ -38,7 +38,7 @@ export interface EtcdMember {
 /** Reads an etcd database. All methods throw {@link BadSnapshot} when they find damage. */
 export class EtcdDatabase {
   readonly bolt: BoltReader;
-  /** The storage version, such as "3.6.0". Empty before 3.6, and in Keelson's snapshots. */
+  /** The storage version, such as "3.6.0". Empty before 3.6, and in snapshots of Keelson 0.2.0. */
   readonly version: string;
 
   constructor(path: string) {

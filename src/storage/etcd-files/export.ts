@@ -117,6 +117,9 @@ function checkedSetting([name, value, checksum]: SettingRow): [string, string] {
   throw new DamagedStateError(`the row of the setting ${name} does not match its checksum`);
 }
 
+/** etcd 3.4 and 3.5 ignore the storage version, 3.7 upgrades this one, and 3.6 would refuse any later one. */
+const snapshotStorageVersion = "3.6.0";
+
 /**
  * Builds etcd's `meta` bucket from the compaction revisions. `finished` is below `scheduled` if physical compaction was
  * still running. etcd then resumes the compaction when it starts.
@@ -128,6 +131,7 @@ function metaBucket(scheduled: Revision, finished: Revision, added: readonly Ent
   }).filter(([, main]) => main >= 0);
   return bucketOf(buckets.meta, [
     ...known.map(([name, main]): Entry => [Buffer.from(name), revisionKey(main)]),
+    [Buffer.from(metaKeys.storageVersion), Buffer.from(snapshotStorageVersion)],
     ...added,
   ]);
 }
