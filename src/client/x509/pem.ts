@@ -14,14 +14,20 @@ export interface PemBlock {
 
 /** Finds the blocks of a PEM text. Text between blocks is ignored, and so is a block that is not valid base64. */
 export function pemBlocks(text: string): PemBlock[] {
-  const blocks = text.matchAll(/-----BEGIN ([^\n-]+)-----((?:(?!-----)[^])*)-----END \1-----/g);
-  return [...blocks].flatMap(([, label = "", body = ""]) => {
-    const lines = body.split("\n");
-    const base64 = lines.filter((line) => !line.includes(":")).join("");
-    if (!/^[\w\s+/=]*$/.test(base64)) return [];
-    const isEncrypted = label.startsWith("ENCRYPTED") || /Proc-Type:.*ENCRYPTED/.test(body);
-    return [{ label, bytes: Buffer.from(base64, "base64"), isEncrypted }];
-  });
+  return text
+    .split("-----BEGIN ")
+    .slice(1)
+    .flatMap((block) => {
+      const label = /^([^\n-]+)-----/.exec(block)?.[1] ?? "";
+      const end = block.indexOf(`-----END ${label}-----`);
+      if (label === "" || end < 0) return [];
+      const body = block.slice(`${label}-----`.length, end);
+      const lines = body.split("\n");
+      const base64 = lines.filter((line) => !line.includes(":")).join("");
+      if (/[^\w\s+/=]/.test(base64)) return [];
+      const isEncrypted = label.startsWith("ENCRYPTED") || /Proc-Type:.*ENCRYPTED/.test(body);
+      return [{ label, bytes: Buffer.from(base64, "base64"), isEncrypted }];
+    });
 }
 
 /** Reads a PEM file. On failure, throws an error that names the file. */

@@ -59,9 +59,17 @@ const MemberShape = named("OverviewMember", {
         }),
       ),
       settings: Type.Optional(
-        Type.Record(Type.String(), Type.String(), {
-          description: "The settings that should be the same on all members, by flag name. Only for root.",
-        }),
+        // OpenAPI 3.0 does not know the `patternProperties` that `Type.Record` produces.
+        Type.Unsafe<Record<string, string>>(
+          Type.Object(
+            {},
+            {
+              additionalProperties: Type.String(),
+              description:
+                "The settings that should be the same on all members, by flag name. Only for root.",
+            },
+          ),
+        ),
       ),
     }),
   ),

@@ -121,9 +121,18 @@ for (const [name, acceptedAs, trusted, sent] of [
   add("a cross-signed root", all, [known], [newLeaf(own), own, newCa(known, identity)]);
 }
 {
-  const [root, identity] = [newCa(), { subject: "/CN=rekeyed", key: ecKey() }];
+  const identity = { subject: "/CN=reissued", key: ecKey(), extensions: [isCa] };
+  add(
+    "a self-signed leaf whose earlier issue is trusted",
+    none,
+    [newLeaf(undefined, identity)],
+    [newLeaf(undefined, identity)],
+  );
+}
+{
+  const root = newCa();
   const leaf = newLeaf(root);
-  add("a stranger's leaf before a valid one", none, [root], [newLeaf(undefined, identity), leaf]);
+  add("a stranger's leaf before a valid one", none, [root], [newLeaf(undefined), leaf]);
   const weak = newLeaf(root, having("keyUsage=keyEncipherment"));
   add("a stranger's leaf as the cover of another key", none, [], [newLeaf(undefined), weak]);
 }
