@@ -298,4 +298,8 @@ export interface S3Settings {
   readonly endpoint: string | undefined;
   readonly region: string | undefined;
   readonly credentialsFile: string | undefined;
+  /** Whether the bucket is named in the path or in the host name. Default "auto": the path, unless that is refused. */
+  readonly addressingStyle?: "auto" | "path" | "virtual" | undefined;
+  /** Whether credentials come from the EC2 instance metadata service. Default false. */
+  readonly instanceRole?: boolean | undefined;
 }

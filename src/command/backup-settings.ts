@@ -2,7 +2,8 @@
 import { BackupError } from "../backup/backup-error";
 import { fromWorkingDirectory, isUrl } from "../backup/destination";
 import { BadSchedule, checkSchedule } from "../backup/schedule";
-import { parseS3Endpoint, readS3Access } from "../backup/stores/s3-access";
+import { checkS3Access } from "../backup/stores/s3-access";
+import { parseEndpoint } from "../backup/stores/s3-address";
 import type { BackupSchedule, ServerOptions } from "../server-options";
 import { type FlagName, flagOf, type FlagValues } from "./flags";
 
@@ -27,12 +28,20 @@ export function readBackupSettings(
     endpoint: values["s3-endpoint"] || undefined,
     region: values["s3-region"] || undefined,
     credentialsFile: values["s3-credentials-file"] || undefined,
+    addressingStyle: values["s3-addressing-style"],
+    instanceRole: values["s3-instance-role"],
   };
+  if (s3.instanceRole && s3.credentialsFile !== undefined)
+    refuse("s3-instance-role", "cannot be combined with --s3-credentials-file; remove one of them");
   const backupSchedule = readSchedule(values, refuse);
-  const badEndpoint = problemOf(() => s3.endpoint && parseS3Endpoint(s3.endpoint));
+  const badEndpoint = problemOf(() => s3.endpoint && parseEndpoint(s3.endpoint));
   if (badEndpoint !== undefined) refuse("s3-endpoint", badEndpoint);
-  if (s3.credentialsFile !== undefined || (backupSchedule !== "off" && backupSchedule?.to.some(isUrl))) {
-    const problem = problemOf(() => readS3Access(s3, environment));
+  if (
+    s3.credentialsFile !== undefined ||
+    s3.instanceRole ||
+    (backupSchedule !== "off" && backupSchedule?.to.some(isUrl))
+  ) {
+    const problem = problemOf(() => checkS3Access(s3, environment));
     if (problem !== undefined) warnings.push(`backups to S3 will fail: ${problem}`);
   }
   return { backupSchedule, s3 };

@@ -667,7 +667,13 @@ const flags = {
   "s3-credentials-file": backups(
     text,
     "",
-    "file in AWS's format; unless given, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
+    "file in AWS's format; unless given, the AWS_* variables: keys, web identity or container",
+  ),
+  "s3-instance-role": backups(boolean, "false", "get S3 credentials from the role of this EC2 instance"),
+  "s3-addressing-style": backups(
+    oneOf("auto", "path", "virtual"),
+    "auto",
+    "whether the bucket is named in the path or the host name",
   ),
 } satisfies Record<string, Flag<unknown>>;
 

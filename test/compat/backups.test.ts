@@ -223,7 +223,7 @@ describe("a bucket", () => {
       throw new Error("the source broke");
     }
     for (const count of [1, 18])
-      await expect(store.write("half", broken(count))).rejects.toThrow("the source broke");
+      expect(await store.write("half", broken(count)).catch(String)).toContain("the source broke");
     expect(await store.list("")).toEqual(["whole"]);
     await expect(readWhole(store, "half", 1)).rejects.toMatchObject({ kind: "missing" });
   });

@@ -2,7 +2,8 @@
 import { afterAll } from "bun:test";
 import { killChildren } from "./children";
 
-// No test may ask a cloud metadata service for credentials. Tests of instance roles use a mock on loopback.
+// No test may use this machine's AWS credentials, or ask a cloud metadata service for some. Tests use mocks on loopback.
+for (const name of Object.keys(process.env)) if (name.startsWith("AWS_")) delete process.env[name];
 process.env["AWS_EC2_METADATA_DISABLED"] = "true";
 
 afterAll(killChildren);

@@ -37,7 +37,7 @@ function ensureMinio(): string {
 
 export type S3Server = Awaited<ReturnType<typeof startS3>>;
 
-/** Starts a server with the bucket "backups". */
+/** Starts a server with the bucket "backups", and the bucket "locked", in which Object Lock retains objects for a day. */
 export async function startS3() {
   const directory = scratchDir("s3");
   const [port] = await freePorts(1);
@@ -52,6 +52,7 @@ export async function startS3() {
         HOME: directory,
         MINIO_ROOT_USER: accessKeyId,
         MINIO_ROOT_PASSWORD: secretAccessKey,
+        MINIO_DOMAIN: "s3.localhost",
         MINIO_UPDATE: "off",
         MINIO_BROWSER: "off",
       },
@@ -62,18 +63,28 @@ export async function startS3() {
   killAtExit(child);
   await untilAnswered("MinIO serves", async () => (await fetch(`${endpoint}/minio/health/cluster`)).ok);
   const signed = ["--aws-sigv4", "aws:amz:us-east-1:s3", "--user", `${accessKeyId}:${secretAccessKey}`];
-  runToEnd([
-    ensureDebianProgram("curl", "curl"),
-    "-fsS",
-    "--retry",
-    "5",
-    "--noproxy",
-    "*",
-    ...signed,
-    "-X",
-    "PUT",
-    `${endpoint}/backups`,
-  ]);
+  const curl = (path: string, ...options: readonly string[]) =>
+    runToEnd([
+      ensureDebianProgram("curl", "curl"),
+      "-fsS",
+      "--retry",
+      "5",
+      "--noproxy",
+      "*",
+      ...signed,
+      ...options,
+      `${endpoint}/${path}`,
+    ]);
+  curl("backups", "-X", "PUT");
+  curl("locked", "-X", "PUT", "-H", "x-amz-bucket-object-lock-enabled: true");
+  const retention = Bun.XML.stringify({
+    ObjectLockConfiguration: {
+      ObjectLockEnabled: "Enabled",
+      Rule: { DefaultRetention: { Mode: "COMPLIANCE", Days: 1 } },
+    },
+  })!;
+  const payloadHash = `x-amz-content-sha256: ${Bun.SHA256.hash(retention, "hex")}`;
+  curl("locked?object-lock=", "-X", "PUT", "-H", payloadHash, "--data-binary", retention);
   const credentialsFile = join(directory, "credentials");
   writeFileSync(
     credentialsFile,

@@ -20,11 +20,13 @@ export async function runTestProcess({ name, files, flags }: TestProcess): Promi
   chmodSync(scratch, 0o711);
   const report = join(scratch, "report.xml");
   const paths = files.map((file) => resolve(repositoryDir, file));
+  // Children of Bun.spawn inherit the environment from before `preload.ts` has changed it.
+  const inherited = Object.entries(process.env).filter(([variable]) => !variable.startsWith("AWS_"));
   const code = await Bun.spawn(
     [process.execPath, "test", ...flags, "--reporter=junit", `--reporter-outfile=${report}`, ...paths],
     {
       cwd: repositoryDir,
-      env: { ...process.env, TMPDIR: scratch, AWS_EC2_METADATA_DISABLED: "true" },
+      env: { ...Object.fromEntries(inherited), TMPDIR: scratch, AWS_EC2_METADATA_DISABLED: "true" },
       stdio: ["ignore", "inherit", "inherit"],
     },
   ).exited;

@@ -15,12 +15,10 @@ import { BadUsage } from "../bad-usage";
 import { type MemberFlags, newMemberOf } from "./member-flags";
 import { type OutputFlags, print, tell, withOutputFlags, withProgress } from "./output";
 import { makeDataDirectory } from "./restore";
+import { addS3Flags, type S3Flags, s3SettingsOf } from "./s3-flags";
 import { workFolderIn } from "./verify";
 
-export interface BackupFlags extends OutputFlags {
-  readonly s3Endpoint?: string;
-  readonly s3Region?: string;
-  readonly s3CredentialsFile?: string;
+export interface BackupFlags extends OutputFlags, S3Flags {
   readonly backup?: string;
   readonly toRevision?: number;
   readonly toTime?: number;
@@ -54,23 +52,7 @@ export function addBackupCommands(program: Command, restoring: Command, verifyin
   verifying.optionsGroup("For a folder of backups or s3://bucket/prefix:");
   for (const command of [restoring, fetching, verifying])
     command.option("--series <id>", "whose backups, if those of several clusters are there");
-  for (const command of [restoring, fetching, verifying, listing]) {
-    command
-      .addOption(
-        new Option("--s3-endpoint <url>", "unless given, AWS_ENDPOINT_URL or Amazon's").env(
-          "KEELSON_S3_ENDPOINT",
-        ),
-      )
-      .addOption(
-        new Option("--s3-region <region>", "unless given, AWS_REGION or us-east-1").env("KEELSON_S3_REGION"),
-      )
-      .addOption(
-        new Option(
-          "--s3-credentials-file <path>",
-          "unless given, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
-        ).env("KEELSON_S3_CREDENTIALS_FILE"),
-      );
-  }
+  for (const command of [restoring, fetching, verifying, listing]) addS3Flags(command);
 }
 
 function parsed(flags: string, description: string, parse: (text: string) => number): Option {
@@ -99,10 +81,9 @@ function isFolder(path: string): boolean {
 function open(source: string, flags: BackupFlags) {
   if (!isUrl(source) && !isFolder(source))
     throw new BackupError("missing", `${source} is no folder; name what the schedule has in --backup-to`);
-  const { s3Endpoint: endpoint, s3Region: region, s3CredentialsFile: credentialsFile } = flags;
   return {
     destination: fromWorkingDirectory(source),
-    destinations: new Destinations({ endpoint, region, credentialsFile }),
+    destinations: new Destinations(s3SettingsOf(flags)),
   };
 }
 

@@ -1,0 +1,157 @@
+import { expect, spyOn, test } from "bun:test";
+import { randomBytes } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { startS3 } from "../../../test/tools/s3";
+import { s3Error, startS3Mock } from "../../../test/tools/s3-mock";
+import { keelsonCommand, scratchDir } from "../../../test/tools/server";
+import { TestAuthority } from "../../transport/tls/testing";
+import { BucketStore } from "./bucket-store";
+import { readWhole } from "./checked";
+import { type S3Access, s3AccessProvider } from "./s3-access";
+import type { Store } from "./store";
+
+const placeIn = (bucket: string) =>
+  ({ kind: "bucket", text: `s3://${bucket}/a=b`, bucket, prefix: "a=b/" }) as const;
+const keys = { region: "us-east-1", accessKeyId: "id", secretAccessKey: "secret", sessionToken: "" };
+const storeAt = (endpoint: string, more: Partial<S3Access> = {}, bucket = "backups") =>
+  new BucketStore(placeIn(bucket), () => ({ ...keys, ...more, endpoint }));
+const small = Buffer.from("manifest");
+const large = randomBytes(8 * 1024 ** 2 + 1);
+
+async function expectRoundTrip(store: Store, content: Buffer): Promise<void> {
+  await store.write("file", [content]);
+  expect((await readWhole(store, "file", Infinity)).equals(content)).toBe(true);
+  expect(await store.list("")).toEqual(["file"]);
+  await store.remove("file");
+  expect(await store.list("")).toEqual([]);
+  await store.remove("file");
+}
+
+/** Sends all requests to a server on loopback, and keeps their Host header. So no name has to be resolved. */
+function routeTo(origin: string) {
+  const send = globalThis.fetch;
+  const routed = (given: string, init: RequestInit) => {
+    const { host, pathname, search } = new URL(given);
+    const headers = { ...new Headers(init.headers).toJSON(), host };
+    return send(origin + pathname + search, { ...init, headers });
+  };
+  return spyOn(globalThis, "fetch").mockImplementation(routed as typeof fetch);
+}
+
+test("MinIO accepts uploads to a bucket with Object Lock, and virtual-hosted requests", async () => {
+  const { access, stop } = await startS3();
+  try {
+    for (const content of [Buffer.alloc(0), large])
+      await expectRoundTrip(storeAt(access.endpoint, access, "locked"), content);
+    using route = routeTo(access.endpoint);
+    await expectRoundTrip(storeAt("http://s3.localhost", { ...access, addressingStyle: "virtual" }), small);
+    expect(route.mock.calls[0]![0]).toBe("http://backups.s3.localhost/a%3Db/file");
+  } finally {
+    stop();
+  }
+}, 600_000);
+
+test("uploads have checksums, and work with an endpoint path, odd upload ids and a long session token", async () => {
+  using s3 = startS3Mock({ basePath: "/storage/v1/s3" });
+  const sessionToken = "t+/=".repeat(2_000);
+  const store = storeAt(s3.endpoint, { sessionToken });
+  for (const content of [small, large]) await expectRoundTrip(store, content);
+  expect(s3.requests.every(({ headers }) => headers.get("x-amz-security-token") === sessionToken)).toBe(true);
+}, 60_000);
+
+test("a store that refuses bucket names in the path is addressed by host name", async () => {
+  using s3 = startS3Mock({ virtualHostOnly: true });
+  using route = routeTo(s3.endpoint);
+  await expectRoundTrip(storeAt("http://s3.localhost"), small);
+  expect(route.mock.calls.filter(([url]) => String(url).startsWith("http://s3."))).toHaveLength(1);
+  await expect(storeAt("http://s3.localhost", { addressingStyle: "path" }).list("")).rejects.toThrow(
+    "--s3-addressing-style virtual",
+  );
+});
+
+test("AWS_CA_BUNDLE names the CA of the server", async () => {
+  const authority = new TestAuthority(scratchDir("s3-ca"), "ca");
+  const { certFile, keyFile } = authority.issue("s3");
+  using s3 = startS3Mock({
+    tls: { cert: readFileSync(certFile, "utf8"), key: readFileSync(keyFile, "utf8") },
+  });
+  const storeWith = (AWS_CA_BUNDLE: string) => {
+    const settings = { endpoint: s3.endpoint, region: undefined, credentialsFile: undefined };
+    const environment = { AWS_ACCESS_KEY_ID: "id", AWS_SECRET_ACCESS_KEY: "secret", AWS_CA_BUNDLE };
+    return new BucketStore(placeIn("backups"), s3AccessProvider(settings, environment));
+  };
+  await expectRoundTrip(storeWith(authority.caFile), large);
+  await expect(storeWith("").list("")).rejects.toThrow("name its CA in AWS_CA_BUNDLE");
+  await expect(storeWith(`${authority.caFile}.missing`).list("")).rejects.toThrow(
+    /AWS_CA_BUNDLE: .*\.missing/,
+  );
+}, 60_000);
+
+test("a list is read to its last page, and an answer that is not a whole list is an error", async () => {
+  let answer: Response | undefined;
+  using s3 = startS3Mock({ intercept: () => answer });
+  const store = storeAt(s3.endpoint);
+  const names = ["1", "2", "3", "4", "5&"];
+  for (const name of names) await store.write(`log/${name}`, [small]);
+  expect(await store.list("log")).toEqual(names);
+  for (const [response, problem] of [
+    [new Response("<html>Sign in</html>"), "does not answer like an S3 server"],
+    [s3Error(404, "NoSuchKey"), "does not include the bucket"],
+    [new Response("<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>"), "truncated list"],
+    [s3Error(301, "PermanentRedirect", { "x-amz-bucket-region": "eu-west-3" }), "--s3-region eu-west-3"],
+  ] as const) {
+    answer = response;
+    await expect(store.list("log")).rejects.toThrow(problem);
+  }
+});
+
+test("a transient failure is retried, and expired credentials are renewed", async () => {
+  const failures = [s3Error(503, "SlowDown"), s3Error(400, "ExpiredToken")];
+  using s3 = startS3Mock({ intercept: () => failures.shift() });
+  const access = (renew = false) => ({ ...keys, endpoint: s3.endpoint, sessionToken: renew ? "new" : "old" });
+  await new BucketStore(placeIn("backups"), access).write("file", [small]);
+  expect(s3.requests.map(({ headers }) => headers.get("x-amz-security-token"))).toEqual([
+    "old",
+    "old",
+    "new",
+  ]);
+});
+
+test("a multipart upload that fails is aborted, also after the status 200", async () => {
+  for (const [failing, status] of [
+    ["partNumber=1", 403],
+    ["?uploadId", 200],
+  ] as const) {
+    using s3 = startS3Mock({
+      intercept: ({ method, url }) =>
+        method !== "DELETE" && url.includes(failing) ? s3Error(status, "AccessDenied") : undefined,
+    });
+    // `rejects` would wait in a nested event loop, in which each `setImmediate` takes a quarter of a second.
+    expect(await storeAt(s3.endpoint).write("file", [large]).catch(String)).toContain("denies access");
+    expect([s3.objects.size, s3.parts.size]).toEqual([0, 0]);
+  }
+}, 60_000);
+
+test("the snapshot commands use an instance role only if the flag or its variable asks for it", async () => {
+  using s3 = startS3Mock({
+    intercept(_request, { pathname }) {
+      if (!pathname.startsWith("/latest/")) return undefined;
+      return pathname.endsWith("/role")
+        ? Response.json({ AccessKeyId: "of-role", SecretAccessKey: "secret" })
+        : new Response("role");
+    },
+  });
+  const list = async (KEELSON_S3_INSTANCE_ROLE: string, ...flags: readonly string[]): Promise<string> => {
+    const env = {
+      AWS_ENDPOINT_URL: s3.endpoint,
+      AWS_EC2_METADATA_SERVICE_ENDPOINT: s3.endpoint,
+      KEELSON_S3_INSTANCE_ROLE,
+    };
+    const command = [...keelsonCommand(), "snapshot", "list", ...flags, "s3://backups"];
+    return Bun.spawn(command, { env, stdout: "ignore", stderr: "pipe" }).stderr.text();
+  };
+  expect(await list("false")).toContain("S3 needs credentials");
+  expect(s3.requests).toEqual([]);
+  await list("", "--s3-instance-role");
+  expect(s3.requests.at(-1)!.headers.get("authorization")).toContain("Credential=of-role/");
+}, 120_000);

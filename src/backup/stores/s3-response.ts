@@ -1,0 +1,106 @@
+/** Reads the responses of S3 and of credential services, and explains their errors. */
+import type { S3Server } from "./s3-address";
+
+/** Reads a stream as text. Throws an error with the code "ResponseTooLarge" if it has more than `bytesMax` bytes. */
+export async function readText(body: AsyncIterable<Uint8Array> | null, bytesMax: number): Promise<string> {
+  const chunks: Uint8Array[] = [];
+  let bytes = 0;
+  for await (const chunk of body ?? []) {
+    bytes += chunk.length;
+    if (bytes > bytesMax) throw new ServiceError("ResponseTooLarge");
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks).toString();
+}
+
+/** Returns the member of parsed XML or JSON at this path. Undefined if there is none. */
+export function memberAt(value: unknown, ...path: readonly string[]): unknown {
+  return path.reduce<unknown>(
+    (parent, name) => (parent as Record<string, unknown> | undefined)?.[name],
+    value,
+  );
+}
+
+/** Like {@link memberAt}, but empty unless the member is text. */
+export function textAt(value: unknown, ...path: readonly string[]): string {
+  const member = memberAt(value, ...path);
+  return typeof member === "string" ? member : "";
+}
+
+/** Undefined if the text is not XML, such as the error page of a proxy. */
+export function parseXml(text: string): unknown {
+  try {
+    // S3 sends spaces to keep the connection open while it completes a multipart upload.
+    return Bun.XML.parse(text.trim());
+  } catch {
+    return undefined;
+  }
+}
+
+/** A failed request. It holds only a code, because the server's message may repeat a key or token. */
+export class ServiceError extends Error {
+  override readonly name = "ServiceError";
+
+  constructor(
+    readonly code: string,
+    /** The HTTP status. Undefined if there was no response. */
+    readonly status?: number,
+    /** The region of the bucket, if the server names it. */
+    readonly region?: string,
+  ) {
+    super(code);
+  }
+}
+
+/** The code of a failed request, from the server or from the network. Safe to show. */
+export function codeOf(error: unknown): string {
+  if (memberAt(error, "name") === "TimeoutError") return "Timeout";
+  return /^\w{1,64}$/.exec(textAt(error, "code"))?.[0] ?? "UnknownError";
+}
+
+export function isCertificateError(error: unknown): boolean {
+  return /CERT|LEAF_SIGNATURE/.test(codeOf(error)) || /\bx509: /.test(textAt(error, "message"));
+}
+
+/** The codes with which stores refuse a bucket name in the path. */
+export const pathStyleRefused =
+  /^(?:SecondLevelDomainForbidden|PathStyleDomainForbidden|VirtualHostDomainRequired|InvalidPathAccess)$/;
+
+const problems: readonly (readonly [code: RegExp, problem: string])[] = [
+  [/^InvalidAccessKeyId$/, "does not know the access key; check the credentials"],
+  [/^SignatureDoesNotMatch$/, "refuses the secret key; check the credentials"],
+  [/Token/, "refuses the session token; renew the credentials"],
+  [/^AccessDenied$/, "denies access; the credentials must allow to list, get, put and delete objects"],
+  [/^NoSuchBucket$/, "has no such bucket; create it first, or check --s3-addressing-style"],
+  [
+    /Redirect$|^AuthorizationHeaderMalformed$|^IllegalLocationConstraint/,
+    "has the bucket in another region; give --s3-region",
+  ],
+  [/^RequestTimeTooSkewed$/, "has another time than this machine; compare the clocks"],
+  [/Quota|StorageFull/, "has no room; free some space"],
+  [/^BadDigest$|SHA256Mismatch$/, "received data that does not match its checksum; check the network"],
+  [
+    /^(?:SlowDown|ServiceUnavailable|InternalError|Http(?:429|5\d\d))$/,
+    "is overloaded or failing; try again later",
+  ],
+  [pathStyleRefused, "requires the bucket in the host name; pass --s3-addressing-style virtual"],
+  [/Connection|Socket|DNS|^E[A-Z_]+$/, "cannot be reached; check --s3-endpoint and the network"],
+];
+
+/** Says what is wrong with an S3 server, and what to do. The text follows the server's URL in a message. */
+export function s3ProblemOf(error: unknown, { region: signedRegion, caFile }: S3Server): string {
+  const code = codeOf(error);
+  if (isCertificateError(error)) {
+    const reason = /ALTNAME/.test(code)
+      ? "has a certificate for another host name; check --s3-endpoint and --s3-addressing-style"
+      : `has a certificate that is not trusted; ${caFile === undefined ? "name its CA in AWS_CA_BUNDLE" : `add its CA to ${caFile}, or unset AWS_CA_BUNDLE`}`;
+    return `${reason} (${code})`;
+  }
+  const region = error instanceof ServiceError ? error.region : undefined;
+  if (region !== undefined && region !== signedRegion && /Redirect$|Malformed$|^Illegal|^Http3/.test(code))
+    return `has the bucket in the region ${region}; pass --s3-region ${region} (${code})`;
+  const problem =
+    problems.find(([pattern]) => pattern.test(code))?.[1] ??
+    "does not answer like an S3 server; check --s3-addressing-style, and that --s3-endpoint does not include the bucket";
+  return `${problem} (${code})`;
+}
