@@ -2,10 +2,19 @@
  * Reports the requests of all APIs to the metrics, the console's latency histogram, the sampler and the log.
  */
 import type { Method } from "../api/methods";
+import type { TracedCall } from "../api/call";
 import type { GrpcObserver, HttpObserver } from "../api/observer";
 import { GrpcCode, grpcCodeNames } from "../errors";
 import { Histogram } from "../metrics/instruments";
-import type { MethodCounter, MethodKind, Sampler } from "../service/status/activity/sampler";
+import { causeOfRpc, causeOfStatus, type ErrorCause, factsOf } from "../service/status/activity/error-causes";
+import {
+  agentName,
+  hostOf,
+  type MethodCounter,
+  type MethodKind,
+  type Sampler,
+  userName,
+} from "../service/status/activity/sampler";
 import type { SlowCallLog } from "./slow-calls";
 
 const kinds: Readonly<Record<string, MethodKind>> = {
@@ -48,13 +57,31 @@ export interface MeterParts {
    */
   readonly latency: Histogram;
   readonly slowCalls: SlowCallLog;
+  /** Whether authentication is on. */
+  readonly needsLogin: () => boolean;
 }
 
+function isStranger({ needsLogin }: MeterParts, { caller }: TracedCall): boolean {
+  return caller.user === "" && needsLogin();
+}
+
+function countError(parts: MeterParts, call: TracedCall, cause: ErrorCause): void {
+  // A client that has not logged in must not be able to put the blame on the member, for example by flooding it.
+  const isProvoked = factsOf(cause).blame === "server" && isStranger(parts, call);
+  parts.sampler.outcomes.failed(isProvoked ? "other" : cause, {
+    client: hostOf(call.remote),
+    user: userName(call.caller.user),
+    agent: agentName(call.userAgent),
+  });
+}
+
+/** Whether the request has reached the store. Until then, its duration depends on how fast the client sends it. */
+const hasReachedStore = ({ trace }: TracedCall): boolean => trace.keys !== undefined || trace.writes;
+
 /** Measures gRPC and gateway calls. On a bidirectional stream, each client message counts as a request. */
-export function rpcMeter(
-  counts: Required<GrpcObserver>,
-  { sampler, latency, slowCalls }: MeterParts,
-): GrpcObserver {
+export function rpcMeter(counts: Required<GrpcObserver>, parts: MeterParts): GrpcObserver {
+  const { sampler, latency, slowCalls } = parts;
+  const { outcomes } = sampler;
   const rows = new Map<Method, { readonly counter: MethodCounter; readonly timed: boolean }>();
   const rowOf = (method: Method) => {
     let row = rows.get(method);
@@ -73,6 +100,7 @@ export function rpcMeter(
     received(method, bytes, stream) {
       counts.received(method, bytes);
       if (stream === undefined || method.kind !== "bidi_streaming") return;
+      if (!isStranger(parts, stream)) outcomes.served++;
       sampler.count(
         rowOf(method).counter,
         stream,
@@ -84,10 +112,18 @@ export function rpcMeter(
     sent: (method, bytes) => counts.sent(method, bytes),
     clientRequest: (type, version) => counts.clientRequest(type, version),
     streamFailed: (method, direction) => counts.streamFailed(method, direction),
-    handled(method, code, durationMs, unary, call) {
+    handled(method, code, durationMs, unary, call, failure) {
       counts.handled(method, code, durationMs, unary);
-      if (call === undefined || method.kind === "bidi_streaming") return;
+      if (call === undefined) return;
       const { counter, timed } = rowOf(method);
+      if (code === GrpcCode.ok) {
+        if (call.trace.keys !== undefined) outcomes.served++;
+      } else if (timed || (code !== GrpcCode.canceled && code !== GrpcCode.deadlineExceeded)) {
+        // Canceling is the normal way to end a stream or a wait, so it is not counted.
+        const waitedMs = timed && hasReachedStore(call) ? durationMs : undefined;
+        countError(parts, call, causeOfRpc(code, failure?.refusal, waitedMs));
+      }
+      if (method.kind === "bidi_streaming") return;
       if (timed && call.trace.keys !== undefined) latency.observe(durationMs / 1_000);
       const error = code === GrpcCode.ok ? undefined : grpcCodeNames[code];
       // Failed logins are delayed on purpose, so they do not count as slow requests.
@@ -100,16 +136,30 @@ export function rpcMeter(
 }
 
 /** Measures REST requests. */
-export function restMeter({ sampler, latency, slowCalls }: MeterParts): HttpObserver {
+export function restMeter(parts: MeterParts): HttpObserver {
+  const { sampler, latency, slowCalls } = parts;
   const counters = new Map<string, MethodCounter>();
-  return (operation, request, durationMs, status) => {
+  return (operation, request, durationMs, status, failure) => {
     let counter = counters.get(operation);
     if (counter === undefined) {
       if (uncounted.has(operation)) return;
       const name = operation.replace(/64$/, "");
       counters.set(operation, (counter = sampler.counter(`REST ${name}`, kinds[name])));
     }
-    sampler.count(counter, request, request, durationMs, errorOf(status));
+    const error = errorOf(status);
+    sampler.count(counter, request, request, durationMs, error);
+    if (error === undefined) {
+      if (request.trace.keys !== undefined) sampler.outcomes.served++;
+    } else if (failure?.cause === undefined) {
+      countError(parts, request, causeOfStatus(status, failure?.hasCredentials === true));
+    } else {
+      const { code, refusal } = failure.cause;
+      countError(
+        parts,
+        request,
+        causeOfRpc(code, refusal, hasReachedStore(request) ? durationMs : undefined),
+      );
+    }
     if (durationMs === undefined || request.trace.keys === undefined) return;
     latency.observe(durationMs / 1_000);
     if (durationMs >= slowCalls.warningMs) slowCalls.rest(counter.name, status, durationMs, request);
