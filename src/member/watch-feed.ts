@@ -2,6 +2,7 @@
  * Creates the watch hub of a member. The hub sends events to watchers in slices, so that
  * other work can run in between.
  */
+import { loneRangeBytesMax } from "../limits";
 import { fragmentOverheadBytes } from "../watch/bounds";
 import { WatchHub } from "../watch/hub";
 import type { Headers } from "./headers";
@@ -39,6 +40,7 @@ export function watchHubOf(
     header: (revision) => member.headers.bytes(revision),
     wake: feed,
     fragmentBytes: member.options.requestBytesMax + fragmentOverheadBytes,
+    revisionBytesMax: loneRangeBytesMax / 2,
     progressIntervalMs: member.options.watchProgressIntervalMs,
     jitter: () => rng.below(1_000_000) / 1_000_000,
   };

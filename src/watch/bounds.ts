@@ -18,6 +18,15 @@ export const scanComparisonsMax = 200_000;
 export const pendingEventsMax = 1_000;
 /** If the pending events total more than this many bytes, the hub flushes them early. */
 export const pendingBytesMax = 256 * 1024;
+/**
+ * Limits for delivering one revision while it is published (`large-revision.ts`): its events and their bytes, summed
+ * over all groups of watchers, and the bytes of previous values that are read for it.
+ */
+export const liveEventsMax = 50_000;
+export const liveBytesMax = 64 * 1024 ** 2;
+export const liveLoadedBytesMax = 4 * 1024 ** 2;
+/** Events are joined into one chunk up to this size. Above it, responses share the events and copy nothing. */
+export const joinedBytesMax = 4 * 1024 ** 2;
 /** The number of recent revisions kept in memory, so that slightly lagging watchers need no database read. */
 export const tailRevisionsMax = 16_384;
 /** Limit on the bytes of recent revisions in memory. Counts their key-values and any loaded `prev_kv` values. */

@@ -15,6 +15,8 @@ import type { RevisionChanges } from "../state/mvcc/changes";
 import { EncodedMessage } from "../proto/encoded-message";
 import {
   fragmentBytesDefault,
+  joinedBytesMax,
+  liveLoadedBytesMax,
   pendingBytesMax,
   pendingEventsMax,
   progressIntervalMsDefault,
@@ -25,6 +27,7 @@ import {
   type WorkBudget,
 } from "./bounds";
 import { endOfKeys, IntervalIndex } from "./interval-index";
+import { groupsWatching, isTooLargeForLive, revisionTooLarge } from "./large-revision";
 import { RevisionEvents } from "./revision-events";
 import { WatchStream, type StreamHub, type WatchSink } from "./stream";
 import { Tail } from "./tail";
@@ -54,6 +57,8 @@ export interface WatchHubOptions {
    * tenth of `progressIntervalMs`, so that streams do not all send at the same time.
    */
   readonly jitter?: () => number;
+  /** A watcher is canceled if one revision takes more memory than this, with the previous values that it asks for. */
+  readonly revisionBytesMax?: number;
 }
 
 /** Counters and gauges for metrics. */
@@ -85,6 +90,7 @@ export class WatchHub implements StreamHub {
   readonly #fragmentBytes: number;
   readonly #progressIntervalMs: number;
   readonly #jitter: () => number;
+  readonly #revisionBytesMax: number;
   #history: History;
   #revision: Revision;
 
@@ -110,6 +116,10 @@ export class WatchHub implements StreamHub {
   /** True while the member keeps calling {@link work}. Set when the hub calls `wake`; cleared when no work is left. */
   #awake = false;
   #progressDueAtMs = Infinity;
+  /** The last revision that was too large for one step. `#tail` may not hold it, and reading it again takes long. */
+  #large: RevisionEvents | undefined;
+  /** A watcher for which previous values are being read. It keeps its turn, so that its progress is not lost. */
+  #loading: { readonly lead: Watcher; readonly window: ScanWindow } | undefined;
 
   constructor(options: WatchHubOptions) {
     this.#history = options.history;
@@ -120,6 +130,7 @@ export class WatchHub implements StreamHub {
     this.#fragmentBytes = options.fragmentBytes ?? fragmentBytesDefault;
     this.#progressIntervalMs = options.progressIntervalMs ?? progressIntervalMsDefault;
     this.#jitter = options.jitter ?? (() => 0);
+    this.#revisionBytesMax = options.revisionBytesMax ?? Infinity;
   }
 
   /** The newest revision that was published. */
@@ -172,7 +183,15 @@ export class WatchHub implements StreamHub {
     this.#revision = source.revision;
     if (this.#watchers === 0) return;
     const entry = new RevisionEvents(source, this.#history);
+    const [events, bytes, entryBytes] = [this.#pendingEvents, this.#pendingBytes, entry.bytes];
     for (let index = 0; index < source.changes.length; index++) {
+      if (
+        index > 0 &&
+        isTooLargeForLive(this.#pendingEvents - events, this.#pendingBytes - bytes, entry.bytes - entryBytes)
+      ) {
+        this.#deliverLater(entry);
+        break;
+      }
       const { key } = source.changes[index]!;
       const exact = this.#exact.get(key);
       if (exact !== undefined) for (const group of exact) this.#queue(group, entry, index);
@@ -180,6 +199,19 @@ export class WatchHub implements StreamHub {
     }
     this.#tail.push(entry);
     if (this.#pendingEvents > pendingEventsMax || this.#pendingBytes > pendingBytesMax) this.flush();
+  }
+
+  /** Takes back the events that were queued for a revision, and lets its watchers fall behind. */
+  #deliverLater(entry: RevisionEvents): void {
+    const { revision, changes } = entry;
+    for (const { pending } of this.#dirty) while (pending.at(-1)?.revision === revision) pending.pop();
+    this.#dirty = this.#dirty.filter(({ pending }) => pending.length > 0);
+    this.#pendingEvents = this.#pendingBytes = 0;
+    this.flush();
+    for (const group of groupsWatching(this.#groups.values(), changes))
+      for (const watcher of group.synced) if (watcher.floor <= revision) this.#fallBehind(watcher, revision);
+    this.#large = entry;
+    this.#wake();
   }
 
   /** Advances the hub to `revision` without events. Used for revisions that changed no key. */
@@ -221,6 +253,7 @@ export class WatchHub implements StreamHub {
     this.flush();
     const reached = this.#revision + 1;
     this.#history = history;
+    this.#large = this.#loading = undefined;
     this.#revision = history.revision;
     this.#tail.restart(history.revision + 1);
     for (const group of this.#groups.values()) {
@@ -238,33 +271,48 @@ export class WatchHub implements StreamHub {
    */
   work(budget: Partial<WorkBudget> = {}): boolean {
     this.flush();
-    const lead = this.#nextLead();
-    if (lead !== undefined) this.#workFor(lead, budget);
+    const loading = this.#loading;
+    this.#loading = undefined;
+    const resumes = loading !== undefined && loading.lead.stream.unsynced.has(loading.lead);
+    const lead = resumes ? loading.lead : this.#nextLead();
+    if (lead !== undefined) this.#workFor(lead, budget, resumes ? loading.window : undefined);
     this.#awake = this.hasWork;
     return this.#awake;
   }
 
-  #workFor(lead: Watcher, budget: Partial<WorkBudget>): void {
-    const window = this.#scan(
-      lead.next,
-      budget.revisionsMax ?? scanRevisionsMax,
-      budget.bytesMax ?? scanBytesMax,
-    );
+  #workFor(lead: Watcher, budget: Partial<WorkBudget>, scanned: ScanWindow | undefined): void {
+    const window =
+      scanned ??
+      this.#scan(lead.next, budget.revisionsMax ?? scanRevisionsMax, budget.bytesMax ?? scanBytesMax);
     if (window === undefined) return this.#cancelCompacted(lead);
     let changes = 0;
     for (const entry of window.entries) changes += entry.changes.length;
     const share = Math.max(1, Math.floor(scanComparisonsMax / Math.max(1, changes)));
     const fed = this.#gather(lead, window.next, Math.min(budget.watchersMax ?? scanWatchersMax, share));
     const shared = new Map<Group, SharedBatch>();
-    for (const watcher of fed) this.#feed(watcher, window, shared);
+    for (const watcher of fed) {
+      const unfinished = this.#feed(watcher, window, shared);
+      if (unfinished === undefined) continue;
+      if (unfinished.bytes > this.#revisionBytesMax) {
+        this.#remove(watcher);
+        this.#answer(watcher.stream, watcher.id, { canceled: true, reason: revisionTooLarge });
+      } else this.#loading = { lead: watcher, window };
+      break;
+    }
     this.#tail.trim();
   }
 
   /** Periodic work: frees memory, and sends the progress notifications that are due at this monotonic time. */
   tick(nowMs: number): void {
     // The tail caches recent revisions for watchers that are behind. If no watcher is behind, free its memory.
-    if (this.#tail.size > 0 && this.#dirty.length === 0 && this.stats.catchingUp === 0)
+    if (
+      (this.#tail.size > 0 || this.#large !== undefined) &&
+      this.#dirty.length === 0 &&
+      this.stats.catchingUp === 0
+    ) {
       this.#tail.restart(this.#revision + 1);
+      this.#large = undefined;
+    }
     if (nowMs < this.#progressDueAtMs) return;
     this.flush();
     let dueAtMs = Infinity;
@@ -477,7 +525,8 @@ export class WatchHub implements StreamHub {
 
   /** True when the next revision that the watcher needs was compacted and is not in memory either. */
   #isLost(watcher: Watcher): boolean {
-    return watcher.next < this.#history.compactedRevision && watcher.next < this.#tail.from;
+    const { next } = watcher;
+    return next < this.#history.compactedRevision && next < this.#tail.from && next !== this.#large?.revision;
   }
 
   /** Reads the changes from revision `from` on, up to the limits. Undefined when `from` was compacted. */
@@ -490,14 +539,15 @@ export class WatchHub implements StreamHub {
       const complete = last === undefined || last === this.#tail.newest;
       return { from, entries, next: complete ? this.#revision + 1 : last.revision + 1 };
     }
+    const large = this.#large;
+    if (large?.revision === from) return { from, entries: [large], next: from + 1 };
     try {
-      const read = this.#history.changes(from, this.#revision, revisionsMax, bytesMax);
+      const to = large !== undefined && large.revision > from ? large.revision - 1 : this.#revision;
+      const read = this.#history.changes(from, to, revisionsMax, bytesMax);
       assert(read.next > from, `history made no progress from revision ${from}`);
-      return {
-        from,
-        entries: read.revisions.map((source) => new RevisionEvents(source, this.#history)),
-        next: Math.min(read.next, this.#revision + 1),
-      };
+      const entries = read.revisions.map((source) => new RevisionEvents(source, this.#history));
+      this.#large = entries.find(({ bytes }) => bytes > joinedBytesMax) ?? large;
+      return { from, entries, next: Math.min(read.next, this.#revision + 1) };
     } catch (error) {
       if (isRefusal(error, "compacted")) return undefined;
       throw error;
@@ -520,7 +570,8 @@ export class WatchHub implements StreamHub {
     return fed;
   }
 
-  #feed(watcher: Watcher, window: ScanWindow, shared: Map<Group, SharedBatch>): void {
+  /** Sends a watcher its events in `window`. If previous values of a revision are still to be read, returns that one. */
+  #feed(watcher: Watcher, window: ScanWindow, shared: Map<Group, SharedBatch>): RevisionEvents | undefined {
     const { stream, group } = watcher;
     // Sending to another watcher on the same stream may just have paused the stream.
     if (stream.paused) return;
@@ -529,7 +580,9 @@ export class WatchHub implements StreamHub {
     // Watchers with the same group and the same next revision need the same events, so collect them only once.
     let batch = shared.get(group);
     if (batch === undefined || batch.position !== position) {
-      batch = { position, ...eventsFrom(window, group.interest, position), message: undefined, id: 0n };
+      const found = eventsFrom(window, group.interest, position);
+      if (found instanceof RevisionEvents) return found;
+      batch = { position, ...found, message: undefined, id: 0n };
       shared.set(group, batch);
     }
     watcher.next = batch.next;
@@ -674,20 +727,24 @@ interface SharedBatch {
 /**
  * Returns the events in `window` that match `interest`, starting at revision `from`. Stops after `scanBytesMax` bytes
  * of events. `window` has a size limit too, but that limit does not count the previous values (`prev_kv`) added here.
+ * If one step cannot read those of the first revision with events, returns that revision. It caches what was read.
  */
 function eventsFrom(
   window: ScanWindow,
   interest: Interest,
   from: Revision,
-): Pick<SharedBatch, "events" | "next"> {
+): Pick<SharedBatch, "events" | "next"> | RevisionEvents {
   const events: PendingEvent[] = [];
   let bytes = 0;
   for (const entry of window.entries) {
     if (entry.revision < from) continue;
     if (bytes > scanBytesMax) return { events, next: entry.revision };
+    const [earlier, entryBytes] = [events.length, entry.bytes];
     for (let index = 0; index < entry.changes.length; index++) {
       const change = entry.changes[index]!;
       if (!wantsKey(interest, change.key) || !wantsType(interest, change)) continue;
+      if (entry.bytes - entryBytes > liveLoadedBytesMax)
+        return earlier === 0 ? entry : { events: events.slice(0, earlier), next: entry.revision };
       const event = { revision: entry.revision, bytes: entry.event(index, interest.previous) };
       events.push(event);
       bytes += event.bytes.length;
@@ -707,7 +764,10 @@ function payloadOf(
     chunks.push(event.bytes);
     bytes += event.bytes.length;
   }
-  return { chunks: join && chunks.length > 1 ? [Buffer.concat(chunks)] : chunks, bytes };
+  return {
+    chunks: join && chunks.length > 1 && bytes <= joinedBytesMax ? [Buffer.concat(chunks)] : chunks,
+    bytes,
+  };
 }
 
 /** Splits events into fragments smaller than `bytesMax`. An event that is too large gets a fragment of its own. */
