@@ -6,6 +6,7 @@ import { spawnSync } from "node:child_process";
 import { accessSync, constants, mkdirSync } from "node:fs";
 import { homedir } from "node:os";
 import { join, resolve } from "node:path";
+import { type DirectoryLock, DirectoryLockedError, lockDirectory } from "../../src/storage/lock";
 
 /** The root of the repository. */
 export const repositoryDir = resolve(import.meta.dir, "../..");
@@ -64,6 +65,25 @@ export function writableCacheDir(): string {
   return found;
 }
 
+/** Runs `install` while no other test process installs anything. */
+export function exclusively<Result>(install: () => Result): Result {
+  for (;;) {
+    let lock: DirectoryLock;
+    try {
+      lock = lockDirectory(writableCacheDir());
+    } catch (error) {
+      if (!(error instanceof DirectoryLockedError)) throw error;
+      Bun.sleepSync(200);
+      continue;
+    }
+    try {
+      return install();
+    } finally {
+      lock.release();
+    }
+  }
+}
+
 let aptListsFresh = false;
 
 /**
@@ -82,9 +102,13 @@ export function ensureDebianProgram(program: string, packageName: string): strin
   const env = { DEBIAN_FRONTEND: "noninteractive" };
   progress(`installing ${packageName} with apt-get`);
   try {
-    if (!aptListsFresh) runToEnd([...asRoot, "apt-get", "update", "-qq"], { env });
-    aptListsFresh = true;
-    runToEnd([...asRoot, "apt-get", "install", "-y", "-qq", "--no-install-recommends", packageName], { env });
+    exclusively(() => {
+      if (!aptListsFresh) runToEnd([...asRoot, "apt-get", "update", "-qq"], { env });
+      aptListsFresh = true;
+      runToEnd([...asRoot, "apt-get", "install", "-y", "-qq", "--no-install-recommends", packageName], {
+        env,
+      });
+    });
   } catch (error) {
     throw new Error(`${advice}; installing it failed: ${String(error)}`, { cause: error });
   }

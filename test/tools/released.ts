@@ -4,7 +4,7 @@
  */
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
-import { cacheDirs, progress, repositoryDir, runToEnd, writableCacheDir } from "./install";
+import { cacheDirs, exclusively, progress, repositoryDir, runToEnd, writableCacheDir } from "./install";
 
 /** Commit and newest feature level of each release. 0.2.0 prints its version as 0.1.0. */
 export const releases = {
@@ -67,6 +67,6 @@ export function ensureReleased(release: Release): string {
   if (found !== undefined) return found;
   const target = join(writableCacheDir(), name);
   mkdirSync(writableCacheDir(), { recursive: true });
-  build(released, target);
+  exclusively(() => existsSync(target) || build(released, target));
   return target;
 }

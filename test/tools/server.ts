@@ -74,9 +74,12 @@ export async function freePorts(count: number): Promise<number[]> {
   return ports;
 }
 
-/** These ports are below the range that the system uses for outgoing connections, which could take them. */
-const lowestFreePort = 12_000;
-const freePortCount = 20_000;
+/**
+ * These ports are below the range that the system uses for outgoing connections, which could take them. Each of the two
+ * lanes of `test/run.ts` gets half of them.
+ */
+const freePortCount = 10_000;
+const lowestFreePort = 12_000 + freePortCount * Number(process.env["TEST_LANE"] || Math.round(Math.random()));
 /** A random start, so that tests in other processes use other ports. */
 let nextPort = Math.floor(Math.random() * freePortCount);
 
