@@ -1,6 +1,7 @@
 /** Every source of credentials here is a file, a script or a mock on loopback. */
 import { describe, expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";
+import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { scratchDir } from "../../../test/tools/server";
 import { checkS3Access, s3AccessProvider } from "./s3-access";
@@ -38,6 +39,15 @@ test.each([
     sessionToken: "",
   });
 });
+
+test("a credentials file that hangs does not block the event loop", async () => {
+  const credentialsFile = join(directory, "pipe");
+  expect(Bun.spawnSync(["mkfifo", credentialsFile]).exitCode).toBe(0);
+  const access = s3AccessProvider({ ...settings, credentialsFile }, {})();
+  expect(await Promise.race([access, Bun.sleep(10)])).toBeUndefined();
+  await writeFile(credentialsFile, profiles);
+  expect(await access).toMatchObject({ accessKeyId: "a" });
+}, 60_000);
 
 test("incomplete settings are rejected", async () => {
   expect(() => checkS3Access(withFile(profiles), { AWS_PROFILE: "other" })).toThrow("in the profile [other]");

@@ -149,7 +149,8 @@ describe("keys from Consul", () => {
       { LockIndex: 0, Key: "web/port", Flags: 0, Value: base64("8443"), ModifyIndex: 9 },
       { LockIndex: 0, Key: "web/", Flags: 0, Value: null, ModifyIndex: 8 },
     ];
-    for (const entries of [exported, fromApi]) {
+    const withQuotedFlags = exported.map((entry) => ({ ...entry, flags: "0" }));
+    for (const entries of [exported, fromApi, withQuotedFlags]) {
       expect(await texts(JSON.stringify(entries, undefined, "\t"))).toEqual(expected);
       expect(await doubt(JSON.stringify(entries))).toBeUndefined();
     }

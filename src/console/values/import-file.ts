@@ -120,10 +120,8 @@ class Found {
     }
     this.#anyValue = true;
     // `consul kv export` writes the first form, and Consul's HTTP API the second. Only the value is in base64.
-    if (typeof value["flags"] === "number")
-      return this.#consulEntry(value["key"], value["value"], value["flags"]);
-    if (typeof value["Flags"] === "number")
-      return this.#consulEntry(value["Key"], value["Value"], value["Flags"]);
+    if ("flags" in value) return this.#consulEntry(value["key"], value["value"], value["flags"]);
+    if ("Flags" in value) return this.#consulEntry(value["Key"], value["Value"], value["Flags"]);
     if (!["key", "key64", "value", "value64"].some((name) => name in value))
       throw new Problem("bad-body", 'The object has no fields "key" and "value".', {
         fix: 'Write one object for each key: {"key":"app/port","value":"5432"}.',
@@ -133,9 +131,9 @@ class Found {
     return { key: requiredKey(value), value: content };
   }
 
-  #consulEntry(key: unknown, value: unknown, flags: number): ImportedKey {
+  #consulEntry(key: unknown, value: unknown, flags: unknown): ImportedKey {
     this.#ofConsul = true;
-    this.#hasConsulFlags ||= flags !== 0;
+    this.#hasConsulFlags ||= Number(flags) !== 0;
     const bytes = base64Bytes(value);
     if (bytes === undefined) {
       throw new Problem("bad-body", '"value" is not base64, as Consul writes it beside "flags".', {
