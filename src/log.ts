@@ -207,7 +207,13 @@ export function loggerOver(outputs: readonly LogOutput[], options: LogOptions = 
       for (const output of outputs) if (output.isTerminal) output.write(text);
     },
     finish() {
-      for (const output of outputs) output.finish?.();
+      for (const output of outputs) {
+        output.finish?.();
+        const lost = output.losses?.take();
+        if (lost === undefined) continue;
+        put(output, lostLine(lost));
+        output.finish?.();
+      }
     },
   };
 }

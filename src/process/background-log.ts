@@ -6,10 +6,14 @@ import { finishTimeoutMs, waitingBytesMax } from "./line-writer";
 export type LogTarget =
   { readonly path: string; readonly rotation: LogRotation | undefined } | { readonly descriptor: number };
 
-/** The Worker's first message. `waiting[0]` is the length of the lines that were sent to it and are not written yet. */
+/**
+ * The Worker's first message. `waiting[0]` is the length of the lines that were sent to it and are not written yet.
+ * `failing[0]` is 1 if its last write failed.
+ */
 export interface LogSetup {
   readonly target: LogTarget;
   readonly waiting: Int32Array;
+  readonly failing: Int32Array;
 }
 
 /** The Worker reports each line that it has lost, and the first one that it writes after a loss (`lines` is 0). */
@@ -23,6 +27,7 @@ export class BackgroundLog implements LogOutput {
   readonly losses = new Losses();
   readonly #worker = new Worker(new URL("./log-worker.ts", import.meta.url), { smol: true });
   readonly #waiting = new Int32Array(new SharedArrayBuffer(4));
+  readonly #failing = new Int32Array(new SharedArrayBuffer(4));
   #isDropping = false;
 
   constructor(target: LogTarget) {
@@ -32,7 +37,7 @@ export class BackgroundLog implements LogOutput {
     });
     this.#worker.addEventListener("error", ({ message }) => this.losses.add(message));
     this.#worker.unref();
-    this.#send({ target, waiting: this.#waiting });
+    this.#send({ target, waiting: this.#waiting, failing: this.#failing });
   }
 
   write(text: string): void {
@@ -52,6 +57,8 @@ export class BackgroundLog implements LogOutput {
   finish(): void {
     const deadlineMs = performance.now() + finishTimeoutMs;
     while (Atomics.load(this.#waiting, 0) > 0 && performance.now() < deadlineMs) Bun.sleepSync(2);
+    // The Worker's report may not arrive before the process exits.
+    if (Atomics.load(this.#waiting, 0) === 0 && Atomics.load(this.#failing, 0) === 0) this.losses.over();
   }
 
   #send(message: LogSetup | string): void {

@@ -9,16 +9,13 @@ declare const self: Worker;
 
 /** Passes the losses on to the main thread, which counts them. */
 class ReportedLosses extends Losses {
-  #isFailing = false;
-
   override add(error: unknown, lines = 1): void {
-    this.#isFailing = true;
+    Atomics.store(setup.failing, 0, 1);
     report({ lines, error: messageOf(error) });
   }
 
   override over(): void {
-    if (this.#isFailing) report({ lines: 0, error: "" });
-    this.#isFailing = false;
+    if (Atomics.exchange(setup.failing, 0, 0) === 1) report({ lines: 0, error: "" });
   }
 }
 

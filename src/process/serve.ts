@@ -97,6 +97,8 @@ export async function serve(
     }, stopDeadlineMs).unref();
     server?.stop().then(
       () => {
+        // Reports lost log lines now, so that "stopped" is the last line.
+        log.finish();
         log.info("stopped");
         end(exitCode);
       },
