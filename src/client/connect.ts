@@ -8,6 +8,7 @@ import type { Place } from "./place";
 import { lookup } from "./names";
 import type { TlsOptions } from "./tls";
 import { handshakeOptions, serverProblem } from "./x509/handshake";
+import { coverProtocol } from "./x509/key-usage";
 
 export { isSecure, type Place, placeOf } from "./place";
 export type { Target } from "./fast-socket";
@@ -31,6 +32,7 @@ function leavingFrom(localAddress: string | undefined, host: string) {
 
 interface SecureSocketOptions {
   readonly localAddress?: string | undefined;
+  readonly protocol?: "h2" | "http/1.1";
   /** An open connection to the server through a proxy. */
   readonly tunnel?: Socket | undefined;
   /** Replaces the "error" event for a rejected certificate. The function must close the socket. */
@@ -45,7 +47,7 @@ export function openSecureSocket(
   place: Place,
   tls: TlsOptions,
   verified: () => void,
-  { localAddress, tunnel, rejected }: SecureSocketOptions = {},
+  { localAddress, tunnel, rejected, protocol = "h2" }: SecureSocketOptions = {},
 ): TLSSocket {
   const server =
     "path" in place
@@ -54,7 +56,7 @@ export function openSecureSocket(
   const socket = connectTls({
     ...server,
     ...(isIP(server.host) === 0 ? { servername: server.host } : {}),
-    ALPNProtocols: ["h2"],
+    ALPNProtocols: [protocol, coverProtocol],
     ...tls,
     ...handshakeOptions,
     ...(tunnel && { socket: tunnel }),

@@ -33,8 +33,9 @@ export async function openFastSocket(target: Target, handlers: Handlers) {
 }
 
 async function secured({ host, tls = { rejectUnauthorized: true } }: Target, handlers: Handlers) {
-  // Loaded here, because commands without TLS start faster without it.
+  // Loaded here, because commands without TLS start faster without them.
   const { handshakeOptions, serverProblem } = await import("./x509/handshake");
+  const { coverProtocol } = await import("./x509/key-usage");
   let isVerified = false;
   const socket: SocketHandler<undefined> = {
     ...handlers,
@@ -51,6 +52,8 @@ async function secured({ host, tls = { rejectUnauthorized: true } }: Target, han
       if (isVerified) void handlers.data?.(opened, chunk);
     },
   };
-  const ALPNProtocols = Buffer.from("\u0002h2");
+  const ALPNProtocols = Buffer.from(
+    ["h2", coverProtocol].map((name) => String.fromCodePoint(name.length) + name).join(""),
+  );
   return { socket, tls: { serverName: host, ...tls, ...handshakeOptions, ALPNProtocols } };
 }

@@ -5,7 +5,6 @@ import { Readable } from "node:stream";
 import { isSecure, openSecureSocket, openSocket, type Place, placeOf } from "./connect";
 import { readClientTls, type TlsOptions } from "./tls";
 
-const http1 = { ALPNProtocols: ["http/1.1"] };
 const statusesWithoutBody: ReadonlySet<number> = new Set([204, 205, 304]);
 /** A server that is silent for this long is given up, as by `fetch`. */
 const idleTimeoutMs = 300_000;
@@ -50,7 +49,7 @@ function connect(
     const socket =
       tls === undefined
         ? openSocket(place).once("connect", ready)
-        : openSecureSocket(place, { ...tls, ...http1 }, ready, { tunnel });
+        : openSecureSocket(place, tls, ready, { tunnel, protocol: "http/1.1" });
     const abort = (): void => void socket.destroy(signal!.reason as Error);
     signal?.addEventListener("abort", abort);
     socket.setTimeout(idleTimeoutMs, () => socket.destroy(new Error("the server stopped responding")));

@@ -20,7 +20,7 @@ export interface ClientTls {
   readonly insecureSkipVerify?: boolean | undefined;
   /** The name that the server's certificate must have. Default: the host being connected to. */
   readonly serverName?: string | undefined;
-  /** Set when one member connects to the peer port of another. */
+  /** Set when one member connects to the peer port of another, which accepts a cover (`x509/key-usage.ts`). */
   readonly isMember?: boolean;
 }
 
@@ -38,8 +38,6 @@ export interface TlsOptions {
   readonly serverName?: string;
   /** The name or IP address that the server's certificate must have. Default: the host being connected to. */
   readonly verifiedName?: string;
-  readonly isMember?: boolean;
-  readonly ALPNProtocols?: string[];
 }
 
 /** Loads the PEM files that `tls` names. On failure, throws an error that names the file. */
@@ -52,7 +50,6 @@ export function readClientTls(tls: ClientTls): TlsOptions {
     rejectUnauthorized: !insecureSkipVerify,
     ...(caFile !== undefined && { ca: readCaFile(caFile) }),
     ...(certFile !== undefined && readKeyPair(certFile, keyFile!, isMember).texts),
-    ...(isMember && { isMember }),
     ...(serverName !== undefined && { verifiedName: serverName }),
     // The server name is sent as SNI, which does not allow IP addresses.
     ...(serverName === undefined || isIP(serverName) !== 0 ? {} : { servername: serverName, serverName }),
@@ -75,7 +72,7 @@ interface KeyPair {
 }
 
 /** Reads a certificate chain and its key. On failure, throws an error that names the file and the cause. */
-export function readKeyPair(certFile: string, keyFile: string, isMember: boolean): KeyPair {
+export function readKeyPair(certFile: string, keyFile: string, withCover: boolean): KeyPair {
   const chain = readCertificates(certFile);
   const leaf = chain[0]!;
   const key = readPrivateKey(keyFile);
@@ -84,10 +81,10 @@ export function readKeyPair(certFile: string, keyFile: string, isMember: boolean
   }
   const type = key.asymmetricKeyType;
   // The runtime does not even load an ECDSA certificate that lacks the bit.
-  if (!isMember && type === "ec" && lacksDigitalSignature(leaf)) {
+  if (!withCover && type === "ec" && lacksDigitalSignature(leaf)) {
     throw new Error(`cannot use ${certFile}: it lacks the key usage digitalSignature; ${keyUsageFix}`);
   }
-  const cover = isMember && type !== "ed25519" ? coverFor(leaf, key) : "";
+  const cover = withCover && type !== "ed25519" ? coverFor(leaf, key) : "";
   const texts = {
     cert: cover + certificatesPem(chain),
     key: String(key.export({ type: "pkcs8", format: "pem" })),

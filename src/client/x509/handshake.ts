@@ -22,10 +22,10 @@ export interface SentCertificate {
   readonly issuerCertificate?: SentCertificate;
 }
 
-/** The certificates that the other side sent, its own first. `isMember` says that it is on a peer connection. */
+/** The certificates that the other side sent, its own first. See `key-usage.ts` for covers. */
 export function sentChain(
   first: SentCertificate | null | undefined,
-  isMember: boolean,
+  allowsCover: boolean,
 ): readonly Certificate[] | CertificateError {
   // A root certificate links to itself.
   const sent = new Set<SentCertificate>();
@@ -33,17 +33,17 @@ export function sentChain(
     if (sent.add(at).size === chainLengthMax) break;
   }
   const chain = parseChain([...sent].map(({ raw }) => raw!));
-  return chain instanceof CertificateError || !isMember ? chain : withoutCover(chain);
+  return chain instanceof CertificateError || !allowsCover ? chain : withoutCover(chain);
 }
 
 /** Why the server's certificate is rejected. Undefined if it is valid for `host`, or if `tls` turns the check off. */
 export function serverProblem(
   first: SentCertificate | null | undefined,
   host: string,
-  { rejectUnauthorized, ca, verifiedName = host, isMember = false }: TlsOptions,
+  { rejectUnauthorized, ca, verifiedName = host }: TlsOptions,
 ): CertificateError | undefined {
   if (!rejectUnauthorized) return undefined;
-  const chain = sentChain(first, isMember);
+  const chain = sentChain(first, true);
   if (chain instanceof CertificateError) return chain;
   return verifyChain(chain, { trust: trustStoreOf(ca), usage: "server", host: verifiedName });
 }

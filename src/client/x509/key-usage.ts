@@ -1,7 +1,7 @@
 /**
- * Lets members use peer certificates whose key usage lacks `digitalSignature`. Go ignores that extension, but the
+ * Lets members use certificates whose key usage lacks `digitalSignature`. Go ignores that extension, but the
  * runtime aborts a handshake whose first certificate lacks the bit. So such a member sends a self-signed cover
- * certificate for the same key first, and the other member drops it. The handshake proves possession of the key
+ * certificate for the same key first, and the other side drops it. The handshake proves possession of the key
  * either way, and the real certificate is verified as usual.
  */
 import { createPublicKey, type KeyObject } from "node:crypto";
@@ -9,6 +9,12 @@ import { signCertificate } from "../../certificate";
 import { type Certificate, keyUsageBit } from "./parse";
 
 export const keyUsageFix = "reissue it with keyUsage=digitalSignature,keyEncipherment";
+
+/**
+ * Keelson's clients list this among their ALPN protocols, to say that they understand a cover. It is never selected.
+ * Other clients get the real certificate first.
+ */
+export const coverProtocol = "keelson-cover";
 
 export function lacksDigitalSignature({ keyUsage }: Certificate): boolean {
   return keyUsage !== undefined && (keyUsage & keyUsageBit.digitalSignature) === 0;
@@ -29,7 +35,7 @@ export function coverFor(leaf: Certificate, key: KeyObject): string {
   );
 }
 
-/** Drops the first certificate of a member's chain if it is a cover for the second. */
+/** Drops the first certificate of a chain if it is a cover for the second. */
 export function withoutCover(chain: readonly Certificate[]): readonly Certificate[] {
   const [first, second] = chain;
   const isCovered =

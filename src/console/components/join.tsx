@@ -40,9 +40,8 @@ export function JoinCommands({
           </p>
         </NoticeBox>
       )}
-      {advice !== "" && <p class="muted">{advice}</p>}
       <Commands
-        title=""
+        title={advice}
         of={names.map((name) => ({
           tool: names.length > 1 ? name : "shell",
           text:

@@ -25,7 +25,7 @@ export function ownCertificateWarnings(
     const effect =
       kind === "peer"
         ? "it works between members, but client certificates like it are rejected"
-        : "etcdctl accepts it, but keelson's own commands and browsers do not, and client certificates like it are rejected";
+        : "etcdctl and keelson accept it, but some TLS libraries do not, and client certificates like it are rejected";
     warnings.push(`${file} lacks the key usage digitalSignature: ${effect}; ${keyUsageFix}`);
   }
   if (chain.some((one) => one.subject !== one.issuer && signatureProblem(one) !== undefined)) {

@@ -2,6 +2,7 @@
 import type { Socket } from "node:net";
 import { createServer, type Server, type TLSSocket } from "node:tls";
 import { sentChain } from "../../client/x509/handshake";
+import { coverProtocol } from "../../client/x509/key-usage";
 import type { Certificate } from "../../client/x509/parse";
 import { CertificateError, verifyChain } from "../../client/x509/verify";
 import {
@@ -51,6 +52,7 @@ export class TlsDoor {
   readonly #server: Server;
   readonly #secured: (socket: Socket) => void;
   #content: ReturnType<TlsFiles["current"]>;
+  #isCovered = false;
   readonly #waiting: Socket[] = [];
   /**
    * Client addresses by underlying TCP socket. Saved for logging, because a closed socket no longer has its address.
@@ -92,7 +94,9 @@ export class TlsDoor {
 
   #begin(socket: Socket): void {
     const content = this.#options.files.current();
-    if (content !== this.#content) {
+    const isCovered = content.coveredCert !== content.cert && offersCover(socket);
+    if (content !== this.#content || isCovered !== this.#isCovered) {
+      this.#isCovered = isCovered;
       this.#content = content;
       // `setSecureContext` replaces all options, so unchanged ones are passed too. Open connections are unaffected.
       this.#server.setSecureContext(this.#contextOptions());
@@ -104,7 +108,8 @@ export class TlsDoor {
 
   #contextOptions() {
     const { ciphers, minVersion, maxVersion } = this.#options.files.settings;
-    const { cert, key, ca } = this.#content;
+    const { key, ca } = this.#content;
+    const cert = this.#isCovered ? this.#content.coveredCert : this.#content.cert;
     return { cert, key, ...(ca && { ca }), ciphers, minVersion, maxVersion };
   }
 
@@ -166,6 +171,14 @@ export class TlsDoor {
     // `_parent` is Bun's undocumented reference from a TLS socket to its underlying TCP socket.
     return this.#clients.get((socket as { _parent?: object })._parent ?? socket) ?? socket;
   }
+}
+
+/** Looks into the ClientHello, which the listener has put back into the paused socket. */
+function offersCover(socket: Socket): boolean {
+  const hello = socket.read() as Buffer | null;
+  if (hello === null) return false;
+  socket.unshift(hello);
+  return hello.includes(coverProtocol);
 }
 
 /** The server name that the client sent (SNI), or "". */

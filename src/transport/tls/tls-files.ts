@@ -2,6 +2,7 @@
 import { readFileSync } from "node:fs";
 import { createSecureContext } from "node:tls";
 import { readKeyPair } from "../../client/tls";
+import { lacksDigitalSignature } from "../../client/x509/key-usage";
 import type { Certificate } from "../../client/x509/parse";
 import { certificatesPem, readCertificates } from "../../client/x509/pem";
 import { TrustStore, trustStoreOf } from "../../client/x509/trust-store";
@@ -16,6 +17,8 @@ import { revokedSerials } from "./revocation-list";
 /** The loaded contents of the certificate, key, CA and CRL files. */
 interface TlsContent {
   readonly cert: string;
+  /** For Keelson's clients. Differs from `cert` only if that needs a cover; see `client/x509/key-usage.ts`. */
+  readonly coveredCert: string;
   readonly key: string;
   readonly ca: string | undefined;
   /** The CAs that verify clients. Undefined if clients need no certificate. */
@@ -115,6 +118,7 @@ function read(settings: TlsSettings, kind: EndpointKind): TlsContent {
   };
   const isAlsoClient = kind === "peer" && outgoing === undefined && settings.needsClientCertificate;
   const texts = pair(certFile, keyFile, isAlsoClient ? ["server", "client"] : ["server"]);
+  const needsCover = kind === "client" && lacksDigitalSignature(own[0]!.chain[0]!);
   if (outgoing !== undefined) pair(outgoing.certFile, outgoing.keyFile, ["client"]);
   const ca =
     trustedCaFile === undefined
@@ -123,6 +127,7 @@ function read(settings: TlsSettings, kind: EndpointKind): TlsContent {
   if (ca !== undefined) noteExpiry(ca.file, ca.trust.anchors, Math.max);
   return {
     ...texts,
+    coveredCert: needsCover ? readKeyPair(certFile, keyFile, true).texts.cert : texts.cert,
     ca: ca && certificatesPem(ca.trust.anchors),
     trust: settings.needsClientCertificate ? (ca?.trust ?? trustStoreOf(undefined)) : undefined,
     warnings: settings.selfSigned ? [] : own.flatMap((one) => ownCertificateWarnings(one, kind, ca)),

@@ -20,6 +20,7 @@ import { KV, RangeRequestSchema } from "../../../src/proto/gen/etcd/rpc_pb";
 import { badCertificateNotice } from "../../../src/transport/tls/rejections";
 import { killAtExit } from "../../tools/children";
 import { ensureEtcd } from "../../tools/etcd";
+import { runToEnd } from "../../tools/install";
 import {
   freePorts,
   keelsonCommand,
@@ -276,6 +277,14 @@ describe.each([
       ).exited;
     expect(await put(ownFiles, "30s")).toBe(0);
     if (product === "etcd") return expect(await put(files, "30s")).toBe(0);
+    const flags = [
+      `--endpoints=${url(2)}`,
+      `--cacert=${saved(ca.pem)}`,
+      `--cert=${ownFiles.certFile}`,
+      `--key=${ownFiles.keyFile}`,
+    ];
+    for (const words of [["health"], ["ctl", "get", "a"]])
+      runToEnd([...keelsonCommand(), ...words, ...flags]);
     // The one difference: the runtime aborts the handshake of a client with such a certificate. The log gives the fix.
     const log = () => servers[0]!.log();
     expect(log()).toContain(`${files.certFile} lacks the key usage digitalSignature`);
