@@ -188,7 +188,7 @@ export const backupOperations: readonly Operation[] = [
     write: "local",
     query: { destination: destinationParameter, series: seriesParameter },
     answers: { 202: acceptedAnswer },
-    problems: ["bad-parameter", "not-found"],
+    problems: ["bad-parameter", "bad-request", "not-found"],
     examples: [
       {
         summary: "Verify the backups",
@@ -200,6 +200,8 @@ export const backupOperations: readonly Operation[] = [
     async handle(request, { backups, jobs }) {
       const destination = await destinationOf(request, backups);
       const { series } = request.query;
+      // Refuses an invalid or unreadable destination before there is a job.
+      await backups.list(destination, request.call());
       return accepted(
         jobs.start(verifyJobKind, request.call(), (job) => backups.verify(destination, series, job)),
       );
