@@ -1,5 +1,5 @@
 /** Runs test files in one `bun test` process, and removes their temporary files if they pass. */
-import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { chmodSync, closeSync, existsSync, mkdtempSync, openSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { repositoryDir } from "./install";
@@ -11,9 +11,11 @@ export interface TestProcess {
   readonly files: readonly string[];
   /** Further flags of `bun test`. */
   readonly flags: readonly string[];
+  /** Set if another process runs beside this one. Each lane has its own ports, and its output is printed at the end. */
+  readonly lane?: 0 | 1;
 }
 
-export async function runTestProcess({ name, files, flags }: TestProcess): Promise<Tally> {
+export async function runTestProcess({ name, files, flags, lane }: TestProcess): Promise<Tally> {
   // A short name, because the path of a Unix socket has at most 104 bytes.
   const scratch = mkdtempSync(join(tmpdir(), "keelson-"));
   // Some tests run programs as another user.
@@ -22,14 +24,26 @@ export async function runTestProcess({ name, files, flags }: TestProcess): Promi
   const paths = files.map((file) => resolve(repositoryDir, file));
   // Children of Bun.spawn inherit the environment from before `preload.ts` has changed it.
   const inherited = Object.entries(process.env).filter(([variable]) => !variable.startsWith("AWS_"));
+  // A file, because a process that a test leaves behind would keep a pipe open.
+  const log = join(scratch, "output.log");
+  const output = lane === undefined ? "inherit" : openSync(log, "a");
   const code = await Bun.spawn(
     [process.execPath, "test", ...flags, "--reporter=junit", `--reporter-outfile=${report}`, ...paths],
     {
       cwd: repositoryDir,
-      env: { ...Object.fromEntries(inherited), TMPDIR: scratch, AWS_EC2_METADATA_DISABLED: "true" },
-      stdio: ["ignore", "inherit", "inherit"],
+      env: {
+        ...Object.fromEntries(inherited),
+        TMPDIR: scratch,
+        AWS_EC2_METADATA_DISABLED: "true",
+        TEST_LANE: String(lane ?? ""),
+      },
+      stdio: ["ignore", output, output],
     },
   ).exited;
+  if (output !== "inherit") {
+    closeSync(output);
+    console.log(readFileSync(log, "utf8"));
+  }
 
   const tally = existsSync(report) ? tallyOf(readFileSync(report, "utf8")) : emptyTally();
   const refuse = (why: string, count = 1): void => {
