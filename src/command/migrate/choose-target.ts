@@ -1,9 +1,9 @@
 /** Selects how to write to the migration target. Refuses a target whose own data would be lost. */
 import { randomInt } from "node:crypto";
 import { wasRefused } from "../../client/grpc-client";
-import { hexId, type Revision } from "../../ids";
-import { hashOfKeys } from "./compare";
+import { hexId } from "../../ids";
 import { EtcdTarget, markOf } from "./etcd-target";
+import { hadSameKeys, revisionBeforeExpiry } from "./expired-copy";
 import { KeelsonTarget } from "./keelson-target";
 import { answerOf, type Store } from "./store";
 import type { Display, Target } from "./target";
@@ -41,17 +41,21 @@ export async function chooseTarget(
   if (found !== undefined && (isCopy || revision === 1))
     return new KeelsonTarget(store, clusterId, found, display);
   const mark = markOf(clusterId);
-  if (!isCopy && !overwrites && !(await store.leaseIds()).has(mark)) {
+  if (isCopy) return new EtcdTarget(store, source, mark, revision, display);
+  if (!overwrites && !(await store.leaseIds()).has(mark)) {
+    const common = await revisionBeforeExpiry(source, store, revision);
+    if (common !== undefined) return new EtcdTarget(store, source, mark, common, display);
     const keys = await store.count();
     if (keys > 0 || found !== undefined) {
       throw new Error(
         `--to: it has data of its own (${keys} keys, revision ${revision}); take a new cluster, or let --overwrite replace ` +
-          "its keys, which gives them new revisions",
+          "its keys, which gives them new revisions. If it was restored from a snapshot of the source, the source may have " +
+          "compacted that revision; restore a newer snapshot",
       );
     }
   }
-  if (!isCopy) display.say("the target gives its own revisions, and gets no history");
-  return new EtcdTarget(store, source, mark, isCopy ? revision : undefined, display);
+  display.say("the target gives its own revisions, and gets no history");
+  return new EtcdTarget(store, source, mark, undefined, display);
 }
 
 /**
@@ -69,13 +73,4 @@ async function isSame(source: Store, store: Store): Promise<boolean> {
   const isThere = (await source.leaseIds()).has(ID);
   await store.call("leaseRevoke", { ID });
   return isThere;
-}
-
-async function hadSameKeys(source: Store, store: Store, revision: Revision): Promise<boolean> {
-  try {
-    return (await hashOfKeys(source, revision, true)) === (await hashOfKeys(store, revision, true));
-  } catch (error) {
-    if (wasRefused(answerOf(error), "compacted", "futureRev", "corrupt")) return false;
-    throw error;
-  }
 }

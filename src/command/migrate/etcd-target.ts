@@ -30,11 +30,16 @@ export class EtcdTarget implements Target {
   revision: Revision;
   isExact: boolean;
   #hasCopied = false;
+  /**
+   * True while each revision of the source is replayed as one request. Even if the numbers differ, this keeps the
+   * target's revision from falling behind the source's.
+   */
+  #replaysEach: boolean;
   readonly #leases: LeaseKeeper;
 
   /**
-   * If the target starts as an exact copy of the source (as after a restore), `commonRevision` is the revision of
-   * that copy.
+   * If the target began as a copy of the source (as after a restore), `commonRevision` is a revision at which both had
+   * the same keys. Leases may have expired on the target since.
    */
   constructor(
     readonly store: Store,
@@ -45,6 +50,7 @@ export class EtcdTarget implements Target {
   ) {
     this.revision = commonRevision ?? 0;
     this.isExact = commonRevision !== undefined;
+    this.#replaysEach = this.isExact;
     this.#leases = new LeaseKeeper(store);
   }
 
@@ -55,16 +61,26 @@ export class EtcdTarget implements Target {
   async begin(): Promise<void> {
     await this.grant(new Map([[this.mark, BigInt(leaseTtlSecondsMax)]]));
     await this.grant(await ttlsOf(this.store, await this.store.leaseIds()));
+    await this.#leases.renewOrForget();
   }
 
   /** Copies the source's current keys. Only differences are written, so a rerun resumes an interrupted copy. */
   async copy(): Promise<void> {
     const isFirst = !this.#hasCopied;
     this.#hasCopied = true;
-    if (this.isExact && isFirst) return;
+    if (this.isExact && isFirst) {
+      // `begin` has stopped leases from expiring. Keys that were lost before that are written again.
+      if ((await this.store.revision()) === this.revision) return;
+      this.#loseRevisions("leases have expired on the target");
+      this.#replaysEach = true;
+      return this.#copyKeysAt(this.revision);
+    }
     this.#loseRevisions("the source has compacted revisions that the target lacks");
+    return this.#copyKeysAt(await this.source.revision());
+  }
+
+  async #copyKeysAt(revision: Revision): Promise<void> {
     const total = await this.source.count();
-    const revision = await this.source.revision();
     await this.display.during(
       "copying the keys",
       async (progress) => {
@@ -98,10 +114,11 @@ export class EtcdTarget implements Target {
 
   async apply(revisions: readonly Changes[]): Promise<void> {
     let at = 0;
-    while (this.isExact && at < revisions.length) {
+    while (this.#replaysEach && at < revisions.length) {
       const changes = revisions[at]!;
       const { modRevision } = changes[0]!;
-      if ((await this.#writeAsOne(changes)) === modRevision) at++;
+      const written = await this.#writeAsOne(changes);
+      if (written === modRevision || (!this.isExact && written !== undefined)) at++;
       else this.#loseRevisions(`revision ${modRevision} could not be repeated as it was`);
     }
     const newest = new Map(
@@ -143,6 +160,7 @@ export class EtcdTarget implements Target {
   #loseRevisions(reason: string): void {
     if (this.isExact) this.display.say(`${reason}: from here on the target gives its own revisions`);
     this.isExact = false;
+    this.#replaysEach = false;
   }
 
   async #keysOf(ID: LeaseId): Promise<Uint8Array[]> {
@@ -217,10 +235,10 @@ export class EtcdTarget implements Target {
 }
 
 /** The puts and deletes that turn `present` into `wanted`. Both are in key order. */
-async function* differences(
+export async function* differences(
   wanted: AsyncIterable<KeyValue>,
   present: AsyncIterator<KeyValue, undefined>,
-  seen: () => void,
+  seen = () => {},
 ): AsyncGenerator<KeyValue, void> {
   const next = async () => (await present.next()).value;
   const deleted = (kv: KeyValue): KeyValue => ({ ...kv, version: 0n, lease: 0n });

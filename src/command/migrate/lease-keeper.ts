@@ -45,10 +45,19 @@ export class LeaseKeeper {
 
   /** Renews every lease to its full TTL. Rejects if one has already expired. */
   async renewAll(): Promise<void> {
-    const ended = await this.#renew([...this.#leases.keys()]).catch((error: unknown) =>
+    const ended = await this.#renewEach();
+    if (ended.length > 0) throw new Error(`--to: ${ended.length} leases have ended there during the move`);
+  }
+
+  /** Renews every lease. Forgets those that have already expired, so that {@link grant} grants them again. */
+  async renewOrForget(): Promise<void> {
+    for (const id of await this.#renewEach()) await this.revoke(id);
+  }
+
+  #renewEach(): Promise<LeaseId[]> {
+    return this.#renew([...this.#leases.keys()]).catch((error: unknown) =>
       Promise.reject(this.store.failure(error)),
     );
-    if (ended > 0) throw new Error(`--to: ${ended} leases have ended there during the move`);
   }
 
   async #tick(): Promise<void> {
@@ -64,9 +73,9 @@ export class LeaseKeeper {
     this.#isRenewing = false;
   }
 
-  /** Sends a keep-alive for each lease. Resolves with the number of those that had already expired. */
-  async #renew(ids: LeaseId[]): Promise<number> {
-    let ended = 0;
+  /** Sends a keep-alive for each lease. Resolves with those that had already expired. */
+  async #renew(ids: LeaseId[]): Promise<LeaseId[]> {
+    const ended: LeaseId[] = [];
     while (ids.length > 0) {
       const [first, ...others] = ids.splice(0, renewalsPerStream);
       const signal = AbortSignal.any([this.store.signal, AbortSignal.timeout(renewTimeoutMs)]);
@@ -76,7 +85,7 @@ export class LeaseKeeper {
       for await (const { ID, TTL } of stream) {
         const lease = this.#leases.get(ID);
         if (lease !== undefined) lease.dueAtMs = performance.now() + lease.everyMs;
-        if (TTL <= 0n) ended++;
+        if (TTL <= 0n) ended.push(ID);
         if (++answers > others.length) break;
       }
     }

@@ -5,6 +5,9 @@ import type { GrpcClient } from "../../../src/client/grpc-client";
 import { SmallDisk } from "../../faults/disks";
 import { etcdFixture } from "../../fixtures/etcd/fixtures";
 import { startCluster } from "../../tools/cluster";
+import { ensureEtcd } from "../../tools/etcd";
+import { startEtcdFrom } from "../../tools/etcd-restore";
+import { runToEnd } from "../../tools/install";
 import { freePorts, scratchDir, startEtcd, startKeelson } from "../../tools/server";
 import { until } from "../../tools/until";
 import { bytes, hashOf, put, Stage, startWriters, valuesOf } from "./support";
@@ -189,4 +192,36 @@ test("leases outlast their TTL at a target until the move ends, also when its so
   await put(target, "mine");
   await until("the lease ends", async () => !(await holds(last)));
   expect(await holds(target)).toBe(false);
+});
+
+test("an etcd restored from the source catches up after its leases have expired, unless a client has written to it", async () => {
+  await using stage = new Stage();
+  const keelson = await stage.own(startKeelson());
+  const source = stage.client(keelson.url);
+  for (const key of ["kept", "deleted before"]) await put(source, key);
+  await source.call("leaseGrant", { ID: 1n, TTL: 600n });
+  await put(source, "held", "v", 1n);
+  await put(source, "newest");
+  await source.call("deleteRange", { key: bytes("deleted before") });
+  const file = `${keelson.dataDir}.db`;
+  runToEnd([(await ensureEtcd()).etcdctl, "--endpoints", keelson.url, "snapshot", "save", file]);
+  for (let round = 0; round < 10; round++) await put(source, "counter", String(round));
+  const [etcd, changed] = await Promise.all([stage.own(startEtcdFrom(file)), stage.own(startEtcdFrom(file))]);
+  const [target, other] = [stage.client(etcd.url), stage.client(changed.url)];
+  // etcd ends an expired lease with this same request.
+  for (const client of [target, other]) await client.call("leaseRevoke", { ID: 1n });
+  await other.call("deleteRange", { key: bytes("kept") });
+  expect(await stage.migrate("--from", keelson.url, "--to", changed.url, ...atOnce).refusal()).toContain(
+    "data of its own",
+  );
+
+  expect(await stage.migrate("--from", keelson.url, "--to", etcd.url, ...atOnce).result()).toMatchObject({
+    leases: 1,
+  });
+  expect(await valuesOf(target)).toEqual({ kept: "v", held: "v", newest: "v", counter: "9" });
+  expect(await target.call("leaseTimeToLive", { ID: 1n, keys: true })).toMatchObject({
+    grantedTTL: 600n,
+    keys: [bytes("held")],
+  });
+  expect((await hashOf(target)).revision).toBeGreaterThan((await hashOf(source)).revision);
 });
