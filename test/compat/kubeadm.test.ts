@@ -10,7 +10,7 @@ import { callMember } from "../../src/client/grpc-call";
 import { messageOf, refusals } from "../../src/errors";
 import { Auth, Cluster, Maintenance } from "../../src/proto/gen/etcd/rpc_pb";
 import { ensureEtcd } from "../tools/etcd";
-import { ensureDebianProgram, runToEnd } from "../tools/install";
+import { issueCertificate } from "../tools/kubernetes";
 import { freePorts, keelsonCommand, scratchDir, Server, type ServerKind } from "../tools/server";
 import { untilAnswered } from "../tools/until";
 
@@ -22,22 +22,6 @@ const tls = {
   certFile: join(pki, "client.crt"),
   keyFile: join(pki, "client.key"),
 };
-
-/** RSA with 2,048 bits, and the key in the form of PKCS #1. */
-function issue(file: string, name: string, ...extensions: readonly string[]): void {
-  const openssl = ensureDebianProgram("openssl", "openssl");
-  const path = join(pki, file);
-  const isAuthority = file === "ca";
-  const all = [
-    `basicConstraints=critical,CA:${isAuthority}`,
-    `keyUsage=critical,digitalSignature,keyEncipherment${isAuthority ? ",keyCertSign" : ""}`,
-    ...extensions,
-  ];
-  runToEnd([openssl, "genrsa", "-traditional", "-out", `${path}.key`, "2048"]);
-  const issuer = isAuthority ? "" : ` -CA ${pki}/ca.crt -CAkey ${pki}/ca.key`;
-  const request = `req -x509 -config /dev/null -days 365 -subj /CN=${name} -key ${path}.key -out ${path}.crt${issuer}`;
-  runToEnd([openssl, ...request.split(" "), ...all.flatMap((one) => ["-addext", one])]);
-}
 
 function call<Method extends DescMethodUnary>(
   url: string,
@@ -121,12 +105,12 @@ async function grow(kind: ServerKind, servers: Server[]) {
 }
 
 test("kubeadm grows three members and is answered as by etcd; its certificate is a user for REST and console", async () => {
-  issue("ca", "etcd-ca", "subjectAltName=DNS:etcd-ca");
-  issue("client", checker, "extendedKeyUsage=clientAuth");
+  issueCertificate(pki, "ca", "etcd-ca", "subjectAltName=DNS:etcd-ca");
+  issueCertificate(pki, "client", checker, "extendedKeyUsage=clientAuth");
   for (const node of nodes) {
     const names = `subjectAltName=DNS:${node},DNS:localhost,IP:127.0.0.1,IP:::1`;
     for (const use of ["server", "peer"])
-      issue(`${node}-${use}`, node, "extendedKeyUsage=serverAuth,clientAuth", names);
+      issueCertificate(pki, `${node}-${use}`, node, "extendedKeyUsage=serverAuth,clientAuth", names);
   }
   const servers: Server[] = [];
   try {

@@ -12,6 +12,7 @@ import guaranteesText from "../../../web/docs/guarantees.md" with { type: "text"
 import importExportText from "../../../web/docs/import-export.md" with { type: "text" };
 import installText from "../../../web/docs/install.md" with { type: "text" };
 import keysText from "../../../web/docs/keys.md" with { type: "text" };
+import kubeadmText from "../../../web/docs/kubeadm.md" with { type: "text" };
 import limitsText from "../../../web/docs/limits.md" with { type: "text" };
 import movingText from "../../../web/docs/moving.md" with { type: "text" };
 import runbooksText from "../../../web/docs/runbooks.md" with { type: "text" };
@@ -52,6 +53,7 @@ const topics: ReadonlyMap<string, { readonly text: MarkdownText; readonly about:
   ["service", { text: markdown(serviceText), about: "systemd, Kubernetes static pods, logs, monitoring." }],
   ["etcd", { text: markdown(etcdText), about: "What is the same, what is missing." }],
   ["moving", { text: markdown(movingText), about: "From etcd and back: in place, running, stopped." }],
+  ["kubeadm", { text: markdown(kubeadmText), about: "Migrating a running control plane from etcd." }],
   [
     "runbooks",
     { text: markdown(runbooksText), about: "Restoring, replacing and rolling back as with etcd." },

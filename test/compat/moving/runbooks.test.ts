@@ -11,7 +11,7 @@ import { runToEnd } from "../../tools/install";
 import { manualBlock } from "../../tools/manual";
 import { ensureReleased } from "../../tools/released";
 import { keelsonCommand, scratchDir, startEtcd, startKeelson } from "../../tools/server";
-import { until } from "../../tools/until";
+import { until, untilAnswered } from "../../tools/until";
 import { hashOf, placeFlags, plannedCluster, put, Stage, valuesOf } from "./support";
 
 setDefaultTimeout(120_000);
@@ -127,7 +127,7 @@ test("a replaced member names the directory to empty; the cluster then converts 
   const { header } = await stage.client(replaced.clientUrl).call("status", {});
   await replaced.stop();
   const change = (call: () => Promise<unknown>) =>
-    until("the change is accepted", () => call().then(Boolean, () => false), 60_000);
+    untilAnswered("the call succeeds", () => call().then(Boolean), 60_000);
   await change(() => client.call("memberRemove", { ID: header!.memberId }));
   rmSync(join(replaced.dataDir, "member"), { recursive: true, force: true });
   await change(() => client.call("memberAdd", { peerURLs: [replaced.peerUrl] }));
