@@ -6,6 +6,7 @@ import { join, resolve } from "node:path";
 import type { Disk } from "../ports";
 import { retiredNoteName, takenNoteName } from "../storage/etcd-files/taken-note";
 import { logExists } from "../storage/wal/open-log";
+import { forcedFileName } from "./data-directory";
 import { hasUnfinishedLog, type MemberPlaces, segmentPattern } from "./first-state";
 import { databaseName } from "./snapshots/generations";
 
@@ -16,7 +17,7 @@ const movedName = "previous.moved";
 
 const statePattern = /^state-\d+$/;
 /** Other files that describe the member or its state. Logs, certificates and saved snapshots stay in place. */
-const memberFiles = new Set(["join.json", "forced-new-cluster", "restores", takenNoteName, retiredNoteName]);
+const memberFiles = new Set(["join.json", forcedFileName, "restores", takenNoteName, retiredNoteName]);
 
 export function hasDatabase(dataDirectory: string, disk: Disk): boolean {
   const folders = disk.list(dataDirectory).filter((name) => statePattern.test(name));

@@ -9,6 +9,11 @@ const fileName = "start.reserve";
 /** The largest share of a disk that the reserve takes. */
 const shareMax = 1 / 32;
 
+/** Whether there is a reserve file, which shows that a member has run in the directory. */
+export function hasStartReserve(directory: string, disk: Disk): boolean {
+  return disk.list(directory).includes(fileName);
+}
+
 /** Called at startup. Deletes the reserve file in each directory that has less than `bytes` free. */
 export function releaseStartReserve(directories: Iterable<string>, bytes: number, disk: Disk): void {
   for (const directory of directories) {

@@ -1,9 +1,13 @@
 /** `keelson migrate --from-data-dir`: makes the data directory of a new member from that of a stopped etcd. */
 import { existsSync, readdirSync, realpathSync } from "node:fs";
+import { hasDatabase } from "../../member/previous-data";
+import { systemDisk } from "../../storage/disk";
 import { EtcdDirectory, newestOf } from "../../storage/etcd-files/directory";
+import { isFenced } from "../../storage/etcd-files/fence";
 import { directoryToDatabase } from "../../storage/etcd-files/replay";
 import { writeTakenNote } from "../../storage/etcd-files/taken-note";
 import { BadSnapshot, type Progress } from "../../storage/snapshot-file";
+import { hasStartReserve } from "../../storage/start-reserve";
 import { makeDataDirectory, type NewMember, type Restored } from "../snapshot/restore";
 
 export interface EtcdPlaces {
@@ -19,6 +23,7 @@ export async function migrateDirectory(
   member: NewMember,
   progress: Progress,
 ): Promise<Restored & { readonly from: string; readonly logEntries: number }> {
+  for (const path of places.directories) refuseOutdated(path);
   using opened = new DisposableStack();
   const directories = places.directories.map((path, at) =>
     opened.use(new EtcdDirectory(path, places.walDirectories[at])),
@@ -52,4 +57,16 @@ export async function migrateDirectory(
     isInPlace ? readdirSync(dataDirectory).filter(isForeign) : [],
   );
   return { from: newest.path, logEntries: newest.unapplied.length, ...made };
+}
+
+/** Throws if Keelson has run in the directory. Any files of etcd there lack the writes since then. */
+function refuseOutdated(path: string): void {
+  const disk = systemDisk();
+  if (!existsSync(`${path}/.`) || !hasDatabase(path, disk)) return;
+  // Earlier releases wrote no fence.
+  if (!isFenced(path) && !hasStartReserve(path, disk)) return;
+  throw new BadSnapshot(
+    `--from-data-dir: Keelson has run in ${path}, so etcd's files there are outdated. To copy the current data, start ` +
+      "that member and use keelson snapshot save",
+  );
 }

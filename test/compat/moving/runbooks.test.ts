@@ -27,6 +27,9 @@ test("etcd cannot start where an earlier release took over, or where Keelson beg
   const earlier = await stage.own(startKeelson({ dataDir, executable: ensureReleased("0.2.0") }));
   await put(stage.client(earlier.url), "since the takeover");
   await earlier.stop();
+  expect(
+    await stage.migrate("--from-data-dir", dataDir, "--data-dir", `${dataDir}.copy`).refusal(),
+  ).toContain("etcd's files there are outdated");
   const [upgraded, native] = await Promise.all([
     stage.own(startKeelson({ dataDir })),
     stage.own(startKeelson()),
