@@ -1,5 +1,14 @@
 import { expect, test } from "bun:test";
-import { cpSync, existsSync, mkdirSync, readdirSync, renameSync, rmSync, utimesSync } from "node:fs";
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  truncateSync,
+  utimesSync,
+} from "node:fs";
 import { join } from "node:path";
 import { etcdFixture } from "../../test/fixtures/etcd/fixtures";
 import { scratchDir } from "../../test/tools/server";
@@ -11,6 +20,7 @@ import { StateMachine } from "../state/state-machine";
 import { systemDisk } from "../storage/disk";
 import { EtcdDirectory } from "../storage/etcd-files/directory";
 import { isFenced, removeFence } from "../storage/etcd-files/fence";
+import { segmentsIn } from "../storage/etcd-files/log-records";
 import { openStateDatabase } from "../storage/sqlite";
 import { takeOverEtcd } from "./other-data";
 import { takeOver } from "./take-over";
@@ -45,6 +55,9 @@ async function restoreInto({ dataDirectory, walDirectory }: Options, bumpRevisio
     },
     () => {},
   );
+  // Reading the 64 MB of preallocated zeros again and again would take most of the time.
+  const [segment] = segmentsIn(elsewhere.walDirectory ?? join(elsewhere.dataDirectory, "member/wal"));
+  truncateSync(segment!.path, 4096);
   mkdirSync(dataDirectory, { recursive: true });
   rmSync(join(dataDirectory, "member"), { recursive: true, force: true });
   renameSync(join(elsewhere.dataDirectory, "member"), join(dataDirectory, "member"));

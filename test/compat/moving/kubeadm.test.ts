@@ -70,7 +70,7 @@ function request(url: string, init: RequestInit = {}): Promise<Response> {
 class Workload {
   readonly acknowledged: string[] = [];
   readonly watched: string[] = [];
-  longestPauseMs = 0;
+  readonly #acknowledgedAtMs: number[] = [];
   readonly #stopped = new AbortController();
   readonly #ended = new AbortController();
   readonly #writing = this.#write();
@@ -89,23 +89,24 @@ class Workload {
     await until("writes succeed", () => this.acknowledged.length >= goal, patienceMs);
   }
 
+  /** The longest time between two acknowledged writes so far. It is only printed. */
+  get longestPauseMs(): number {
+    const times = this.#acknowledgedAtMs;
+    return Math.max(...times.slice(1).map((atMs, at) => atMs - times[at]!));
+  }
+
   stopWriting(): Promise<void> {
     this.#stopped.abort();
     return this.#writing;
   }
 
   async #write(): Promise<void> {
-    for (
-      let count = 0, lastMs = performance.now();
-      !this.#stopped.signal.aborted;
-      count++, await Bun.sleep(25)
-    ) {
+    for (let count = 0; !this.#stopped.signal.aborted; count++, await Bun.sleep(25)) {
       const body = JSON.stringify({ metadata: { name: `map-${count}` }, data: { count: String(count) } });
       const answer = await request(configMaps, { method: "POST", body }).catch(() => undefined);
       if (answer?.status !== 201) continue;
       this.acknowledged.push(versionOf((await answer.json()) as ConfigMap));
-      this.longestPauseMs = Math.max(this.longestPauseMs, performance.now() - lastMs);
-      lastMs = performance.now();
+      this.#acknowledgedAtMs.push(performance.now());
     }
   }
 
@@ -194,7 +195,6 @@ test("a kubeadm cluster migrates as the manual says, without a lost write or a r
   await migration.says("press Enter");
   await workload.more();
   for (const node of nodes) expect(await node.probe(12381, "/livez")).toBe(true);
-  workload.longestPauseMs = 0;
   let sinceMs = performance.now();
   const lap = (step: string) => {
     const fromMs = sinceMs;
