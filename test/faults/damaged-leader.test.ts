@@ -42,6 +42,9 @@ test("a leader that finds damage during a backup hands over and fails its health
       "a backup",
       ({ newest, problem }) => newest?.revision === "3" && !problem,
     );
+    expect(await (await fetch(`${other}/api/v1/overview`)).json()).toMatchObject({
+      verdict: { kind: "degraded", sentence: `The database of ${leader.name} is damaged.` },
+    });
   } finally {
     await cluster.kill();
   }

@@ -15,6 +15,7 @@ export const verdictCauses = [
   "alarm",
   "restore",
   "stalled",
+  "damaged",
   "requests-failing",
   "clients-rejected",
 ] as const;
@@ -43,6 +44,7 @@ export interface JudgedMember {
   /** The age of the oldest committed entry that the member has not applied yet. */
   readonly lagMs?: number | undefined;
   readonly diskFreeBytes?: number | undefined;
+  readonly isDamaged?: boolean | undefined;
   readonly isDiskFull?: boolean | undefined;
   readonly databaseBytes?: number | undefined;
   readonly quotaBytes?: number | undefined;

@@ -89,6 +89,7 @@ export const MemberStatusShape = Type.Object({
   /** The time over which the growth was measured. Absent while it is not known. */
   growthSpanMs: Type.Optional(Type.Number()),
   diskFreeBytes: Type.Optional(Type.Number()),
+  isDamaged: Type.Optional(Type.Boolean()),
   isDiskFull: Type.Optional(Type.Boolean()),
   stall: Type.Optional(Type.Object({ cause: oneOf(...stallCauses), seconds: Type.Number() })),
   logBytes: Type.Number(),
@@ -400,6 +401,7 @@ export class OwnStatus {
       ...present("growthBytesPerDay", this.#growth()?.bytesPerDay || undefined),
       ...present("growthSpanMs", this.#growth()?.spanMs),
       ...present("diskFreeBytes", measures.diskFreeBytes()),
+      isDamaged: member.damage.current !== undefined,
       isDiskFull: member.space.isShort || member.isStuck,
       ...present("stall", member.stalls.current),
       logBytes: member.counters().logBytes,

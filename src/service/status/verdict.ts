@@ -181,6 +181,16 @@ function judgeStarted({
   if (backupOverdue === true && backupProblem !== "unrestorable")
     dangers.push("The scheduled backup is overdue.");
   else if (backupProblem !== undefined) dangers.push(backupProblemTexts[backupProblem]);
+  const damaged = members.filter((member) => isFresh(member) && member.isDamaged === true);
+  if (damaged.length > 0) {
+    const sentence = `The database of ${named(damaged)} is damaged.`;
+    const fix =
+      members.length > damaged.length
+        ? "Check the disk, then remove the member and add it again with an empty data directory."
+        : "Check the disk, then restore a backup. A member with a damaged database does not start again.";
+    const obstacle = { cause: "damaged", word: words.degraded, sentence, reasons: [fix] } as const;
+    return obstructed("degraded", obstacle, [...reasons, ...dangers]);
+  }
   const stall = stallOf(answering);
   if (stall !== undefined)
     return obstructed("degraded", { ...stall, word: words.degraded }, [...reasons, ...dangers]);
