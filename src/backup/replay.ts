@@ -93,20 +93,32 @@ export async function buildDatabase(
   if (plan.segments.length === 0) return plan.backup;
   using database = openStateDatabase(path);
   database.run("PRAGMA wal_autocheckpoint = 10000");
-  raiseAlarms(database, plan.backup);
-  const state = StateMachine.open(database);
-  observe(state);
-  await replay(state, store, plan, step(2), observe);
+  const state = await replayOnto(database, store, plan, step(2), observe);
   const { revision, appliedIndex } = state;
-  if (revision !== (plan.point.revision ?? revision)) {
-    throw new BackupError(
-      "missing",
-      `${store.destination} cannot restore revision ${plan.point.revision}: its archived log breaks off at revision ${revision}`,
-    );
-  }
   state.close();
   database.run("PRAGMA wal_checkpoint(TRUNCATE)");
   return { revision, appliedIndex };
+}
+
+/** Replays the plan's log segments onto a database with the state of its backup. */
+export async function replayOnto(
+  database: Database,
+  store: Store,
+  plan: RestorePlan,
+  progress: ReportProgress,
+  observe: (state: StateMachine) => void = () => {},
+): Promise<StateMachine> {
+  raiseAlarms(database, plan.backup);
+  const state = StateMachine.open(database);
+  observe(state);
+  if (plan.segments.length > 0) await replay(state, store, plan, progress, observe);
+  if (state.revision !== (plan.point.revision ?? state.revision)) {
+    throw new BackupError(
+      "missing",
+      `${store.destination} cannot restore revision ${plan.point.revision}: its archived log breaks off at revision ${state.revision}`,
+    );
+  }
+  return state;
 }
 
 /**

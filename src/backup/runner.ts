@@ -146,7 +146,8 @@ export class Runner {
   }
 
   #needsBackup(progress: Progress): boolean {
-    return this.#due(progress) !== undefined || lossOf(progress) !== undefined;
+    // A failed backup outside the schedule is repeated too. Otherwise its error would stay until the next run.
+    return (this.#due(progress) ?? lossOf(progress) ?? progress.backupProblem) !== undefined;
   }
 
   async #runDue(): Promise<void> {

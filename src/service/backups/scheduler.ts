@@ -152,7 +152,7 @@ export class Scheduler {
       state,
       log: member.log,
       yield: () => member.yield(),
-      wallMs: () => member.logTimeMs(),
+      wallMs: () => Math.floor(member.logTimeMs()),
       monotonicMs: () => clock.monotonicMs(),
       isCurrent: () =>
         member.isLeader &&
