@@ -215,6 +215,7 @@ export class ClusterStatus {
           pace: status?.pace,
           isDiskFull: status?.isDiskFull,
           stall: status?.stall,
+          recent: status?.recent,
           isDamaged: status?.isDamaged,
         })),
       },
