@@ -3,7 +3,7 @@ import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { fromBinaryString, toBinaryString } from "../../src/bytes";
 import type { RefusalName } from "../../src/errors";
 import type { RequestOp } from "../../src/proto/gen/etcd/rpc_pb";
-import { type Command, CommandSchema } from "../../src/proto/gen/keelson/command_pb";
+import { type Command, CommandSchema, type RecordChange } from "../../src/proto/gen/keelson/command_pb";
 import type { KvModel, ModelResult, ModelVersion } from "./kv-model";
 import { within } from "./rules";
 
@@ -18,6 +18,8 @@ export class SafeguardsModel {
   readonly moments = new Map<string, number>();
   readonly pending = new Map<number, Pending>();
   rolledBack = 0;
+  /** The record versions that a conditional change has replaced. */
+  readonly #replaced = new Set<string>();
 
   constructor(readonly keys: KvModel) {}
 
@@ -29,12 +31,23 @@ export class SafeguardsModel {
       : (outcome ?? { kind: "other", revision });
   }
 
+  /** A writer has read the version that it expects. So the condition fails only if another change has used it first. */
+  #changeRecord({ kind, name, value, ifVersion }: RecordChange): RefusalName | undefined {
+    const idOf = (version: bigint) => `${kind} ${name} ${version}`;
+    if (ifVersion === undefined) return undefined;
+    if (this.#replaced.has(idOf(ifVersion))) return "recordChanged";
+    this.#replaced.add(idOf(ifVersion));
+    if (value === undefined) this.#replaced.delete(idOf(0n));
+    return undefined;
+  }
+
   #apply(command: Command): ModelResult | RefusalName | undefined {
     const { keys } = this;
     const { case: kind, value } = command.operation;
     switch (kind) {
       case "record":
         if (value.kind === "moment") return this.moments.delete(value.name) ? undefined : "recordChanged";
+        if (value.kind !== "protected") return this.#changeRecord(value);
         if (value.value === undefined) this.prefixes.delete(value.name);
         else this.prefixes.add(value.name);
         return undefined;

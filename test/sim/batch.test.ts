@@ -66,6 +66,10 @@ test("100 seeds of a virtual minute keep every promise, and what they should mee
     "consensus: installs",
     "consensus: configurationChanges",
     "hash check: overtaken by a compaction",
+    "backup: hangs",
+    "backup: clock jumps",
+    "backup: restored by revision",
+    "backup: restored by time",
     "lease: expired",
     "lease: ignored",
     "lease: handedOver",
@@ -99,6 +103,8 @@ const quick = [
   "applied-index-apart-from-rows",
   "watch-resumes-late",
   "hash-awaited-late",
+  "log-time-jumps",
+  "backup-folder-without-timeout",
   "progress-before-queued-events",
 ];
 

@@ -68,6 +68,8 @@ export class SimulatedHost {
   id: MemberId | undefined;
   member: Member | undefined;
   services: Services | undefined;
+  /** The clock of this life. */
+  clock: Clock | undefined;
   /** The number of starts so far. */
   life = 0;
   state: "down" | "starting" | "up" = "down";
@@ -196,6 +198,7 @@ export class SimulatedHost {
       },
       defer: (callback) => clock.after(this.options.turnMs, () => this.enter(life, callback)),
     };
+    this.clock = memberClock;
     return {
       clock: memberClock,
       rng: this.#rng.fork(1_000 + life),

@@ -121,6 +121,8 @@ export interface SimulationOptions {
   readonly safeguards: boolean;
   /** Whether the leader checks the members' hashes often, and compactions overtake these checks. */
   readonly hashChecks: boolean;
+  /** Whether backups are taken and the log is archived, to a destination with faults of its own. */
+  readonly backups: boolean;
   readonly workload: WorkloadOptions;
 }
 
@@ -211,6 +213,8 @@ export function drawOptions(seed: number, seconds: number, overrides: Overrides 
     users: new SeededRng(seed).fork(81).below(3) === 0,
     safeguards: new SeededRng(seed).fork(93).below(3) === 0,
     hashChecks: new SeededRng(seed).fork(195).below(4) === 0,
+    // Members of the first release cannot store a schedule.
+    backups: faults.upgrade === undefined && new SeededRng(seed).fork(216).below(5) === 0,
     workload: {
       operationsPerSecond: 320 + rng.below(60),
       clients: pick([16, 32, 64, 128]),

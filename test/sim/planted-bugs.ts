@@ -456,6 +456,32 @@ export const plantedBugs: readonly PlantedBug[] = [
     ],
   },
   {
+    name: "log-time-jumps",
+    what: "entries and archived segments are dated by a wall clock that has jumped, so a restore to a time is wrong",
+    seed: 10,
+    needs: ({ backups, faults }) => backups && faults.wallClock === undefined,
+    patches: [
+      {
+        file: "src/member/log-clock.ts",
+        find: "if (Math.abs(wallMs - expectedMs) > toleranceMs) return Math.floor(expectedMs);",
+        replace: "",
+      },
+    ],
+  },
+  {
+    name: "backup-folder-without-timeout",
+    what: "an operation on a hung backup folder waits for ever, so the status stays green",
+    seed: 51,
+    needs: ({ backups }) => backups,
+    patches: [
+      {
+        file: "src/backup/stores/folder-store.ts",
+        find: "await Promise.race([operation(session.helper), timeout.promise]);",
+        replace: "await (cancel(), operation(session.helper));",
+      },
+    ],
+  },
+  {
     name: "snapshot-offered-without-end",
     what: "a leader offers what its consensus has cut behind, over and over; found by this simulator",
     seed: 5,

@@ -14,6 +14,7 @@ import { setRandomSeed } from "bun:jsc";
 import { SeededRng } from "../../src/rng";
 import { LogFullError } from "../../src/storage/wal/errors";
 import { checkByRevision } from "../check/by-revision";
+import { SimulatedBackups } from "./backups";
 import { VirtualClock } from "./clock";
 import { Faults } from "./faults";
 import { frequentHashChecks, HashChecks } from "./hash-checks";
@@ -105,6 +106,7 @@ export class Simulation {
   readonly #clientRng: SeededRng;
   readonly #traceLine: ((line: string) => void) | undefined;
   readonly #recorder: Recorder | undefined;
+  readonly #backups: SimulatedBackups | undefined;
   readonly #hashChecks: HashChecks | undefined;
   /** The host whose event is being handled. */
   #current: SimulatedHost | undefined;
@@ -192,6 +194,7 @@ export class Simulation {
     // The recorded history must contain every compaction, so those runs get no extra ones.
     if (options.hashChecks && this.#recorder === undefined)
       this.#hashChecks = new HashChecks(new SeededRng(options.seed).fork(196), (error) => this.fail(error));
+    if (options.backups) this.#backups = new SimulatedBackups(this);
     this.#addFounders();
   }
 
@@ -406,6 +409,7 @@ export class Simulation {
     let sequence = 0n;
     if (this.#hasUsers) this.#actAsRoot(member);
     this.#hashChecks?.disturb(member);
+    this.#backups?.attach(host, member);
     member.propose = (operation, author) => {
       if (operation.case === "leaseRevoke" && operation.value.expiredInTerm !== 0n) {
         const { id, expiredInTerm } = operation.value;
@@ -660,6 +664,7 @@ export class Simulation {
       () => `P2: ${operation.description} took effect twice, at ${operation.step!.index} and ${step.index}`,
     );
     operation.step = step;
+    this.#backups?.judge.wrote(step, operation.calledAtMs);
     claim(
       operation.state !== "failed" || (step.written.length === 0 && step.outcome.kind === "refused"),
       () =>
@@ -681,10 +686,13 @@ export class Simulation {
       this.faults.start();
       if (this.#hasUsers) this.users.start();
       else if (this.options.safeguards && this.#recorder === undefined) this.safeguards.start();
+      this.#backups?.start();
       this.watchers.start();
       this.#compareHashes();
       this.#pass(this.options.seconds * 1_000 - this.clock.monotonicMs());
       this.#heal();
+      stopListening();
+      this.#backups?.judgeRestores();
     } catch (error) {
       const at = `at ${(this.clock.monotonicMs() / 1_000).toFixed(3)} s: `;
       violation = at + textOf(error);
@@ -794,6 +802,7 @@ export class Simulation {
   #heal(): void {
     this.trace(undefined, "everything heals");
     this.faults.stop();
+    this.#backups?.stopFaults();
     this.links.options = {
       delayMinMs: 0.2,
       delayMeanMs: 0.5,
@@ -828,6 +837,7 @@ export class Simulation {
     this.#pass(longestMs + 5_000, () => this.leases.leftOver().length === 0);
     const left = this.leases.leftOver();
     claim(left.length === 0, () => `P15: leases ${left} are not revoked though nobody renews them`);
+    this.#backups?.finish(() => this.#mustWrite(this.#belonging()[0]!));
     this.#mustCome("all members are at the same entry", () => this.#converged());
     this.#mustCome("watchers have seen everything", () => this.watchers.caughtUp);
     this.#mustCome("nobody waits", () =>
@@ -920,6 +930,7 @@ export class Simulation {
     add("users", this.users.counts);
     add("safeguards", this.safeguards.counts);
     add("hash check", this.#hashChecks?.counts ?? {});
+    add("backup", { ...this.#backups?.counts, ...this.#backups?.judge.counts });
     add("watch", this.watchers.counts);
     add("lease", this.leases.counts);
     add("history", this.#judged);

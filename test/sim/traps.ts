@@ -3,6 +3,7 @@
  * cannot depend on them unnoticed.
  */
 import * as fs from "node:fs";
+import * as zlib from "node:zlib";
 import { expect, spyOn } from "bun:test";
 
 function trap(name: string): () => never {
@@ -41,6 +42,8 @@ const files = [
   "fsync",
 ] as const;
 
+type Compress = (bytes: Uint8Array, options: zlib.ZlibOptions, done: zlib.CompressCallback) => void;
+
 function nothing(): void {}
 
 /**
@@ -63,6 +66,12 @@ export function setTraps(): () => void {
     ...files.map((name) =>
       spyOn(fs as unknown as Record<string, (...rest: unknown[]) => unknown>, name).mockImplementation(
         trap(`node:fs ${name}`),
+      ),
+    ),
+    // Compression would finish in another thread, at an unpredictable time.
+    ...(["gzip", "gunzip"] as const).map((name) =>
+      spyOn(zlib as unknown as Record<string, Compress>, name).mockImplementation((bytes, options, done) =>
+        done(null, zlib[`${name}Sync`](bytes, options)),
       ),
     ),
   ];
