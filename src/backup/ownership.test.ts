@@ -1,6 +1,10 @@
 import { expect, test } from "bun:test";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { BackupError } from "./backup-error";
-import { spansOf } from "./restore-plan";
+import { buildDatabase } from "./replay";
+import { planRestore, spansOf } from "./restore-plan";
 import { probe } from "./stores/checked";
 import { TestCluster } from "./test-support";
 
@@ -61,6 +65,25 @@ test.each(["backup", "archive", "check"])(
     );
   },
 );
+
+test("a log that two clusters wrote at the same time is not replayed as one history", async () => {
+  const { cluster, runner, schedule } = await started("1s");
+  const clone = cluster.clone();
+  const other = clone.elect(schedule);
+  cluster.put("original");
+  cluster.step = (what) => {
+    if (!what.startsWith("write")) return undefined;
+    // With these writes, the mixed history would end at the revision that the clone's segment names.
+    for (const key of ["clone 1", "clone 2"]) clone.put(key);
+    return other.archive(false);
+  };
+  cluster.apply(undefined);
+  await runner.archive(false);
+  const plan = planRestore("/memory", await cluster.contents(), {});
+  const folder = mkdtempSync(join(tmpdir(), "keelson-ownership-"));
+  const restored = buildDatabase(cluster.store, plan, join(folder, "state"), () => {});
+  await expect(restored.finally(() => rmSync(folder, { recursive: true }))).rejects.toThrow("two clusters");
+});
 
 test("another cluster's running upload is not removed as a leftover", async () => {
   const { cluster, runner, series } = await started("off");

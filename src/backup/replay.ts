@@ -157,6 +157,7 @@ async function replay(
   const cut = point.timeMs === undefined || untilIndex !== Infinity ? undefined : new TimeCut(point.timeMs);
   const all = [...segments, ...laterSegments];
   let [done, lastIndex] = [0, state.appliedIndex];
+  let previous: readonly ArchivedEntry[] = [];
   for await (const { segment, entries } of readSegments(store, all)) {
     if (cut !== undefined && done >= segments.length) cut.isReached = true;
     if (entries instanceof BackupError) {
@@ -168,6 +169,13 @@ async function replay(
       );
     }
     cut?.enter(segment);
+    if (cut?.isReached !== true && !agree(previous, entries)) {
+      throw new BackupError(
+        "damaged",
+        `${store.destination}/${pathOf(segment)} contradicts the segment before it: two clusters have written to this series; restore a backup with --backup, or choose another --series`,
+      );
+    }
+    if (entries.length > 0) previous = entries;
     for (const { index, term, data } of entries) {
       if (index <= lastIndex) continue;
       if (index > untilIndex || state.revision >= (point.revision ?? Infinity)) return;
@@ -191,6 +199,15 @@ async function replay(
       `${store.destination} cannot restore ${pointText(point)}: ${uncertaintyText(uncertain)}; choose one with --to-revision`,
     );
   }
+}
+
+/** Segments of successive leaders may overlap. They differ there only if one is from a copy of the cluster. */
+function agree(previous: readonly ArchivedEntry[], entries: readonly ArchivedEntry[]): boolean {
+  const firstIndex = previous[0]?.index ?? 0;
+  return entries.every(({ index, term, data }) => {
+    const other = previous[index - firstIndex];
+    return other === undefined || (other.term === term && Buffer.compare(other.data, data) === 0);
+  });
 }
 
 /** Yields the entries of each segment in order, or the error if its file is damaged or missing. */
