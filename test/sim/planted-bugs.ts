@@ -458,7 +458,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "log-time-jumps",
     what: "entries and archived segments are dated by a wall clock that has jumped, so a restore to a time is wrong",
-    seed: 10,
+    seed: 19,
     needs: ({ backups, faults }) => backups && faults.wallClock === undefined,
     patches: [
       {
@@ -470,8 +470,8 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: "backup-folder-without-timeout",
-    what: "an operation on a hung backup folder waits for ever, so the status stays green",
-    seed: 51,
+    what: "an operation on a hung backup folder waits forever, so the status stays green",
+    seed: 13,
     needs: ({ backups }) => backups,
     patches: [
       {
