@@ -1,12 +1,16 @@
 /** Undocumented behaviour of Bun that no test of a feature would notice changing. See `src/runtime.md`. */
 import { expect, test } from "bun:test";
+import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
-import { writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { createServer as createHttpServer, type IncomingMessage } from "node:http";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { join } from "node:path";
+import { connect as connectTls, createServer as createTlsServer } from "node:tls";
+import type { SentCertificate } from "../../src/client/x509/handshake";
 import { backgroundNames, servingName } from "../../src/storage/background-threads";
 import { paceBody } from "../../src/transport/http/paced-reading";
+import { TestAuthority } from "../../src/transport/tls/testing";
 import { scratchDir } from "../tools/server";
 import { until } from "../tools/until";
 
@@ -65,6 +69,49 @@ test("a request body that nobody reads pauses its socket", async () => {
   for await (const chunk of request) receivedBytes += (chunk as Buffer).length;
   expect(receivedBytes).toBe(bodyBytes);
 }, 60_000);
+
+test("an unverified chain is reported as it was sent", async () => {
+  const directory = scratchDir("runtime");
+  const issuer = new TestAuthority(directory);
+  const { certFile, keyFile } = issuer.issue("server");
+  const sent = [
+    readFileSync(certFile, "utf8"),
+    new TestAuthority(directory, "other").certificate,
+    issuer.certificate,
+  ];
+  const server = createTlsServer({ cert: sent.join(""), key: readFileSync(keyFile) }, (socket) =>
+    socket.resume(),
+  );
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const { port } = server.address() as AddressInfo;
+  const stream = connectTls({ host: "127.0.0.1", port, rejectUnauthorized: false });
+  await once(stream, "secureConnect");
+  const { promise, resolve } = Promise.withResolvers<SentCertificate>();
+  const native = await Bun.connect({
+    hostname: "127.0.0.1",
+    port,
+    tls: { rejectUnauthorized: false },
+    socket: {
+      data() {},
+      handshake: (socket) => resolve(Reflect.apply(socket.getPeerCertificate, socket, [false])),
+    },
+  });
+  const chains = [stream.getPeerCertificate(true), await promise].map((first) => {
+    const chain: Buffer[] = [];
+    for (
+      let at: SentCertificate | undefined = first;
+      at?.raw && chain.length < sent.length;
+      at = at.issuerCertificate
+    )
+      chain.push(at.raw);
+    return chain;
+  });
+  stream.end();
+  native.end();
+  server.close();
+  const wanted = sent.map((pem) => new X509Certificate(pem).raw);
+  expect(chains).toEqual([wanted, wanted]);
+});
 
 test.if(process.platform === "linux")(
   "threads have the names by which their priority is set",
