@@ -93,7 +93,7 @@ test("deleted backups are replaced, and an unmounted folder is not written to th
   const server = await startKeelson({ flags: flagsFor(folders.join()) });
   const { url } = server;
   try {
-    await untilBackedUp(url);
+    await untilArchived(url);
     const deleted = (await backupStatus(url)).destinations.map(({ newest }) => newest!.name);
     for (const [at, name] of deleted.entries()) rmSync(join(folders[at]!, `${name}.db`));
     await doctorOnBackups(url);
