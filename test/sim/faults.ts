@@ -1,7 +1,7 @@
 /** Causes faults. The seed decides which kinds occur, when, and for how long. */
 import { create } from "@bufbuild/protobuf";
 import { ownCall } from "../../src/api/plain-call";
-import { firstLevel, newestLevel } from "../../src/feature-level";
+import { newestLevel } from "../../src/feature-level";
 import type { MemberId } from "../../src/ids";
 import {
   MemberAddRequestSchema,
@@ -13,7 +13,7 @@ import { SeededRng } from "../../src/rng";
 import type { VirtualClock } from "./clock";
 import type { SimulatedHost } from "./host";
 import type { Links } from "./links";
-import type { FaultFamily, SimulationOptions } from "./options";
+import { type FaultFamily, type SimulationOptions, olderLevelOf } from "./options";
 import { messageOf } from "../../src/errors";
 
 interface FaultContext {
@@ -231,9 +231,9 @@ export class Faults {
         this.#count(family);
         return this.#stop(victim);
       case "upgrade": {
-        const next = rng.below(3) === 0 ? firstLevel : newestLevel;
+        const next = rng.below(3) === 0 ? olderLevelOf(this.#context.options) : newestLevel;
         if (next === victim.newestLevel) return;
-        this.#count(next === firstLevel ? "upgrade: back" : family);
+        this.#count(next < newestLevel ? "upgrade: back" : family);
         return this.#stop(victim, () => {
           victim.newestLevel = next;
         });

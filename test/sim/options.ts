@@ -3,6 +3,7 @@
  * the load, and the kinds of faults. Each kind of fault is off in about half of the runs, so that runs
  * with few kinds are tested too.
  */
+import { firstLevel, recordsLevel } from "../../src/feature-level";
 import { SeededRng } from "../../src/rng";
 import type { MemberBounds } from "../../src/member/options";
 import type { LinkOptions } from "./links";
@@ -229,4 +230,9 @@ export function drawOptions(seed: number, seconds: number, overrides: Overrides 
       leaseTtlSecondsMax: pick([2, 5, 10]),
     },
   };
+}
+
+/** The feature level of the earlier release from which this seed upgrades: 0.1.0 or 0.2.0. */
+export function olderLevelOf({ seed }: SimulationOptions): number {
+  return seed % 3 === 0 ? recordsLevel : firstLevel;
 }

@@ -5,7 +5,7 @@
  */
 import { fromBinary } from "@bufbuild/protobuf";
 import type { ConfigurationChange } from "../../src/consensus/types";
-import { firstLevel, newestLevel, UnknownLevelError } from "../../src/feature-level";
+import { newestLevel, UnknownLevelError } from "../../src/feature-level";
 import type { LeaseId, MemberId } from "../../src/ids";
 import type { JoinPlan } from "../../src/member/membership/join-plan";
 import type { Member, MemberOptions } from "../../src/member/member";
@@ -29,6 +29,7 @@ import {
   type OperationKind,
   type Overrides,
   type SimulationOptions,
+  olderLevelOf,
 } from "./options";
 import { Recorder } from "./recorder";
 import { Referee } from "./referee";
@@ -258,7 +259,7 @@ export class Simulation {
       },
       rng,
     );
-    if (run.faults.upgrade !== undefined && rng.fork(3).below(4) > 0) host.newestLevel = firstLevel;
+    if (run.faults.upgrade !== undefined && rng.fork(3).below(4) > 0) host.newestLevel = olderLevelOf(run);
     this.hosts.push(host);
     return host;
   }
@@ -381,11 +382,11 @@ export class Simulation {
   }
 
   /**
-   * Upgrades the members of the first release that the others refuse because the feature level was raised.
+   * Upgrades the members of the earlier release that the others refuse because the feature level was raised.
    */
   #upgradeRefused(): void {
     const levels = this.#serving().map(({ member }) => member!.state.featureLevel);
-    if (Math.max(...levels) === firstLevel) return;
+    if (Math.max(...levels) <= olderLevelOf(this.options)) return;
     for (const host of this.hosts) if (!this.#isGone(host)) this.#upgrade(host);
   }
 
@@ -415,7 +416,7 @@ export class Simulation {
         const { id, expiredInTerm } = operation.value;
         this.#guarded(() => this.leases.askedToExpire(host, member.leases, id, expiredInTerm));
       }
-      if (operation.case === "clusterVersion" && operation.value.featureLevel > 0)
+      if (operation.case === "clusterVersion" && operation.value.featureLevel > olderLevelOf(this.options))
         this.#guarded(() => this.#levelMayRise(member));
       const asking = this.#asking;
       this.#asking = undefined;
