@@ -4,7 +4,15 @@ import { randomBytes } from "node:crypto";
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { killAtExit } from "./children";
-import { cacheDirs, ensureDebianProgram, progress, runToEnd, which, writableCacheDir } from "./install";
+import {
+  cacheDirs,
+  ensureDebianProgram,
+  exclusively,
+  progress,
+  runToEnd,
+  which,
+  writableCacheDir,
+} from "./install";
 import { freePorts, scratchDir } from "./server";
 import { untilAnswered } from "./until";
 
@@ -45,7 +53,7 @@ export async function startS3() {
   const accessKeyId = randomBytes(8).toString("hex");
   const secretAccessKey = randomBytes(16).toString("hex");
   const child = spawn(
-    ensureMinio(),
+    exclusively(ensureMinio),
     ["server", "--quiet", "--address", `127.0.0.1:${port}`, join(directory, "data")],
     {
       env: {
