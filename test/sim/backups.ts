@@ -59,6 +59,10 @@ export class SimulatedBackups {
   /** Does what a server does when its member has started. */
   attach(host: SimulatedHost, member: Member): void {
     const { life, clock } = host;
+    if (host.wallSkewMs !== 0) {
+      const fromMs = Math.min(clock!.wallMs(), this.simulation.clock.wallMs());
+      this.judge.trustedUntilMs = Math.min(this.judge.trustedUntilMs, fromMs);
+    }
     const startHelper = () => this.#folder.startHelper((work) => host.enter(life, work));
     const catalog = new Catalog(new FolderStore(destination, { clock: clock!, startHelper }));
     const report = (message: string, fields?: object) =>

@@ -41,6 +41,8 @@ export class RestoreJudge {
   }[] = [];
   /** Times at which a clock was wrong. */
   readonly suspectTimesMs: number[] = [];
+  /** Later times are not judged: a member has started with a wrong clock, which the archive may not reveal. */
+  trustedUntilMs = Infinity;
 
   constructor(
     private readonly truth: Truth,
@@ -94,7 +96,7 @@ export class RestoreJudge {
     const times = Array.from({ length: pointsPerKind }, () => fromMs + 1 + rng.below(lengthMs));
     for (const timeMs of [...times, ...this.suspectTimesMs].map(Math.round)) {
       const restored = await restore({ timeMs });
-      if (typeof restored === "number") this.#checkTime(timeMs, restored);
+      if (typeof restored === "number" && timeMs < this.trustedUntilMs) this.#checkTime(timeMs, restored);
     }
   }
 
