@@ -42,6 +42,10 @@ export class FolderFiles implements FolderOperations {
 
   constructor(private readonly root: string) {}
 
+  get hasOpenFiles(): boolean {
+    return this.#open.size > 0;
+  }
+
   async locate(create: boolean): Promise<string | undefined> {
     const made = create ? await mkdir(this.root, { recursive: true, mode: 0o700 }) : undefined;
     if (made !== undefined) {

@@ -101,7 +101,11 @@ export function serveFolder(root: string): void {
   for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => {});
   // A normal exit could wait for a hung operation.
   process.on("disconnect", () => process.kill(process.pid, "SIGKILL"));
+  let running = 0;
+  // The caller kills an idle helper much earlier, unless its thread has ended while its process continues.
+  const abandoned = setInterval(() => running === 0 && !files.hasOpenFiles && process.exit(), 3 * idleMs);
   process.on("message", async ({ id, operation, values }: Request) => {
+    running++;
     let response: Response;
     try {
       response = { id, value: await Reflect.apply(files[operation], files, values) };
@@ -109,6 +113,8 @@ export function serveFolder(root: string): void {
       const { kind, message } = files.explain(error);
       response = { id, failure: { kind, message } };
     }
+    running--;
+    abandoned.refresh();
     process.send?.(response);
   });
 }
