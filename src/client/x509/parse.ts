@@ -1,5 +1,5 @@
 /** Extracts the fields of an X.509 certificate (RFC 5280) that verification needs. Rejects what Go's parser rejects. */
-import { X509Certificate } from "node:crypto";
+import { createHash, X509Certificate } from "node:crypto";
 import { derChildren, derTag, objectId, readDer } from "../../der";
 
 /** Subject alternative names, or one half of a CA's name constraints. */
@@ -40,6 +40,11 @@ export interface Certificate extends Readonly<Extensions> {
   readonly subject: string;
   readonly issuer: string;
   readonly publicKey: string;
+  /**
+   * A digest of the subject, the key and the alternative names, which are what makes two certificates the same link of a
+   * chain. The search compares it thousands of times, and the sender chooses how long those fields are.
+   */
+  readonly identity: string;
   readonly signatureAlgorithm: Oid;
   readonly notBeforeMs: number;
   readonly notAfterMs: number;
@@ -48,6 +53,8 @@ export interface Certificate extends Readonly<Extensions> {
 /** An encoded object identifier, in hex. */
 export type Oid = string;
 export const oid = (dotted: string): Oid => objectId(dotted).toString("hex");
+
+const altNamesOid = oid("2.5.29.17");
 
 export const keyUsageBit = { digitalSignature: 0x8000, keyCertSign: 0x0400 } as const;
 
@@ -112,6 +119,9 @@ export function parseCertificate(raw: Buffer): Certificate {
   }
   const [notBeforeMs, notAfterMs] = [x509.validFromDate.getTime(), x509.validToDate.getTime()];
   if (Number.isNaN(notBeforeMs + notAfterMs)) throw new Error("x509: malformed validity");
+  const extensions = content!.child(0xa3)?.children[0]?.children ?? [];
+  const altNames = extensions.find(({ children }) => children[0]!.hex === altNamesOid)?.children.at(-1);
+  const identity = createHash("sha256").update(subject!.whole).update(publicKey!.whole);
   return {
     raw,
     x509,
@@ -119,10 +129,11 @@ export function parseCertificate(raw: Buffer): Certificate {
     subject: subject!.hex,
     issuer: issuer!.hex,
     publicKey: publicKey!.hex,
+    identity: identity.update(altNames?.whole ?? "").digest("hex"),
     signatureAlgorithm: algorithm!.children[0]!.hex,
     notBeforeMs,
     notAfterMs,
-    ...parseExtensions(content!.child(0xa3)?.children[0]?.children ?? []),
+    ...parseExtensions(extensions),
   };
 }
 
@@ -146,7 +157,7 @@ const extensionParsers: Readonly<Record<Oid, ExtensionParser>> = {
     const [, first = 0, second = 0] = value.expect(derTag.bitString).content;
     return { keyUsage: first * 256 + second };
   },
-  [oid("2.5.29.17")](value, isCritical) {
+  [altNamesOid](value, isCritical) {
     const names = namesOf(listOf(value), [4, 16]);
     return { names, ...unhandledIf(isCritical && countOf(names) === 0) };
   },

@@ -88,10 +88,7 @@ class ChainSearch {
   /** Returns all ways to extend `partial` (leaf first) up to an anchor. */
   complete(partial: readonly Certificate[]): Certificate[][] {
     const child = partial.at(-1)!;
-    const isNew = ({ subject, publicKey, names }: Certificate): boolean =>
-      !partial.some(
-        (one) => one.subject === subject && one.publicKey === publicKey && Bun.deepEquals(one.names, names),
-      );
+    const isNew = ({ identity }: Certificate): boolean => !partial.some((one) => one.identity === identity);
     const chains = this.trust
       .possibleIssuers(child)
       .filter((anchor) => isNew(anchor) && this.#hasIssued(anchor, partial))
