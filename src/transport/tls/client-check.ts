@@ -4,6 +4,7 @@ import { clientOnlyComment } from "../../certificate";
 import { names } from "../../client/names";
 import { canonicalAddress, hostProblem } from "../../client/x509/host-names";
 import { type Certificate, commonNameOf } from "../../client/x509/parse";
+import { isSignedBy } from "../../client/x509/verify";
 import type { TlsSettings } from "../../server-options";
 import { namesOfAddress } from "./hosts-file";
 
@@ -42,11 +43,10 @@ export function revocationProblem(
   certificates: readonly Certificate[],
   revoked: ReadonlySet<string>,
 ): string | undefined {
-  const serial = certificates
+  const serial = certificates.find(
     // The runtime appends the root CA to the chain. A revoked certificate may have the same serial number as the root.
-    .filter(({ subject, issuer }, at) => at === 0 || subject !== issuer)
-    .map(({ x509 }) => x509.serialNumber)
-    .find((one) => revoked.has(one));
+    (one, at) => revoked.has(one.x509.serialNumber) && (at === 0 || !isSignedBy(one, one)),
+  )?.x509.serialNumber;
   return serial === undefined ? undefined : `transport: certificate serial ${serial.toLowerCase()} revoked`;
 }
 
