@@ -172,6 +172,13 @@ export const refusals = {
     code: GrpcCode.resourceExhausted,
     text: "keelson: range needs more than half of the member's memory: read it in pages with a limit",
   },
+  /** Only Keelson has this error. It is the cancel reason of a watch that was not created. */
+  tooManyWatchers: {
+    code: GrpcCode.resourceExhausted,
+    text:
+      "keelson: too many watchers (limit: 100,000 per stream, and a quarter of the member's memory in total): " +
+      "cancel unused watches, or watch a prefix instead of many keys",
+  },
   /** Only Keelson has this error. The login was throttled before its password was checked. */
   tooManyLogins: {
     code: GrpcCode.resourceExhausted,

@@ -7,6 +7,7 @@ import type { Admission } from "../api/admission";
 import type { Call } from "../api/call";
 import { nobody } from "../api/caller";
 import { Gate } from "../api/gate";
+import { Cancelable } from "../api/cancelable";
 import { ownCall, PlainCall } from "../api/plain-call";
 import type { HttpObserver } from "../api/observer";
 import { InvariantError } from "../assert";
@@ -424,6 +425,11 @@ export class Console implements RestHandler {
       target: target.query === "" ? target.path : `${target.path}?${target.query}`,
       ...this.#reader(call),
       formToken: session.formToken,
+      exchange() {
+        const exchange = new Cancelable();
+        node.onClose(() => exchange.cancel());
+        return exchange;
+      },
       theme,
       origin: originOf(node),
       clicks: this.#clicks.of(session.id),
@@ -524,6 +530,7 @@ export class Console implements RestHandler {
       target,
       ...this.#reader(call),
       formToken: "",
+      exchange: () => call,
       theme: "system",
       origin: "",
       clicks: new Clicks(),

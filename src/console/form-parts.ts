@@ -4,7 +4,7 @@
  */
 import { Problem } from "../transport/http/problem";
 import { percentDecode } from "../transport/http/raw-target";
-import { pacer } from "./pacer";
+import { pacer } from "../api/pacer";
 
 export interface FormPart {
   readonly name: string;

@@ -51,6 +51,8 @@ export interface PageRequest extends StoreAccess {
   readonly clicks: Clicks;
   /** The CSRF token that every form must contain. The Form component adds it. */
   readonly formToken: string;
+  /** Returns a signal that is canceled when the response is complete or the browser has disconnected. */
+  exchange(): Pick<Call, "canceled" | "onCancel">;
   readonly theme: Theme;
   /** The origin that the browser uses, such as http://127.0.0.1:2379. Example commands use it as their endpoint. */
   readonly origin: string;

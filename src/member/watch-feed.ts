@@ -41,6 +41,7 @@ export function watchHubOf(
     wake: feed,
     fragmentBytes: member.options.requestBytesMax + fragmentOverheadBytes,
     revisionBytesMax: loneRangeBytesMax / 2,
+    watchersBytesMax: loneRangeBytesMax / 2,
     progressIntervalMs: member.options.watchProgressIntervalMs,
     jitter: () => rng.below(1_000_000) / 1_000_000,
   };

@@ -27,6 +27,8 @@ import { checkLease } from "./permissions";
 
 /** How many leases, or keys of a lease, are processed before yielding to the event loop. This takes about 1 ms. */
 const sliceMax = 2_000;
+/** The most bytes of keys in the description of one lease. */
+const describedKeyBytesMax = 2 * 1024 ** 2;
 
 /** The current state of a lease. */
 interface DescribedLease {
@@ -142,14 +144,18 @@ export class LeaseService {
     return new EncodedMessage(chunks);
   }
 
-  /** Returns a lease and at most `keysMax` of its keys, sorted. Undefined if the lease does not exist. */
+  /** Returns a lease and at most `keysMax` of its keys, sorted; fewer if they are long. Undefined if it does not exist. */
   async describe(id: bigint, keysMax: number, call: Call): Promise<DescribedLease | undefined> {
     const { state } = this.#member;
     const left = await this.#member.leaseTimeToLive(id);
     if (left === undefined || state.lease(id) === undefined) return undefined;
     if (keysMax > 0) checkLease(this.#member, call, id, "read");
     const all = keysMax > 0 ? state.keysOfLease(id) : [];
-    const keys = all.slice(0, keysMax).sort();
+    let bytes = 0;
+    const keys = all
+      .slice(0, keysMax)
+      .filter((key) => (bytes += key.length) <= describedKeyBytesMax)
+      .sort();
     return { ...left, keys: keys.map(fromBinaryString), moreKeys: all.length > keys.length };
   }
 

@@ -10,6 +10,7 @@ import {
   WatchResponseSchema,
 } from "../proto/gen/etcd/rpc_pb";
 import { EncodedMessage } from "../proto/encoded-message";
+import { streamWatchersMax } from "../watch/bounds";
 import { brief, createRequest } from "../watch/test-support";
 import { FakeBackend, FakeCall, FakeStream, turn } from "./fake-backend";
 import { WatchService } from "./watch";
@@ -166,4 +167,26 @@ test("what waits for a slow reader is counted until it is read or the reader has
   client.call.cancel();
   await client.done;
   expect(client.service.queuedBytes).toBe(0);
+});
+
+test("a stream's watcher above the limit is rejected, the others continue, and closing frees them in steps", async () => {
+  const client = open();
+  await turn();
+  const [watching] = client.service.streams.keys();
+  const request = createRequest("unused");
+  for (let count = 1; count < streamWatchersMax; count++) watching!.create(request);
+  client.stream.sent.length = 0;
+  client.create(createRequest("a"));
+  client.create(createRequest("b"));
+  expect(await client.seen()).toEqual([
+    "#99999 rev 1 created",
+    expect.stringMatching(/^#-1 rev 1 created canceled.*ResourceExhausted desc = keelson: too many watchers/),
+  ]);
+  backend.put("a", "1");
+  expect(await client.seen()).toEqual(["#99999 rev 2 a=1@2"]);
+  watching!.close();
+  expect(backend.hub.stats.watchers).toBeGreaterThan(streamWatchersMax / 2);
+  backend.put("a", "2");
+  while (backend.hub.work());
+  expect([backend.hub.stats.watchers, await client.seen()]).toEqual([0, []]);
 });

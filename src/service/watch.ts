@@ -112,6 +112,8 @@ export class WatchService {
         const request = requestUnion.value;
         const refusal = request.startRevision < 0n ? undefined : this.#backend.refusal?.(request, call);
         if (refusal !== undefined) return watching.reject(reasonOf(refusal));
+        if (!this.#backend.hub.hasCapacity(watching, request))
+          return watching.reject(reasonOf(refuse("tooManyWatchers")));
         open.caller = call.caller;
         this.#open.set(watching, open);
         return watching.create(request);

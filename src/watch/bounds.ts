@@ -25,6 +25,14 @@ export const pendingBytesMax = 256 * 1024;
 export const liveEventsMax = 50_000;
 export const liveBytesMax = 64 * 1024 ** 2;
 export const liveLoadedBytesMax = 4 * 1024 ** 2;
+/** How many changes of one revision are turned into events in one step, for a watcher that is behind. */
+export const stepChangesMax = 10_000;
+/** How many watchers of closed streams are removed in one step. */
+export const stepRemovalsMax = 2_000;
+/** Limit on the watchers of one stream. A progress request or a change of permissions visits them all in one step. */
+export const streamWatchersMax = 100_000;
+/** Estimates the memory of a watcher with a range of its own. The range is stored twice: it also names the group. */
+export const watcherBytes = (rangeBytes: number): number => 1024 + 2 * rangeBytes;
 /** Events are joined into one chunk up to this size. Above it, responses share the events and copy nothing. */
 export const joinedBytesMax = 4 * 1024 ** 2;
 /** The number of recent revisions kept in memory, so that slightly lagging watchers need no database read. */

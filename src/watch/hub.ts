@@ -10,13 +10,12 @@ import type { Revision } from "../ids";
 import { toCounter } from "../ids";
 import type { WatchCreateRequest } from "../proto/gen/etcd/rpc_pb";
 import { WatchCreateRequest_FilterType } from "../proto/gen/etcd/rpc_pb";
-import type { History } from "../state/mvcc/history";
+import type { History, PartlyRead } from "../state/mvcc/history";
 import type { RevisionChanges } from "../state/mvcc/changes";
 import { EncodedMessage } from "../proto/encoded-message";
 import {
   fragmentBytesDefault,
   joinedBytesMax,
-  liveLoadedBytesMax,
   pendingBytesMax,
   pendingEventsMax,
   progressIntervalMsDefault,
@@ -24,15 +23,19 @@ import {
   scanComparisonsMax,
   scanRevisionsMax,
   scanWatchersMax,
+  stepRemovalsMax,
+  streamWatchersMax,
+  watcherBytes,
   type WorkBudget,
 } from "./bounds";
+import { collect, type Collected, type PartlyCollected, type ScanWindow } from "./collect";
 import { endOfKeys, IntervalIndex } from "./interval-index";
 import { groupsWatching, isTooLargeForLive, revisionTooLarge } from "./large-revision";
 import { RevisionEvents } from "./revision-events";
 import { WatchStream, type StreamHub, type WatchSink } from "./stream";
 import { Tail } from "./tail";
 import type { Interest, PendingEvent } from "./watcher";
-import { Group, interestName, wantsKey, wantsType, Watcher } from "./watcher";
+import { Group, interestName, wantsType, Watcher } from "./watcher";
 import { controlResponse, fragmentField, headerField, responsePrefix, watchIdField } from "./wire";
 
 export interface WatchHubOptions {
@@ -59,6 +62,8 @@ export interface WatchHubOptions {
   readonly jitter?: () => number;
   /** A watcher is canceled if one revision takes more memory than this, with the previous values that it asks for. */
   readonly revisionBytesMax?: number;
+  /** The memory that all watchers may take; see {@link WatchHub.hasCapacity}. */
+  readonly watchersBytesMax?: number;
 }
 
 /** Counters and gauges for metrics. */
@@ -91,6 +96,7 @@ export class WatchHub implements StreamHub {
   readonly #progressIntervalMs: number;
   readonly #jitter: () => number;
   readonly #revisionBytesMax: number;
+  readonly #watchersBytesMax: number;
   #history: History;
   #revision: Revision;
 
@@ -112,14 +118,17 @@ export class WatchHub implements StreamHub {
   /** Caches encoded response headers by revision. Each flush clears the cache, because the term may have changed. */
   readonly #flushHeaders = new ChurnMap<Revision, Uint8Array>();
   #watchers = 0;
+  #watchersBytes = 0;
   #eventsSent = 0;
   /** True while the member keeps calling {@link work}. Set when the hub calls `wake`; cleared when no work is left. */
   #awake = false;
   #progressDueAtMs = Infinity;
   /** The last revision that was too large for one step. `#tail` may not hold it, and reading it again takes long. */
   #large: RevisionEvents | undefined;
-  /** A watcher for which previous values are being read. It keeps its turn, so that its progress is not lost. */
-  #loading: { readonly lead: Watcher; readonly window: ScanWindow } | undefined;
+  /** Its watcher keeps its turn, so that the progress is not lost. */
+  #unfinished: Unfinished | undefined;
+  /** The watchers of closed streams that have not been removed yet. */
+  readonly #closing = new Set<Iterator<Watcher>>();
 
   constructor(options: WatchHubOptions) {
     this.#history = options.history;
@@ -131,6 +140,7 @@ export class WatchHub implements StreamHub {
     this.#progressIntervalMs = options.progressIntervalMs ?? progressIntervalMsDefault;
     this.#jitter = options.jitter ?? (() => 0);
     this.#revisionBytesMax = options.revisionBytesMax ?? Infinity;
+    this.#watchersBytesMax = options.watchersBytesMax ?? Infinity;
   }
 
   /** The newest revision that was published. */
@@ -140,7 +150,7 @@ export class WatchHub implements StreamHub {
 
   /** True while {@link work} has something to do. */
   get hasWork(): boolean {
-    return this.#runnable.size > 0;
+    return this.#runnable.size > 0 || this.#closing.size > 0;
   }
 
   /** Counters and gauges. Goes through all streams, so it is too slow for frequent calls. */
@@ -253,7 +263,7 @@ export class WatchHub implements StreamHub {
     this.flush();
     const reached = this.#revision + 1;
     this.#history = history;
-    this.#large = this.#loading = undefined;
+    this.#large = this.#unfinished = undefined;
     this.#revision = history.revision;
     this.#tail.restart(history.revision + 1);
     for (const group of this.#groups.values()) {
@@ -271,32 +281,55 @@ export class WatchHub implements StreamHub {
    */
   work(budget: Partial<WorkBudget> = {}): boolean {
     this.flush();
-    const loading = this.#loading;
-    this.#loading = undefined;
-    const resumes = loading !== undefined && loading.lead.stream.unsynced.has(loading.lead);
-    const lead = resumes ? loading.lead : this.#nextLead();
-    if (lead !== undefined) this.#workFor(lead, budget, resumes ? loading.window : undefined);
+    this.#removeClosed();
+    const unfinished = this.#unfinished;
+    this.#unfinished = undefined;
+    const resumes = unfinished !== undefined && this.#mayResume(unfinished);
+    const lead = resumes ? unfinished.lead : this.#nextLead();
+    if (lead !== undefined) this.#workFor(lead, budget, resumes ? unfinished : undefined);
     this.#awake = this.hasWork;
     return this.#awake;
   }
 
-  #workFor(lead: Watcher, budget: Partial<WorkBudget>, scanned: ScanWindow | undefined): void {
-    const window =
-      scanned ??
-      this.#scan(lead.next, budget.revisionsMax ?? scanRevisionsMax, budget.bytesMax ?? scanBytesMax);
+  /** False if the watcher is gone, or if a compaction has since removed its events or their previous values. */
+  #mayResume(unfinished: Unfinished): boolean {
+    const { lead, compactedRevision: earlier } = unfinished;
+    if (lead.stream.closed || !lead.stream.unsynced.has(lead)) return false;
+    const { compactedRevision } = this.#history;
+    return (
+      compactedRevision === earlier ||
+      compactedRevision < lead.next ||
+      ("window" in unfinished && earlier >= unfinished.window.next)
+    );
+  }
+
+  #workFor(lead: Watcher, budget: Partial<WorkBudget>, resumed: Unfinished | undefined): void {
+    const { compactedRevision } = this.#history;
+    const collecting = resumed !== undefined && "window" in resumed ? resumed : undefined;
+    const reading = resumed !== undefined && "read" in resumed ? resumed.read : undefined;
+    const window = collecting?.window ?? this.#scan(lead.next, budget, reading);
     if (window === undefined) return this.#cancelCompacted(lead);
+    if (!("entries" in window)) {
+      this.#unfinished = { lead, compactedRevision, read: window };
+      return;
+    }
     let changes = 0;
     for (const entry of window.entries) changes += entry.changes.length;
     const share = Math.max(1, Math.floor(scanComparisonsMax / Math.max(1, changes)));
     const fed = this.#gather(lead, window.next, Math.min(budget.watchersMax ?? scanWatchersMax, share));
     const shared = new Map<Group, SharedBatch>();
     for (const watcher of fed) {
-      const unfinished = this.#feed(watcher, window, shared);
-      if (unfinished === undefined) continue;
-      if (unfinished.bytes > this.#revisionBytesMax) {
+      const collected = this.#feed(
+        watcher,
+        window,
+        shared,
+        watcher === lead ? collecting?.collected : undefined,
+      );
+      if (collected === undefined) continue;
+      if (watcher.group.interest.previous && collected.entry.bytes > this.#revisionBytesMax) {
         this.#remove(watcher);
         this.#answer(watcher.stream, watcher.id, { canceled: true, reason: revisionTooLarge });
-      } else this.#loading = { lead: watcher, window };
+      } else this.#unfinished = { lead: watcher, compactedRevision, window, collected };
       break;
     }
     this.#tail.trim();
@@ -337,6 +370,14 @@ export class WatchHub implements StreamHub {
     stream.nextProgressAtMs = nowMs + this.#progressDelayMs();
     this.#streams.add(stream);
     return stream;
+  }
+
+  /** Whether one more watcher stays within the limits of its stream and of the member. */
+  hasCapacity(stream: WatchStream, { key, rangeEnd }: WatchCreateRequest): boolean {
+    return (
+      stream.watchers.size < streamWatchersMax &&
+      this.#watchersBytes + watcherBytes(key.length + rangeEnd.length) <= this.#watchersBytesMax
+    );
   }
 
   // --- StreamHub: methods that streams call ---------------------------------------------------------------------
@@ -383,6 +424,7 @@ export class WatchHub implements StreamHub {
       request.progressNotify,
     );
     stream.watchers.set(id, watcher);
+    this.#watchersBytes += bytesOf(interest);
     if (this.#watchers++ === 0) this.#tail.restart(this.#revision + 1);
     if (watcher.progressNotify) {
       stream.notified.add(watcher);
@@ -429,10 +471,26 @@ export class WatchHub implements StreamHub {
   }
 
   closeStream(stream: WatchStream): void {
-    stream.closed = true;
-    stream.discardQueue();
-    for (const watcher of stream.watchers.values()) this.#remove(watcher);
     this.#streams.delete(stream);
+    this.#runnable.delete(stream);
+    this.#notified.delete(stream);
+    // A connection can take many streams with it. Once one of them has to wait, so do the others.
+    const isWaiting = this.#closing.size > 0;
+    this.#closing.add(stream.watchers.values());
+    if (!isWaiting) this.#removeClosed();
+    this.#wake();
+  }
+
+  /** Removes watchers of closed streams, as many as fit into one step. */
+  #removeClosed(): void {
+    let removals = 0;
+    for (const watchers of this.#closing) {
+      for (let next = watchers.next(); !next.done; next = watchers.next()) {
+        this.#remove(next.value);
+        if (++removals === stepRemovalsMax) return;
+      }
+      this.#closing.delete(watchers);
+    }
   }
 
   // --- Live events ---------------------------------------------------------------------------------------------
@@ -530,7 +588,11 @@ export class WatchHub implements StreamHub {
   }
 
   /** Reads the changes from revision `from` on, up to the limits. Undefined when `from` was compacted. */
-  #scan(from: Revision, revisionsMax: number, bytesMax: number): ScanWindow | undefined {
+  #scan(
+    from: Revision,
+    { revisionsMax = scanRevisionsMax, bytesMax = scanBytesMax }: Partial<WorkBudget>,
+    resumed: PartlyRead | undefined,
+  ): ScanWindow | PartlyRead | undefined {
     if (from >= this.#tail.from) {
       const entries = this.#tail.read(from, revisionsMax, bytesMax);
       const last = entries[entries.length - 1];
@@ -543,7 +605,8 @@ export class WatchHub implements StreamHub {
     if (large?.revision === from) return { from, entries: [large], next: from + 1 };
     try {
       const to = large !== undefined && large.revision > from ? large.revision - 1 : this.#revision;
-      const read = this.#history.changes(from, to, revisionsMax, bytesMax);
+      const read = this.#history.changes(from, to, revisionsMax, bytesMax, resumed);
+      if (read.partial !== undefined) return read.partial;
       assert(read.next > from, `history made no progress from revision ${from}`);
       const entries = read.revisions.map((source) => new RevisionEvents(source, this.#history));
       this.#large = entries.find(({ bytes }) => bytes > joinedBytesMax) ?? large;
@@ -570,8 +633,13 @@ export class WatchHub implements StreamHub {
     return fed;
   }
 
-  /** Sends a watcher its events in `window`. If previous values of a revision are still to be read, returns that one. */
-  #feed(watcher: Watcher, window: ScanWindow, shared: Map<Group, SharedBatch>): RevisionEvents | undefined {
+  /** Sends a watcher its events in `window`. If a revision needs further steps, returns the progress in it. */
+  #feed(
+    watcher: Watcher,
+    window: ScanWindow,
+    shared: Map<Group, SharedBatch>,
+    resumed: PartlyCollected | undefined,
+  ): PartlyCollected | undefined {
     const { stream, group } = watcher;
     // Sending to another watcher on the same stream may just have paused the stream.
     if (stream.paused) return;
@@ -580,8 +648,8 @@ export class WatchHub implements StreamHub {
     // Watchers with the same group and the same next revision need the same events, so collect them only once.
     let batch = shared.get(group);
     if (batch === undefined || batch.position !== position) {
-      const found = eventsFrom(window, group.interest, position);
-      if (found instanceof RevisionEvents) return found;
+      const found = collect(window, group.interest, position, resumed);
+      if ("entry" in found) return found;
       batch = { position, ...found, message: undefined, id: 0n };
       shared.set(group, batch);
     }
@@ -685,6 +753,7 @@ export class WatchHub implements StreamHub {
   #remove(watcher: Watcher): void {
     const { stream, group } = watcher;
     stream.watchers.delete(watcher.id);
+    this.#watchersBytes -= bytesOf(group.interest);
     if (stream.notified.delete(watcher) && stream.notified.size === 0) this.#notified.delete(stream);
     this.#leaveUnsynced(watcher);
     group.synced.delete(watcher);
@@ -703,54 +772,24 @@ export class WatchHub implements StreamHub {
   }
 }
 
-/** The result of one read of history. It covers the revisions in [from, next). */
-interface ScanWindow {
-  readonly from: Revision;
-  readonly entries: readonly RevisionEvents[];
-  readonly next: Revision;
-}
+/** Work for one watcher that takes several steps: first reading a large revision, then collecting its events. */
+type Unfinished = { readonly lead: Watcher; readonly compactedRevision: Revision } & (
+  { readonly read: PartlyRead } | { readonly window: ScanWindow; readonly collected: PartlyCollected }
+);
 
 /**
  * The events from one read of history. Watchers share them if they are in the same `Group` and need the same next
  * revision, `position`.
  */
-interface SharedBatch {
+interface SharedBatch extends Collected {
   readonly position: Revision;
-  readonly events: readonly PendingEvent[];
-  /** The first revision that `events` do not cover. */
-  readonly next: Revision;
   /** The last response built from `events`, for watch id `id`. Other watchers with the same id reuse it. */
   message: EncodedMessage | undefined;
   id: bigint;
 }
 
-/**
- * Returns the events in `window` that match `interest`, starting at revision `from`. Stops after `scanBytesMax` bytes
- * of events. `window` has a size limit too, but that limit does not count the previous values (`prev_kv`) added here.
- * If one step cannot read those of the first revision with events, returns that revision. It caches what was read.
- */
-function eventsFrom(
-  window: ScanWindow,
-  interest: Interest,
-  from: Revision,
-): Pick<SharedBatch, "events" | "next"> | RevisionEvents {
-  const events: PendingEvent[] = [];
-  let bytes = 0;
-  for (const entry of window.entries) {
-    if (entry.revision < from) continue;
-    if (bytes > scanBytesMax) return { events, next: entry.revision };
-    const [earlier, entryBytes] = [events.length, entry.bytes];
-    for (let index = 0; index < entry.changes.length; index++) {
-      const change = entry.changes[index]!;
-      if (!wantsKey(interest, change.key) || !wantsType(interest, change)) continue;
-      if (entry.bytes - entryBytes > liveLoadedBytesMax)
-        return earlier === 0 ? entry : { events: events.slice(0, earlier), next: entry.revision };
-      const event = { revision: entry.revision, bytes: entry.event(index, interest.previous) };
-      events.push(event);
-      bytes += event.bytes.length;
-    }
-  }
-  return { events, next: window.next };
+function bytesOf({ start, end = "" }: Interest): number {
+  return watcherBytes(start.length + end.length);
 }
 
 /** Returns the bytes of the events. `join` concatenates them into one chunk, for use in several responses. */

@@ -73,3 +73,13 @@ test("a watcher is canceled if the previous values of one revision do not fit in
   ]);
   expect(revisionsOf(modest)).toHaveLength(40);
 });
+
+test("all streams share the memory for watchers, and long keys take more of it", () => {
+  const hub = new WatchHub({ history: new ModelStore(), header: testHeader, watchersBytesMax: mebibyte });
+  const [first, second] = [hub.openStream(new Reader(), 0), hub.openStream(new Reader(), 0)];
+  const long = createRequest("k".repeat(300_000), { end: "\0" });
+  first.create(long);
+  expect([hub.hasCapacity(second, long), hub.hasCapacity(second, createRequest("k"))]).toEqual([false, true]);
+  first.close();
+  expect(hub.hasCapacity(second, long)).toBe(true);
+});

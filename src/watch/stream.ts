@@ -121,7 +121,11 @@ export class WatchStream {
 
   /** Ends every watcher of the stream without a response. */
   close(): void {
-    if (!this.closed) this.#hub.closeStream(this);
+    if (this.closed) return;
+    // The hub removes many watchers in steps. Until then, the pause keeps events away from them.
+    this.closed = this.#paused = true;
+    this.#outbox = [];
+    this.#hub.closeStream(this);
   }
 
   /** Sends a message, or queues it while the client does not keep up. */
@@ -134,10 +138,6 @@ export class WatchStream {
   assignId(): bigint {
     while (this.watchers.has(this.#nextId)) this.#nextId++;
     return this.#nextId++;
-  }
-
-  discardQueue(): void {
-    this.#outbox = [];
   }
 
   #pass(message: EncodedMessage): void {

@@ -298,3 +298,46 @@ describe("leases and locks", () => {
     expect((await store.ask("GET", "/leases")).json).toMatchObject({ count: "0" });
   });
 });
+
+test("long keys of leases are cut short, and every lease is still listed", async () => {
+  const own = await RestHarness.start();
+  try {
+    for (let lease = 1; lease <= 11; lease++) {
+      await own.ask("POST", "/leases", { body: { id: `a${lease}`, ttl: 600 + lease } });
+      for (const name of ["a", "b", "c"]) {
+        const put = { key: `${lease}${name.repeat(1_000_000)}`, value: "", lease: `a${lease}` };
+        expect((await own.ask("POST", "/txn", { body: { then: [{ put }] } })).status).toBe(200);
+      }
+    }
+    const { leases } = (await own.ask("GET", "/leases")).json as {
+      leases: { keys: unknown[]; moreKeys: boolean }[];
+    };
+    expect(leases.map(({ keys }) => keys.length)).toEqual([2, 2, 2, 2, 2, 2, 2, 2, 2, 0, 0]);
+    expect(leases.every(({ moreKeys }) => moreKeys)).toBe(true);
+  } finally {
+    await own.stop();
+  }
+});
+
+test("at most 64 lists are read at a time, and the others follow when clients leave", async () => {
+  const leave: (() => void)[] = [];
+  let answered = 0;
+  const lists = Array.from({ length: 65 }, async () => {
+    const { status } = await store.server.rest.ask({
+      method: "GET",
+      target: "/api/v1/keys?prefix=list/",
+      header: () => undefined,
+      readBody: async () => new Uint8Array(0),
+      onClose: (listener) => void leave.push(listener),
+    });
+    answered++;
+    return status;
+  });
+  await lists[0];
+  await Bun.sleep(200);
+  expect(answered).toBeLessThan(65);
+  for (const [position, list] of lists.entries()) {
+    expect(await list).toBe(200);
+    leave[position]!();
+  }
+});

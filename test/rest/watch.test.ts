@@ -209,6 +209,21 @@ describe("watch", () => {
     expect((await store.ask("GET", `/watch?key=other&after=${revision}`, elsewhere)).status).toBe(200);
   });
 
+  test("a revision whose previous values span several fragments is one message", async () => {
+    const keys = Array.from({ length: 5 }, (_, i) => `fragments/${i}`);
+    for (const key of keys) await put(key, "v".repeat(1_000_000));
+    const watch = await LineWatch.open("prefix=fragments/&prev");
+    const revision = at((await store.ask("DELETE", "/keys?prefix=fragments/")).json, "revision");
+    const after = await put("fragments/z", "end");
+    const { id, events } = await watch.change();
+    expect([id, events!.map(({ key, prev }) => [key, at(prev, "value").length])]).toEqual([
+      revision,
+      keys.map((key) => [key, 1_000_000]),
+    ]);
+    expect((await watch.change()).id).toBe(after);
+    watch.cut();
+  });
+
   test("history that is gone is 410 when the watch opens", async () => {
     const revision = await put("compact", "1");
     await store.server.member.write({

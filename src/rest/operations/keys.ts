@@ -25,6 +25,8 @@ import { operation, type Operation, type Read, type RestRequest } from "../opera
 import { confirmHeader } from "./protection";
 import { base64Parameter, choice, decimal, either, flag, integer, textParameter, word } from "../parameters";
 import { Problem } from "../../transport/http/problem";
+import { listSlots } from "../../transport/http/list-slots";
+import { pacer } from "../../api/pacer";
 import { PullStream } from "../../api/pull-stream";
 import { type KeyRangeBounds, rangeOf, rangeParameters } from "../ranges";
 import { Decimal, Key, named } from "../schemas";
@@ -43,8 +45,6 @@ const sortedKeysMax = 10_000;
 const searchedKeysMax = 100_000;
 /** JSON is sent in pieces of about this many characters. */
 const pieceCharacters = 32 * 1024;
-/** How long `listSorted` reads values before it yields to the event loop. */
-const pauseMs = 4;
 
 const query = {
   ...rangeParameters,
@@ -128,9 +128,11 @@ async function list(request: ListRequest, services: ApiServices): Promise<Answer
     const { revision, count } = await pin(request, plan, services);
     return json(200, { revision, count: String(count), keys: [], more: false });
   }
-  return sort === "key" && order === "asc"
-    ? listInOrder(request, plan, services)
-    : listSorted(request, plan, services, targets[sort], order === "desc");
+  return listSlots.answer(request.call(), () =>
+    sort === "key" && order === "asc"
+      ? listInOrder(request, plan, services)
+      : listSorted(request, plan, services, targets[sort], order === "desc"),
+  );
 }
 
 /** The revision that all pages of a list share, and the number of keys in the range at that revision. */
@@ -329,12 +331,10 @@ async function listSorted(
     headers: listHeaders(plan, pinned),
     body: async (writer) => {
       const out = new ListWriter(writer, plan, pinned);
-      let sinceMs = performance.now();
+      const pace = pacer();
       for (const kv of page) {
         if (!(await out.add(plan.keysOnly ? kv : await withValue(kv, pinned, services, call)))) return;
-        if (performance.now() - sinceMs < pauseMs) continue;
-        await new Promise<void>((resolve) => setImmediate(resolve));
-        sinceMs = performance.now();
+        await pace();
       }
       await out.end(found.more ? { lastKey: undefined, skipped: skipped + page.length } : undefined);
     },

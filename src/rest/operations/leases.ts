@@ -20,8 +20,9 @@ import {
   RangeResponseSchema,
 } from "../../proto/gen/etcd/rpc_pb";
 import { type Call, decodeAnswer } from "../../api/call";
-import { json } from "../../transport/http/answer";
+import { json, jsonHeaders, jsonText } from "../../transport/http/answer";
 import { byteField } from "../../transport/http/byte-fields";
+import { pacer } from "../../api/pacer";
 import { hex16, int64Max } from "../../ids";
 import { operation, type Operation, type RestRequest } from "../operation";
 import { flag, idOf, integer } from "../parameters";
@@ -48,6 +49,9 @@ const LeaseShape = named("Lease", {
 });
 /** A response lists at most this many of a lease's keys. */
 const keysOfLeaseMax = 1_000;
+const leaseListCharactersMax = 16 * 1024 ** 2;
+/** How many leases of a list are looked up at once. On a follower, each lookup asks the leader. */
+const leasesPerBatch = 16;
 
 type AnyRequest = RestRequest<unknown, unknown, unknown>;
 
@@ -59,7 +63,7 @@ function leaseId(text: string): bigint {
 }
 
 /** Returns the current state of a lease. Undefined if it does not exist. */
-async function describe({ lease }: ApiServices, ID: bigint, call: Call): Promise<object | undefined> {
+async function describe({ lease }: ApiServices, ID: bigint, call: Call) {
   const found = await lease.describe(ID, keysOfLeaseMax, call);
   if (found === undefined) return undefined;
   return {
@@ -69,6 +73,25 @@ async function describe({ lease }: ApiServices, ID: bigint, call: Call): Promise
     keys: found.keys.map((key) => byteField("key", key)),
     moreKeys: found.moreKeys,
   };
+}
+
+/** Returns the JSON of each lease that still exists. Once the list is large, further leases come without their keys. */
+async function leasesJson(services: ApiServices, ids: readonly bigint[], call: Call): Promise<string[]> {
+  const texts: string[] = [];
+  const pace = pacer();
+  let characters = 0;
+  for (let from = 0; from < ids.length; from += leasesPerBatch) {
+    const batch = ids.slice(from, from + leasesPerBatch);
+    for (const lease of await Promise.all(batch.map((ID) => describe(services, ID, call)))) {
+      if (lease === undefined) continue;
+      const omitsKeys = characters > leaseListCharactersMax && lease.keys.length > 0;
+      const text = jsonText(omitsKeys ? { ...lease, keys: [], moreKeys: true } : lease);
+      texts.push(text);
+      characters += text.length;
+      await pace();
+    }
+  }
+  return texts;
 }
 
 function grant(
@@ -170,12 +193,9 @@ export const leaseOperations: readonly Operation[] = [
       const limit = request.query.limit ?? 100;
       const call = request.call();
       const ids = await services.lease.leaseIds(call);
-      const described = await Promise.all(ids.slice(0, limit).map((ID) => describe(services, ID, call)));
-      return json(200, {
-        leases: described.filter((one) => one !== undefined),
-        count: String(ids.length),
-        more: ids.length > limit,
-      });
+      const leases = await leasesJson(services, ids.slice(0, limit), call);
+      const body = `{"leases":[${leases.join()}],"count":"${ids.length}","more":${ids.length > limit}}\n`;
+      return { status: 200, headers: jsonHeaders, body };
     },
   }),
   operation({

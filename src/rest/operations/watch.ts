@@ -27,6 +27,7 @@ import { byteField } from "../../transport/http/byte-fields";
 import { operation, type Operation, type Read, type RestRequest } from "../operation";
 import { base64Parameter, choice, decimal, either, flag, integer, textParameter, word } from "../parameters";
 import { Problem } from "../../transport/http/problem";
+import { pacer } from "../../api/pacer";
 import { PullStream } from "../../api/pull-stream";
 import { rangeOf, rangeParameters } from "../ranges";
 import { changeProperties, Decimal, named, PreviousKey } from "../schemas";
@@ -115,8 +116,8 @@ function eventJson({ type, kv, prevKv }: Event, withPrevious: boolean): Record<s
 
 /** Writes messages as lines of JSON or as server-sent events. */
 class MessageWriter {
-  /** True while the client does not read fast enough. */
-  stalled = false;
+  /** How many messages wait for the client to read. No heartbeat may be written then: it could split a message. */
+  stalled = 0;
 
   constructor(
     readonly writer: BodyWriter,
@@ -124,20 +125,43 @@ class MessageWriter {
   ) {}
 
   /** Writes one message. `text` is its JSON. */
-  async message(kind: string, id: string | undefined, text: string): Promise<void> {
-    const whole = this.lines
-      ? `${text}\n`
-      : `event: ${kind}\n${id === undefined ? "" : `id: ${id}\n`}data: ${text}\n\n`;
-    if (this.writer.write(whole)) return;
-    this.stalled = true;
+  message(kind: string, id: string | undefined, text: string): Promise<void> {
+    return this.messageOf(kind, id, [text]);
+  }
+
+  /** Writes one message whose JSON may be too large to build at once. */
+  async messageOf(kind: string, id: string | undefined, pieces: Iterable<string>): Promise<void> {
+    let text = this.lines ? "" : `event: ${kind}\n${id === undefined ? "" : `id: ${id}\n`}data: `;
+    for (const piece of pieces) {
+      if (text.length >= partCharactersMax) {
+        this.writer.write(text);
+        text = "";
+        await this.#drained();
+        if (this.writer.over) return;
+      }
+      text += piece;
+    }
+    if (!this.writer.write(text + (this.lines ? "\n" : "\n\n"))) await this.#drained();
+  }
+
+  async #drained(): Promise<void> {
+    this.stalled++;
     await this.writer.drained();
-    this.stalled = false;
+    this.stalled--;
   }
 }
 
-/** Converts the events of the watch service to messages, one or more for each revision. */
+/**
+ * Converts the events of the watch service to messages, one for each revision, or one for each part of a large
+ * revision. Clients resume by part number, so the split must be the same every time. That is why the size ignores the
+ * events' previous values: they may be gone after a compaction.
+ */
 class RevisionMessages {
   readonly #start: Start;
+  /** The part that is being filled: its number, and its events with their JSON without previous values. */
+  #number = 1;
+  #part: { readonly event: Event; readonly plain: string }[] = [];
+  #characters = 0;
 
   constructor(
     readonly out: MessageWriter,
@@ -149,56 +173,43 @@ class RevisionMessages {
     this.#start = start;
   }
 
-  /** Writes the events of one response, which always contains complete revisions. */
-  async write(events: readonly Event[]): Promise<void> {
-    for (let at = 0; at < events.length;) {
-      const revision = events[at]!.kv!.modRevision;
-      let end = at + 1;
-      while (end < events.length && events[end]!.kv!.modRevision === revision) end++;
-      await this.#revision(revision, events.slice(at, end));
-      at = end;
+  /** Writes the events of one response. The last revision of a fragment may continue in the next response. */
+  async write({ events, fragment }: WatchResponse): Promise<void> {
+    const pause = pacer();
+    for (const event of events) {
+      const plain = jsonText(eventJson(event, false));
+      const open = this.#part[0]?.event.kv!.modRevision;
+      if (open !== undefined) {
+        const isLast = open !== event.kv!.modRevision;
+        if (isLast || this.#characters + plain.length > partCharactersMax) await this.#send(isLast);
+      }
+      this.#part.push({ event, plain });
+      this.#characters += plain.length;
+      await pause();
+      if (this.out.writer.over) return;
     }
+    if (!fragment) await this.#send(true);
   }
 
-  async #revision(revision: bigint, events: readonly Event[]): Promise<void> {
-    const parts = partsOf(events, this.withPrevious);
-    const { revision: first, partsSeen } = this.#start;
-    for (const [at, part] of parts.entries()) {
-      const number = at + 1;
-      if (revision === first && number <= partsSeen) continue;
-      const whole = parts.length === 1;
-      const id = whole ? String(revision) : `${revision}.${number}.${this.query}`;
-      const about = whole ? "" : `"part":${number},"last":${number === parts.length},`;
-      await this.out.message(
-        "change",
-        id,
-        `{"id":"${id}","revision":"${revision}",${about}"events":[${part.join(",")}]}`,
-      );
+  async #send(isLast: boolean): Promise<void> {
+    const [part, number] = [this.#part, this.#number];
+    this.#part = [];
+    this.#characters = 0;
+    this.#number = isLast ? 1 : number + 1;
+    const revision = part[0]!.event.kv!.modRevision;
+    if (revision === this.#start.revision && number <= this.#start.partsSeen) return;
+    const whole = isLast && number === 1;
+    const id = whole ? String(revision) : `${revision}.${number}.${this.query}`;
+    const about = whole ? "" : `"part":${number},"last":${isLast},`;
+    const { withPrevious } = this;
+    function* pieces(): Generator<string> {
+      yield `{"id":"${id}","revision":"${revision}",${about}"events":[`;
+      for (const [at, { event, plain }] of part.entries())
+        yield `${at === 0 ? "" : ","}${withPrevious ? jsonText(eventJson(event, true)) : plain}`;
+      yield "]}";
     }
+    await this.out.messageOf("change", id, pieces());
   }
-}
-
-/**
- * Converts the events of one revision to JSON, and splits them into parts of limited size. Clients resume by part
- * number, so the split must be the same every time. That is why the size ignores the events' previous values: they may
- * be gone after a compaction.
- */
-function partsOf(events: readonly Event[], withPrevious: boolean): string[][] {
-  const parts: string[][] = [[]];
-  let characters = 0;
-  for (const event of events) {
-    const plain = jsonText(eventJson(event, false));
-    const text = withPrevious ? jsonText(eventJson(event, true)) : plain;
-    const part = parts[parts.length - 1]!;
-    if (part.length > 0 && characters + plain.length > partCharactersMax) {
-      parts.push([text]);
-      characters = plain.length;
-    } else {
-      part.push(text);
-      characters += plain.length;
-    }
-  }
-  return parts;
 }
 
 function requestOf(request: RestRequest<unknown, WatchQuery, unknown>, start: Start): WatchRequest {
@@ -226,6 +237,8 @@ function requestOf(request: RestRequest<unknown, WatchQuery, unknown>, start: St
         prevKv: asked.prev ?? false,
         filters: asked.only === "put" ? [Filter.NODELETE] : asked.only === "delete" ? [Filter.NOPUT] : [],
         watchId: 1n,
+        // Decoding a large revision as one response would block the event loop.
+        fragment: true,
       }),
     },
   });
@@ -284,6 +297,7 @@ async function watch(
     call.cancel();
     const denial = denialIn(refused);
     if (denial !== undefined) throw refuse(denial);
+    if (refused.cancelReason.endsWith(refusals.tooManyWatchers.text)) throw refuse("tooManyWatchers");
     if (refused.compactRevision > 0n || refused === second) {
       throw new Problem("compacted", "The history that this watch needs was compacted.", {
         more: { oldestRevision: oldestOf(refused) },
@@ -314,6 +328,8 @@ async function watch(
           if (next.canceled) {
             // If the client has lost access, just end the stream. The client gets the HTTP error when it reconnects.
             if (denialIn(next) !== undefined) return;
+            // Any other reason is no compaction, and must not be reported as one. This resets the connection.
+            if (next.cancelReason !== "") throw new Error(next.cancelReason);
             await out.message(
               "compacted",
               undefined,
@@ -321,7 +337,7 @@ async function watch(
             );
             return;
           }
-          if (next.events.length > 0) await messages.write(next.events);
+          if (next.events.length > 0) await messages.write(next);
           else await progress.answered(next.header!.revision);
           if (writer.over) return;
         }
@@ -356,7 +372,7 @@ class Heartbeats {
     this.#timer = setInterval(() => {
       // If `#due` is still set, the previous progress request got no answer. The watch is then catching up, or waiting
       // for a future revision.
-      if (this.#due && !out.stalled) void out.message("heartbeat", undefined, '{"heartbeat":true}');
+      if (this.#due && out.stalled === 0) void out.message("heartbeat", undefined, '{"heartbeat":true}');
       this.#due = true;
       stream.ask(progressRequest);
     }, intervalMs);

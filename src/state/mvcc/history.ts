@@ -6,6 +6,18 @@ import { parseRecord, RecordFields } from "./record";
 import type { RevisionRow } from "./revision-rows";
 import type { MvccStore } from "./store";
 
+/** The first changes of a large revision, up to the row with the sequence number `row`. */
+export interface PartlyRead {
+  readonly changes: Change[];
+  readonly row: number;
+}
+
+interface HistoryRead {
+  readonly revisions: readonly RevisionChanges[];
+  readonly next: Revision;
+  readonly partial?: PartlyRead;
+}
+
 /** How watchers read old revisions. */
 export interface History {
   readonly revision: Revision;
@@ -14,13 +26,16 @@ export interface History {
    * Returns the changes of the revisions [from, to], oldest first. Stops early once it has `revisionsMax` revisions or
    * `bytesMax` bytes, but never splits a revision. `next` is the revision at which to continue. Throws the `compacted`
    * refusal if physical compaction may have removed changes of revision `from`.
+   *
+   * If the first revision is too large for one call, the result has only `partial`. Repeat the call with it as `resumed`.
    */
   changes(
     from: Revision,
     to: Revision,
     revisionsMax: number,
     bytesMax: number,
-  ): { readonly revisions: readonly RevisionChanges[]; readonly next: Revision };
+    resumed?: PartlyRead,
+  ): HistoryRead;
   /**
    * The encoded KeyValue of `key` at `revision - 1`. Undefined if the key did not exist then, or if that revision is
    * compacted.
@@ -29,6 +44,9 @@ export interface History {
 }
 
 const pageRows = 256;
+/** One call reads no further page once it has this many rows or bytes. */
+const stepRowsMax = 4_096;
+const stepBytesMax = 4 * 1024 ** 2;
 /** Maximum size of `#bookmarks`, which remembers where watchers have stopped reading. */
 const bookmarksMax = 64;
 
@@ -57,15 +75,16 @@ export class MvccHistory implements History {
     to: Revision,
     revisionsMax: number,
     bytesMax: number,
-  ): { readonly revisions: readonly RevisionChanges[]; readonly next: Revision } {
+    resumed?: PartlyRead,
+  ): HistoryRead {
     if (from < this.sweptRevision()) throw refuse("compacted");
     const last = Math.min(to, this.store.revision);
     const revisions: RevisionChanges[] = [];
     if (from > last) return { revisions, next: from };
-    let row = this.#before(from);
+    let row = resumed?.row ?? this.#before(from);
     let bytes = 0;
-    let changes: Change[] = [];
-    for (;;) {
+    let changes = resumed?.changes ?? [];
+    for (let rows = 0; ;) {
       const page = row === undefined ? [] : this.store.rows.page(row, pageRows);
       for (const found of page) {
         const open = changes[0]?.revision;
@@ -83,6 +102,10 @@ export class MvccHistory implements History {
         row = found.sequence;
       }
       if (page.length === 0 || row === this.store.journal.position.nextSequence - 1) break;
+      rows += page.length;
+      if (rows < stepRowsMax && bytes < stepBytesMax) continue;
+      if (revisions.length > 0) return { revisions, next: changes[0]!.revision };
+      return { revisions, next: from, partial: { changes, row: row! } };
     }
     if (changes.length > 0) revisions.push({ revision: changes[0]!.revision, changes });
     if (row !== undefined && last === this.store.revision) this.#mark(last + 1, row);

@@ -197,6 +197,7 @@ const kindOfRefusal: Partial<Record<RefusalName, ProblemKind>> = {
   scanTooLarge: "too-large",
   rangeTooLarge: "too-large",
   requestTooManyRequests: "too-many-requests",
+  tooManyWatchers: "too-many-requests",
   overloaded: "too-many-requests",
   memberNotFound: "member-not-found",
   memberNotEnoughStarted: "conflict",

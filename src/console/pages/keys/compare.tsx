@@ -9,7 +9,7 @@ import { Tag } from "../../components/state";
 import { type Column, Table } from "../../components/table";
 import { Bytes, Commands, ExactTime, Fact, Facts } from "../../components/values";
 import type { Html } from "../../html";
-import { pacer } from "../../pacer";
+import { pacer } from "../../../api/pacer";
 import type { Action, Outcome, Page, PageContent, PageRequest } from "../../page";
 import { address } from "../../query";
 import { countOf, plural } from "../../text";

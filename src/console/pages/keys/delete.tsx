@@ -19,7 +19,7 @@ import { bytesParameter, commands, confirmOption, curl, curlKey, etcdctl } from 
 import { base64Url, keyHref, keyOf, prefixHref } from "./place";
 import { countKeys, deleteOp, getKey, guarded, prefixRange, quietSince, unchanged } from "./store";
 import { confirming } from "../../../service/protection";
-import { pacer } from "../../pacer";
+import { pacer } from "../../../api/pacer";
 import { Query } from "../../query";
 import type { Write } from "./batch";
 import { CountField, isCountTyped, isConfirmed, ProtectedFields, protectedIn } from "./confirmations";

@@ -2,6 +2,7 @@
 /** Downloads keys and values as a file, in the format that the import and the REST API use. */
 import { jsonText } from "../../../transport/http/answer";
 import { keyValueJson } from "../../../transport/http/key-json";
+import { listSlots } from "../../../transport/http/list-slots";
 import { Problem } from "../../../transport/http/problem";
 import type { Answer } from "../../../transport/http/answer";
 import { NoticeBox } from "../../components/boxes";
@@ -15,7 +16,7 @@ import { bytesParameter, commands, curl, etcdctl } from "./commands";
 import { prefixHref } from "./place";
 import { coversSecrets } from "./store";
 import { yamlEnd, yamlStart } from "../../values/import-file";
-import { pacer } from "../../pacer";
+import { pacer } from "../../../api/pacer";
 import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
 import { readsSelection } from "./rights";
 import {
@@ -44,7 +45,7 @@ export const exportKeys: Page = {
     const revision = asked ?? services.store.revision;
     const format = query.text("format");
     if (format === "json" || format === "ndjson" || format === "yaml")
-      return download(request, selection, revision, format);
+      return listSlots.answer(request.exchange(), () => download(request, selection, revision, format));
     if (format !== undefined) throw new Problem("bad-parameter", "The format is json, ndjson or yaml.");
 
     // Search results, and keys at an old revision, are not counted, because that would mean reading all of them.

@@ -11,7 +11,7 @@ import { Button, LinkButton } from "../../components/button";
 import { Field, QueryForm, Select } from "../../components/form";
 import { Bytes, type Command, Commands } from "../../components/values";
 import type { Html } from "../../html";
-import { pacer } from "../../pacer";
+import { pacer } from "../../../api/pacer";
 import type { Page, PageContent, PageRequest } from "../../page";
 import { address } from "../../query";
 import { plural } from "../../text";

@@ -11,7 +11,7 @@ import { Table } from "../../components/table";
 import { Bytes, Commands, ExactTime } from "../../components/values";
 import { WriterName } from "../../components/writer";
 import type { Html } from "../../html";
-import { pacer } from "../../pacer";
+import { pacer } from "../../../api/pacer";
 import type { PageRequest } from "../../page";
 import { address } from "../../query";
 import { countOf } from "../../text";

@@ -6,7 +6,7 @@ import { plainLine } from "../../values/visible";
 import { countOf } from "../../text";
 import { singleWrites, sizeOf, type Write } from "./batch";
 import { getKey } from "./store";
-import { pacer } from "../../pacer";
+import { pacer } from "../../../api/pacer";
 import type { Html } from "../../html";
 
 const keptPlansMax = 256;

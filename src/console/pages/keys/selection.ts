@@ -8,7 +8,7 @@ import type { Found } from "../../../service/key-scanner";
 import type { SearchText } from "../../../service/key-search";
 import { Problem } from "../../../transport/http/problem";
 import { base64UrlDecode } from "../../../transport/http/raw-target";
-import { pacer } from "../../pacer";
+import { pacer } from "../../../api/pacer";
 import type { StoreAccess } from "../../page";
 import { address, type Query } from "../../query";
 import { countOf } from "../../text";

@@ -6,7 +6,7 @@ import { fromBinaryString, toBinaryString } from "../../../bytes";
 import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
 import type { ChangeKind, Progress } from "../../../service/key-scanner";
 import { Problem } from "../../../transport/http/problem";
-import { pacer } from "../../pacer";
+import { pacer } from "../../../api/pacer";
 import type { PageRequest } from "../../page";
 import { plainLine } from "../../values/visible";
 import { boundsOf, scanRevision } from "./following";
