@@ -2,7 +2,7 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { fingerprintOf, isBesideData, readTail, watchFiles } from "./outside-files";
+import { CachedFile, fingerprintOf, isBesideData, readTail, watchFiles } from "./outside-files";
 
 const folder = mkdtempSync(join(tmpdir(), "keelson-outside-"));
 afterAll(() => rmSync(folder, { recursive: true }));
@@ -27,4 +27,16 @@ test("a change is reported, even one made before the Worker has started", async 
   writeFileSync(paths[0]!, "new");
   expect(await promise).not.toBe(before);
   stop();
+});
+
+test("a cached file keeps its last content while a read hangs, and reads do not pile up", async () => {
+  const reads: ((content: Uint8Array) => void)[] = [];
+  const file = new CachedFile(() => new Promise((resolve) => reads.push(resolve)), 0, 1);
+  const [old, changed] = [Uint8Array.of(1), Uint8Array.of(2)];
+  const first = file.read();
+  reads[0]!(old);
+  expect([await first, await file.read(), await file.read(), reads.length]).toEqual([old, old, old, 2]);
+  reads[1]!(changed);
+  await Bun.sleep(1);
+  expect(await file.read()).toBe(changed);
 });

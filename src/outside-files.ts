@@ -71,3 +71,29 @@ export function readTail(path: string, bytesMax: number): Promise<Uint8Array> {
     worker.addEventListener("error", ({ message }) => reject(new Error(`cannot read ${path}: ${message}`)));
   });
 }
+
+/** Reads a file at most once per `maxAgeMs`. While its file system hangs, the last content is used. */
+export class CachedFile {
+  #content: Uint8Array | undefined;
+  #readAtMs = -Infinity;
+  #reading: Promise<Uint8Array> | undefined;
+
+  constructor(
+    private readonly load: () => Promise<Uint8Array>,
+    private readonly maxAgeMs: number,
+    private readonly timeoutMs: number,
+  ) {}
+
+  async read(): Promise<Uint8Array> {
+    const last = this.#content;
+    if (last !== undefined && performance.now() < this.#readAtMs + this.maxAgeMs) return last;
+    if (this.#reading !== undefined) return last ?? this.#reading;
+    const reading = (this.#reading = this.load()
+      .then((content) => {
+        this.#readAtMs = performance.now();
+        return (this.#content = content);
+      })
+      .finally(() => (this.#reading = undefined)));
+    return last === undefined ? reading : Promise.race([reading, Bun.sleep(this.timeoutMs).then(() => last)]);
+  }
+}

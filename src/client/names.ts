@@ -5,8 +5,8 @@
  * may know the name from another source.
  */
 import dns from "node:dns";
-import { statSync } from "node:fs";
 import { isIP, type LookupFunction } from "node:net";
+import { fingerprintOf, watchFiles } from "../outside-files";
 
 export interface Address {
   readonly address: string;
@@ -107,34 +107,23 @@ function remember<Value>(names: Map<string, Value>, host: string, value: Value):
 }
 
 const resolverFile = "/etc/resolv.conf";
-const resolverLookMs = 5_000;
+/** A process that exits within this time, as most commands do, starts no Worker to watch the file. */
+const resolverWatchDelayMs = 5_000;
 
 /**
  * Keeps the list of DNS servers current. c-ares reads it only once, but a machine may start before its
  * network is configured.
  */
 class ServerList {
-  #lookedAtMs = -Infinity;
-  #changedAtMs = changeTime();
+  readonly #fingerprint = fingerprintOf([resolverFile]);
+  #isWatched = false;
+  #changed: string[] = [];
 
   refresh(): void {
-    const nowMs = performance.now();
-    if (nowMs < this.#lookedAtMs + resolverLookMs) return;
-    this.#lookedAtMs = nowMs;
-    const changedAtMs = changeTime();
-    if (changedAtMs === this.#changedAtMs) return;
-    this.#changedAtMs = changedAtMs;
-    const servers = new dns.Resolver().getServers();
-    if (servers.length > 0) dns.setServers(servers);
-  }
-}
-
-function changeTime(): number | undefined {
-  try {
-    return statSync(resolverFile).mtimeMs;
-  } catch {
-    // The file may be missing. That is no error, because lookups can work without it.
-    return undefined;
+    if (this.#changed.length > 0) dns.setServers(this.#changed.splice(0));
+    if (this.#isWatched || performance.now() < resolverWatchDelayMs) return;
+    this.#isWatched = true;
+    watchFiles([resolverFile], this.#fingerprint, () => (this.#changed = new dns.Resolver().getServers()));
   }
 }
 

@@ -13,6 +13,8 @@ export { readPem } from "./x509/pem";
 export interface ClientTls {
   /** PEM file with the CA certificates that verify servers. Default: the system's CAs. */
   readonly caFile?: string | undefined;
+  /** The result of `readPem(caFile)`, if the caller has read the file off the event loop. */
+  readonly caText?: string;
   /** PEM files with the client's certificate chain and its private key. Set both or neither. */
   readonly certFile?: string | undefined;
   readonly keyFile?: string | undefined;
@@ -48,7 +50,7 @@ export function readClientTls(tls: ClientTls): TlsOptions {
   }
   return {
     rejectUnauthorized: !insecureSkipVerify,
-    ...(caFile !== undefined && { ca: readCaFile(caFile) }),
+    ...(caFile !== undefined && { ca: readCaFile(caFile, tls.caText) }),
     ...(certFile !== undefined && readKeyPair(certFile, keyFile!, isMember).texts),
     ...(serverName !== undefined && { verifiedName: serverName }),
     // The server name is sent as SNI, which does not allow IP addresses.
@@ -59,9 +61,8 @@ export function readClientTls(tls: ClientTls): TlsOptions {
 /** The last CA file that was parsed. A bundle is read for each connection, and can hold hundreds of certificates. */
 let lastCaFile: { readonly text: string; readonly ca: string } | undefined;
 
-function readCaFile(path: string): string {
-  const text = readPem(path);
-  if (text !== lastCaFile?.text) lastCaFile = { text, ca: certificatesPem(readCertificates(path)) };
+function readCaFile(path: string, text = readPem(path)): string {
+  if (text !== lastCaFile?.text) lastCaFile = { text, ca: certificatesPem(readCertificates(path, text)) };
   return lastCaFile.ca;
 }
 

@@ -354,6 +354,11 @@ export class Consistency {
         await member.yield();
         if (member.stopping) throw refuse("stopped");
       }
+    } catch (error) {
+      // A restore closes the state that is being hashed, and its readers get a timeout.
+      throw isRefusal(error, "timeout") && revision < member.state.compactedRevision
+        ? refuse("compacted")
+        : error;
     } finally {
       sliced.close();
     }

@@ -39,3 +39,13 @@ describe("a packed body", () => {
     expect(Buffer.from(await decompressed(Buffer.from("plain"), "identity", 10)).toString()).toBe("plain");
   });
 });
+
+test("bodies are decompressed one at a time, which leaves a thread for syncing the log", async () => {
+  const sizes = [16 * 1024 ** 2, 1, 2, 3];
+  const bodies = sizes.map((bytes) => gzipSync(Buffer.alloc(bytes)));
+  const finished: number[] = [];
+  await Promise.all(
+    bodies.map(async (body) => finished.push((await decompressed(body, "gzip", sizes[0]!)).length)),
+  );
+  expect(finished).toEqual(sizes);
+});

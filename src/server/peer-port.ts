@@ -36,7 +36,9 @@ export function openPeers(
   return createPeers({
     listenUrls: options.listenPeerEndpoints.map((endpoint) => endpoint.url),
     security: listenerTls(tls.peer, "peer", ["h2", "http/1.1"], log),
-    ...(options.peerTls === undefined ? {} : { outgoingTls: outgoingTls(options.peerTls) }),
+    ...(options.peerTls === undefined
+      ? {}
+      : { outgoingTls: outgoingTls(options.peerTls, options.dataDirectory) }),
     ...(options.peerLocalAddress !== undefined && { localAddress: options.peerLocalAddress }),
     clock: systemClock,
     rng: systemRng,

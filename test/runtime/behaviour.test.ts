@@ -187,3 +187,19 @@ test("a zero byte verifies against the bcrypt hash of the empty password", async
   expect(await Bun.password.verify(Uint8Array.of(0), hash)).toBe(true);
   expect(await Bun.password.verify(Uint8Array.of(0, 1), hash)).toBe(false);
 });
+
+test("the process exits while a Worker is blocked in a read", async () => {
+  const cwd = scratchDir("blocked-worker");
+  expect(Bun.spawnSync(["mkfifo", "pipe"], { cwd }).exitCode).toBe(0);
+  writeFileSync(join(cwd, "worker.js"), 'require("node:fs").readFileSync("pipe");');
+  // Opening the pipe returns once the Worker has opened it too. The Worker then waits for data that never comes.
+  const main = `await require("node:events").once(new Worker("./worker.js"), "open");
+    require("node:fs").openSync("pipe", "w");
+    setTimeout(() => process.exit(3), 50);`;
+  const child = Bun.spawn([process.execPath, "--eval", main], {
+    cwd,
+    timeout: 30_000,
+    killSignal: "SIGKILL",
+  });
+  expect(await child.exited).toBe(3);
+}, 60_000);

@@ -1,6 +1,7 @@
 import { expect, spyOn, test } from "bun:test";
 import { randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
+import { writeFile } from "node:fs/promises";
 import { startS3 } from "../../../test/tools/s3";
 import { s3Error, startS3Mock } from "../../../test/tools/s3-mock";
 import { keelsonCommand, scratchDir } from "../../../test/tools/server";
@@ -85,6 +86,14 @@ test("AWS_CA_BUNDLE names the CA of the server", async () => {
   await expect(storeWith(`${authority.caFile}.missing`).list("")).rejects.toThrow(
     /AWS_CA_BUNDLE: .*\.missing/,
   );
+
+  // A pipe without a writer blocks its reader, as a hung file system does.
+  const pipe = `${authority.caFile}.pipe`;
+  expect(Bun.spawnSync(["mkfifo", pipe]).exitCode).toBe(0);
+  const listed = storeWith(pipe).list("none");
+  expect(await Promise.race([listed, Bun.sleep(100)])).toBeUndefined();
+  await writeFile(pipe, readFileSync(authority.caFile));
+  expect(await listed).toEqual([]);
 }, 60_000);
 
 test("a list is read to its last page, and an answer that is not a whole list is an error", async () => {

@@ -6,6 +6,7 @@ import { fetchServer } from "../../client/direct-fetch";
 import { formatDurationMs } from "../../duration";
 import { messageOf } from "../../errors";
 import { BackupError } from "../backup-error";
+import { tlsFor } from "./credentials/files";
 import type { Destination } from "../destination";
 import type { S3Access, S3AccessProvider } from "./s3-access";
 import { bucketUrl } from "./s3-address";
@@ -140,11 +141,12 @@ export class S3Client {
       signal: abort.signal,
     } as const;
     const { origin, pathname } = signed.url;
+    const tls = await tlsFor(origin, caFile);
     const timeoutMs = this.#timeoutMs(request);
     const response = await within(
       timeoutMs,
       abort,
-      fetchServer(origin, pathname + signed.url.search, init, { caFile }),
+      fetchServer(origin, pathname + signed.url.search, init, tls),
     );
     const chunks = chunksOf(response, timeoutMs, abort);
     if (response.ok) return { headers: response.headers, chunks };

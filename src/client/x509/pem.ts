@@ -62,8 +62,8 @@ export function certificateBlocks(text: string): Buffer[] {
 }
 
 /** Reads all certificates of a file. Throws an error that names the file if it has none, or an invalid one. */
-export function readCertificates(path: string): Certificate[] {
-  const blocks = certificateBlocks(readPem(path));
+export function readCertificates(path: string, text = readPem(path)): Certificate[] {
+  const blocks = certificateBlocks(text);
   if (blocks.length === 0) throw new Error(`${path} holds no certificate in PEM form`);
   try {
     return blocks.map(parseCertificate);

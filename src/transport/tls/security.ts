@@ -1,8 +1,9 @@
 /** Applies TLS settings to listeners, and to the connections that this server opens. */
-import { type ClientTls, readClientTls } from "../../client/tls";
+import { type ClientTls, readClientTls, type TlsOptions } from "../../client/tls";
 import { sentChain } from "../../client/x509/handshake";
 import { CertificateError } from "../../client/x509/verify";
 import type { Logger } from "../../log";
+import { fingerprintOf, isBesideData, watchFiles } from "../../outside-files";
 import type { TlsSettings } from "../../server-options";
 import type { SecurityOptions } from "../listener";
 import type { OutgoingTls } from "../peer/dial";
@@ -41,15 +42,37 @@ export function clientTlsOf(settings: TlsSettings | undefined): ClientTls {
  * TLS settings for dialing other members. As in etcd, the peer listener's allowed TLS versions, ciphers and certificate
  * names also apply to these outgoing connections.
  */
-export function outgoingTls(settings: TlsSettings): OutgoingTls {
+export function outgoingTls(settings: TlsSettings, dataDirectory?: string): OutgoingTls {
   const { ciphers, minVersion, maxVersion } = settings;
   const files = { ...clientTlsOf(settings), isMember: true };
+  const read = dataDirectory === undefined ? () => readClientTls(files) : readerOf(files, dataDirectory);
   return {
-    options: () => ({ ...readClientTls(files), ciphers, minVersion, maxVersion }),
+    options: () => ({ ...read(), ciphers, minVersion, maxVersion }),
     problemOf(socket) {
       const chain = sentChain(socket.getPeerCertificate(true), true);
       if (chain instanceof CertificateError) return chain.message;
       return chain[0] && nameProblem(chain[0], settings);
     },
   };
+}
+
+/**
+ * Returns a function that gives the current content of the files. If they are on another file system than the data, which
+ * may hang, they are read again only when a Worker has seen them change.
+ */
+function readerOf(files: ClientTls, dataDirectory: string): () => TlsOptions {
+  const paths = [files.caFile, files.certFile, files.keyFile].filter((path) => path !== undefined);
+  if (paths.every((path) => isBesideData(path, dataDirectory))) return () => readClientTls(files);
+  let options: TlsOptions | undefined;
+  const reload = (): void => {
+    try {
+      options = readClientTls(files);
+    } catch {
+      // The next connection reads the files itself, and reports the error.
+      options = undefined;
+    }
+  };
+  watchFiles(paths, fingerprintOf(paths), reload);
+  reload();
+  return () => (options ??= readClientTls(files));
 }

@@ -1,5 +1,6 @@
-/** Reads files of credentials in a thread of its own. */
+/** Reads files of credentials and CAs in a thread of its own. */
+import { readPem } from "../../../client/x509/pem";
 import { answerJobs } from "../../../storage/jobs/job-thread";
-import { readCredentialFileSync } from "./files";
+import { type FileRead, readCredentialFileSync } from "./files";
 
-answerJobs<string>(readCredentialFileSync);
+answerJobs<FileRead>(({ kind, path }) => (kind === "pem" ? readPem(path) : readCredentialFileSync(path)));

@@ -1,8 +1,10 @@
 /**
- * Reads files of keys and tokens. Their mount may hang, so a running server reads them in a Worker. An asynchronous
+ * Reads files of keys, tokens and CAs. Their mount may hang, so a running server reads them in a Worker. An asynchronous
  * read would occupy one of the threads that sync the Raft log.
  */
 import { readFileSync } from "node:fs";
+import { isSecure } from "../../../client/place";
+import type { ClientTls } from "../../../client/tls";
 import { messageOf } from "../../../errors";
 import { readSavedText } from "../../../saved-text";
 import { JobThread } from "../../../storage/jobs/job-thread";
@@ -20,12 +22,17 @@ export function readCredentialFileSync(path: string): string {
   }
 }
 
-let thread: JobThread<string> | undefined;
+export interface FileRead {
+  readonly kind: "credentials" | "pem";
+  readonly path: string;
+}
+
+let thread: JobThread<FileRead> | undefined;
 let idleTimer: Timer | undefined;
 /** The reads in progress. Callers join them, so nothing piles up behind a read that hangs. */
 const reads = new Map<string, Promise<string>>();
 
-async function readInWorker(path: string): Promise<string> {
+async function readInWorker(job: FileRead): Promise<string> {
   clearTimeout(idleTimer);
   if (thread === undefined) {
     const worker = new Worker(new URL("./credential-file-worker.ts", import.meta.url));
@@ -34,7 +41,7 @@ async function readInWorker(path: string): Promise<string> {
     (worker as Bun.Worker).unref();
   }
   try {
-    return await thread.run<string>(path);
+    return await thread.run<string>(job);
   } catch (error) {
     throw new BackupError("invalid", messageOf(error));
   }
@@ -45,21 +52,33 @@ function closeThread(): void {
   thread = undefined;
 }
 
-export async function readCredentialFile(path: string): Promise<string> {
+export function readCredentialFile(path: string): Promise<string> {
+  return readInTime({ kind: "credentials", path }, "the S3 credentials");
+}
+
+/** The TLS settings for a request to `origin`, with the CAs of AWS_CA_BUNDLE if that is set. */
+export async function tlsFor(origin: string, caFile: string | undefined): Promise<ClientTls> {
+  if (caFile === undefined || !isSecure(origin)) return {};
+  try {
+    return { caFile, caText: await readInTime({ kind: "pem", path: caFile }, "the CAs") };
+  } catch (error) {
+    throw new BackupError((error as BackupError).kind, `AWS_CA_BUNDLE: ${messageOf(error)}`);
+  }
+}
+
+async function readInTime(job: FileRead, what: string): Promise<string> {
+  const name = `${job.kind} ${job.path}`;
   const read =
-    reads.get(path) ??
-    readInWorker(path).finally(() => {
-      reads.delete(path);
+    reads.get(name) ??
+    readInWorker(job).finally(() => {
+      reads.delete(name);
       if (reads.size === 0) idleTimer = setTimeout(closeThread, idleMs).unref();
     });
-  reads.set(path, read);
+  reads.set(name, read);
   const timeout = Promise.withResolvers<never>();
   const timer = setTimeout(() => {
     timeout.reject(
-      new BackupError(
-        "unavailable",
-        `reading the S3 credentials in ${path} timed out; check its file system`,
-      ),
+      new BackupError("unavailable", `reading ${what} in ${job.path} timed out; check its file system`),
     );
   }, readTimeoutMs);
   try {

@@ -12,7 +12,7 @@ import {
   textAt,
 } from "../s3-response";
 import type { TemporaryCredentials } from "./cache";
-import { readCredentialFile } from "./files";
+import { readCredentialFile, tlsFor } from "./files";
 import type { TemporarySource } from "./source";
 
 const requestTimeoutMs = 10_000;
@@ -117,9 +117,8 @@ async function assumeRole(
   }).toString();
   const headers = { "content-type": "application/x-www-form-urlencoded" };
   const { origin, pathname } = new URL(endpoint);
-  const response = await fetchServer(origin, pathname, limited({ method: "POST", headers, body }), {
-    caFile,
-  });
+  const tls = await tlsFor(origin, caFile);
+  const response = await fetchServer(origin, pathname, limited({ method: "POST", headers, body }), tls);
   const path = ["AssumeRoleWithWebIdentityResponse", "AssumeRoleWithWebIdentityResult", "Credentials"];
   return credentialsOf(memberAt(parseXml(await textOf(response)), ...path));
 }
@@ -135,7 +134,8 @@ async function askContainerAgent(
     ? await readCredentialFile(tokenFile)
     : environment["AWS_CONTAINER_AUTHORIZATION_TOKEN"];
   const headers = token ? { authorization: token.trim() } : {};
-  const response = await fetchMember(origin, pathname + search, limited({ headers }), { caFile });
+  const tls = await tlsFor(origin, caFile);
+  const response = await fetchMember(origin, pathname + search, limited({ headers }), tls);
   return credentialsOf(parseJson(await textOf(response)));
 }
 
