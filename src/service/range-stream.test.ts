@@ -40,6 +40,27 @@ function filled(): { world: World; member: Member; kv: KvService } {
   return { world, member, kv };
 }
 
+test("at most 128 streams are open, and stalled ones give way to those that wait", () => {
+  const { world, member, kv } = filled();
+  const started = new Set<number>();
+  const failures: string[] = [];
+  for (let id = 0; id < 129; id++) {
+    const requests = (async function* () {
+      yield create(RangeRequestSchema, { key: Buffer.from("k"), rangeEnd: Buffer.from("l") });
+    })();
+    const send = () => !started.add(id);
+    kv.rangeStream({ ...stalled, requests, send }, new FakeCall()).catch((error: unknown) =>
+      failures.push(String(error)),
+    );
+  }
+  world.clock.run(5_000);
+  expect([started.has(0), started.has(128), failures]).toEqual([true, false, []]);
+  world.clock.run(200_000);
+  expect(started.size).toBe(129);
+  expect(failures[0]).toContain("too many requests");
+  world.clock.settle(member.stop());
+});
+
 test("a streaming reader that stalls keeps its revision, but compacted rows only for a while", () => {
   const { world, member, kv } = filled();
   let failure: unknown;

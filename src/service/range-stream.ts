@@ -5,7 +5,7 @@
  */
 import { GrpcCode, refuse, StoreError } from "../errors";
 import type { Revision } from "../ids";
-import { waitingRangesMax } from "../limits";
+import { unreadRangeBytesMax, waitingRangesMax } from "../limits";
 import type { Member } from "../member/member";
 import {
   type RangeRequest,
@@ -33,6 +33,8 @@ const partKeysMax = 500;
  */
 const stalledReaderMs = 10_000;
 const stalledLookMs = 1_000;
+/** How many streams may be open at a time. Each holds up to 16 MiB of parts while its client is slow. */
+const openStreamsMax = Math.max(8, Math.floor(unreadRangeBytesMax / (16 * 1024 ** 2)));
 
 type Stream = ServerStream<typeof RangeRequestSchema, typeof RangeStreamResponseSchema>;
 
@@ -41,6 +43,7 @@ export class RangeStreams {
   readonly #requestBytesMax: number;
   /** Lets only one stream read keys in each turn of the event loop, however many streams are open. */
   readonly #parts = new Gate(1);
+  readonly #open = new Gate(openStreamsMax, waitingRangesMax);
 
   constructor(member: Member, requestBytesMax: number) {
     this.#member = member;
@@ -50,8 +53,13 @@ export class RangeStreams {
   /**
    * Answers a request that is already validated. A linearizable request must already have waited for its read index.
    */
-  async answer(request: RangeRequest, stream: Stream, call: Call): Promise<void> {
-    if (this.#parts.waiting >= waitingRangesMax) throw refuse("overloaded");
+  answer(request: RangeRequest, stream: Stream, call: Call): Promise<void> {
+    return this.#open.pass(() => this.#answer(request, stream, call), call);
+  }
+
+  async #answer(request: RangeRequest, stream: Stream, call: Call): Promise<void> {
+    // Streams that have ended during the wait may have left their last parts unread.
+    call.refuseBesideUnread?.(0);
     const sliced = this.#member.state.rangeSliced(request);
     try {
       const at = request.revision > 0n ? Number(request.revision) : sliced.revision;
@@ -98,13 +106,16 @@ export class RangeStreams {
 
   /**
    * Waits until the client can receive more. Throws if the client has stalled for `stalledReaderMs` and revision `at`
-   * has been compacted. Otherwise the stream could keep compacted data on disk for ever.
+   * has been compacted. Otherwise the stream could keep compacted data on disk for ever. Also throws after that time if
+   * other streams wait to be opened.
    */
   async #drained(stream: Stream, at: Revision): Promise<void> {
     const drained = stream.drained().then(() => true);
     for (let waitedMs = 0; ; waitedMs += stalledLookMs) {
       if (await Promise.race([drained, this.#member.pause(stalledLookMs).then(() => false)])) return;
-      if (waitedMs >= stalledReaderMs && this.#member.state.compactedRevision > at) throw refuse("compacted");
+      if (waitedMs < stalledReaderMs) continue;
+      if (this.#member.state.compactedRevision > at) throw refuse("compacted");
+      if (this.#open.waiting > 0) throw refuse("overloaded");
     }
   }
 }
