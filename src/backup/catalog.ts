@@ -35,7 +35,7 @@ export class Catalog {
 
   async contents(): Promise<Contents> {
     const { backups, problems, leftovers } = await this.#read();
-    const orphans = leftovers.filter((file) => file.endsWith(".json"));
+    const orphans = orphansOf(leftovers);
     let segments: Segment[] = [];
     for (const series of new Set(backups.map((backup) => backup.series)))
       segments = segments.concat(await this.segments(series));
@@ -109,6 +109,11 @@ export class Catalog {
     backups.sort((a, b) => b.appliedIndex - a.appliedIndex || b.takenAtMs - a.takenAtMs);
     return { backups, leftovers, problems };
   }
+}
+
+/** The manifests whose snapshot is missing. */
+export function orphansOf(leftovers: readonly string[]): string[] {
+  return leftovers.filter((file) => file.endsWith(".json"));
 }
 
 async function inParallel(files: readonly string[], work: (file: string) => Promise<void>): Promise<void> {

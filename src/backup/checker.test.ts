@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { refuse } from "../errors";
 import { BackupError } from "./backup-error";
 import { checkIntervalMs } from "./checker";
 import { planRestore } from "./restore-plan";
@@ -47,6 +48,35 @@ test("an altered manifest is found although it was read before", async () => {
   harms.altered(cluster.files, manifest);
   await runner.check(true);
   expect(cluster.health()).toMatchObject({ overdue: true, problem: expect.stringContaining(manifest) });
+});
+
+test("a quorum that is slow to answer does not raise the alarm", async () => {
+  const { cluster, runner } = await archived();
+  cluster.step = () => {
+    cluster.step = () => {};
+    throw refuse("timeout");
+  };
+  await expect(runner.check(true)).rejects.toThrow();
+  expect(cluster.health()).toMatchObject({ overdue: false, problem: undefined });
+});
+
+test("a newer manifest without its snapshot raises the alarm, because it makes a restore refuse", async () => {
+  const { cluster, runner } = await archived();
+  cluster.nowMs += 60_000;
+  // The leader stores the backup, but does not get to record it.
+  cluster.step = (what) => void (/^write .*\.json$/.test(what) && cluster.term++);
+  await expect(runner.backUp()).rejects.toThrow();
+  cluster.step = () => {};
+  cluster.files.delete([...cluster.files.keys()].findLast((path) => path.endsWith(".db"))!);
+  const next = cluster.elect();
+  const restore = async () => planRestore("/memory", await cluster.contents(), {});
+  await expect(restore()).rejects.toThrow("is missing");
+  await next.check(true);
+  expect(cluster.health()).toMatchObject({ unrestorable: true });
+  await next.tick();
+  await next.check(true);
+  expect(cluster.health()).toMatchObject({ overdue: false, problem: undefined });
+  expect((await restore()).backup.name).toBe(cluster.progress!.newest!.name);
 });
 
 test("an unreachable destination raises the alarm as soon as archiving fails, and needs no new backup", async () => {

@@ -1,10 +1,9 @@
 /** Checks that the destination still has what a restore of the newest state reads: a backup and the log after it. */
 import { BackupError } from "./backup-error";
-import type { Catalog } from "./catalog";
+import type { Catalog, Contents } from "./catalog";
 import type { Leader } from "./leader";
 import { planRestore, type RestorePlan } from "./restore-plan";
-import { decodeSegment, pathOf, type Segment, segmentBytesMax } from "./segment";
-import type { Survey } from "./series";
+import { decodeSegment, pathOf, segmentBytesMax } from "./segment";
 import { readChecked, readWhole } from "./stores/checked";
 
 export const checkIntervalMs = 2 * 60_000;
@@ -36,7 +35,7 @@ export class Checker {
    */
   async findLoss(
     newest: string,
-    files: Pick<Survey, "backups"> & { readonly segments: readonly Segment[] },
+    files: Omit<Contents, "problems">,
     archivedIndex: number,
     isRequested: boolean,
   ): Promise<string | undefined> {

@@ -1,10 +1,10 @@
 /** Runs the schedule for one destination while this member leads: backups, retention, the log archive and checks. */
 import { parseDurationMs } from "../duration";
-import { isRefusal, messageOf, refuse } from "../errors";
+import { isRefusal, messageOf, refuse, StoreError } from "../errors";
 import type { ReportProgress } from "../ports";
 import type { BackupSchedule } from "../server-options";
 import { Archiver } from "./archiver";
-import type { Catalog } from "./catalog";
+import { type Catalog, orphansOf } from "./catalog";
 import { Checker, checkIntervalMs } from "./checker";
 import { clockErrorMs, dueAtMs, lossOf } from "./health";
 import type { Leader } from "./leader";
@@ -114,14 +114,15 @@ export class Runner {
     const { leader } = this;
     return this.#attempt("check", async () => {
       const { series: archivedSeries, index: archivedIndex = 0 } = this.archiver ?? {};
-      const { series, backups, problems } = await this.#series.survey();
+      const { series, backups, problems, leftovers } = await this.#series.survey();
       const segments = await this.#series.segments(series);
       const progress = leader.progress()!;
       if (segments === undefined || progress.series !== series) return;
       if (progress.newest !== undefined && lossOf(progress) === undefined) {
         const { name } = progress.newest;
         const reachedIndex = archivedSeries === series ? archivedIndex : 0;
-        const problem = await this.#checker.findLoss(name, { backups, segments }, reachedIndex, isRequested);
+        const files = { backups, segments, orphans: orphansOf(leftovers) };
+        const problem = await this.#checker.findLoss(name, files, reachedIndex, isRequested);
         if (problem === undefined) {
           // Throws if the damaged manifest of another backup makes a restore refuse. A new backup would not fix that.
           planRestore(this.catalog.store.destination, { backups, segments, problems }, {});
@@ -250,6 +251,8 @@ export class Runner {
         if (work !== "check") leader.count(work, "failure");
         const problem = messageOf(error);
         leader.report("warn", works[work].failure, { error: problem, retryInMs });
+        // An error of the cluster, such as a slow quorum, says nothing about the destination's files.
+        if (work === "check" && error instanceof StoreError) throw error;
         // If the record cannot be saved, the next attempt saves it.
         await Promise.allSettled([
           this.#series.update(leader.progress()?.series, { [`${work}Problem`]: problem }),
