@@ -41,8 +41,10 @@ export class Archiver {
    */
   async archive(always: boolean): Promise<ArchiveOutcome> {
     const { leader } = this;
-    const untilMs = leader.wallMs();
+    const startedAtMs = leader.wallMs();
     await leader.confirm();
+    // Log time may have been set back meanwhile.
+    const untilMs = Math.min(startedAtMs, leader.wallMs());
     const { appliedIndex: lastIndex, revision } = leader.state;
     await this.#hasher.update(always);
     const isWanted = always || this.#hasher.unrecorded !== undefined;

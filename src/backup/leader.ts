@@ -36,6 +36,8 @@ export interface Leader {
   };
   /** The wall clock without its jumps: log time, as in the archived entries. */
   wallMs(): number;
+  /** Waits until `wallMs` is confirmed by a majority in this term, or the log says that it is uncertain. */
+  clockChecked(): Promise<void>;
   monotonicMs(): number;
   /** Lets other work run. */
   yield(): Promise<void>;

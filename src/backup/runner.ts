@@ -238,6 +238,7 @@ export class Runner {
     const { leader } = this;
     return this.#queueOf(work).run(async () => {
       try {
+        await leader.clockChecked();
         const result = await run();
         this.#backoffs.delete(work);
         return result;

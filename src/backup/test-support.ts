@@ -130,6 +130,7 @@ export class TestCluster {
       state: this.state,
       log: this.log,
       wallMs: () => this.nowMs,
+      clockChecked: async () => {},
       monotonicMs: () => this.nowMs,
       isCurrent: () => term === this.term,
       confirm,

@@ -83,9 +83,9 @@ export class TimeCut {
     if (state.timeMs > timeMs + disorderMs) return { from: state.revisionAt(timeMs) ?? 1, until: revision };
     const jumps = this.#laterJumps ?? storedClockJumps(state.records);
     const uncertain = uncertainRevisions(jumps, timeMs, revision, this.#newestRevision);
-    // While log time is ahead of the wall clock, the archive may not reach as far as its times say.
+    // While log time may be ahead of the wall clock, the archive may not reach as far as its times say.
     const isOpen = jumps.some(
-      ({ end, offsetMs, fromMs }) => end === undefined && offsetMs < 0 && fromMs <= timeMs,
+      ({ end, offsetMs, fromMs }) => end === undefined && offsetMs <= 0 && fromMs <= timeMs,
     );
     return uncertain ?? (isOpen ? { from: revision, until: revision } : undefined);
   }

@@ -83,6 +83,19 @@ test("a member whose clock is wrong from its start leads with the cluster's time
   expect(Math.abs(wrong.state.timeMs - clock.wallMs())).toBeLessThan(1_000);
 });
 
+test.each([
+  ["run an older release", () => Promise.reject(new Error("no such method")), 0],
+  ["do not answer", () => new Promise<Uint8Array>(() => {}), 1],
+])("a new leader whose voters %s", (_, answer, openJumps) => {
+  const { cluster, clock, write } = started(3);
+  const [next] = cluster.followers();
+  for (const member of cluster.running()) member.calls.answer("clock", answer);
+  clock.settle(cluster.leader().transferLeader(next!.id));
+  write(put);
+  cluster.until(() => next!.isLogTimeChecked, 1_000);
+  expect(storedClockJumps(next!.state.records)).toHaveLength(openJumps);
+});
+
 test("a write through a follower whose clock is slightly ahead gets the leader's time", () => {
   const { cluster, clock, write, setSkew } = started(3);
   const [follower] = cluster.followers();

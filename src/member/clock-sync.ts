@@ -1,7 +1,7 @@
 /**
  * Decides when log time is set, so that one wrong clock does not move it. A follower takes the leader's log time. The
- * leader compares its log time with the voters' wall clocks. Members ask each other only after a leader change, and
- * while their own wall clock disagrees with log time.
+ * leader compares its log time with the voters' wall clocks. Until a majority has confirmed it in the term, the leader
+ * records its times as uncertain. Members ask each other only after a leader change, and while there is a disagreement.
  */
 import { create } from "@bufbuild/protobuf";
 import { emptyBytes } from "../bytes";
@@ -15,11 +15,13 @@ import { type ClockJump, clockJumpsRecord, storedClockJumps } from "../state/clo
 import type { StateMachine } from "../state/state-machine";
 import { type LogClock, toleranceMs } from "./log-clock";
 import type { MemberEvents } from "./options";
-import type { PeerCalls } from "./requests/peer-calls";
+import { PeerCallError, type PeerCalls } from "./requests/peer-calls";
 
 const method = "clock";
 const answerTimeoutMs = 500;
 const askIntervalMs = 5_000;
+/** The interval while no majority agrees on any time. Lookups by time are refused meanwhile. */
+const retryIntervalMs = 1_000;
 /** How long a jump must last before log time follows it. Members on one host share a clock, so a majority waits too. */
 const majorityPatienceMs = 60_000;
 const soloPatienceMs = 10 * 60_000;
@@ -52,17 +54,28 @@ interface Reading {
   readonly logOffsetMs: number;
 }
 
+/** The leader's open disagreement with log time, and the monotonic time at which it began. */
+interface OpenJump {
+  readonly jump: ClockJump;
+  readonly sinceMs: number;
+}
+
 export class ClockSync {
   /** True once other members have confirmed or set this member's log time. */
   confirmed = false;
   readonly #parts: ClockSyncParts;
   #asked = { term: 0, atMs: -Infinity, offsetMs: 0 };
   #asking = false;
+  #intervalMs = askIntervalMs;
+  /** At the start of this member's term as the leader: its log time, and that of the last applied entry. */
+  #led = { sinceMs: 0, loggedMs: 0 };
+  /** The term in which the voters' clocks have confirmed log time. 0 after they have contradicted it. */
+  #confirmedTerm = 0;
+  #recordedTerm = 0;
   #proposing = false;
   /** The log time that was last taken from this member's clock alone. */
   #unconfirmedSinceMs: number | undefined;
-  /** The leader's open disagreement with log time, and the monotonic time at which it began. */
-  #open: { readonly jump: ClockJump; readonly sinceMs: number } | undefined;
+  #open: OpenJump | undefined;
   /** Jumps that log time has followed, and that are not in the record yet. */
   #ended: ClockJump[] = [];
   /** `fromMs` of the jumps that this member has recorded as open. */
@@ -83,6 +96,11 @@ export class ClockSync {
     return this.#asked.term === this.#parts.member.term && !this.#asking;
   }
 
+  /** True once the leader's log time is confirmed in this term, or the replicated record says that it is uncertain. */
+  get isRecorded(): boolean {
+    return this.#recordedTerm === this.#parts.member.term;
+  }
+
   /** Call this several times per second, and when the leader changes. */
   check(): void {
     const { member, clock, logClock, report } = this.#parts;
@@ -95,16 +113,21 @@ export class ClockSync {
     const atMs = clock.monotonicMs();
     const hasChanged = asked.term !== member.term || Math.abs(offsetMs - asked.offsetMs) > toleranceMs;
     const isSettled = offsetMs === 0 && this.#open === undefined;
-    if (!hasChanged && (isSettled || atMs - asked.atMs < askIntervalMs)) return;
+    if (!hasChanged && (isSettled || atMs - asked.atMs < this.#intervalMs)) return;
     if (offsetMs !== 0 && asked.offsetMs === 0)
       report("warn", "the system clock differs from log time; check NTP on this host", { offsetMs });
+    if (asked.term !== member.term) this.#led = { sinceMs: logClock.nowMs(), loggedMs: member.state.timeMs };
     this.#asked = { term: member.term, atMs, offsetMs };
     this.#asking = true;
-    void (member.isLeader ? this.#lead() : this.#follow()).finally(() => (this.#asking = false));
+    this.#intervalMs = askIntervalMs;
+    void (member.isLeader ? this.#lead() : this.#follow()).finally(() => {
+      this.#asking = false;
+      if (member.isLeader && this.isChecked) this.#record();
+    });
   }
 
-  /** Undefined if the member does not answer in time, or runs a release without this call. */
-  async #read(id: MemberId): Promise<Reading | undefined> {
+  /** Undefined if the member does not answer in time. Releases before 0.3.0 do not support this call. */
+  async #read(id: MemberId): Promise<Reading | "unsupported" | undefined> {
     const { member, clock, logClock } = this.#parts;
     const askedAtMs = clock.monotonicMs();
     try {
@@ -115,15 +138,15 @@ export class ClockSync {
       if (tripMs > answerTimeoutMs) return undefined;
       const ownMs = Math.round(logClock.nowMs() - tripMs / 2);
       return { wallOffsetMs: wallMs - ownMs, logOffsetMs: logMs - ownMs };
-    } catch {
-      return undefined;
+    } catch (error) {
+      return error instanceof PeerCallError ? "unsupported" : undefined;
     }
   }
 
   async #follow(): Promise<void> {
     const { member, logClock } = this.#parts;
     const reading = await this.#read(member.leader);
-    if (reading === undefined || member.isLeader) return;
+    if (typeof reading !== "object" || member.isLeader) return;
     if (!isNear(reading.logOffsetMs, 0)) logClock.step(reading.logOffsetMs);
     this.#agreedAtMs = logClock.nowMs();
     this.#confirm();
@@ -131,33 +154,62 @@ export class ClockSync {
 
   async #lead(): Promise<void> {
     const { member, clock, logClock } = this.#parts;
+    const { term } = member;
     const { voters } = member.briefStatus().configuration;
     const readings = await Promise.all(voters.filter((id) => id !== member.id).map((id) => this.#read(id)));
-    if (!member.isLeader) return;
-    const others = readings.flatMap((reading) => reading?.wallOffsetMs ?? []);
+    if (!member.isLeader || member.term !== term) return;
+    const others = readings.flatMap((reading) => (typeof reading === "object" ? reading.wallOffsetMs : []));
     const ownMs = logClock.offsetMs();
     const all = [ownMs, ...others];
     const quorum = Math.max(2, Math.floor(voters.length / 2) + 1);
     const majorityMs = [0, ...all].find((one) => all.filter((other) => isNear(one, other)).length >= quorum);
     const isBacked = majorityMs === undefined ? all.some((one) => isNear(one, 0)) : majorityMs === 0;
     if (isBacked) {
+      // Older members count as agreeing. Otherwise no time could be restored during a rolling upgrade.
+      const agreeing = all.filter((one) => isNear(one, 0)).length;
+      const older = readings.filter((reading) => reading === "unsupported").length;
+      if (2 * (agreeing + older) > voters.length) this.#confirmedTerm = term;
+      if (this.#confirmedTerm !== term) return this.#doubt(all.filter((one) => !isNear(one, 0)));
       this.#open = undefined;
       this.#agreedAtMs = logClock.nowMs();
       if (majorityMs !== undefined) this.#confirm();
       return;
     }
     const offsetMs = majorityMs ?? ownMs;
-    if (this.#open === undefined || !isNear(this.#open.jump.offsetMs, offsetMs))
-      this.#open = { jump: this.#jumpBy(offsetMs), sinceMs: clock.monotonicMs() };
-    const lastedMs = clock.monotonicMs() - this.#open.sinceMs;
+    const open = this.#keepOpen(offsetMs);
+    const lastedMs = clock.monotonicMs() - open.sinceMs;
     const isDue =
       majorityMs === undefined
         ? lastedMs >= soloPatienceMs && (Math.abs(offsetMs) <= smallStepMs || !this.#hasLiveResults())
         : lastedMs >= majorityPatienceMs || (!this.confirmed && ownMs === 0);
     if (!isDue) return;
-    this.#step(this.#open.jump, offsetMs);
+    this.#step(open.jump, offsetMs);
     if (majorityMs === undefined) this.#unconfirmedSinceMs = logClock.nowMs();
     else this.#confirm();
+  }
+
+  /** No majority agrees on any time. Log time stays as it is, but is uncertain until a majority confirms it. */
+  #doubt(offsetsMs: readonly number[]): void {
+    const offsetMs = offsetsMs.length === 0 ? 0 : Math.min(...offsetsMs);
+    if (offsetMs !== 0 && (this.#open?.jump.offsetMs ?? 0) === 0)
+      this.#parts.report("warn", "no majority of the voters' clocks confirms log time; check NTP", {
+        offsetMs,
+      });
+    this.#keepOpen(offsetMs);
+    this.#intervalMs = retryIntervalMs;
+  }
+
+  /** Opens a jump, or changes the offset of the open one. Its uncertain period never shrinks. */
+  #keepOpen(offsetMs: number): OpenJump {
+    const before = this.#open?.jump;
+    if (before === undefined || !isNear(before.offsetMs, offsetMs)) {
+      const next = this.#jumpBy(offsetMs);
+      const fromMs = Math.min(next.fromMs, before?.fromMs ?? Infinity);
+      const fromRevision = Math.min(next.fromRevision, before?.fromRevision ?? Infinity);
+      this.#open = { jump: { fromMs, fromRevision, offsetMs }, sinceMs: this.#parts.clock.monotonicMs() };
+    }
+    this.#confirmedTerm = 0;
+    return this.#open!;
   }
 
   #confirm(): void {
@@ -171,11 +223,15 @@ export class ClockSync {
   }
 
   #jumpBy(offsetMs: number): ClockJump {
-    const { state } = this.#parts.member;
+    const { state, term } = this.#parts.member;
     const setAtMs = this.#unconfirmedSinceMs ?? -Infinity;
-    const sinceMs = this.#agreedAtMs - setAtMs < correctionWindowMs ? setAtMs : this.#agreedAtMs;
+    const isNewLeader = this.#recordedTerm !== term;
+    const agreedAtMs = Math.min(this.#agreedAtMs, isNewLeader ? this.#led.sinceMs : Infinity);
+    const sinceMs = agreedAtMs - setAtMs < correctionWindowMs ? setAtMs : agreedAtMs;
     const fromRevision = state.revisionAt(sinceMs) ?? Math.max(1, state.compactedRevision);
-    return { fromMs: sinceMs + Math.min(0, offsetMs), fromRevision, offsetMs };
+    // Without another clock to compare it with, this member's clock may be ahead by any amount.
+    const earliestMs = offsetMs === 0 && !this.confirmed ? this.#led.loggedMs : Infinity;
+    return { fromMs: Math.min(earliestMs, sinceMs + Math.min(0, offsetMs)), fromRevision, offsetMs };
   }
 
   #step(jump: ClockJump, byMs: number): void {
@@ -194,7 +250,8 @@ export class ClockSync {
     const { records, revision, featureLevel } = member.state;
     const record = records.get(...clockJumpsRecord);
     const hasNews = this.#open !== undefined || this.#ended.length > 0;
-    if (this.#proposing || featureLevel < recordsLevel || (record === undefined && !hasNews)) return;
+    if (this.#proposing || (hasNews && featureLevel < recordsLevel)) return;
+    if (record === undefined && !hasNews) return void (this.#recordedTerm = member.term);
     const stored = storedClockJumps(records);
     this.#ended = this.#ended.filter((jump) => !stored.some((other) => Bun.deepEquals(jump, other)));
     // An open jump of this member is replaced, or dropped if log time has proved right. The outcome of an earlier
@@ -207,7 +264,7 @@ export class ClockSync {
       }));
     const wanted = [...kept, ...this.#ended, ...(this.#open ? [this.#open.jump] : [])];
     const value = JSON.stringify(wanted.slice(-recordedJumpsMax));
-    if (value === (record?.value ?? "[]")) return;
+    if (value === (record?.value ?? "[]")) return void (this.#recordedTerm = member.term);
     if (this.#open !== undefined) this.#opened.add(this.#open.jump.fromMs);
     const [kind, name] = clockJumpsRecord;
     const ifVersion = BigInt(record?.version ?? 0);

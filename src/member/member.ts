@@ -762,6 +762,10 @@ export class Member {
   logTimeMs(): number {
     return this.#logClock.nowMs();
   }
+  /** False while a new leader has neither confirmed its log time nor recorded that it is uncertain. */
+  get isLogTimeChecked(): boolean {
+    return this.#clockSync.isRecorded;
+  }
   monotonicMs(): number {
     return this.#ports.clock.monotonicMs();
   }

@@ -13,7 +13,7 @@ export interface ClockJump {
   readonly fromMs: number;
   /** The last revision before the clocks began to disagree. */
   readonly fromRevision: Revision;
-  /** The wall clock minus log time. */
+  /** The wall clock minus log time. 0 if too few voters have answered to tell. */
   readonly offsetMs: number;
   /** Absent while the clocks still disagree. `atMs` is the later of their last two readings. */
   readonly end?: { readonly atMs: number; readonly revision: Revision };

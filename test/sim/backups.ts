@@ -46,7 +46,7 @@ export class SimulatedBackups {
     const { clock, truth, options } = simulation;
     const rng = (this.#rng = new SeededRng(options.seed).fork(211));
     this.#folder = new SimulatedFolder(clock, rng.fork(1));
-    this.judge = new RestoreJudge(truth, rng.fork(2), clock.wallMs(), options.faults.wallClock === undefined);
+    this.judge = new RestoreJudge(truth, rng.fork(2), clock.wallMs());
     const when = ["3s", "10s", "1h"][rng.below(3)]!;
     this.#schedule = checkSchedule({
       when,
@@ -59,7 +59,7 @@ export class SimulatedBackups {
   /** Does what a server does when its member has started. */
   attach(host: SimulatedHost, member: Member): void {
     const { life, clock } = host;
-    if (host.wallSkewMs !== 0) {
+    if (host.wallSkewMs !== 0 && member.briefStatus().configuration.voters.length === 1) {
       const fromMs = Math.min(clock!.wallMs(), this.simulation.clock.wallMs());
       this.judge.trustedUntilMs = Math.min(this.judge.trustedUntilMs, fromMs);
     }

@@ -459,7 +459,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: "log-time-jumps",
     what: "entries and archived segments are dated by a wall clock that has jumped, so a restore to a time is wrong",
     seed: 19,
-    needs: ({ backups, faults }) => backups && faults.wallClock === undefined,
+    needs: ({ backups }) => backups,
     patches: [
       {
         file: "src/member/log-clock.ts",

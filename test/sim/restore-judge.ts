@@ -41,15 +41,13 @@ export class RestoreJudge {
   }[] = [];
   /** Times at which a clock was wrong. */
   readonly suspectTimesMs: number[] = [];
-  /** Later times are not judged: a member has started with a wrong clock, which the archive may not reveal. */
+  /** Later times are not judged: the only voter has started with a wrong clock, and had none to compare it with. */
   trustedUntilMs = Infinity;
 
   constructor(
     private readonly truth: Truth,
     private readonly rng: Rng,
     private readonly startMs: number,
-    /** False if clocks are wrong for good. Nobody can then know the true time. */
-    private readonly judgesTimes: boolean,
   ) {}
 
   wrote({ written, result, atMs }: Step, calledAtMs: number): void {
@@ -85,7 +83,6 @@ export class RestoreJudge {
       );
       this.counts["restored by revision"]++;
     }
-    if (!this.judgesTimes) return;
     // Some suspect times lie after the copy. The archive cannot know their state, whatever its clock has said.
     const fromMs = Math.max(startMs, spans.at(-1)?.fromMs ?? 0);
     const lengthMs = Math.max(

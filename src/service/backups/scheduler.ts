@@ -20,6 +20,7 @@ import { type Activity, type Ask, askLeader } from "./leader-calls";
 
 const tickMs = 1_000;
 const askIntervalMs = 5_000;
+const clockPollMs = 20;
 /**
  * A member retains unarchived Raft log entries only while its log is smaller than this. If the log reaches this size
  * while a backup destination is failing, the entries are dropped. That destination's archive then has a gap.
@@ -153,6 +154,14 @@ export class Scheduler {
       log: member.log,
       yield: () => member.yield(),
       wallMs: () => Math.floor(member.logTimeMs()),
+      async clockChecked() {
+        const deadlineMs = clock.monotonicMs() + member.requestTimeoutMs;
+        while (!member.isLogTimeChecked) {
+          if (!leader.isCurrent()) throw refuse("leaderChanged");
+          if (clock.monotonicMs() > deadlineMs) throw refuse("timeout");
+          await member.pause(clockPollMs);
+        }
+      },
       monotonicMs: () => clock.monotonicMs(),
       isCurrent: () =>
         member.isLeader &&
