@@ -94,7 +94,7 @@ export class ClusterNames {
         .map((line) =>
           masked(line)
             .replaceAll(/\s+/g, " ")
-            .replaceAll(/-{2,}/g, "--")
+            .replaceAll(/[-─]{2,}/g, "--")
             .replace(
               /^(ETCD_INITIAL_CLUSTER=")(.*)"$/,
               (_, head: string, list: string) => head + list.split(",").sort().join(","),
@@ -109,8 +109,8 @@ export class ClusterNames {
 
 /** Numbers that no two clusters share, in the human forms. */
 function masked(line: string): string {
-  const cells = line.split(line.startsWith("|") ? "|" : ", ").map((cell) => cell.trim());
-  const status = line.startsWith("|") ? 1 : 0;
+  const cells = line.split(line.startsWith("│") ? "│" : ", ").map((cell) => cell.trim());
+  const status = line.startsWith("│") ? 1 : 0;
   // endpoint status: sizes, then term and indexes stand at fixed places.
   if (cells.length - 2 * status === 16 && /CLIENT\(/.test(cells[status] ?? "")) {
     for (const place of [2, 4, 5, 6, 10, 11, 12]) cells[place + status] = "N";

@@ -78,7 +78,7 @@ test("the manual builds the image in place of etcd's", () => {
 test("tags in the manual follow the releases", () => {
   const manual = manualPages.map(pageText).join("\n");
   const tags = [...manual.matchAll(/(?:\/etcd:|imageTag: )(\S+)/g)].map(([, tag]) => tag);
-  expect(tags).toEqual([`${etcdLevel}-0`, `${etcdLevel}-0`]);
+  expect(tags).toEqual(Array(3).fill(`${etcdLevel}-0`));
   const own = [...manual.matchAll(/\bkeelson:(\d\S*)/g)].map(([, tag]) => tag);
   expect(own).toEqual([version, version, version]);
 });

@@ -71,7 +71,7 @@ test.skipIf(calibrating)(
   async () => {
     const output = await runOnOneMachine(4, manualBlock("cluster"), manualBlock("join"));
     const [status, members] = [
-      output.split("\n").filter((line) => /3\.6\.0/.test(line)),
+      output.split("\n").filter((line) => /3\.7\.0/.test(line)),
       output.split("\n").filter((line) => /started/.test(line)),
     ];
     expect(status.length).toBe(3);

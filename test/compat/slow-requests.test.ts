@@ -44,6 +44,19 @@ function linesOf(server: Server, text: string): Line[] {
   return lines.map((line) => JSON.parse(line) as Line).filter(({ msg }) => msg === text);
 }
 
+/**
+ * Protobuf's text format in one spelling. The library of etcd 3.7 varies its spacing on purpose, mixes both kinds of
+ * brackets, and does not escape UTF-8.
+ */
+function spelled(text: unknown): string {
+  return String(text)
+    .replaceAll("{", "<")
+    .replaceAll("}", ">")
+    .replaceAll("é", "\\303\\251")
+    .replace(/ +/g, " ")
+    .replace(/ (?=>|$)/g, "");
+}
+
 test("client, key, range end, count and size of a slow call are told as by a real etcd, and no value", () => {
   const [theirs, ours] = servers.map((server) => linesOf(server, "request stats"));
   const comparable = (line: Line): unknown => {
@@ -52,7 +65,14 @@ test("client, key, range end, count and size of a slow call are told as by a rea
     expect(rest["remote"]).toMatch(/^127\.0\.0\.1:\d+$/);
     expect(rest["time spent"]).toMatch(/^[\d.]+(µs|ms|s)$/);
     expect(Date.parse(String(rest["start time"]))).toBeGreaterThan(Date.now() - 60_000);
-    return { ...rest, remote: "", "time spent": "", "start time": "", sized: Number(size) > 0 };
+    return {
+      ...rest,
+      "request content": spelled(rest["request content"]),
+      remote: "",
+      "time spent": "",
+      "start time": "",
+      sized: Number(size) > 0,
+    };
   };
   expect(ours!.map(comparable)).toEqual(theirs!.map(comparable));
   expect(readFileSync(servers[1]!.logFile, "utf8")).not.toContain(secret);
@@ -64,11 +84,11 @@ test("what took long in the state is told as by a real etcd", () => {
       expect(line["took"]).toMatch(/^[\d.]+(µs|ms|s)$/);
       const { "expected-duration": expected, prefix, request, response } = line;
       const count = /range_response_count:\d+/.exec(String(response))?.[0];
-      return { expected, prefix, request: String(request).replaceAll(/\b(ID|id):\w+/g, "$1:N"), count };
+      return { expected, prefix, request: spelled(request).replaceAll(/\b(ID|id):\w+/g, "$1:N"), count };
     }),
   );
   // Of gets of one key only every 64th is timed here, and etcd proposes more than is needed.
-  const wanted = /^header:<ID:N > (put|delete_range|txn|lease_grant):|range_end/;
+  const wanted = /^header:<ID:N> (put|delete_range|txn|lease_grant):|range_end/;
   const both = [theirs!, ours!].map((lines) => lines.filter(({ request }) => wanted.test(request)));
   expect(both[0]!.length).toBeGreaterThan(6);
   expect(both[1]).toEqual(both[0]!);
