@@ -108,9 +108,9 @@ describe("a scrape beside that of a real etcd", () => {
       sample.replace(/(server_id|Local|Remote)="[0-9a-f]+"/g, '$1="id"');
     for (const [name, theirs, ours] of shared()) {
       const known = new Set([...ours.samples].map(same));
-      // etcd also measures the requests that it sends to itself.
+      // etcd also measures the requests that it sends to itself, and the health checks that fail during its start.
       const asked = [...theirs.samples].filter(
-        (one) => !/^etcd_server_request_duration.*type="Cluster/.test(one),
+        (one) => !/^etcd_server_request_duration.*(?:type="Cluster|success="false",type="Range")/.test(one),
       );
       expect({ name, missing: asked.map(same).filter((one) => !known.has(one)) }).toEqual({
         name,

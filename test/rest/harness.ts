@@ -31,7 +31,7 @@ export interface AskOptions {
   readonly body?: unknown;
   /** The client leaves after this long, whether the answer is complete or not. */
   readonly leaveAfterMs?: number;
-  /** The client leaves once it has the first piece of a stream. */
+  /** The client leaves once it has the first piece of a stream, or in NDJSON the whole first line. */
   readonly leaveAfterFirst?: boolean;
 }
 
@@ -132,7 +132,8 @@ export class RestHarness {
       const writer: BodyWriter = {
         write: (piece) => {
           pieces.push(Buffer.from(piece as string));
-          if (leaveAfterFirst === true) leave();
+          const isInLine = all["accept"] === "application/x-ndjson" && !pieces.at(-1)!.includes("\n");
+          if (leaveAfterFirst === true && !isInLine) leave();
           return true;
         },
         drained: () => new Promise((resolve) => setImmediate(resolve)),
