@@ -70,14 +70,14 @@ const problems: readonly (readonly [code: RegExp, problem: string])[] = [
   [/^InvalidAccessKeyId$/, "does not know the access key; check the credentials"],
   [/^SignatureDoesNotMatch$/, "refuses the secret key; check the credentials"],
   [/Token/, "refuses the session token; renew the credentials"],
-  [/^AccessDenied$/, "denies access; the credentials must allow to list, get, put and delete objects"],
+  [/^AccessDenied$/, "denies access; the credentials need permission to list, get, put and delete objects"],
   [/^NoSuchBucket$/, "has no such bucket; create it first, or check --s3-addressing-style"],
   [
     /Redirect$|^AuthorizationHeaderMalformed$|^IllegalLocationConstraint/,
     "has the bucket in another region; give --s3-region",
   ],
   [/^RequestTimeTooSkewed$/, "has another time than this machine; compare the clocks"],
-  [/Quota|StorageFull/, "has no room; free some space"],
+  [/Quota|StorageFull/, "is out of space; free some space or raise its quota"],
   [/^BadDigest$|SHA256Mismatch$/, "received data that does not match its checksum; check the network"],
   [
     /^(?:SlowDown|ServiceUnavailable|InternalError|Http(?:429|5\d\d))$/,
