@@ -3,6 +3,7 @@
  * named after etcd's flags, without abbreviations and with the unit last, as in `heartbeatIntervalMs`.
  */
 import { join } from "node:path";
+import type { BackupSchedule, S3Settings } from "./backup/options";
 
 /** An address where a listener binds, or that a member advertises, already parsed. */
 export interface Endpoint {
@@ -280,26 +281,4 @@ export interface ServerOptions {
 export function auditFileOf({ auditLog, dataDirectory }: ServerOptions): string | undefined {
   if (auditLog === "default") return join(dataDirectory, "audit", "audit.log");
   return ["off", "stdout", "stderr"].includes(auditLog) ? undefined : auditLog;
-}
-
-/** A validated backup schedule. The values have the syntax of the flags. */
-export interface BackupSchedule {
-  readonly when: string;
-  readonly to: readonly string[];
-  readonly keep: string;
-  /** How often the Raft log is archived: a duration, or "off". */
-  readonly logInterval: string;
-  /** A duration, or "auto". An alarm is raised when the newest good backup is older than this. */
-  readonly maxAge: string;
-}
-
-/** Settings that are undefined are taken from the AWS environment variables. */
-export interface S3Settings {
-  readonly endpoint: string | undefined;
-  readonly region: string | undefined;
-  readonly credentialsFile: string | undefined;
-  /** Whether the bucket is named in the path or in the host name. Default "auto": the path, unless that is refused. */
-  readonly addressingStyle?: "auto" | "path" | "virtual" | undefined;
-  /** Whether credentials come from the EC2 instance metadata service. Default false. */
-  readonly instanceRole?: boolean | undefined;
 }

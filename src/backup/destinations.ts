@@ -1,6 +1,6 @@
 /** Gives a running server access to the backups in folders and buckets. */
 import type { OnCancel, ReportProgress } from "../ports";
-import type { S3Settings } from "../server-options";
+import type { S3Settings } from "./options";
 import { JobThread } from "../storage/jobs/job-thread";
 import { Catalog } from "./catalog";
 import type { Fetched, FetchJob } from "./fetch-worker";

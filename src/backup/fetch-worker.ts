@@ -3,7 +3,7 @@ import { mkdirSync, rmSync, statfsSync } from "node:fs";
 import { dirname } from "node:path";
 import type { Revision } from "../ids";
 import type { ReportProgress } from "../ports";
-import type { S3Settings } from "../server-options";
+import type { S3Settings } from "./options";
 import { answerJobs } from "../storage/jobs/job-thread";
 import { restoreWithFallback } from "./fallback";
 import { fetchSnapshot } from "./fetch";

@@ -1,5 +1,5 @@
 /** The backup schedule and its progress, stored as replicated named records. They contain no credentials. */
-import type { BackupSchedule } from "../server-options";
+import type { BackupSchedule } from "./options";
 import { backupProgressKind, type RecordTable } from "../state/record-table";
 
 export type Records = Pick<RecordTable, "get">;

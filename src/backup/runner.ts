@@ -2,7 +2,7 @@
 import { parseDurationMs } from "../duration";
 import { isRefusal, messageOf, refuse, StoreError } from "../errors";
 import type { ReportProgress } from "../ports";
-import type { BackupSchedule } from "../server-options";
+import type { BackupSchedule } from "./options";
 import { Archiver } from "./archiver";
 import { type Catalog, orphansOf } from "./catalog";
 import { Checker, checkIntervalMs } from "./checker";

@@ -1,6 +1,6 @@
 /** Checks a schedule, whether it comes from flags, REST or the console. */
 import { parseDurationMs } from "../duration";
-import type { BackupSchedule } from "../server-options";
+import type { BackupSchedule } from "./options";
 import { BackupError } from "./backup-error";
 import { parseDestination } from "./destination";
 import { parseRetention } from "./retention";

@@ -4,7 +4,8 @@ import { fromWorkingDirectory, isUrl } from "../backup/destination";
 import { BadSchedule, checkSchedule } from "../backup/schedule";
 import { checkS3Access } from "../backup/stores/s3-access";
 import { parseEndpoint } from "../backup/stores/s3-address";
-import type { BackupSchedule, ServerOptions } from "../server-options";
+import type { ServerOptions } from "../server-options";
+import type { BackupSchedule } from "../backup/options";
 import { type FlagName, flagOf, type FlagValues } from "./flags";
 
 type Refuse = (name: FlagName, problem: string) => never;

@@ -8,8 +8,6 @@ import { messageOf } from "../errors";
 import { boolean } from "./flag-types";
 import { BadUsage, inPlace, type Setting } from "./bad-usage";
 
-export { clientTlsFlags } from "./connection-flags";
-
 /** The values of `clientTlsFlags`, as the library `commander` parses them. */
 export interface ClientTlsFlags {
   readonly cacert?: string | undefined;

@@ -16,7 +16,7 @@ import { SeededRng } from "../../src/rng";
 import { answerAsLeader, type Ask } from "../../src/service/backups/leader-calls";
 import { Scheduler } from "../../src/service/backups/scheduler";
 import { RecordService } from "../../src/service/records";
-import type { BackupSchedule } from "../../src/server-options";
+import type { BackupSchedule } from "../../src/backup/options";
 import { SimulatedFolder } from "./backup-folder";
 import { VirtualClock } from "./clock";
 import type { SimulatedHost } from "./host";

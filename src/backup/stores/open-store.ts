@@ -1,5 +1,5 @@
 /** Chooses the store for a destination. */
-import type { S3Settings } from "../../server-options";
+import type { S3Settings } from "../options";
 import { parseDestination } from "../destination";
 import { BucketStore } from "./bucket-store";
 import { FolderStore } from "./folder-store";

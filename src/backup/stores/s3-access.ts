@@ -1,5 +1,5 @@
 /** Provides the S3 endpoint and credentials. They are local to this process, and are never replicated or shown. */
-import type { S3Settings } from "../../server-options";
+import type { S3Settings } from "../options";
 import { CredentialCache } from "./credentials/cache";
 import { readCredentialFile, readCredentialFileSync } from "./credentials/files";
 import { chooseSource, type Credentials, profileFiles } from "./credentials/source";

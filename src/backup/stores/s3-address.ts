@@ -1,6 +1,6 @@
 /** Finds the URL of a bucket. The endpoint is local to this process, and is never replicated. */
 import { isIP } from "node:net";
-import type { S3Settings } from "../../server-options";
+import type { S3Settings } from "../options";
 import { BackupError } from "../backup-error";
 
 export type Variables = Readonly<Record<string, string | undefined>>;

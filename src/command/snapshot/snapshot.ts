@@ -2,7 +2,8 @@
 import { tmpdir } from "node:os";
 import { Command, CommanderError } from "commander";
 import { parseClientEndpoints } from "../client-endpoints";
-import { type ClientTlsFlags, clientTlsFlags, ClientTlsSettings } from "../client-tls";
+import { type ClientTlsFlags, ClientTlsSettings } from "../client-tls";
+import { clientTlsFlags } from "../connection-flags";
 import { endpointDefault, variableOf } from "../connection-flags";
 import { BadValue } from "../flag-types";
 import { readTokenFile } from "../token-file";

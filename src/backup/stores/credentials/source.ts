@@ -1,6 +1,6 @@
 /** Decides where the S3 credentials come from. Flags take precedence over variables. */
 import { isIP } from "node:net";
-import type { S3Settings } from "../../../server-options";
+import type { S3Settings } from "../../options";
 import { BackupError } from "../../backup-error";
 import { parseEndpoint, regionOf, serviceEndpoint, type Variables } from "../s3-address";
 

@@ -2,7 +2,7 @@
 /** The forms that set and stop the backup schedule. */
 import { BadSchedule, keepDefault } from "../../../backup/schedule";
 import { isRefusal } from "../../../errors";
-import type { BackupSchedule } from "../../../server-options";
+import type { BackupSchedule } from "../../../backup/options";
 import { Problem } from "../../../transport/http/problem";
 import { Button, LinkButton } from "../../components/button";
 import { Field, Form, TextArea, TextInput } from "../../components/form";
