@@ -17,7 +17,7 @@ import {
 } from "node:fs";
 import { basename, dirname, join, relative, resolve } from "node:path";
 import { parseArgs } from "node:util";
-import { messageOf } from "./errors";
+import { messageOf } from "./base/errors";
 
 const root = dirname(import.meta.dir);
 /**

@@ -4,9 +4,9 @@
  * fakes, and in the simulator with a virtual clock, disk and network.
  */
 import type { Database } from "bun:sqlite";
-import type { FeatureLevels } from "./feature-level";
-import type { ClusterId, LogIndex, MemberId, Revision, Term } from "./ids";
-import type { Rng } from "./rng";
+import type { FeatureLevels } from "./base/feature-level";
+import type { ClusterId, LogIndex, MemberId, Revision, Term } from "./base/ids";
+import type { Rng } from "./base/rng";
 import type { StateMachine } from "./state/state-machine";
 import type { PeerMessage } from "./member/requests/peer-message";
 

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { GrpcCode, StoreError } from "../errors";
+import { GrpcCode, StoreError } from "../base/errors";
 import { KV } from "../proto/gen/etcd/rpc_pb";
 import { Admission } from "./admission";
 import { admin, nobody } from "./caller";

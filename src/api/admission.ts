@@ -2,7 +2,7 @@
  * Decides for all APIs whether a call may reach its service, by the rules in the method table. The checks run in etcd's
  * order (E4): learner, client version, leader, permission.
  */
-import { refuse } from "../errors";
+import { refuse } from "../base/errors";
 import { type Caller, type Credentials, nobody, unauthenticated } from "./caller";
 import type { Identification, MemberView } from "./member-view";
 import type { BoundMethod, Rules } from "./methods";

@@ -1,5 +1,5 @@
 /** What the APIs report to the audit log. */
-import { isRefusal } from "../errors";
+import { isRefusal } from "../base/errors";
 import type { Call } from "./call";
 
 export interface AuditEvent {

@@ -3,10 +3,10 @@
  * who the caller is and whether the request was canceled. Nothing here depends on HTTP.
  */
 import { type DescMessage, fromBinary, type MessageShape } from "@bufbuild/protobuf";
-import { concatBytes } from "../bytes";
-import type { Idempotency } from "../idempotency";
+import { concatBytes } from "../base/bytes";
+import type { Idempotency } from "../base/idempotency";
 import { EncodedMessage } from "../proto/encoded-message";
-import type { Trace } from "../trace";
+import type { Trace } from "../base/trace";
 import type { Caller } from "./caller";
 
 /** The response of a service: a message, or one that is already encoded. */

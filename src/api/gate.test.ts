@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { refusals } from "../errors";
+import { refusals } from "../base/errors";
 import { FakeCall } from "../service/fake-backend";
 import { Gate } from "./gate";
 

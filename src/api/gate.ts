@@ -1,4 +1,4 @@
-import { refuse } from "../errors";
+import { refuse } from "../base/errors";
 import type { Call } from "./call";
 
 /** The fields of `Call` that tell the gate when a waiting caller cancels. */

@@ -1,4 +1,4 @@
-import { refuse, type StoreError } from "../errors";
+import { refuse, type StoreError } from "../base/errors";
 import type { MemberView } from "./member-view";
 
 interface Stream {

@@ -1,5 +1,5 @@
 import type { Message } from "@bufbuild/protobuf";
-import type { StoreError } from "../errors";
+import type { StoreError } from "../base/errors";
 import type { Call } from "./call";
 import type { Caller, Credentials } from "./caller";
 import type { Method, Permission } from "./methods";

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
-import { GrpcCode } from "../errors";
+import { GrpcCode } from "../base/errors";
 import type { RangeRequest, RangeResponse } from "../proto/gen/etcd/rpc_pb";
 import { RangeResponseSchema } from "../proto/gen/etcd/rpc_pb";
 import { bindMethods, methods, unimplemented } from "./methods";

@@ -9,8 +9,8 @@ import { Auth, Cluster, KV, Lease, Maintenance, Watch } from "../proto/gen/etcd/
 import { Health } from "../proto/gen/grpc/health_pb";
 import { ServerReflection } from "../proto/gen/grpc/reflection_pb";
 import { Move } from "../proto/gen/keelson/move_pb";
-import { assert } from "../assert";
-import { GrpcCode, StoreError } from "../errors";
+import { assert } from "../base/assert";
+import { GrpcCode, StoreError } from "../base/errors";
 import type { StreamHandler, UnaryHandler } from "./call";
 
 /**

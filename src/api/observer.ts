@@ -1,6 +1,6 @@
 /** What APIs report about their calls, for metrics and logs. */
 import type { DescMessage, Message } from "@bufbuild/protobuf";
-import type { GrpcCode, StoreError } from "../errors";
+import type { GrpcCode, StoreError } from "../base/errors";
 import type { Answer, TracedCall } from "./call";
 import type { Method } from "./methods";
 

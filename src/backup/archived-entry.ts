@@ -1,5 +1,5 @@
 /** What the archive stores of a Raft log entry. */
-import { emptyBytes } from "../bytes";
+import { emptyBytes } from "../base/bytes";
 import type { Entry } from "../consensus/types";
 import { decodeCommand } from "../member/requests/command-codec";
 import type { Command } from "../proto/gen/keelson/command_pb";

@@ -1,6 +1,6 @@
 /** Copies applied Raft log entries to a backup destination, resuming after the last entry stored there. */
-import { refuse } from "../errors";
-import type { LogIndex } from "../ids";
+import { refuse } from "../base/errors";
+import type { LogIndex } from "../base/ids";
 import { archivedData, commandOf, replacesStore } from "./archived-entry";
 import type { Catalog } from "./catalog";
 import type { Leader } from "./leader";

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { refuse } from "../errors";
+import { refuse } from "../base/errors";
 import { BackupError } from "./backup-error";
 import { checkIntervalMs } from "./checker";
 import { planRestore } from "./restore-plan";

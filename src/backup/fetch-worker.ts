@@ -1,7 +1,7 @@
 /** The Worker in which a server runs `fetchSnapshot` and `verifyPlan`, so that its event loop is not blocked. */
 import { mkdirSync, rmSync, statfsSync } from "node:fs";
 import { dirname } from "node:path";
-import type { Revision } from "../ids";
+import type { Revision } from "../base/ids";
 import type { ReportProgress } from "../ports";
 import type { S3Settings } from "./options";
 import { answerJobs } from "../storage/jobs/job-thread";

@@ -1,7 +1,7 @@
 /** Writes the state at a restore point as a snapshot file in etcd's format. */
 import { mkdirSync, renameSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
-import type { Revision } from "../ids";
+import type { Revision } from "../base/ids";
 import type { ReportProgress } from "../ports";
 import { systemDisk } from "../storage/disk";
 import { SnapshotWriter } from "../storage/etcd-files/snapshot-writer";

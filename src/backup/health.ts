@@ -1,6 +1,6 @@
 /** Checks whether backups are overdue or cannot be restored. The check uses only replicated state, so every member can run it. */
-import { parseDurationMs } from "../duration";
-import { messageOf } from "../errors";
+import { parseDurationMs } from "../base/duration";
+import { messageOf } from "../base/errors";
 import type { BackupSchedule } from "./options";
 import { type Progress, type Records, storedProgress, storedSchedule } from "./records";
 import { parseTiming } from "./timing";

@@ -1,8 +1,8 @@
 /** The interface through which backups use the Raft leader. An instance is valid for one term and one destination. */
 import type { Entry } from "../consensus/types";
-import type { LogIndex, Revision, Term } from "../ids";
+import type { LogIndex, Revision, Term } from "../base/ids";
 import type { AlarmMember } from "../proto/gen/etcd/rpc_pb";
-import type { Rng } from "../rng";
+import type { Rng } from "../base/rng";
 import type { Progress } from "./records";
 import type { HashSource } from "./state-hash";
 

@@ -3,7 +3,7 @@
  */
 import { type Static, Type } from "@sinclair/typebox";
 import { Value } from "@sinclair/typebox/value";
-import type { Rng } from "../rng";
+import type { Rng } from "../base/rng";
 import { BackupError } from "./backup-error";
 import { StateHashShape } from "./state-hash";
 

@@ -7,7 +7,7 @@ import {
   AlarmType,
   RangeRequestSchema,
 } from "../proto/gen/etcd/rpc_pb";
-import { SeededRng } from "../rng";
+import { SeededRng } from "../base/rng";
 import { StateMachine } from "../state/state-machine";
 import { openStateDatabase } from "../storage/sqlite";
 import { buildDatabase } from "./replay";

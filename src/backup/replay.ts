@@ -6,7 +6,7 @@ import { create } from "@bufbuild/protobuf";
 import { decodeCommand } from "../member/requests/command-codec";
 import type { ReportProgress } from "../ports";
 import { AlarmRequest_AlarmAction as AlarmAction, AlarmRequestSchema } from "../proto/gen/etcd/rpc_pb";
-import { RowSum } from "../row-sum";
+import { RowSum } from "../base/row-sum";
 import { ClusterTable } from "../state/cluster-table";
 import { uncertaintyText } from "../state/clock-jumps";
 import { Journal } from "../state/position";

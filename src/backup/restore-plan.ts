@@ -1,5 +1,5 @@
 /** Finds the backup and the log segments needed to restore a revision or a point in time. */
-import type { LogIndex, Revision } from "../ids";
+import type { LogIndex, Revision } from "../base/ids";
 import { correctionWindowMs } from "../member/clock-sync";
 import { BackupError } from "./backup-error";
 import type { Contents } from "./catalog";

@@ -1,6 +1,6 @@
 /** Runs the schedule for one destination while this member leads: backups, retention, the log archive and checks. */
-import { parseDurationMs } from "../duration";
-import { isRefusal, messageOf, refuse, StoreError } from "../errors";
+import { parseDurationMs } from "../base/duration";
+import { isRefusal, messageOf, refuse, StoreError } from "../base/errors";
 import type { ReportProgress } from "../ports";
 import type { BackupSchedule } from "./options";
 import { Archiver } from "./archiver";

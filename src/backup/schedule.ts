@@ -1,5 +1,5 @@
 /** Checks a schedule, whether it comes from flags, REST or the console. */
-import { parseDurationMs } from "../duration";
+import { parseDurationMs } from "../base/duration";
 import type { BackupSchedule } from "./options";
 import { BackupError } from "./backup-error";
 import { parseDestination } from "./destination";

@@ -3,7 +3,7 @@
  * store with the original.
  */
 import { type Static, Type } from "@sinclair/typebox";
-import type { Revision } from "../ids";
+import type { Revision } from "../base/ids";
 import type { HashAnswer, SlicedHash } from "../state/mvcc/hash-kv";
 
 /** etcd's HashKV. It applies to any store with this revision and this compacted revision. */

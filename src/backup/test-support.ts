@@ -1,8 +1,8 @@
 /** A fake cluster for backup tests: an in-memory destination, a real state machine, and leader changes on demand. */
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import type { Entry } from "../consensus/types";
-import { refuse } from "../errors";
-import { newestLevel } from "../feature-level";
+import { refuse } from "../base/errors";
+import { newestLevel } from "../base/feature-level";
 import { decodeCommand, encodeCommand } from "../member/requests/command-codec";
 import { systemRng } from "../member/system";
 import { type Command, CommandSchema } from "../proto/gen/keelson/command_pb";

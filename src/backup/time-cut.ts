@@ -2,7 +2,7 @@
  * Finds where a point in time cuts the archived log: before the first write with a later timestamp. That is only right
  * if the clocks were, so the entries after the cut are searched for signs of a clock jump.
  */
-import type { Revision } from "../ids";
+import type { Revision } from "../base/ids";
 import { toleranceMs } from "../member/log-clock";
 import type { Command } from "../proto/gen/keelson/command_pb";
 import {

@@ -1,5 +1,5 @@
 /** When backups are due: at a fixed interval, or by a cron expression. */
-import { parseDurationMs } from "../duration";
+import { parseDurationMs } from "../base/duration";
 import { BackupError } from "./backup-error";
 
 /** Returns the first due time after `afterMs`. */

@@ -1,7 +1,7 @@
 /** Takes one backup: streams a snapshot to the destination, reads it back, and then writes its manifest. */
 import { createHash } from "node:crypto";
-import { refuse } from "../errors";
-import { hex16 } from "../ids";
+import { refuse } from "../base/errors";
+import { hex16 } from "../base/ids";
 import type { Leader } from "./leader";
 import { type Backup, encodeManifest, newBackupName } from "./manifest";
 import { hashState } from "./state-hash";

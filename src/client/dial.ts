@@ -1,5 +1,5 @@
 /** Finds a server that answers among several endpoints. */
-import { GrpcCode, messageOf, StoreError } from "../errors";
+import { GrpcCode, messageOf, StoreError } from "../base/errors";
 import { Connection } from "./http2/connection";
 import { isSecure, placeOf } from "./place";
 import type { ClientTls } from "./tls";

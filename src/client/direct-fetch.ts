@@ -4,7 +4,7 @@
  */
 import { isIP } from "node:net";
 
-import { socketPathOf } from "../socket-url";
+import { socketPathOf } from "../base/socket-url";
 import { isSecure, placeOf } from "./place";
 import type { ClientTls } from "./tls";
 

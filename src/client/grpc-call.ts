@@ -2,11 +2,11 @@
 import { type ClientHttp2Session, connect, constants } from "node:http2";
 import type { Socket } from "node:net";
 import { fromBinary, toBinary, type DescMethodUnary, type MessageShape } from "@bufbuild/protobuf";
-import { GrpcCode, StoreError } from "../errors";
+import { GrpcCode, StoreError } from "../base/errors";
 import { isSecure, openSecureSocket, openSocket, placeOf } from "./connect";
 import { connectionProblem } from "./connection-problem";
 import { type ClientTls, readClientTls } from "./tls";
-import { socketPathOf } from "../socket-url";
+import { socketPathOf } from "../base/socket-url";
 
 const frameHeaderBytes = 5;
 const answerBytesMax = 4 * 1024 ** 2;

@@ -3,7 +3,7 @@ import { afterEach, expect, test } from "bun:test";
 import { createServer, type IncomingHttpHeaders, type ServerHttp2Stream } from "node:http2";
 import type { AddressInfo } from "node:net";
 import { frame } from "../../test/tools/grpc-client";
-import { refusals } from "../errors";
+import { refusals } from "../base/errors";
 import { encodeMessage } from "../proto/layout-codec";
 import { type ClientOptions, GrpcClient } from "./grpc-client";
 

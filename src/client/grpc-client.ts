@@ -3,7 +3,7 @@
  * and login. A request that may have taken effect is sent again only if its method is in `repeatable`.
  */
 import type { MessageInitShape, MessageShape } from "@bufbuild/protobuf";
-import { GrpcCode, type RefusalName, refusals, StoreError } from "../errors";
+import { GrpcCode, type RefusalName, refusals, StoreError } from "../base/errors";
 import { methodLayouts } from "../proto/gen/etcd/layouts";
 import type { Auth, Cluster, KV, Lease, Maintenance, Watch } from "../proto/gen/etcd/rpc_pb";
 import type { Move } from "../proto/gen/keelson/move_pb";

@@ -1,5 +1,5 @@
 /** Keeps a lease alive. */
-import { GrpcCode, StoreError } from "../errors";
+import { GrpcCode, StoreError } from "../base/errors";
 import type { LeaseKeepAliveResponse } from "../proto/gen/etcd/rpc_pb";
 import { type CallOptions, type GrpcClient, Unreachable } from "./grpc-client";
 

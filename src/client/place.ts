@@ -1,5 +1,5 @@
 /** Derives the connection target from a server's URL. */
-import { socketPathOf } from "../socket-url";
+import { socketPathOf } from "../base/socket-url";
 
 /** Where a server listens: host and port, or the path of a Unix socket. */
 export type Place = { readonly host: string; readonly port: number } | { readonly path: string };

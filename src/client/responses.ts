@@ -1,5 +1,5 @@
 /** The responses of one gRPC call, to be read with `for await`. */
-import { GrpcCode, messageOf, StoreError } from "../errors";
+import { GrpcCode, messageOf, StoreError } from "../base/errors";
 import { decodeMessage, FieldCutter } from "../proto/layout-codec";
 import type { CallHandler, Stream } from "./http2/connection";
 

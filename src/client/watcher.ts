@@ -1,5 +1,5 @@
 /** A watch that resumes after a reconnect, without missing or repeating an event. */
-import { GrpcCode, refusals, StoreError } from "../errors";
+import { GrpcCode, refusals, StoreError } from "../base/errors";
 import type { WatchCreateRequest, WatchResponse } from "../proto/gen/etcd/rpc_pb";
 import { type CallOptions, type ClientStream, type GrpcClient, wasRefused } from "./grpc-client";
 

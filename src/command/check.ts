@@ -3,11 +3,11 @@ import { existsSync } from "node:fs";
 import { dirname } from "node:path";
 import { hasMember } from "../member/data-directory";
 import { systemDisk } from "../storage/disk";
-import { silentLogger } from "../log";
-import type { ServerOptions } from "../server-options";
+import { silentLogger } from "../base/log";
+import type { ServerOptions } from "../config/server-options";
 import { sharedCaWarning } from "../transport/tls/own-problems";
 import { TlsFiles } from "../transport/tls/tls-files";
-import { type FlagName, logStreams } from "./flags";
+import { type FlagName, logStreams } from "../config/flags";
 import { readTokenFile } from "./token-file";
 
 export interface Check {

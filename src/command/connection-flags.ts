@@ -1,10 +1,10 @@
 /** The flags and environment variables that tell `keelson` commands how to connect. They are the same as etcdctl's. */
 import type { ClientOptions, Login } from "../client/grpc-client";
 import { isSecure } from "../client/place";
-import { BadUsage, inPlace, type Setting } from "./bad-usage";
-import { parseClientEndpoints } from "./client-endpoints";
-import { parseDurationMs } from "../duration";
-import { boolean } from "./flag-types";
+import { BadUsage, inPlace, type Setting } from "../config/bad-usage";
+import { parseClientEndpoints } from "../config/client-endpoints";
+import { parseDurationMs } from "../base/duration";
+import { boolean } from "../config/flag-types";
 
 type Variables = Readonly<Record<string, string | undefined>>;
 
@@ -72,7 +72,7 @@ export async function readConnection(
   const listed = setting("endpoints", flags.endpoints) ?? { text: endpointDefault, shownAs: "--endpoints" };
   const endpoints = inPlace(listed.shownAs, () => parseClientEndpoints(listed.text, prefersTls));
   const tls = endpoints.some(isSecure)
-    ? new (await import("./client-tls")).ClientTlsSettings(flags, environment).checked(warn)
+    ? new (await import("../config/client-tls")).ClientTlsSettings(flags, environment).checked(warn)
     : {};
   const timeout = setting("dial-timeout", flags.dialTimeout);
   const dialTimeoutMs = timeout && parseDurationMs(timeout.text);

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { makeCertificate } from "../certificate";
+import { makeCertificate } from "../base/certificate";
 import { runHealth } from "./health";
 import { parseCommandLine } from "./parse";
 import { findRunningServer, type RunningServer } from "./running-server";

@@ -3,17 +3,17 @@ import { isSecure } from "../client/connect";
 import { connectionProblem } from "../client/connection-problem";
 import { fetchMember } from "../client/direct-fetch";
 import type { ClientTls } from "../client/tls";
-import { parseClientEndpoints } from "./client-endpoints";
-import { type ClientTlsFlags, ClientTlsSettings } from "./client-tls";
+import { parseClientEndpoints } from "../config/client-endpoints";
+import { type ClientTlsFlags, ClientTlsSettings } from "../config/client-tls";
 import { clientTlsFlags } from "./connection-flags";
 import { variableOf } from "./connection-flags";
-import { boolean } from "./flag-types";
-import { isUnspecified } from "../server-options";
-import type { Endpoint, ServerOptions } from "../server-options";
+import { boolean } from "../config/flag-types";
+import { isUnspecified } from "../config/server-options";
+import type { Endpoint, ServerOptions } from "../config/server-options";
 import { type Environment, parseCommandLine } from "./parse";
-import { withoutPasswords } from "./passwords";
+import { withoutPasswords } from "../config/passwords";
 import { findRunningServer, type RunningServer } from "./running-server";
-import { BadUsage, inPlace, type Setting } from "./settings";
+import { BadUsage, inPlace, type Setting } from "../config/settings";
 
 const timeoutMs = 3000;
 

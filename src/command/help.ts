@@ -1,7 +1,7 @@
 /** Help texts and the compatibility list. Both are made from the table of flags. */
 import { commands } from "./commands";
-import { flagGroups, flagNames, flagOf, type FlagGroup, type FlagName } from "./flags";
-import { goneNames, oldNames } from "./old-names";
+import { flagGroups, flagNames, flagOf, type FlagGroup, type FlagName } from "../config/flags";
+import { goneNames, oldNames } from "../config/old-names";
 import { describedNames, wrap } from "./terminal/wrap";
 
 const lineWidth = 100;

@@ -3,12 +3,12 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { usualCiphers } from "./cipher-suites";
-import { flagNames, flagOf } from "./flags";
+import { usualCiphers } from "../config/cipher-suites";
+import { flagNames, flagOf } from "../config/flags";
 import { compatibilityListing, serverHelp } from "./help";
-import { oldNames } from "./old-names";
+import { oldNames } from "../config/old-names";
 import { parseCommandLine } from "./parse";
-import type { ServerOptions } from "../server-options";
+import type { ServerOptions } from "../config/server-options";
 
 const directory = mkdtempSync(join(tmpdir(), "keelson-command-"));
 afterAll(() => rmSync(directory, { recursive: true }));

@@ -1,17 +1,17 @@
 /** Parses the command line and decides what to do. */
 import { basename } from "node:path";
 
-import type { ServerOptions } from "../server-options";
-import { newestLevel } from "../feature-level";
-import { etcdLevel, keelsonVersion } from "../version";
-import { readArguments } from "./arguments";
+import type { ServerOptions } from "../config/server-options";
+import { newestLevel } from "../base/feature-level";
+import { etcdLevel, keelsonVersion } from "../base/version";
+import { readArguments } from "../config/arguments";
 import { type CommandName, commandNamed, commands } from "./commands";
-import { openConfigFile } from "./config-file";
+import { openConfigFile } from "../config/config-file";
 import { compatibilityListing, fullHelp, generalHelp, serverHelp } from "./help";
-import { nearestName } from "./nearest";
-import { buildOptions, refuseMissingFeatures } from "./complete-options";
-import { BadUsage, type Setting, type Settings } from "./settings";
-import { mergeFlagsOverVariables, readVariables } from "./variables";
+import { nearestName } from "../config/nearest";
+import { buildOptions, refuseMissingFeatures } from "../config/complete-options";
+import { BadUsage, type Setting, type Settings } from "../config/settings";
+import { mergeFlagsOverVariables, readVariables } from "../config/variables";
 
 const names = commands.map(({ name }) => name);
 const commandNames = ["server", ...names, "version", "help"];

@@ -1,7 +1,7 @@
 /** Reads a file with the admin token, by the same rules as the server. */
 import { readFileSync } from "node:fs";
 import { tokenOf } from "../transport/http/admin-access";
-import { messageOf } from "../errors";
+import { messageOf } from "../base/errors";
 
 /** Reads the token. Error messages begin with the option name `shownAs`, and never contain the file's content. */
 export function readTokenFile(path: string, shownAs: string): string {

@@ -2,7 +2,7 @@
  * The candidate's side of an election. It requests pre-votes (thesis §9.6) and votes (paper §5.2), and counts the
  * answers. A pre-vote does not change the voter's state.
  */
-import { noMember } from "../ids";
+import { noMember } from "../base/ids";
 import type { Core } from "./core";
 import { becomeLeader } from "./leader";
 import type { MessageOf } from "./messages";

@@ -1,5 +1,5 @@
 /** How a membership change is written into the data of a log entry: version, type, member id, context. */
-import { assert } from "../assert";
+import { assert } from "../base/assert";
 import type { ConfigurationChange } from "./types";
 
 const version = 1;

@@ -2,7 +2,7 @@
  * Checks membership changes, which add or remove one member at a time, and computes the resulting
  * configuration (thesis §4.1, §4.2.1).
  */
-import type { MemberId } from "../ids";
+import type { MemberId } from "../base/ids";
 import type { VoterSets } from "./quorum";
 import type { Configuration, ConfigurationChange } from "./types";
 

@@ -2,8 +2,8 @@
  * The state that all roles share, and the transitions that any role can make. Each role has a file of its
  * own.
  */
-import { assert } from "../assert";
-import { noMember, type LogIndex, type MemberId, type Term } from "../ids";
+import { assert } from "../base/assert";
+import { noMember, type LogIndex, type MemberId, type Term } from "../base/ids";
 import { voterSets } from "./configuration";
 import type { Leadership } from "./leadership";
 import { Log } from "./log";

@@ -1,6 +1,6 @@
 /** The follower: replicates the leader's log, and notices when the leader is gone. */
-import { assert } from "../assert";
-import { hexId, noMember, type LogIndex } from "../ids";
+import { assert } from "../base/assert";
+import { hexId, noMember, type LogIndex } from "../base/ids";
 import { campaign, startCampaign } from "./candidate";
 import type { Core } from "./core";
 import type { MessageOf } from "./messages";

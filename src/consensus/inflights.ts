@@ -1,5 +1,5 @@
 /** Append messages that one follower has not acknowledged yet. Their number and their bytes are limited. */
-import type { LogIndex } from "../ids";
+import type { LogIndex } from "../base/ids";
 
 export class Inflights {
   readonly #messagesMax: number;

@@ -1,9 +1,9 @@
 /**
  * The leader takes proposals, replicates and commits them, and confirms reads. It steps down if it loses its quorum.
  */
-import { assert } from "../assert";
-import { emptyBytes } from "../bytes";
-import { noMember, type LogIndex, type MemberId, type Term } from "../ids";
+import { assert } from "../base/assert";
+import { emptyBytes } from "../base/bytes";
+import { noMember, type LogIndex, type MemberId, type Term } from "../base/ids";
 import { changed } from "./configuration";
 import { encodeConfigurationChange } from "./configuration-change";
 import type { Core } from "./core";

@@ -1,5 +1,5 @@
 /** What a member keeps only while it leads. */
-import { noMember, type LogIndex, type MemberId } from "../ids";
+import { noMember, type LogIndex, type MemberId } from "../base/ids";
 import { Inflights } from "./inflights";
 import type { ConsensusOptions } from "./options";
 import { Progress } from "./progress";

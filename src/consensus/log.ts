@@ -6,9 +6,9 @@
  * Entries up to `delivered` were handed out to be applied. Old entries leave memory when `tailBytesMax` is exceeded,
  * but only once they are on disk and delivered. They are read from storage when they are needed again.
  */
-import { assert } from "../assert";
-import { emptyBytes } from "../bytes";
-import type { LogIndex, Term } from "../ids";
+import { assert } from "../base/assert";
+import { emptyBytes } from "../base/bytes";
+import type { LogIndex, Term } from "../base/ids";
 import { TermRuns } from "./term-runs";
 import type { Entry, EntryKind, HardState, SnapshotPosition } from "./types";
 import { Unstable } from "./unstable";

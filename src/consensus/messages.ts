@@ -1,5 +1,5 @@
 /** Stateless validation of Raft messages. */
-import { noMember, type LogIndex, type Term } from "../ids";
+import { noMember, type LogIndex, type Term } from "../base/ids";
 import type { Message } from "./types";
 
 export type MessageKind = Message["kind"];

@@ -1,6 +1,6 @@
 /** The options and the initial state of consensus, the results of its calls, and its status. */
-import type { LogIndex, MemberId, Term } from "../ids";
-import type { Rng } from "../rng";
+import type { LogIndex, MemberId, Term } from "../base/ids";
+import type { Rng } from "../base/rng";
 import type { Configuration, Entry, HardState } from "./types";
 
 export interface ConsensusOptions {

@@ -5,8 +5,8 @@
  *     replicate  appends are sent without waiting for answers, within the limits of `Inflights`
  *     snapshot   the log no longer reaches back far enough; appends wait for a snapshot
  */
-import { assert } from "../assert";
-import type { LogIndex, MemberId, Term } from "../ids";
+import { assert } from "../base/assert";
+import type { LogIndex, MemberId, Term } from "../base/ids";
 import { Inflights } from "./inflights";
 
 export class Progress {

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import type { MemberId } from "../ids";
+import type { MemberId } from "../base/ids";
 import { isAlone, majority, quorumHolds, quorumIndex, voteResult, type VoterSets } from "./quorum";
 
 // Slow second implementations to compare with, written as the definitions say.

@@ -2,7 +2,7 @@
  * Computes quorums. Single-server membership changes need only one set of voters. A second set is supported for joint
  * configurations (Raft thesis §4.3). A quorum is a majority in every non-empty set.
  */
-import type { LogIndex, MemberId } from "../ids";
+import type { LogIndex, MemberId } from "../base/ids";
 
 export interface VoterSets {
   readonly incoming: readonly MemberId[];

@@ -1,6 +1,6 @@
 /** Raft as a deterministic state machine. Its caller is called the driver; `consensus/README.md` lists its duties. */
-import { assert } from "../assert";
-import { noMember, type LogIndex, type MemberId, type Term } from "../ids";
+import { assert } from "../base/assert";
+import { noMember, type LogIndex, type MemberId, type Term } from "../base/ids";
 import { candidateAfterChange, onVoteAnswer, ownVotePersisted, startCampaign } from "./candidate";
 import { changed } from "./configuration";
 import { Core } from "./core";

@@ -7,7 +7,7 @@
  * A leader never reuses a round number within its term. So a late heartbeat response cannot confirm a later round, even
  * if that round has a retry of the same read (etcd #20418).
  */
-import type { LogIndex } from "../ids";
+import type { LogIndex } from "../base/ids";
 import type { ConfirmedRead } from "./types";
 
 export class ReadIndexQueue {

@@ -1,5 +1,5 @@
 /** Builds each `Ready` (`consensus/types.ts`): what the caller of Raft must persist, send and apply next. */
-import type { MemberId, Term } from "../ids";
+import type { MemberId, Term } from "../base/ids";
 import type { Core } from "./core";
 import { flushLeader } from "./leader";
 import type { Role } from "./options";

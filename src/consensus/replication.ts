@@ -1,5 +1,5 @@
 /** How a leader sends entries to one follower: from memory, from storage, or as a snapshot. */
-import type { LogIndex, Term } from "../ids";
+import type { LogIndex, Term } from "../base/ids";
 import type { Core } from "./core";
 import type { Leadership } from "./leadership";
 import { entryBytes } from "./log";

@@ -2,8 +2,8 @@
  * The terms of all log entries, stored as runs of equal terms. A log has few terms, so this stays small
  * however long the log is.
  */
-import type { LogIndex, Term } from "../ids";
-import { assert } from "../assert";
+import type { LogIndex, Term } from "../base/ids";
+import { assert } from "../base/assert";
 import type { Entry } from "./types";
 
 interface Run {

@@ -1,5 +1,5 @@
 /** The input and output types of Raft: entries, configurations, messages and `Ready`. */
-import type { LogIndex, MemberId, Term } from "../ids";
+import type { LogIndex, MemberId, Term } from "../base/ids";
 
 export type EntryKind = "command" | "configuration";
 

@@ -7,8 +7,8 @@
  * A new leader may overwrite entries while their batch is being written. The batch's completion then does not mark
  * those indexes as persisted, even if entries with the same index and term were appended again (the ABA problem).
  */
-import { assert } from "../assert";
-import type { LogIndex, MemberId, Term } from "../ids";
+import { assert } from "../base/assert";
+import type { LogIndex, MemberId, Term } from "../base/ids";
 
 export interface Completion {
   readonly term: Term;

@@ -1,7 +1,7 @@
 /**
  * How a member answers vote requests. Learners answer too, because they may be voters without knowing it yet.
  */
-import { noMember } from "../ids";
+import { noMember } from "../base/ids";
 import type { Core } from "./core";
 import type { MessageOf } from "./messages";
 

@@ -2,7 +2,7 @@
 /** The document around every page: navigation menu, status bar, notices, and the command palette. */
 import type { IconName } from "../../web/icons";
 import type { ClusterView } from "../service/status/cluster-status";
-import { keelsonVersion } from "../version";
+import { keelsonVersion } from "../base/version";
 import { assetPaths } from "./assets";
 import { NoticeBox } from "./components/boxes";
 import { Form } from "./components/form";

@@ -1,7 +1,7 @@
 /** Finds out who uses the console, and signs them in. */
 import type { Audit } from "../api/audit";
 import { admin, type Caller, nobody } from "../api/caller";
-import { isRefusal } from "../errors";
+import { isRefusal } from "../base/errors";
 import { type AdminAccess, visitorOf } from "../transport/http/admin-access";
 import type { NodeRequest } from "../transport/http/node-request";
 import { Problem } from "../transport/http/problem";

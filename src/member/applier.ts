@@ -1,10 +1,10 @@
 /** Applies committed entries to the state, and passes the results to proposals, watches and leases. */
-import { assert } from "../assert";
+import { assert } from "../base/assert";
 import { decodeConfigurationChange } from "../consensus/configuration-change";
 import type { Raft } from "../consensus/raft";
 import type { ConfigurationChange, Entry } from "../consensus/types";
-import { refuse } from "../errors";
-import { toCounter, type MemberId } from "../ids";
+import { refuse } from "../base/errors";
+import { toCounter, type MemberId } from "../base/ids";
 import type { Command } from "../proto/gen/keelson/command_pb";
 import type { RestoreEntry } from "../state/graft";
 import { dueRestore } from "../state/restores";

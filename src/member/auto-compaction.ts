@@ -1,6 +1,6 @@
 /** Automatic compaction. It retains history either by number of revisions or by age (rule E20). */
-import { isRefusal } from "../errors";
-import type { Revision } from "../ids";
+import { isRefusal } from "../base/errors";
+import type { Revision } from "../base/ids";
 import type { CancelTimer, Clock } from "../ports";
 
 export type AutoCompaction =

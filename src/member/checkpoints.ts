@@ -1,5 +1,5 @@
 /** Decides when to checkpoint the SQLite database, and when to truncate ("cut") the Raft log after a checkpoint. */
-import type { LogIndex } from "../ids";
+import type { LogIndex } from "../base/ids";
 import type { Clock, DatabaseJobs } from "../ports";
 import type { StateMachine } from "../state/state-machine";
 import { DatabaseFullError } from "../storage/jobs/job-thread";

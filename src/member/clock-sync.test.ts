@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
 import { Cluster } from "../../test/sim/cluster";
 import { thisMember } from "../api/caller";
-import { newestLevel } from "../feature-level";
+import { newestLevel } from "../base/feature-level";
 import { CommandSchema } from "../proto/gen/keelson/command_pb";
 import { storedClockJumps, uncertainRevisions } from "../state/clock-jumps";
 import { bytes, type Operation } from "../state/testing";

@@ -4,11 +4,11 @@
  * records its times as uncertain. Members ask each other only after a leader change, and while there is a disagreement.
  */
 import { create } from "@bufbuild/protobuf";
-import { emptyBytes } from "../bytes";
+import { emptyBytes } from "../base/bytes";
 import type { BriefStatus } from "../consensus/raft";
-import { recordsLevel } from "../feature-level";
-import { type MemberId, noMember, type Term } from "../ids";
-import { idempotencyKeptMs } from "../limits";
+import { recordsLevel } from "../base/feature-level";
+import { type MemberId, noMember, type Term } from "../base/ids";
+import { idempotencyKeptMs } from "../base/limits";
 import type { Clock } from "../ports";
 import { type Command, RecordChangeSchema } from "../proto/gen/keelson/command_pb";
 import { type ClockJump, clockJumpsRecord, storedClockJumps } from "../state/clock-jumps";

@@ -5,7 +5,7 @@
 import { describe, expect, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
 import { Cluster } from "../../test/sim/cluster";
-import { refuse, type StoreError } from "../errors";
+import { refuse, type StoreError } from "../base/errors";
 import { PutRequestSchema, RangeRequestSchema } from "../proto/gen/etcd/rpc_pb";
 import type { Member } from "./member";
 import { replayed } from "./membership/publication";

@@ -1,7 +1,7 @@
 /** Connects a member to the peer transport. The transport gets the member's identity and its message handlers. */
-import { newestLevel } from "../feature-level";
+import { newestLevel } from "../base/feature-level";
 import type { BriefStatus } from "../consensus/raft";
-import { type ClusterId, hexId, type MemberId } from "../ids";
+import { type ClusterId, hexId, type MemberId } from "../base/ids";
 import { foundingTerm } from "./membership/bootstrap";
 import type { MemberOptions } from "./options";
 import type { PeerDirectory } from "./membership/peer-directory";

@@ -6,7 +6,7 @@ import {
   inflightMessagesMax,
   logTailBytesMax,
   uncommittedBytesMax,
-} from "../limits";
+} from "../base/limits";
 import type { OpenedData } from "./data-directory";
 import type { MemberOptions } from "./options";
 import type { Rng } from "../ports";

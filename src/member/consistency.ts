@@ -7,8 +7,8 @@
  * revision. A hash does not depend on how far physical compaction has progressed.
  */
 import { Type } from "@sinclair/typebox";
-import { isRefusal, refuse } from "../errors";
-import { hexId, type MemberId, type Revision } from "../ids";
+import { isRefusal, refuse } from "../base/errors";
+import { hexId, type MemberId, type Revision } from "../base/ids";
 import { AlarmType } from "../proto/gen/etcd/rpc_pb";
 import type { HashAnswer } from "../state/mvcc/hash-kv";
 import { raiseAlarm } from "./operations";

@@ -3,7 +3,7 @@
  * leadership, because it can take no backups and send no snapshots. It keeps running: its vote still counts, and every
  * row is verified before it is served.
  */
-import { type MemberId, noMember } from "../ids";
+import { type MemberId, noMember } from "../base/ids";
 import type { StateMachine } from "../state/state-machine";
 import { DatabaseDamagedError } from "../storage/jobs/job-thread";
 

@@ -5,11 +5,11 @@
  */
 import { join } from "node:path";
 import type { Database } from "bun:sqlite";
-import { assert } from "../assert";
+import { assert } from "../base/assert";
 import type { Entry } from "../consensus/types";
-import { newestLevel, UnknownLevelError } from "../feature-level";
-import { type ClusterId, hexId, type LogIndex, type MemberId } from "../ids";
-import { logTailBytesMax, startReserveBytes } from "../limits";
+import { newestLevel, UnknownLevelError } from "../base/feature-level";
+import { type ClusterId, hexId, type LogIndex, type MemberId } from "../base/ids";
+import { logTailBytesMax, startReserveBytes } from "../base/limits";
 import { StateMachine } from "../state/state-machine";
 import { keepStartReserve, releaseStartReserve } from "../storage/start-reserve";
 import { createLog, logExists, openLog } from "../storage/wal/open-log";

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
 import { Cluster } from "../../test/sim/cluster";
-import { recordsLevel } from "../feature-level";
+import { recordsLevel } from "../base/feature-level";
 import { CommandSchema } from "../proto/gen/keelson/command_pb";
 import { recordValue } from "../state/mvcc/record";
 import { bulkBytes, bytes, type Operation, rangeOf } from "../state/testing";

@@ -1,5 +1,5 @@
 /** The header that every response contains. */
-import type { ClusterId, MemberId, Revision, Term } from "../ids";
+import type { ClusterId, MemberId, Revision, Term } from "../base/ids";
 import type { ResponseHeader } from "../proto/gen/etcd/rpc_pb";
 import { varintSize, writeVarint, writeVarint64 } from "../proto/wire";
 

@@ -7,10 +7,10 @@ import { expect, test } from "bun:test";
 import { create, fromBinary } from "@bufbuild/protobuf";
 import { Cluster } from "../../test/sim/cluster";
 import { fairWeather, type Weather } from "../../test/sim/network";
-import { messageOf, StoreError } from "../errors";
+import { messageOf, StoreError } from "../base/errors";
 import { KeyValueSchema } from "../proto/gen/etcd/kv_pb";
 import { PutRequestSchema, RangeRequestSchema } from "../proto/gen/etcd/rpc_pb";
-import { SeededRng } from "../rng";
+import { SeededRng } from "../base/rng";
 import type { Member } from "./member";
 
 const encoder = new TextEncoder();

@@ -3,8 +3,8 @@
  * rows, defragments, and runs automatic compaction.
  */
 import { join } from "node:path";
-import { GrpcCode, refuse, StoreError } from "../errors";
-import type { LogIndex, Revision, Term } from "../ids";
+import { GrpcCode, refuse, StoreError } from "../base/errors";
+import type { LogIndex, Revision, Term } from "../base/ids";
 import type { Command } from "../proto/gen/keelson/command_pb";
 import type { StateMachine } from "../state/state-machine";
 import { DatabaseFullError, DatabaseJobError } from "../storage/jobs/jobs";

@@ -4,8 +4,8 @@
  */
 import type { Raft } from "../consensus/raft";
 import type { ConfirmedRead, Entry, HardState, Message, Ready, SnapshotPosition } from "../consensus/types";
-import { assert } from "../assert";
-import type { LogIndex, MemberId } from "../ids";
+import { assert } from "../base/assert";
+import type { LogIndex, MemberId } from "../base/ids";
 import { LogFullError } from "../storage/wal/errors";
 import type { DurableLog, LogBatch } from "../storage/wal/types";
 import { CommitNotices } from "./requests/commit-notices";

@@ -2,8 +2,8 @@ import { afterAll, beforeAll, describe, expect, spyOn, test } from "bun:test";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import { setTraps } from "../../test/sim/traps";
 import { World } from "../../test/sim/world";
-import { refuse } from "../errors";
-import { committedUnappliedMax, waitingCommitBytesMax } from "../limits";
+import { refuse } from "../base/errors";
+import { committedUnappliedMax, waitingCommitBytesMax } from "../base/limits";
 import {
   AlarmRequest_AlarmAction,
   AlarmType,

@@ -3,12 +3,12 @@
  * deterministic: Raft, the state machine and the watch hub. They get the time, peer messages and stored data only
  * through the member.
  */
-import { assert } from "../assert";
+import { assert } from "../base/assert";
 import type { BriefStatus, Raft, Status } from "../consensus/raft";
-import { newestLevel } from "../feature-level";
-import { refuse, refuseApplied, type RefusalName } from "../errors";
-import { type ClusterId, type LeaseId, type MemberId, noMember, type Revision, type Term } from "../ids";
-import { committedUnappliedMax, quotaBytesDefault } from "../limits";
+import { newestLevel } from "../base/feature-level";
+import { refuse, refuseApplied, type RefusalName } from "../base/errors";
+import { type ClusterId, type LeaseId, type MemberId, noMember, type Revision, type Term } from "../base/ids";
+import { committedUnappliedMax, quotaBytesDefault } from "../base/limits";
 import { type AlarmMember, AlarmType, type Member as MemberRecord } from "../proto/gen/etcd/rpc_pb";
 import type { Command } from "../proto/gen/keelson/command_pb";
 import type { ApplyResult, AuthResult } from "../state/results";

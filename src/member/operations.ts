@@ -1,5 +1,5 @@
 /** Operations that a member proposes by itself. */
-import type { LeaseId, MemberId, Term } from "../ids";
+import type { LeaseId, MemberId, Term } from "../base/ids";
 import { AlarmRequest_AlarmAction as AlarmAction, type AlarmType } from "../proto/gen/etcd/rpc_pb";
 import type { Command } from "../proto/gen/keelson/command_pb";
 import { type LeaseCheckpoint, Lessor } from "./leases/lessor";

@@ -1,5 +1,5 @@
 /** The fields of etcd's log message "apply request took too long", for slow writes and reads. */
-import { goDuration } from "../go-duration";
+import { goDuration } from "../base/go-duration";
 import {
   CompactionRequestSchema,
   DeleteRangeRequestSchema,

@@ -1,5 +1,5 @@
 /** Detects that writes make no progress on this member, and at which step. Health checks and the status report it. */
-import type { LogIndex } from "../ids";
+import type { LogIndex } from "../base/ids";
 
 export const stallCauses = ["disk-full", "log-sync", "restore", "apply", "commit"] as const;
 export type StallCause = (typeof stallCauses)[number];

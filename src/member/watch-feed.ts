@@ -2,7 +2,7 @@
  * Creates the watch hub of a member. The hub sends events to watchers in slices, so that
  * other work can run in between.
  */
-import { loneRangeBytesMax } from "../limits";
+import { loneRangeBytesMax } from "../base/limits";
 import { fragmentOverheadBytes } from "../watch/bounds";
 import { WatchHub } from "../watch/hub";
 import type { Headers } from "./headers";

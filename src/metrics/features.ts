@@ -1,5 +1,5 @@
 /** The metric `etcd_server_feature_enabled`: which of etcd's feature gates are in effect here. */
-import type { ServerOptions } from "../server-options";
+import type { ServerOptions } from "../config/server-options";
 import type { Metrics } from "./metrics";
 
 /** Reports each feature gate of etcd 3.7 as on or off. Gates without a counterpart here are off. */

@@ -1,7 +1,7 @@
 /**
  * The grpc_server_* metrics. Each is one typed array, indexed by the method's position in the method table.
  */
-import { GrpcCode, grpcCodeNames } from "../errors";
+import { GrpcCode, grpcCodeNames } from "../base/errors";
 import type { GrpcObserver, HandledCall } from "../api/observer";
 import type { Method } from "../api/methods";
 import type { Catalogue } from "./catalogue";

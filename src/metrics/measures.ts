@@ -3,8 +3,8 @@
  * system and flags.
  */
 import { readdir, readFile } from "node:fs/promises";
-import { hasTls, isLoopback, type ServerOptions } from "../server-options";
-import { quotaBytesDefault } from "../limits";
+import { hasTls, isLoopback, type ServerOptions } from "../config/server-options";
+import { quotaBytesDefault } from "../base/limits";
 import type { Disk } from "../ports";
 import type { Machine, Measures, Posture } from "../service/status/member-status";
 import { comparableSettings } from "../service/status/settings";

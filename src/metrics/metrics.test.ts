@@ -1,5 +1,5 @@
 import { describe, expect, spyOn, test } from "bun:test";
-import { GrpcCode } from "../errors";
+import { GrpcCode } from "../base/errors";
 import { methods } from "../api/methods";
 import { doublingBounds, goNumber, Histogram, Labelled } from "./instruments";
 import { createMetrics } from "./metrics";

@@ -1,6 +1,6 @@
 /** The process_* and os_fd_* metrics, read from the operating system at each scrape. */
 import { readFile, readdir } from "node:fs/promises";
-import { lostLogLines } from "../log";
+import { lostLogLines } from "../base/log";
 import type { Catalogue } from "./catalogue";
 
 /** /proc/self/stat gives CPU time in ticks of 10 ms, whatever timer frequency the kernel uses. */

@@ -1,12 +1,12 @@
 /** Updates the metrics of a member: some when an entry is applied, the others at each scrape. */
-import { hexId } from "../ids";
+import { hexId } from "../base/ids";
 import type { ApplyObserver } from "../member/applier";
 import type { Member } from "../member/member";
 import { stallCauses } from "../member/stall-detector";
-import { freezeMemberId } from "../migration-freeze";
+import { freezeMemberId } from "../base/migration-freeze";
 import { AlarmType } from "../proto/gen/etcd/rpc_pb";
 import type { LogObserver } from "../storage/wal/types";
-import { etcdLevel, keelsonVersion } from "../version";
+import { etcdLevel, keelsonVersion } from "../base/version";
 import type { Metrics } from "./metrics";
 import { countPut, countTxn } from "./observe-work";
 

@@ -1,7 +1,7 @@
 /** Opens the output of the audit log: a rotated file, stdout or stderr. */
-import { messageOf } from "../errors";
-import { Losses, type LogOutput } from "../log";
-import { auditFileOf, type ServerOptions } from "../server-options";
+import { messageOf } from "../base/errors";
+import { Losses, type LogOutput } from "../base/log";
+import { auditFileOf, type ServerOptions } from "../config/server-options";
 import { LogFile } from "./log-file";
 import { openLogFile, openLogOutputs } from "./log-outputs";
 

@@ -13,7 +13,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { until } from "../../test/tools/until";
-import { loggerOver, lostLogLines } from "../log";
+import { loggerOver, lostLogLines } from "../base/log";
 import { BackgroundLog } from "./background-log";
 import { openLogOutputs } from "./log-outputs";
 

@@ -1,6 +1,6 @@
 /** Writes a log in a Worker, so that a file system that hangs loses log lines and does not block the member. */
-import { Losses, type LogOutput } from "../log";
-import type { LogRotation } from "../server-options";
+import { Losses, type LogOutput } from "../base/log";
+import type { LogRotation } from "../config/server-options";
 import { finishTimeoutMs, waitingBytesMax } from "./line-writer";
 
 export type LogTarget =

@@ -2,8 +2,8 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { InvariantError } from "../assert";
-import { refuse } from "../errors";
+import { InvariantError } from "../base/assert";
+import { refuse } from "../base/errors";
 import { DamagedStateError } from "../state/damage";
 import { LogFailedError } from "../storage/wal/errors";
 import { exitReasonOf, isFatal } from "./exit-reason";
@@ -44,7 +44,7 @@ test("a server survives an unhandled error, exits on a broken invariant, and nam
   const preload = join(folder, "preload.ts");
   writeFileSync(
     preload,
-    `import { assert } from ${JSON.stringify(join(import.meta.dir, "../assert.ts"))};
+    `import { assert } from ${JSON.stringify(join(import.meta.dir, "../base/assert.ts"))};
     process.stdin.once("data", () => {
       Promise.reject(new Error("a job failed"));
       setTimeout(() => { throw new Error("a timer failed"); }, 10);

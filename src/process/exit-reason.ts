@@ -1,10 +1,10 @@
 /** Decides which errors stop the process, and names the file and the remedy for the log. */
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
-import { InvariantError } from "../assert";
-import { UnknownLevelError } from "../feature-level";
-import { SealError } from "../seal";
-import type { ServerOptions } from "../server-options";
+import { InvariantError } from "../base/assert";
+import { UnknownLevelError } from "../base/feature-level";
+import { SealError } from "../base/seal";
+import type { ServerOptions } from "../config/server-options";
 import { DatabaseJobError } from "../storage/jobs/job-thread";
 import { LogDamagedError, LogFailedError } from "../storage/wal/errors";
 

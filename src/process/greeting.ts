@@ -4,8 +4,8 @@
  */
 import { resolve } from "node:path";
 import type { Server } from "../server/client-apis";
-import { hasTls, isLoopback, isUnspecified, type ServerOptions } from "../server-options";
-import { keelsonVersion } from "../version";
+import { hasTls, isLoopback, isUnspecified, type ServerOptions } from "../config/server-options";
+import { keelsonVersion } from "../base/version";
 
 export function greeting(
   options: ServerOptions,

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { Losses, loggerOver, lostLogLines } from "../log";
+import { Losses, loggerOver, lostLogLines } from "../base/log";
 import { LineWriter } from "./line-writer";
 import { withinDeadline } from "../../test/tools/deadline";
 

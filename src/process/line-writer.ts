@@ -1,6 +1,6 @@
 /** Writes log lines to a file descriptor. Lines for a slow reader are buffered, so that the event loop never blocks. */
 import { writeSync } from "node:fs";
-import type { Losses } from "../log";
+import type { Losses } from "../base/log";
 
 /** At most this many bytes wait for a slow reader. Further lines are dropped. */
 export const waitingBytesMax = 1024 ** 2;

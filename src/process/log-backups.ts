@@ -19,7 +19,7 @@ import { readdir, rename, rm, stat } from "node:fs/promises";
 import { basename, dirname, extname, join } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { createGzip, gzipSync } from "node:zlib";
-import type { LogRotation } from "../server-options";
+import type { LogRotation } from "../config/server-options";
 
 const compressedExtension = ".gz";
 

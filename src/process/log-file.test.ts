@@ -3,7 +3,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
-import type { LogRotation } from "../server-options";
+import type { LogRotation } from "../config/server-options";
 import { backupName, backupsAmong, sortBackups, tidyBackups } from "./log-backups";
 import { LogFile } from "./log-file";
 

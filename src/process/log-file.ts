@@ -10,8 +10,8 @@ import {
   statSync,
 } from "node:fs";
 import { dirname } from "node:path";
-import type { LogRotation } from "../server-options";
-import { Losses, type LogOutput } from "../log";
+import type { LogRotation } from "../config/server-options";
+import { Losses, type LogOutput } from "../base/log";
 import { LineWriter } from "./line-writer";
 import { backupName, tidyBackups } from "./log-backups";
 

@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, test } from "bun:test";
 import { constants as fileConstants, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { constants, tmpdir } from "node:os";
 import { join } from "node:path";
-import { loggerOver, lostLogLines } from "../log";
+import { loggerOver, lostLogLines } from "../base/log";
 import { journal, journalEntry, openLogOutputs } from "./log-outputs";
 
 let folder: string;
@@ -40,7 +40,7 @@ test.if(process.platform === "linux")("a full disk loses lines, counts them and 
 
 test("what a full pipe still waits for is written before the process ends", async () => {
   const source = `
-    import { loggerOver } from ${JSON.stringify(join(import.meta.dir, "../log.ts"))};
+    import { loggerOver } from ${JSON.stringify(join(import.meta.dir, "../base/log.ts"))};
     import { openLogOutputs } from ${JSON.stringify(join(import.meta.dir, "log-outputs.ts"))};
     const log = loggerOver(openLogOutputs(["stderr"]));
     for (let line = 0; line < 3000; line++) log.info("line " + line, { text: "x".repeat(100) });

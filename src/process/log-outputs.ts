@@ -6,15 +6,15 @@ import { constants as fileConstants, fstatSync, openSync } from "node:fs";
 import { constants } from "node:os";
 import { basename } from "node:path";
 import { isatty } from "node:tty";
-import type { LogRotation } from "../server-options";
-import { Losses, type LogOutput } from "../log";
-import { isBesideData } from "../outside-files";
+import type { LogRotation } from "../config/server-options";
+import { Losses, type LogOutput } from "../base/log";
+import { isBesideData } from "../base/outside-files";
 import { openLibrary } from "../storage/libc";
 import { BackgroundLog } from "./background-log";
 import { datagramsTo, type SendDatagram } from "./datagram";
 import { LineWriter } from "./line-writer";
 import { checkLogFile, LogFile } from "./log-file";
-import { messageOf } from "../errors";
+import { messageOf } from "../base/errors";
 
 const standardDescriptors = { stdout: 1, stderr: 2 } as const;
 

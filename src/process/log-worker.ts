@@ -1,6 +1,6 @@
 /** The Worker of `background-log.ts`. */
-import { messageOf } from "../errors";
-import { Losses } from "../log";
+import { messageOf } from "../base/errors";
+import { Losses } from "../base/log";
 import type { LogReport, LogSetup, LogTarget } from "./background-log";
 import { LineWriter } from "./line-writer";
 import { LogFile } from "./log-file";

@@ -1,10 +1,10 @@
 /** Runs a server as a process: sets up its log, systemd notifications and signals, and ends the process. */
-import type { ServerOptions } from "../server-options";
-import { loggerOver, type LogOutput, OncePerMinute, type ProcessLogger } from "../log";
+import type { ServerOptions } from "../config/server-options";
+import { loggerOver, type LogOutput, OncePerMinute, type ProcessLogger } from "../base/log";
 import { startServer } from "../server/server";
 import { BadBeginning } from "../start/beginning";
 import { whyNoLibc } from "../storage/libc";
-import { etcdLevel, keelsonVersion } from "../version";
+import { etcdLevel, keelsonVersion } from "../base/version";
 import { exitReasonOf, isFatal } from "./exit-reason";
 import { greeting } from "./greeting";
 import { openLogOutputs } from "./log-outputs";

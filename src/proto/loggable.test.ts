@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { create, type DescMessage, type MessageInitShape } from "@bufbuild/protobuf";
-import { goDuration } from "../go-duration";
+import { goDuration } from "../base/go-duration";
 import {
   DeleteRangeRequestSchema,
   PutRequestSchema,

@@ -2,7 +2,7 @@
  * A cursor says where the next page of a key listing begins. It also contains the revision at which all pages are read,
  * and a hash of the query.
  */
-import type { Revision } from "../ids";
+import type { Revision } from "../base/ids";
 import { Problem } from "../transport/http/problem";
 
 export interface Cursor {

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { CapturingLogger } from "../log";
+import { CapturingLogger } from "../base/log";
 import type { ApiServices } from "../service/services";
 import type { PlainRequest } from "../transport/http/plain-request";
 import { RestApi } from "./rest";

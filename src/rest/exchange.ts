@@ -4,8 +4,8 @@
  */
 import { createHash } from "node:crypto";
 import type { DescMethod } from "@bufbuild/protobuf";
-import type { Idempotency } from "../idempotency";
-import { Trace } from "../trace";
+import type { Idempotency } from "../base/idempotency";
+import { Trace } from "../base/trace";
 import { type Caller, nobody } from "../api/caller";
 import { PlainCall } from "../api/plain-call";
 import { basePath } from "../api/paths";

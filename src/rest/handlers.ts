@@ -3,7 +3,7 @@
  * faster path than Node's HTTP server.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { assert } from "../assert";
+import { assert } from "../base/assert";
 import type { Denial } from "../transport/http/access";
 import type { RestHandler } from "../transport/http/door";
 import { smallAnswerBytesMax, tooManyWaiting, type WaitingAnswers } from "../transport/http/waiting-answers";

@@ -1,9 +1,9 @@
 /** Tests writes that consist of several steps: what the client is told if a later step fails. */
 import { describe, expect, test } from "bun:test";
 import { ownCall } from "../api/plain-call";
-import { InvariantError } from "../assert";
-import { refuse } from "../errors";
-import { CapturingLogger } from "../log";
+import { InvariantError } from "../base/assert";
+import { refuse } from "../base/errors";
+import { CapturingLogger } from "../base/log";
 import { Jobs } from "../service/jobs";
 import { programError } from "../service/queue";
 import { RestApi } from "./rest";

@@ -3,9 +3,9 @@
  * description for the OpenAPI document.
  */
 import { Type, type TSchema } from "@sinclair/typebox";
-import { utf8Text } from "../bytes";
-import { refuse } from "../errors";
-import { int64Max } from "../ids";
+import { utf8Text } from "../base/bytes";
+import { refuse } from "../base/errors";
+import { int64Max } from "../base/ids";
 import { Problem } from "../transport/http/problem";
 import { base64UrlDecode } from "../transport/http/raw-target";
 

@@ -1,5 +1,5 @@
 /** Reads a key range from a query: the keys with a prefix, or from one key up to another. */
-import { prefixRangeEnd } from "../bytes";
+import { prefixRangeEnd } from "../base/bytes";
 import { base64Parameter, either, textParameter } from "./parameters";
 import { Problem } from "../transport/http/problem";
 

@@ -1,12 +1,12 @@
 /** The REST API at /api/v1. Elysia routes the requests to the operations. See README.md in this folder. */
 import { Elysia, type ElysiaAdapter, NotFoundError } from "elysia";
 import { WebStandardAdapter } from "elysia/adapter/web-standard";
-import { ChurnMap } from "../churn-map";
-import { InvariantError } from "../assert";
-import { StoreError } from "../errors";
-import { requestBytesMaxDefault } from "../limits";
-import type { Logger } from "../log";
-import { freezeMemberId, unfreezeAdvice } from "../migration-freeze";
+import { ChurnMap } from "../base/churn-map";
+import { InvariantError } from "../base/assert";
+import { StoreError } from "../base/errors";
+import { requestBytesMaxDefault } from "../base/limits";
+import type { Logger } from "../base/log";
+import { freezeMemberId, unfreezeAdvice } from "../base/migration-freeze";
 import { type AlarmMember, AlarmType } from "../proto/gen/etcd/rpc_pb";
 import { Admission } from "../api/admission";
 import type { HttpObserver } from "../api/observer";

@@ -4,8 +4,8 @@
  */
 import { expect, test } from "bun:test";
 import { createHash } from "node:crypto";
-import type { Idempotency } from "../idempotency";
-import { CapturingLogger } from "../log";
+import type { Idempotency } from "../base/idempotency";
+import { CapturingLogger } from "../base/log";
 import type { ApiServices } from "../service/services";
 import type { Answer } from "../transport/http/answer";
 import { RestApi } from "./rest";

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { create } from "@bufbuild/protobuf";
 import { Admission } from "../api/admission";
 import { callMember } from "../client/grpc-call";
-import { refuse, StoreError } from "../errors";
+import { refuse, StoreError } from "../base/errors";
 import { KV, PutRequestSchema } from "../proto/gen/etcd/rpc_pb";
 import { RestHarness } from "../../test/rest/harness";
 import { scratchDir } from "../../test/tools/server";

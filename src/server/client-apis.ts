@@ -1,8 +1,8 @@
 /** Starts the APIs through which clients use a member, and stops them again. */
-import type { ServerOptions } from "../server-options";
+import type { ServerOptions } from "../config/server-options";
 import { startBackgroundThreads } from "../storage/background-threads";
 import { startIdleCollector } from "./idle-collector";
-import { type Logger } from "../log";
+import { type Logger } from "../base/log";
 import { Member } from "../member/member";
 import { ownName } from "../member/membership/publication";
 import { systemClock } from "../member/system";
@@ -17,7 +17,7 @@ import { clientNameOf } from "../transport/tls/client-check";
 import { GrpcServer } from "../transport/grpc/server";
 import { createHttpDoor } from "../transport/http/door";
 import { RestApi } from "../rest/rest";
-import { hex16 } from "../ids";
+import { hex16 } from "../base/ids";
 import { hostOf, Sampler } from "../service/status/activity/sampler";
 import { slowRequestMs } from "../service/status/slowness";
 import { rpcMeter } from "./request-meter";

@@ -1,5 +1,11 @@
 /** Detects listeners that other machines can reach without authentication or TLS, for a warning. */
-import { type Endpoint, hasTls, isLoopback, type ServerOptions, type TlsSettings } from "../server-options";
+import {
+  type Endpoint,
+  hasTls,
+  isLoopback,
+  type ServerOptions,
+  type TlsSettings,
+} from "../config/server-options";
 
 /**
  * Describes the risks and their fixes. Undefined if every listener is on loopback or has TLS and

@@ -1,9 +1,9 @@
 /** What the health checks and the peer port read from a member. */
-import { refuse } from "../errors";
+import { refuse } from "../base/errors";
 import { Member } from "../member/member";
 import { AlarmType } from "../proto/gen/etcd/rpc_pb";
 import type { HealthSource, Versions } from "../transport/http/health-source";
-import { etcdClusterVersion, etcdLevel } from "../version";
+import { etcdClusterVersion, etcdLevel } from "../base/version";
 
 /** The data for the health checks. Where etcd reads a key to check its health, Keelson reads the store's revision. */
 export function healthSource(member: Member): HealthSource {

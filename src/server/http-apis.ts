@@ -1,8 +1,8 @@
 /** The APIs over HTTP/1.1: REST, console, gateway, health checks and metrics. */
 import { hostname } from "node:os";
-import { auditFileOf, type ServerOptions } from "../server-options";
-import { hex16, hexId } from "../ids";
-import { type Logger } from "../log";
+import { auditFileOf, type ServerOptions } from "../config/server-options";
+import { hex16, hexId } from "../base/ids";
+import { type Logger } from "../base/log";
 import { Member } from "../member/member";
 import { systemClock } from "../member/system";
 import { type Metrics } from "../metrics/metrics";

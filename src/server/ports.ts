@@ -3,8 +3,8 @@
  * no member data on disk.
  */
 import { readFileSync } from "node:fs";
-import type { ServerOptions } from "../server-options";
-import type { Logger } from "../log";
+import type { ServerOptions } from "../config/server-options";
+import type { Logger } from "../base/log";
 import { reservedFor } from "../transport/connection-room";
 import { type BoundPorts, bindPorts } from "../transport/listener";
 import { formatRemote, type RemoteEnd } from "../transport/remote-address";
@@ -12,7 +12,7 @@ import { tokenOf } from "../transport/http/admin-access";
 import { listenerTls } from "../transport/tls/security";
 import type { TlsDoorOptions } from "../transport/tls/tls-door";
 import type { ServerTls } from "./tls";
-import { messageOf } from "../errors";
+import { messageOf } from "../base/errors";
 
 /** `remote` is the client's address and port. */
 type RejectionListener = (cause: "tls" | "connection-limit", remote: string) => void;

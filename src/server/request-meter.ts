@@ -4,7 +4,7 @@
 import type { Method } from "../api/methods";
 import type { TracedCall } from "../api/call";
 import type { GrpcObserver, HttpObserver } from "../api/observer";
-import { GrpcCode, grpcCodeNames } from "../errors";
+import { GrpcCode, grpcCodeNames } from "../base/errors";
 import { Histogram } from "../metrics/instruments";
 import { causeOfRpc, causeOfStatus, type ErrorCause, factsOf } from "../service/status/activity/error-causes";
 import {

@@ -1,7 +1,7 @@
 /** Starts a complete server: one member, and the APIs through which clients use it. */
 import { resolve } from "node:path";
-import type { ServerOptions } from "../server-options";
-import { type Logger } from "../log";
+import type { ServerOptions } from "../config/server-options";
+import { type Logger } from "../base/log";
 import { removedMemberError } from "../member/data-directory";
 import { readJoinPlan, writeJoinPlan } from "../member/membership/join-plan";
 import { replayed } from "../member/membership/publication";

@@ -1,7 +1,7 @@
 /** Creates the services, which carry out the calls. All APIs of a member share them. */
 import { readFileSync } from "node:fs";
-import type { JwtFiles, ServerOptions } from "../server-options";
-import { type Logger, silentLogger } from "../log";
+import type { JwtFiles, ServerOptions } from "../config/server-options";
+import { type Logger, silentLogger } from "../base/log";
 import { Member } from "../member/member";
 import { Access } from "../service/access";
 import { AuthService } from "../service/auth";

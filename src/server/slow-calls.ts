@@ -1,9 +1,9 @@
 /** Logs slow unary calls. The message and its fields are the same as in etcd, so that existing log searches work. */
 import { create, type DescMessage, fromBinary, type MessageShape, toBinary } from "@bufbuild/protobuf";
-import { concatBytes, emptyBytes } from "../bytes";
-import { goDuration } from "../go-duration";
-import type { LogFields, Logger } from "../log";
-import type { GrpcCode } from "../errors";
+import { concatBytes, emptyBytes } from "../base/bytes";
+import { goDuration } from "../base/go-duration";
+import type { LogFields, Logger } from "../base/log";
+import type { GrpcCode } from "../base/errors";
 import {
   DeleteRangeResponseSchema,
   KV,

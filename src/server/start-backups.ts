@@ -1,10 +1,10 @@
 /** Starts scheduled backups with their metrics. */
-import type { Logger } from "../log";
+import type { Logger } from "../base/log";
 import type { Member } from "../member/member";
 import { systemClock } from "../member/system";
 import { showBackups } from "../metrics/backups";
 import type { Metrics } from "../metrics/metrics";
-import type { ServerOptions } from "../server-options";
+import type { ServerOptions } from "../config/server-options";
 import { Backups } from "../service/backups/backups";
 
 export function startBackups(member: Member, options: ServerOptions, log: Logger, metrics: Metrics): Backups {

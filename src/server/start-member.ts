@@ -1,6 +1,6 @@
 /** Starts a member with the options of the command line. */
-import type { ServerOptions } from "../server-options";
-import { type Logger, type LogOutput } from "../log";
+import type { ServerOptions } from "../config/server-options";
+import { type Logger, type LogOutput } from "../base/log";
 import type { InitialMember } from "../member/membership/bootstrap";
 import { type JoinPlan } from "../member/membership/join-plan";
 import { Member } from "../member/member";

@@ -3,11 +3,11 @@ import { X509Certificate } from "node:crypto";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { makeCertificate } from "../certificate";
+import { makeCertificate } from "../base/certificate";
 import { parseCommandLine } from "../command/parse";
-import { CapturingLogger } from "../log";
+import { CapturingLogger } from "../base/log";
 import { createMetrics } from "../metrics/metrics";
-import type { ServerOptions } from "../server-options";
+import type { ServerOptions } from "../config/server-options";
 import { TestAuthority } from "../transport/tls/testing";
 import { openTls } from "./tls";
 

@@ -1,6 +1,6 @@
 /** Loads the server's certificates, warns before they expire, and reports their expiry in metrics. */
-import type { ServerOptions, TlsSettings } from "../server-options";
-import type { Logger } from "../log";
+import type { ServerOptions, TlsSettings } from "../config/server-options";
+import type { Logger } from "../base/log";
 import type { Metrics } from "../metrics/metrics";
 import { keepOwnCertificate } from "../transport/tls/own-certificate";
 import { sharedCaWarning } from "../transport/tls/own-problems";

@@ -4,8 +4,8 @@ import { installed, lagging, lines, put } from "../../test/sim/lagging";
 import { World } from "../../test/sim/world";
 import { PlainCall } from "../api/plain-call";
 import { nobody } from "../api/caller";
-import type { StoreError } from "../errors";
-import { writesForOthersLevel } from "../feature-level";
+import type { StoreError } from "../base/errors";
+import { writesForOthersLevel } from "../base/feature-level";
 import {
   AuthDisableRequestSchema,
   AuthEnableRequestSchema,

@@ -1,8 +1,8 @@
 /** The Auth service: users, roles, permissions and logins (E17). */
 import { create } from "@bufbuild/protobuf";
 import type { Call } from "../api/call";
-import { type RefusalName, refuse } from "../errors";
-import { usersLevel } from "../feature-level";
+import { type RefusalName, refuse } from "../base/errors";
+import { usersLevel } from "../base/feature-level";
 import type { Member } from "../member/member";
 import {
   type AuthDisableRequest,

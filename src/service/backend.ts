@@ -1,5 +1,5 @@
 /** What the lock, election and watch services need from a member. */
-import type { StoreError } from "../errors";
+import type { StoreError } from "../base/errors";
 import type {
   DeleteRangeRequestSchema,
   DeleteRangeResponseSchema,

@@ -4,7 +4,7 @@
  */
 import { create } from "@bufbuild/protobuf";
 import type { Call } from "../api/call";
-import { refuse } from "../errors";
+import { refuse } from "../base/errors";
 import type { Member } from "../member/member";
 import {
   type MemberAddRequest,

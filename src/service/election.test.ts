@@ -1,6 +1,6 @@
 import { beforeEach, expect, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
-import { GrpcCode, refusals, refuse, StoreError } from "../errors";
+import { GrpcCode, refusals, refuse, StoreError } from "../base/errors";
 import type { CampaignResponse, LeaderKey } from "../proto/gen/etcd/election_pb";
 import {
   CampaignRequestSchema,

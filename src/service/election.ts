@@ -1,6 +1,6 @@
 /** The Election service. It only uses the KV, lease and watch services, as in etcd (E18). */
 import { create } from "@bufbuild/protobuf";
-import { compareBytes, prefixRangeEnd, toBinaryString } from "../bytes";
+import { compareBytes, prefixRangeEnd, toBinaryString } from "../base/bytes";
 import type { KeyValue } from "../proto/gen/etcd/kv_pb";
 import { Event_EventType } from "../proto/gen/etcd/kv_pb";
 import type {

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { create, fromBinary } from "@bufbuild/protobuf";
-import { concatBytes } from "../bytes";
+import { concatBytes } from "../base/bytes";
 import { type TxnResponse, TxnResponseSchema } from "../proto/gen/etcd/rpc_pb";
 import { encodeTxn, isLargeTxn } from "./encode-txn";
 

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import fc from "fast-check";
-import { concatBytes } from "../bytes";
+import { concatBytes } from "../base/bytes";
 import { KeyValueSchema } from "../proto/gen/etcd/kv_pb";
 import { Headers } from "../member/headers";
 import {

@@ -3,10 +3,10 @@
  * and calls that tests can cancel.
  */
 import { create } from "@bufbuild/protobuf";
-import { assert } from "../assert";
-import { compareBytes, fromBinaryString, toBinaryString } from "../bytes";
-import { refuse } from "../errors";
-import type { LeaseId } from "../ids";
+import { assert } from "../base/assert";
+import { compareBytes, fromBinaryString, toBinaryString } from "../base/bytes";
+import { refuse } from "../base/errors";
+import type { LeaseId } from "../base/ids";
 import type { KeyValue } from "../proto/gen/etcd/kv_pb";
 import { KeyValueSchema } from "../proto/gen/etcd/kv_pb";
 import type {

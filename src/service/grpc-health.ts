@@ -1,6 +1,6 @@
 /** The standard health service grpc.health.v1. */
 import { create } from "@bufbuild/protobuf";
-import { GrpcCode, StoreError } from "../errors";
+import { GrpcCode, StoreError } from "../base/errors";
 import type {
   HealthCheckRequest,
   HealthCheckRequestSchema,

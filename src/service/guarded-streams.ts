@@ -1,6 +1,6 @@
 /** Ends long responses, such as snapshots and streamed ranges, when their caller's login ends. */
 import type { BoundMethod, BoundMethods } from "../api/methods";
-import { refuse } from "../errors";
+import { refuse } from "../base/errors";
 import type { Member } from "../member/member";
 import { checkRoot } from "./permissions";
 

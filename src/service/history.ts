@@ -1,9 +1,9 @@
 /** Reads the earlier versions of a key, and when and by whom revisions were written. */
 import { fromBinary } from "@bufbuild/protobuf";
 import type { Call } from "../api/call";
-import { toBinaryString } from "../bytes";
-import { GrpcCode, StoreError } from "../errors";
-import type { Revision } from "../ids";
+import { toBinaryString } from "../base/bytes";
+import { GrpcCode, StoreError } from "../base/errors";
+import type { Revision } from "../base/ids";
 import type { Member } from "../member/member";
 import { type KeyValue, KeyValueSchema } from "../proto/gen/etcd/kv_pb";
 import { storedClockJumps, uncertainRevisions, uncertaintyText } from "../state/clock-jumps";

@@ -1,8 +1,8 @@
 /** The internal watches of the lock and election services. They are used, for example, to wait for a lock's release. */
 import { create, fromBinary } from "@bufbuild/protobuf";
-import { concatBytes } from "../bytes";
-import type { StoreError } from "../errors";
-import { refuse } from "../errors";
+import { concatBytes } from "../base/bytes";
+import type { StoreError } from "../base/errors";
+import { refuse } from "../base/errors";
 import type { WatchResponse } from "../proto/gen/etcd/rpc_pb";
 import {
   WatchCreateRequest_FilterType as Filter,

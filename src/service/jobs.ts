@@ -3,7 +3,7 @@
  */
 import type { Call } from "../api/call";
 import { PlainCall } from "../api/plain-call";
-import { GrpcCode, messageOf, StoreError } from "../errors";
+import { GrpcCode, messageOf, StoreError } from "../base/errors";
 
 /** How many jobs may run at the same time. */
 const runningMax = 4;

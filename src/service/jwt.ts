@@ -10,7 +10,7 @@ import {
   verify,
 } from "node:crypto";
 import type { Caller } from "../api/caller";
-import { refuse } from "../errors";
+import { refuse } from "../base/errors";
 import type { Tokens } from "./tokens";
 
 export interface JwtOptions {

@@ -1,8 +1,8 @@
 /** Lists keys page by page for the console. Each page does a bounded amount of work, and needs no leader. */
 import type { Call } from "../api/call";
-import { fromBinaryString, prefixRangeEnd } from "../bytes";
-import { refuse } from "../errors";
-import type { Revision } from "../ids";
+import { fromBinaryString, prefixRangeEnd } from "../base/bytes";
+import { refuse } from "../base/errors";
+import type { Revision } from "../base/ids";
 import type { Member } from "../member/member";
 import type { ListedRow, ListingQuery } from "../state/mvcc/listing";
 import { Gate } from "../api/gate";

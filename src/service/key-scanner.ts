@@ -4,8 +4,8 @@
  */
 import type { Call } from "../api/call";
 import { Gate } from "../api/gate";
-import { refuse } from "../errors";
-import type { Revision } from "../ids";
+import { refuse } from "../base/errors";
+import type { Revision } from "../base/ids";
 import type { Member } from "../member/member";
 import { type ListedKey, listedKey, prefixEndOf } from "../state/mvcc/listing";
 import {

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { toBinaryString } from "../bytes";
+import { toBinaryString } from "../base/bytes";
 import { filterOf, patternsOf } from "./key-search";
 
 const textOf = (minLength: number) =>

@@ -1,5 +1,5 @@
 /** Parses search text into a key filter. */
-import { fromBinaryString, toBinaryString, utf8Text } from "../bytes";
+import { fromBinaryString, toBinaryString, utf8Text } from "../base/bytes";
 import type { KeyFilter } from "../state/mvcc/scans";
 import { type SpelledWord, WordAutomaton } from "./word-automaton";
 

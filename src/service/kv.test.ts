@@ -7,7 +7,7 @@ import {
   RangeResponseSchema,
   TxnRequestSchema,
 } from "../proto/gen/etcd/rpc_pb";
-import { refusals, type StoreError } from "../errors";
+import { refusals, type StoreError } from "../base/errors";
 import type { Member } from "../member/member";
 import { FakeCall } from "./fake-backend";
 import { KvService } from "./kv";

@@ -1,9 +1,9 @@
 /** The KV service: ranges, puts, deletes, transactions, compaction (E7–E10, E13). */
 import type { Member } from "../member/member";
 import type { SlowApplyFields } from "../member/slow-apply";
-import { refuse, StoreError } from "../errors";
-import type { Revision } from "../ids";
-import { loneRangeBytesMax, unreadRangeBytesMax, waitingRangesMax } from "../limits";
+import { refuse, StoreError } from "../base/errors";
+import type { Revision } from "../base/ids";
+import { loneRangeBytesMax, unreadRangeBytesMax, waitingRangesMax } from "../base/limits";
 import type {
   CompactionRequest,
   CompactionResponse,

@@ -1,8 +1,8 @@
 /** Limits the memory of the responses of transactions and range deletes, summed over all clients. */
 import type { Call } from "../api/call";
 import { Gate } from "../api/gate";
-import { refuse } from "../errors";
-import { unreadRangeBytesMax, waitingRangesMax } from "../limits";
+import { refuse } from "../base/errors";
+import { unreadRangeBytesMax, waitingRangesMax } from "../base/limits";
 
 /** A response of up to this size is built without waiting for others. It holds the largest value by default. */
 const smallBytesMax = 2 * 1024 ** 2;

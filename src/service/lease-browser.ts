@@ -1,8 +1,8 @@
 /** Lists leases, locks and elections for the console. Callers see only those whose keys they may read. */
 import { Type } from "@sinclair/typebox";
 import type { Call } from "../api/call";
-import { refuse } from "../errors";
-import { hexId, type LeaseId, noMember } from "../ids";
+import { refuse } from "../base/errors";
+import { hexId, type LeaseId, noMember } from "../base/ids";
 import type { Member } from "../member/member";
 import { decodeJson, encodeJson, HexId } from "../member/requests/peer-json";
 import { checkLease } from "./permissions";

@@ -1,8 +1,8 @@
 /** The Lease service (E12). */
 import { create, toBinary } from "@bufbuild/protobuf";
-import { fromBinaryString } from "../bytes";
-import { refuse } from "../errors";
-import { leaseTtlSecondsMax, waitingRangesMax } from "../limits";
+import { fromBinaryString } from "../base/bytes";
+import { refuse } from "../base/errors";
+import { leaseTtlSecondsMax, waitingRangesMax } from "../base/limits";
 import type { Member } from "../member/member";
 import {
   type LeaseGrantRequest,

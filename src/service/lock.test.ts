@@ -1,6 +1,6 @@
 import { beforeEach, expect, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
-import { GrpcCode, refuse, StoreError } from "../errors";
+import { GrpcCode, refuse, StoreError } from "../base/errors";
 import { LockRequestSchema, UnlockRequestSchema } from "../proto/gen/etcd/lock_pb";
 import { FakeBackend, FakeCall, turn } from "./fake-backend";
 import { LockService } from "./lock";

@@ -1,11 +1,11 @@
 /** The Lock service. It only uses the KV, lease and watch services, as in etcd (E18). */
 import { create } from "@bufbuild/protobuf";
-import { GrpcCode, StoreError } from "../errors";
+import { GrpcCode, StoreError } from "../base/errors";
 import type { LockRequest, LockResponse, UnlockRequest, UnlockResponse } from "../proto/gen/etcd/lock_pb";
 import { LockResponseSchema, UnlockResponseSchema } from "../proto/gen/etcd/lock_pb";
 import { DeleteRangeRequestSchema, DeleteRangeResponseSchema } from "../proto/gen/etcd/rpc_pb";
 import type { Call } from "../api/call";
-import { emptyBytes } from "../bytes";
+import { emptyBytes } from "../base/bytes";
 import type { KvBackend, WatchBackend } from "./backend";
 import { decodeAnswer } from "../api/call";
 import {

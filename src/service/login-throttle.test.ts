@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { VirtualClock } from "../../test/sim/clock";
-import type { StoreError } from "../errors";
+import type { StoreError } from "../base/errors";
 import { type Attempt, LoginThrottle } from "./login-throttle";
 
 /** Here a password is its own hash. */

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { generateKeyPairSync } from "node:crypto";
 import type { Caller } from "../api/caller";
-import { refusals } from "../errors";
+import { refusals } from "../base/errors";
 import { Jwt } from "./jwt";
 import { hashPassword, isPassword } from "./passwords";
 import { SimpleTokens } from "./tokens";

@@ -1,8 +1,8 @@
 /** The Maintenance service (E13–E15). */
 import { create } from "@bufbuild/protobuf";
-import { GrpcCode, refuse, StoreError } from "../errors";
-import { toCounter } from "../ids";
-import { waitingRangesMax } from "../limits";
+import { GrpcCode, refuse, StoreError } from "../base/errors";
+import { toCounter } from "../base/ids";
+import { waitingRangesMax } from "../base/limits";
 import type { WorkContext } from "../member/housekeeping";
 import type { Member } from "../member/member";
 import {
@@ -36,7 +36,7 @@ import { encodeInt64 } from "../state/mvcc/record";
 import type { HashAnswer } from "../state/mvcc/hash-kv";
 import type { PinnedSnapshot } from "../storage/jobs/pinned-snapshot";
 import type { Call, ServerStream } from "../api/call";
-import { etcdClusterVersion, etcdLevel } from "../version";
+import { etcdClusterVersion, etcdLevel } from "../base/version";
 import { noteDownload } from "./status/last-backup";
 import { Gate } from "../api/gate";
 import { checkRoot } from "./permissions";

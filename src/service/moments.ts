@@ -5,9 +5,9 @@
 import { create, fromBinary } from "@bufbuild/protobuf";
 import type { Call } from "../api/call";
 import { Gate } from "../api/gate";
-import { emptyBytes } from "../bytes";
-import { GrpcCode, refuse, StoreError } from "../errors";
-import { recordsLevel } from "../feature-level";
+import { emptyBytes } from "../base/bytes";
+import { GrpcCode, refuse, StoreError } from "../base/errors";
+import { recordsLevel } from "../base/feature-level";
 import type { Member } from "../member/member";
 import { type KeyValue, KeyValueSchema } from "../proto/gen/etcd/kv_pb";
 import { NameMomentSchema } from "../proto/gen/keelson/command_pb";

@@ -2,9 +2,9 @@
 import { create } from "@bufbuild/protobuf";
 import type { Audit } from "../api/audit";
 import type { Call } from "../api/call";
-import { refuse } from "../errors";
-import { recordsLevel } from "../feature-level";
-import { hexId } from "../ids";
+import { refuse } from "../base/errors";
+import { recordsLevel } from "../base/feature-level";
+import { hexId } from "../base/ids";
 import type { Member } from "../member/member";
 import { type MoveInRequest, type MoveInResponse, MoveInResponseSchema } from "../proto/gen/keelson/move_pb";
 

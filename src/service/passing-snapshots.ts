@@ -3,7 +3,7 @@
  * it needs no copy on disk. It is released on request, after a minute without reads, or when the process
  * ends.
  */
-import { GrpcCode, StoreError } from "../errors";
+import { GrpcCode, StoreError } from "../base/errors";
 import type { Member } from "../member/member";
 import type { JobContext } from "./jobs";
 import type { SnapshotInfo } from "./snapshots";

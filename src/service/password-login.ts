@@ -1,6 +1,6 @@
 /** The caller for a client that logged in with a password: by a token, HTTP Basic or a console session. */
 import type { Caller } from "../api/caller";
-import { compareBytes } from "../bytes";
+import { compareBytes } from "../base/bytes";
 import type { AuthTable } from "../state/auth/auth-table";
 
 /**

@@ -1,6 +1,6 @@
 /** Hashes and compares passwords with bcrypt, in another thread. */
 import { availableParallelism } from "node:os";
-import { refuse } from "../errors";
+import { refuse } from "../base/errors";
 import { Gate } from "../api/gate";
 
 /** bcrypt ignores everything after the first 72 bytes of a password. */

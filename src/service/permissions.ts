@@ -5,9 +5,9 @@
  */
 import type { Call } from "../api/call";
 import type { Caller } from "../api/caller";
-import { emptyBytes, fromBinaryString, prefixRangeEnd } from "../bytes";
-import { type RefusalName, refuse } from "../errors";
-import type { LeaseId } from "../ids";
+import { emptyBytes, fromBinaryString, prefixRangeEnd } from "../base/bytes";
+import { type RefusalName, refuse } from "../base/errors";
+import type { LeaseId } from "../base/ids";
 import type { Member } from "../member/member";
 import type { TxnRequest } from "../proto/gen/etcd/rpc_pb";
 import { keyRange } from "../state/mvcc/key-range";

@@ -4,8 +4,8 @@
  */
 import type { Call } from "../api/call";
 import { PlainCall } from "../api/plain-call";
-import { toBinaryString } from "../bytes";
-import { refuse } from "../errors";
+import { toBinaryString } from "../base/bytes";
+import { refuse } from "../base/errors";
 import type { Member } from "../member/member";
 import { keyRange } from "../state/mvcc/key-range";
 import { confirmationOf, protectedIn, protectedKind } from "../state/protected-prefixes";

@@ -4,9 +4,9 @@
  * the lock or wins the election (E18).
  */
 import { create } from "@bufbuild/protobuf";
-import { prefixRangeEnd } from "../bytes";
-import { GrpcCode, type RefusalName, refuse, StoreError } from "../errors";
-import { hexId, type LeaseId } from "../ids";
+import { prefixRangeEnd } from "../base/bytes";
+import { GrpcCode, type RefusalName, refuse, StoreError } from "../base/errors";
+import { hexId, type LeaseId } from "../base/ids";
 import type { KeyValue } from "../proto/gen/etcd/kv_pb";
 import type { RangeRequest, RangeResponse, RequestOp, TxnResponse } from "../proto/gen/etcd/rpc_pb";
 import {

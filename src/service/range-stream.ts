@@ -3,9 +3,9 @@
  * (E19). Only the last part has the header, `more` and `count`. Kubernetes counts the keys in the last part, so that
  * part must not be empty. Therefore a part is sent only once it is known whether more keys follow.
  */
-import { GrpcCode, refuse, StoreError } from "../errors";
-import type { Revision } from "../ids";
-import { unreadRangeBytesMax, waitingRangesMax } from "../limits";
+import { GrpcCode, refuse, StoreError } from "../base/errors";
+import type { Revision } from "../base/ids";
+import { unreadRangeBytesMax, waitingRangesMax } from "../base/limits";
 import type { Member } from "../member/member";
 import {
   type RangeRequest,

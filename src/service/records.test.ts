@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
 import { World } from "../../test/sim/world";
 import { ownCall } from "../api/plain-call";
-import { refusals } from "../errors";
-import { usersLevel } from "../feature-level";
+import { refusals } from "../base/errors";
+import { usersLevel } from "../base/feature-level";
 import { RecordService } from "./records";
 
 test("a record is put, read and deleted through the log", () => {

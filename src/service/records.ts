@@ -1,7 +1,7 @@
 /** Reads and writes named records: replicated values outside the key space (`state/record-table.ts`). */
 import type { Call } from "../api/call";
-import { refuse } from "../errors";
-import { recordsLevel } from "../feature-level";
+import { refuse } from "../base/errors";
+import { recordsLevel } from "../base/feature-level";
 import type { Member } from "../member/member";
 import type { NamedRecord } from "../state/record-table";
 

@@ -5,7 +5,7 @@
 import { create, createFileRegistry, fromJsonString, toBinary, toJsonString } from "@bufbuild/protobuf";
 import type { DescFile, DescMessage } from "@bufbuild/protobuf";
 import { FileDescriptorProtoSchema } from "@bufbuild/protobuf/wkt";
-import { GrpcCode } from "../errors";
+import { GrpcCode } from "../base/errors";
 import type {
   ServerReflectionRequest,
   ServerReflectionRequestSchema,

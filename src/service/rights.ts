@@ -1,6 +1,6 @@
 /** Permission queries for the console. They use the same auth table that authorizes requests. */
 import type { Call } from "../api/call";
-import { emptyBytes } from "../bytes";
+import { emptyBytes } from "../base/bytes";
 import type { Member } from "../member/member";
 import { type Permission, Permission_Type as Type } from "../proto/gen/etcd/auth_pb";
 import type { AuthTable } from "../state/auth/auth-table";

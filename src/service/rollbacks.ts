@@ -3,10 +3,10 @@
  */
 import { create } from "@bufbuild/protobuf";
 import type { Call } from "../api/call";
-import { emptyBytes, fromBinaryString } from "../bytes";
-import { refuse } from "../errors";
-import { recordsLevel } from "../feature-level";
-import type { Revision } from "../ids";
+import { emptyBytes, fromBinaryString } from "../base/bytes";
+import { refuse } from "../base/errors";
+import { recordsLevel } from "../base/feature-level";
+import type { Revision } from "../base/ids";
 import type { Member } from "../member/member";
 import type { PutRequest } from "../proto/gen/etcd/rpc_pb";
 import { EndRollbackSchema, PutWithRollbackSchema } from "../proto/gen/keelson/command_pb";

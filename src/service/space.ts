@@ -1,7 +1,7 @@
 /** Analyzes the space usage of this member's database, and what a compaction would free. */
 import type { Call } from "../api/call";
-import { refuse } from "../errors";
-import type { Revision } from "../ids";
+import { refuse } from "../base/errors";
+import type { Revision } from "../base/ids";
 import type { AutoCompaction } from "../member/auto-compaction";
 import type { Member } from "../member/member";
 import { prefixEndOf } from "../state/mvcc/listing";

@@ -1,6 +1,6 @@
 /** etcd's simple tokens: random strings that every member keeps in memory. A token expires if unused for one TTL. */
 import type { Caller } from "../api/caller";
-import type { LogIndex } from "../ids";
+import type { LogIndex } from "../base/ids";
 
 /** Resolves auth tokens to callers. Implemented by simple tokens and by JWTs (`service/jwt.ts`). */
 export interface Tokens {

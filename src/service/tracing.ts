@@ -2,7 +2,7 @@
 import type { Call } from "../api/call";
 import type { Member } from "../member/member";
 import type { TxnRequest, TxnResponse } from "../proto/gen/etcd/rpc_pb";
-import type { TracedKeys } from "../trace";
+import type { TracedKeys } from "../base/trace";
 
 /** Waits for a read index and measures the wait. The clock is read only once for each batch of reads. */
 export class TracedReadIndex {

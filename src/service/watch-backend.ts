@@ -1,6 +1,6 @@
 /** Connects watches to a member, and checks their permissions. */
 import { type Audit, noAudit } from "../api/audit";
-import { refuse } from "../errors";
+import { refuse } from "../base/errors";
 import type { Member } from "../member/member";
 import { WatchCreateRequestSchema } from "../proto/gen/etcd/rpc_pb";
 import { described } from "./audit/audited-rpcs";

@@ -1,7 +1,7 @@
 import { beforeEach, expect, test } from "bun:test";
 import { create, fromBinary } from "@bufbuild/protobuf";
-import { concatBytes } from "../bytes";
-import { GrpcCode, refuse, StoreError } from "../errors";
+import { concatBytes } from "../base/bytes";
+import { GrpcCode, refuse, StoreError } from "../base/errors";
 import type { WatchCreateRequest } from "../proto/gen/etcd/rpc_pb";
 import {
   type WatchRequest,

@@ -1,5 +1,5 @@
 /** The Watch service (E11). It connects each client's gRPC stream to its own `WatchStream` in the watch hub. */
-import { grpcCodeNames, refuse, type StoreError } from "../errors";
+import { grpcCodeNames, refuse, type StoreError } from "../base/errors";
 import type { WatchRequest, WatchRequestSchema, WatchResponseSchema } from "../proto/gen/etcd/rpc_pb";
 import type { Call, ServerStream } from "../api/call";
 import { type Caller, nobody } from "../api/caller";

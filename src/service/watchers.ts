@@ -1,8 +1,8 @@
 /** Asks all members which of their clients watch a key, and which watches a compaction would end. */
 import { type Static, Type } from "@sinclair/typebox";
 import type { Call } from "../api/call";
-import { toBinaryString } from "../bytes";
-import { hexId, type Revision } from "../ids";
+import { toBinaryString } from "../base/bytes";
+import { hexId, type Revision } from "../base/ids";
 import type { Member } from "../member/member";
 import { decodeJson, encodeJson } from "../member/requests/peer-json";
 import { wantsKey, type Watcher } from "../watch/watcher";

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
-import { refuse, type RefusalName } from "../errors";
+import { refuse, type RefusalName } from "../base/errors";
 import type { Member } from "../member/member";
 import { MemberSchema } from "../proto/gen/etcd/rpc_pb";
 import { keepAddress } from "./address";

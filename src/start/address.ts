@@ -4,8 +4,8 @@
  * ones do not.
  */
 import { isIP } from "node:net";
-import { GrpcCode, messageOf, StoreError } from "../errors";
-import { hexId } from "../ids";
+import { GrpcCode, messageOf, StoreError } from "../base/errors";
+import { hexId } from "../base/ids";
 import type { Member } from "../member/member";
 
 interface AddressIo {

@@ -2,7 +2,7 @@ import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { refuse } from "../errors";
+import { refuse } from "../base/errors";
 import { foundCluster } from "../member/membership/bootstrap";
 import { writeJoinPlan } from "../member/membership/join-plan";
 import { systemDisk } from "../storage/disk";

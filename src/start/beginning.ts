@@ -4,7 +4,7 @@
  * first, so that a mistake is found before anything is written.
  */
 import { join } from "node:path";
-import { type ClusterId, hexId } from "../ids";
+import { type ClusterId, hexId } from "../base/ids";
 import { foundCluster, type InitialMember } from "../member/membership/bootstrap";
 import { hasMember, scratchName } from "../member/data-directory";
 import { type JoinPlan, readJoinPlan, removeJoinPlan } from "../member/membership/join-plan";
@@ -13,7 +13,7 @@ import { placesOf } from "./discovery";
 import { cannotMix, joinCluster, type JoinIo, listMembers } from "./join";
 import { refuseOtherData, takeOverEtcd } from "./other-data";
 import { askPeers, type PeerAnswer } from "./peer-pages";
-import { messageOf } from "../errors";
+import { messageOf } from "../base/errors";
 
 /** The settings that matter for the first start of a member. */
 export interface BeginningOptions {

@@ -3,8 +3,8 @@
  * rules.
  */
 import type { InitialMember } from "../member/membership/bootstrap";
-import { socketPathOf } from "../socket-url";
-import { messageOf } from "../errors";
+import { socketPathOf } from "../base/socket-url";
+import { messageOf } from "../base/errors";
 
 export interface ServiceRecord {
   /** The host name, possibly with a dot at the end. */

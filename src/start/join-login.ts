@@ -3,10 +3,10 @@ import { readFileSync } from "node:fs";
 import { create } from "@bufbuild/protobuf";
 import { callMember } from "../client/grpc-call";
 import type { ClientTls } from "../client/tls";
-import { messageOf, refusals } from "../errors";
+import { messageOf, refusals } from "../base/errors";
 import { Auth, AuthenticateRequestSchema } from "../proto/gen/etcd/rpc_pb";
-import { readSavedText } from "../saved-text";
-import type { JoinLogin } from "../server-options";
+import { readSavedText } from "../base/saved-text";
+import type { JoinLogin } from "../config/server-options";
 import type { JoinIo } from "./join";
 
 /** Returns a function that logs in before every RPC, because a token could expire while the join is waiting. */

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { create, type DescMethodUnary, type MessageInitShape, type MessageShape } from "@bufbuild/protobuf";
-import { GrpcCode, refuse, StoreError } from "../errors";
+import { GrpcCode, refuse, StoreError } from "../base/errors";
 import {
   type Member,
   type MemberAddRequest,

@@ -4,8 +4,8 @@
  * member list first, and the member is never added twice.
  */
 import { create, type DescMethodUnary, type MessageShape } from "@bufbuild/protobuf";
-import { GrpcCode, refusals, StoreError } from "../errors";
-import { type ClusterId, hexId, type MemberId } from "../ids";
+import { GrpcCode, refusals, StoreError } from "../base/errors";
+import { type ClusterId, hexId, type MemberId } from "../base/ids";
 import type { JoinPlan } from "../member/membership/join-plan";
 import {
   Cluster,

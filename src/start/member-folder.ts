@@ -4,7 +4,7 @@
  */
 import { existsSync, statSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { messageOf } from "../errors";
+import { messageOf } from "../base/errors";
 import {
   datedName,
   finishReplacement,

@@ -1,9 +1,9 @@
 /** Asks running members for their member list, with etcd's `GET /members` on the peer port. */
 import { fetchMember } from "../client/direct-fetch";
 import type { ClientTls } from "../client/tls";
-import type { ClusterId, MemberId } from "../ids";
+import type { ClusterId, MemberId } from "../base/ids";
 import { names } from "../client/names";
-import { socketPathOf } from "../socket-url";
+import { socketPathOf } from "../base/socket-url";
 
 /** A member as recorded in its cluster. */
 export interface KnownMember {

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { refuse, type RefusalName } from "../errors";
+import { refuse, type RefusalName } from "../base/errors";
 import type { Member } from "../proto/gen/etcd/rpc_pb";
 import { becomeVoter } from "./promotion";
 

@@ -1,6 +1,6 @@
 /** Promotes this member from learner to voter after `--join`. */
-import { refusals, StoreError } from "../errors";
-import { hexId } from "../ids";
+import { refusals, StoreError } from "../base/errors";
+import { hexId } from "../base/ids";
 import type { Member } from "../member/member";
 
 interface PromotionIo {

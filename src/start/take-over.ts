@@ -2,8 +2,8 @@
  * Creates a member's initial state from the data directory of the etcd that it replaces. etcd's files are
  * only read.
  */
-import { messageOf } from "../errors";
-import { hexId } from "../ids";
+import { messageOf } from "../base/errors";
+import { hexId } from "../base/ids";
 import { createMember, type MemberPlaces } from "../member/first-state";
 import { foundingOf } from "../member/membership/bootstrap";
 import { EtcdDirectory } from "../storage/etcd-files/directory";

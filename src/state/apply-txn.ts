@@ -1,5 +1,5 @@
 /** Applies transactions and range deletes, whose responses can be far larger than the request. */
-import { keptResultsBytesMax } from "../limits";
+import { keptResultsBytesMax } from "../base/limits";
 import type { DeleteRangeRequest, TxnRequest } from "../proto/gen/etcd/rpc_pb";
 import type { Command } from "../proto/gen/keelson/command_pb";
 import { varintSize } from "../proto/wire";

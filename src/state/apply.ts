@@ -2,11 +2,11 @@
  * Applies one committed command. Returns either the result or, if the work may take several slices, a generator that
  * produces the result.
  */
-import { assert } from "../assert";
-import { toBinaryString } from "../bytes";
-import type { RefusalName } from "../errors";
-import type { Term } from "../ids";
-import { leaseTtlSecondsMax } from "../limits";
+import { assert } from "../base/assert";
+import { toBinaryString } from "../base/bytes";
+import type { RefusalName } from "../base/errors";
+import type { Term } from "../base/ids";
+import { leaseTtlSecondsMax } from "../base/limits";
 import {
   AlarmType,
   type CompactionRequest,

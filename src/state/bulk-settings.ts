@@ -6,7 +6,7 @@
  * could then not install this release's snapshots.
  */
 import type { Statement } from "bun:sqlite";
-import { type RowSum, rowChecksum } from "../row-sum";
+import { type RowSum, rowChecksum } from "../base/row-sum";
 import { DamagedStateError } from "./damage";
 import type { Journal } from "./position";
 

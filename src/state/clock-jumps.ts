@@ -3,7 +3,7 @@
  * the two is right, so the times of the revisions written meanwhile are uncertain. A lookup by time that depends on
  * them is refused. The leader maintains the record (`member/clock-sync.ts`).
  */
-import type { Revision } from "../ids";
+import type { Revision } from "../base/ids";
 import type { RecordTable } from "./record-table";
 
 export const clockJumpsRecord = ["clock", "jumps"] as const;

@@ -7,8 +7,8 @@ import { eq } from "drizzle-orm";
 import { type BunSQLiteDatabase, drizzle } from "drizzle-orm/bun-sqlite";
 import { changed } from "../consensus/configuration";
 import type { Configuration, ConfigurationChange } from "../consensus/types";
-import { firstLevel } from "../feature-level";
-import { hexId, type MemberId, noMember } from "../ids";
+import { firstLevel } from "../base/feature-level";
+import { hexId, type MemberId, noMember } from "../base/ids";
 import {
   type AlarmMember,
   AlarmMemberSchema,
@@ -18,11 +18,11 @@ import {
   type Member,
   MemberSchema,
 } from "../proto/gen/etcd/rpc_pb";
-import type { RefusalName } from "../errors";
+import type { RefusalName } from "../base/errors";
 import type { PublishMember, UpdateMember } from "../proto/gen/keelson/command_pb";
 import { DamagedStateError } from "./damage";
 import type { Journal } from "./position";
-import { type RowSum, rowChecksum } from "../row-sum";
+import { type RowSum, rowChecksum } from "../base/row-sum";
 import { alarms, members } from "./schema";
 import { SettingsTable } from "./settings-table";
 
@@ -43,7 +43,7 @@ export class ClusterTable {
   readonly #members = new Map<MemberId, MemberRow>();
   #alarms: AlarmMember[] = [];
   readonly settings: SettingsTable;
-  /** The highest version of commands and formats that all members support; see `feature-level.ts`. */
+  /** The highest version of commands and formats that all members support; see `base/feature-level.ts`. */
   featureLevel = firstLevel;
   readonly #tables: BunSQLiteDatabase;
 

@@ -1,7 +1,13 @@
 import { create } from "@bufbuild/protobuf";
 import type { Database } from "bun:sqlite";
 import { beforeEach, expect, test } from "bun:test";
-import { firstLevel, hardeningLevel, newestLevel, recordsLevel, timeGoesBackLevel } from "../feature-level";
+import {
+  firstLevel,
+  hardeningLevel,
+  newestLevel,
+  recordsLevel,
+  timeGoesBackLevel,
+} from "../base/feature-level";
 import { CommandSchema } from "../proto/gen/keelson/command_pb";
 import { openStateDatabase } from "../storage/sqlite";
 import { rebaseState } from "./rebase";

@@ -15,7 +15,7 @@ import { Sweep } from "./mvcc/sweep";
 import { Journal } from "./position";
 import { RecordTable } from "./record-table";
 import { Rollbacks } from "./rollbacks";
-import { RowSum } from "../row-sum";
+import { RowSum } from "../base/row-sum";
 import { TimeMarks } from "./time-marks";
 import { Writers } from "./writers";
 

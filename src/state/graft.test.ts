@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { hardeningFormat, hardeningLevel } from "../feature-level";
+import { hardeningFormat, hardeningLevel } from "../base/feature-level";
 import { openStateDatabase } from "../storage/sqlite";
 import { graftState } from "./graft";
 import { StateMachine } from "./state-machine";

@@ -1,12 +1,12 @@
 /**
  * Applies a restore entry: turns a snapshot's database into the next state of a running cluster. All members must get
- * the same result, so any change of this behaviour needs a new feature level (`feature-level.ts`).
+ * the same result, so any change of this behaviour needs a new feature level (`base/feature-level.ts`).
  */
 import type { Database } from "bun:sqlite";
-import { assert } from "../assert";
-import { hardeningLevel } from "../feature-level";
-import type { LogIndex, Term } from "../ids";
-import { RowSum } from "../row-sum";
+import { assert } from "../base/assert";
+import { hardeningLevel } from "../base/feature-level";
+import type { LogIndex, Term } from "../base/ids";
+import { RowSum } from "../base/row-sum";
 import { AuthTable } from "./auth/auth-table";
 import { ClusterTable } from "./cluster-table";
 import { Journal } from "./position";

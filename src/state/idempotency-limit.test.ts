@@ -1,6 +1,6 @@
 import { create } from "@bufbuild/protobuf";
 import { expect, test } from "bun:test";
-import { newestLevel } from "../feature-level";
+import { newestLevel } from "../base/feature-level";
 import { CommandSchema } from "../proto/gen/keelson/command_pb";
 import { openStateDatabase } from "../storage/sqlite";
 import type { ApplyResult } from "./results";

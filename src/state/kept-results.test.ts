@@ -1,7 +1,7 @@
 import { create } from "@bufbuild/protobuf";
 import { beforeEach, describe, expect, test } from "bun:test";
 import type { Database } from "bun:sqlite";
-import { hardeningLevel, newestLevel, recordsLevel } from "../feature-level";
+import { hardeningLevel, newestLevel, recordsLevel } from "../base/feature-level";
 import { CommandSchema } from "../proto/gen/keelson/command_pb";
 import { openStateDatabase } from "../storage/sqlite";
 import type { ApplyResult } from "./results";

@@ -4,17 +4,17 @@
  * a new idempotency key are refused.
  */
 import type { Statement } from "bun:sqlite";
-import { toBinaryString } from "../bytes";
-import type { RefusalName } from "../errors";
-import { hardeningLevel } from "../feature-level";
-import { idempotencyKeptMs as keptMs, keptResultsBytesMax } from "../limits";
+import { toBinaryString } from "../base/bytes";
+import type { RefusalName } from "../base/errors";
+import { hardeningLevel } from "../base/feature-level";
+import { idempotencyKeptMs as keptMs, keptResultsBytesMax } from "../base/limits";
 import type { Command } from "../proto/gen/keelson/command_pb";
-import { openMessage, sealMessage } from "../seal";
+import { openMessage, sealMessage } from "../base/seal";
 import { DamagedStateError } from "./damage";
 import type { Journal } from "./position";
 import { decodeResult, encodeResult, keptBytesOf } from "./result-codec";
 import type { ApplyResult } from "./results";
-import { type RowSum, rowChecksum } from "../row-sum";
+import { type RowSum, rowChecksum } from "../base/row-sum";
 
 /** When this many results are kept, writes with a new idempotency key are refused. */
 const resultsMax = 100_000;

@@ -3,7 +3,7 @@
  * transaction back, and the writes are redone from this copy. Until they are redone, readers get the rolled-back rows
  * of the `revisions` table from this copy.
  */
-import type { Revision } from "../ids";
+import type { Revision } from "../base/ids";
 
 /** One row of the table `revisions`. */
 export type RowValues = [sequence: number, main: Revision, sub: number, checksum: number, sealed: Uint8Array];

@@ -4,8 +4,8 @@ import { create, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import fc from "fast-check";
 import { refuseCommits } from "../../test/sim/databases";
 import { KvModel, modelRecord, type ModelOpAnswer, type ModelTxn } from "../../test/model/kv-model";
-import { crc32c } from "../checksum";
-import { StoreError, refuse } from "../errors";
+import { crc32c } from "../base/checksum";
+import { StoreError, refuse } from "../base/errors";
 import { KeyValueSchema } from "../proto/gen/etcd/kv_pb";
 import {
   type RangeRequest,

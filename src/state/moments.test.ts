@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
 import { openStateDatabase } from "../storage/sqlite";
 import { StateMachine } from "./state-machine";
-import { toBinaryString } from "../bytes";
-import { refusals } from "../errors";
-import { SeededRng } from "../rng";
+import { toBinaryString } from "../base/bytes";
+import { refusals } from "../base/errors";
+import { SeededRng } from "../base/rng";
 import {
   apply,
   bulkBytes,

@@ -5,11 +5,11 @@
  *
  * The list of moments is replicated. The copies differ between members, because each compacts at its own pace.
  */
-import { toBinaryString } from "../bytes";
-import { type RefusalName, refuse } from "../errors";
-import type { Revision } from "../ids";
+import { toBinaryString } from "../base/bytes";
+import { type RefusalName, refuse } from "../base/errors";
+import type { Revision } from "../base/ids";
 import type { NameMoment } from "../proto/gen/keelson/command_pb";
-import { open, seal } from "../seal";
+import { open, seal } from "../base/seal";
 import type { MvccStore } from "./mvcc/store";
 import type { RecordTable } from "./record-table";
 import type { SettingsTable } from "./settings-table";

@@ -3,9 +3,9 @@
  * store refuses all other writes, because they would use up those revisions.
  */
 import { fromBinary } from "@bufbuild/protobuf";
-import type { RefusalName } from "../errors";
-import type { ClusterId } from "../ids";
-import { leaseTtlSecondsMax } from "../limits";
+import type { RefusalName } from "../base/errors";
+import type { ClusterId } from "../base/ids";
+import { leaseTtlSecondsMax } from "../base/limits";
 import { type MoveBatch, MoveBatchSchema, type MoveInRequest } from "../proto/gen/keelson/move_pb";
 import type { AuthTable } from "./auth/auth-table";
 import type { ClusterTable } from "./cluster-table";

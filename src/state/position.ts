@@ -1,12 +1,12 @@
 /** `Position` holds the applied index and revisions. `Journal` commits them in one SQLite transaction with the data. */
 import type { Database, Statement } from "bun:sqlite";
-import { assert } from "../assert";
-import { emptyBytes } from "../bytes";
-import { refuse } from "../errors";
-import type { LogIndex, Revision, Term } from "../ids";
+import { assert } from "../base/assert";
+import { emptyBytes } from "../base/bytes";
+import { refuse } from "../base/errors";
+import type { LogIndex, Revision, Term } from "../base/ids";
 import { DamagedStateError } from "./damage";
 import { KeptWrites } from "./kept-writes";
-import { RowSum, rowChecksum } from "../row-sum";
+import { RowSum, rowChecksum } from "../base/row-sum";
 
 /** How far the state machine has got with applying and compacting. Stored as the only row of the `position` table. */
 class Position {

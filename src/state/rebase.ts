@@ -1,12 +1,12 @@
 /** Turns the state in a snapshot into the first state of another cluster. */
 import type { Database } from "bun:sqlite";
 import type { ConfigurationChange } from "../consensus/types";
-import type { LogIndex, Revision, Term } from "../ids";
+import type { LogIndex, Revision, Term } from "../base/ids";
 import { ClusterTable } from "./cluster-table";
 import { Journal } from "./position";
 import { backupProgressKind, RecordTable } from "./record-table";
 import { restoreKind } from "./restores";
-import { RowSum } from "../row-sum";
+import { RowSum } from "../base/row-sum";
 
 interface RebaseOptions {
   /** The membership changes that add the founding members of the new cluster. */

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { recordsLevel } from "../feature-level";
+import { recordsLevel } from "../base/feature-level";
 import { openStateDatabase } from "../storage/sqlite";
 import { recordLimits } from "./record-table";
 import { StateMachine } from "./state-machine";

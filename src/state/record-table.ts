@@ -2,7 +2,7 @@
  * Named records: replicated values outside the key space, such as protected prefixes. They have no revisions, and
  * etcd's clients do not see them. Each record is stored as one row of the `SettingsTable`.
  */
-import type { RefusalName } from "../errors";
+import type { RefusalName } from "../base/errors";
 import type { RecordChange } from "../proto/gen/keelson/command_pb";
 import type { SettingsTable } from "./settings-table";
 

@@ -1,6 +1,11 @@
 /** Decides how much of a write's response is built, and which limits apply before the write. */
-import { hardeningLevel } from "../feature-level";
-import { keptResponseBytesMax, keptResultsBytesMax, txnResponseBytesMax, txnScanBytesMax } from "../limits";
+import { hardeningLevel } from "../base/feature-level";
+import {
+  keptResponseBytesMax,
+  keptResultsBytesMax,
+  txnResponseBytesMax,
+  txnScanBytesMax,
+} from "../base/limits";
 import type { Command } from "../proto/gen/keelson/command_pb";
 import { ResponseRecords } from "./response-records";
 import type { TxnLimits } from "./txn-cost";

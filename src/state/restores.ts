@@ -2,7 +2,7 @@
  * The replicated status of each restore of a snapshot into the running cluster. `member/snapshots/README.md` describes
  * the steps.
  */
-import type { LogIndex, Revision } from "../ids";
+import type { LogIndex, Revision } from "../base/ids";
 import type { Command } from "../proto/gen/keelson/command_pb";
 import type { RecordTable } from "./record-table";
 

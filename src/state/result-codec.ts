@@ -1,6 +1,6 @@
 /** Encodes the results of client writes, to store them under idempotency keys or send them to other members. */
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
-import type { Revision } from "../ids";
+import type { Revision } from "../base/ids";
 import { type KeptResult, KeptResultSchema } from "../proto/gen/keelson/command_pb";
 import { varintSize } from "../proto/wire";
 import { DamagedStateError } from "./damage";

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { openStateDatabase } from "../storage/sqlite";
 import { StateMachine } from "./state-machine";
-import { toBinaryString } from "../bytes";
+import { toBinaryString } from "../base/bytes";
 import { recordValue } from "./mvcc/record";
 import type { ApplyResult } from "./results";
 import { apply, bulkBytes, bytes, compactFully, put, rangeOf, reopened } from "./testing";

@@ -2,11 +2,11 @@
  * Puts that are rolled back unless somebody confirms them in time. Each pending rollback is stored in the `RecordTable`
  * under the put's revision. The key's previous version is copied to `BulkSettings`, where compaction cannot remove it.
  */
-import { fromBinaryString, toBinaryString } from "../bytes";
-import type { RefusalName } from "../errors";
-import type { Revision } from "../ids";
+import { fromBinaryString, toBinaryString } from "../base/bytes";
+import type { RefusalName } from "../base/errors";
+import type { Revision } from "../base/ids";
 import type { EndRollback, PutWithRollback } from "../proto/gen/keelson/command_pb";
-import { open, seal } from "../seal";
+import { open, seal } from "../base/seal";
 import type { BulkSettings } from "./bulk-settings";
 import { parseRecord, recordValue } from "./mvcc/record";
 import type { MvccStore } from "./mvcc/store";

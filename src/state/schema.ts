@@ -15,7 +15,7 @@ export const revisions = sqliteTable("revisions", {
   main: integer("main").notNull(),
   sub: integer("sub").notNull(),
   checksum: integer("checksum").notNull(),
-  /** One byte with the id of the encryption key (0 for none, see `seal.ts`), then an encoded mvccpb.KeyValue. */
+  /** One byte with the id of the encryption key (0 for none, see `base/seal.ts`), then an encoded mvccpb.KeyValue. */
   record: blob("record", { mode: "buffer" }).notNull(),
 });
 

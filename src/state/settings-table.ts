@@ -4,7 +4,7 @@
  */
 import { eq, lt } from "drizzle-orm";
 import type { BunSQLiteDatabase } from "drizzle-orm/bun-sqlite";
-import type { RowSum } from "../row-sum";
+import type { RowSum } from "../base/row-sum";
 import { bulkPrefix, BulkSettings, checked, settingChecksum } from "./bulk-settings";
 import type { Journal } from "./position";
 import { settings } from "./schema";

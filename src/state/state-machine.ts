@@ -3,10 +3,10 @@
  * Deterministic: no clock, no randomness. Only this class writes to the database.
  */
 import type { Database } from "bun:sqlite";
-import { assert } from "../assert";
-import { toBinaryString } from "../bytes";
+import { assert } from "../base/assert";
+import { toBinaryString } from "../base/bytes";
 import type { Configuration, ConfigurationChange } from "../consensus/types";
-import { type RefusalName, refuse } from "../errors";
+import { type RefusalName, refuse } from "../base/errors";
 import {
   firstLevel,
   hardeningFormat,
@@ -16,9 +16,9 @@ import {
   timeGoesBackLevel,
   UnknownLevelError,
   usersLevel,
-} from "../feature-level";
-import type { LeaseId, LogIndex, MemberId, Revision, Term } from "../ids";
-import { applyCommitBytes } from "../limits";
+} from "../base/feature-level";
+import type { LeaseId, LogIndex, MemberId, Revision, Term } from "../base/ids";
+import { applyCommitBytes } from "../base/limits";
 import type {
   AlarmMember,
   AlarmType,
@@ -599,7 +599,7 @@ export class StateMachine {
   refusalOfLease(caller: Identity, id: LeaseId, access: "read" | "write"): RefusalName | undefined {
     return this.auth.enabled ? refusalOfLease(this.#now, caller, id, access) : undefined;
   }
-  /** The highest version of commands and formats that all members support; see `feature-level.ts`. */
+  /** The highest version of commands and formats that all members support; see `base/feature-level.ts`. */
   get featureLevel(): number {
     const { cluster, auth, records } = this.#now;
     // A restore resets the stored feature level, so the data may use features above that level. In that case, return

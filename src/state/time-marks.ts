@@ -4,10 +4,10 @@
  * So a revision can be looked up by time.
  */
 import type { Statement } from "bun:sqlite";
-import type { Revision } from "../ids";
+import type { Revision } from "../base/ids";
 import { DamagedStateError } from "./damage";
 import type { Journal } from "./position";
-import { type RowSum, rowChecksum } from "../row-sum";
+import { type RowSum, rowChecksum } from "../base/row-sum";
 
 /** Shortest time between two marks. */
 const markIntervalMs = 1_000;

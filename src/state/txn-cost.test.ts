@@ -1,7 +1,7 @@
 import { describe, expect, spyOn, test } from "bun:test";
 import { create, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
-import { hardeningLevel } from "../feature-level";
-import { keptResultsBytesMax } from "../limits";
+import { hardeningLevel } from "../base/feature-level";
+import { keptResultsBytesMax } from "../base/limits";
 import { KeyValueSchema } from "../proto/gen/etcd/kv_pb";
 import {
   type RangeRequestSchema,
@@ -12,7 +12,7 @@ import {
   TxnResponseSchema,
 } from "../proto/gen/etcd/rpc_pb";
 import { CommandSchema } from "../proto/gen/keelson/command_pb";
-import { SeededRng } from "../rng";
+import { SeededRng } from "../base/rng";
 import { openStateDatabase } from "../storage/sqlite";
 import { ResponseRecords } from "./response-records";
 import { encodeResult } from "./result-codec";

@@ -2,9 +2,9 @@
  * Decides whether a transaction is within the limits on its response and on the data that it scans, before anything is
  * written. All members reach the same decision: the measurement ignores how far physical compaction has progressed.
  */
-import { toBinaryString } from "../bytes";
-import type { RefusalName } from "../errors";
-import type { Revision } from "../ids";
+import { toBinaryString } from "../base/bytes";
+import type { RefusalName } from "../base/errors";
+import type { Revision } from "../base/ids";
 import {
   type DeleteRangeRequest,
   type PutRequest,

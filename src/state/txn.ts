@@ -3,10 +3,10 @@
  * The work is done by generators that yield after each slice of keys. Small requests finish without yielding.
  */
 import { create } from "@bufbuild/protobuf";
-import { InvariantError } from "../assert";
-import { compareBytes, emptyBytes, toBinaryString } from "../bytes";
-import type { RefusalName } from "../errors";
-import type { Revision } from "../ids";
+import { InvariantError } from "../base/assert";
+import { compareBytes, emptyBytes, toBinaryString } from "../base/bytes";
+import type { RefusalName } from "../base/errors";
+import type { Revision } from "../base/ids";
 import {
   type Compare,
   Compare_CompareResult as Result,

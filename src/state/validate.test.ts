@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
-import { refuse, type RefusalName } from "../errors";
+import { refuse, type RefusalName } from "../base/errors";
 import {
   DeleteRangeRequestSchema,
   PutRequestSchema,

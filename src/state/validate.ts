@@ -1,6 +1,6 @@
 /** etcd's checks of a request before it is proposed. A failed check throws etcd's error (E3, E8–E10). */
-import { toBinaryString } from "../bytes";
-import { refuse } from "../errors";
+import { toBinaryString } from "../base/bytes";
+import { refuse } from "../base/errors";
 import {
   type Compare,
   type DeleteRangeRequest,

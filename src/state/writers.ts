@@ -4,8 +4,8 @@
  * updated in memory and saved at each SQLite commit. A revision's writer is kept at least until compaction has removed
  * every key version of that revision.
  */
-import { recordsLevel } from "../feature-level";
-import type { Revision } from "../ids";
+import { recordsLevel } from "../base/feature-level";
+import type { Revision } from "../base/ids";
 import type { Command } from "../proto/gen/keelson/command_pb";
 import type { BulkSettings } from "./bulk-settings";
 import type { MvccStore } from "./mvcc/store";

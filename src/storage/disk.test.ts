@@ -4,7 +4,7 @@ import { constants, tmpdir } from "node:os";
 import { join } from "node:path";
 import { SimulatedDisk } from "../../test/sim/disk";
 import type { Disk } from "../ports";
-import { SeededRng } from "../rng";
+import { SeededRng } from "../base/rng";
 import { freeBytesOf, reserve, sizeBytesOf, systemDisk } from "./disk";
 import type { Libc } from "./libc";
 

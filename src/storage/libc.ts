@@ -1,7 +1,7 @@
 /** Binds C library functions that Bun lacks. They reserve file space, lock files and schedule threads. */
 import { dlopen, type FFIFunction, type Library, type Pointer, read } from "bun:ffi";
 import { constants } from "node:os";
-import { messageOf } from "../errors";
+import { messageOf } from "../base/errors";
 
 /** The functions of the C library that members need. */
 export interface Libc {

@@ -15,7 +15,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { fromBinary } from "@bufbuild/protobuf";
-import { messageOf } from "../errors";
+import { messageOf } from "../base/errors";
 import { MemberSchema } from "../proto/gen/etcd/rpc_pb";
 import { StateMachine } from "../state/state-machine";
 import { BadSnapshot } from "./bad-snapshot";

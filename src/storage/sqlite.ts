@@ -1,6 +1,6 @@
 /** The one place that opens the state database and decides its pragmas, format and schema. */
 import { Database } from "bun:sqlite";
-import { hardeningFormat } from "../feature-level";
+import { hardeningFormat } from "../base/feature-level";
 import first from "../state/migrations/0000_first.sql" with { type: "text" };
 import idempotencyAndTime from "../state/migrations/0001_idempotency-and-time.sql" with { type: "text" };
 

@@ -9,8 +9,8 @@ import {
   type ListenOptions,
   type Server,
 } from "node:net";
-import { socketPathOf } from "../socket-url";
-import { messageOf } from "../errors";
+import { socketPathOf } from "../base/socket-url";
+import { messageOf } from "../base/errors";
 
 /** The error codes of a system without IPv6. */
 const withoutFamily: ReadonlySet<string | undefined> = new Set(["EAFNOSUPPORT", "EADDRNOTAVAIL"]);

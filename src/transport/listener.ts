@@ -7,9 +7,9 @@ import { createServer } from "node:net";
 import type { Server, Socket } from "node:net";
 import type { Duplex } from "node:stream";
 
-import { assert } from "../assert";
+import { assert } from "../base/assert";
 import { isSecure } from "../client/connect";
-import { OncePerMinute } from "../log";
+import { OncePerMinute } from "../base/log";
 import { bind } from "./bind";
 import { type ConnectionRoom, processRoom, type RoomPort } from "./connection-room";
 import { notTls, type Rejections, tlsToPlain } from "./tls/rejections";

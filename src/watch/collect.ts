@@ -1,5 +1,5 @@
 /** Collects the events that a watcher needs from one read of history. A large revision takes several steps. */
-import type { Revision } from "../ids";
+import type { Revision } from "../base/ids";
 import { liveLoadedBytesMax, scanBytesMax, stepChangesMax } from "./bounds";
 import type { RevisionEvents } from "./revision-events";
 import { type Interest, type PendingEvent, wantsKey, wantsType } from "./watcher";

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from "bun:test";
-import { refuse } from "../errors";
+import { refuse } from "../base/errors";
 import { WatchCreateRequest_FilterType as Filter } from "../proto/gen/etcd/rpc_pb";
 import { pendingEventsMax, tailBytesMax, tailRevisionsMax } from "./bounds";
 import { WatchHub, type WatchHubOptions } from "./hub";

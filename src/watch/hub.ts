@@ -2,12 +2,12 @@
  * The watch hub of a member: it sends events to watchers. `README.md` draws how events flow, `rules.md` lists
  * what clients can rely on.
  */
-import { ChurnMap } from "../churn-map";
-import { assert } from "../assert";
-import { toBinaryString } from "../bytes";
-import { isRefusal, refusals } from "../errors";
-import type { Revision } from "../ids";
-import { toCounter } from "../ids";
+import { ChurnMap } from "../base/churn-map";
+import { assert } from "../base/assert";
+import { toBinaryString } from "../base/bytes";
+import { isRefusal, refusals } from "../base/errors";
+import type { Revision } from "../base/ids";
+import { toCounter } from "../base/ids";
 import type { WatchCreateRequest } from "../proto/gen/etcd/rpc_pb";
 import { WatchCreateRequest_FilterType } from "../proto/gen/etcd/rpc_pb";
 import type { History, PartlyRead } from "../state/mvcc/history";

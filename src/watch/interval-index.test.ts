@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { SeededRng } from "../rng";
+import { SeededRng } from "../base/rng";
 import { endOfKeys, IntervalIndex } from "./interval-index";
 
 test("W5 W12 the index finds exactly the ranges that hold a key, through inserts and removes", () => {

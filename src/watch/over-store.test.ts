@@ -1,10 +1,10 @@
 /** The hub over the real store: SQLite rows, pages, compaction in steps, memory small enough to need history. */
 import { expect, spyOn, test } from "bun:test";
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
-import { fromBinaryString } from "../bytes";
-import type { Revision } from "../ids";
+import { fromBinaryString } from "../base/bytes";
+import type { Revision } from "../base/ids";
 import { type Command, CommandSchema } from "../proto/gen/keelson/command_pb";
-import { SeededRng } from "../rng";
+import { SeededRng } from "../base/rng";
 import { StateMachine } from "../state/state-machine";
 import type { RevisionChanges } from "../state/mvcc/changes";
 import { openStateDatabase } from "../storage/sqlite";

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { SeededRng } from "../rng";
+import { SeededRng } from "../base/rng";
 import { WatchCreateRequest_FilterType as Filter } from "../proto/gen/etcd/rpc_pb";
 import { StreamChecker } from "./checker";
 import { WatchHub } from "./hub";

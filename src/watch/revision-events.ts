@@ -2,7 +2,7 @@
  * The changes of one revision, and their encoded events. An event is encoded once, however many watchers get
  * it.
  */
-import type { Revision } from "../ids";
+import type { Revision } from "../base/ids";
 import type { Change, RevisionChanges } from "../state/mvcc/changes";
 import type { History } from "../state/mvcc/history";
 import { eventField } from "./wire";

@@ -1,5 +1,5 @@
 /** Keeps the newest revisions in memory, so that slightly lagging watchers catch up without reading the database. */
-import type { Revision } from "../ids";
+import type { Revision } from "../base/ids";
 import { tailBytesMax, tailRevisionsMax } from "./bounds";
 import type { RevisionEvents } from "./revision-events";
 

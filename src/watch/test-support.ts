@@ -3,10 +3,10 @@
  * requests.
  */
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
-import { assert } from "../assert";
-import { concatBytes, fromBinaryString } from "../bytes";
-import { refuse } from "../errors";
-import type { Revision } from "../ids";
+import { assert } from "../base/assert";
+import { concatBytes, fromBinaryString } from "../base/bytes";
+import { refuse } from "../base/errors";
+import type { Revision } from "../base/ids";
 import { KeyValueSchema } from "../proto/gen/etcd/kv_pb";
 import type { WatchCreateRequest, WatchResponse } from "../proto/gen/etcd/rpc_pb";
 import {

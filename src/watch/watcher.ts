@@ -1,5 +1,5 @@
 /** One watcher, and the group of all watchers that want exactly the same events. */
-import type { Revision } from "../ids";
+import type { Revision } from "../base/ids";
 import type { Change } from "../state/mvcc/changes";
 import type { WatchStream } from "./stream";
 

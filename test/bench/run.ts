@@ -7,7 +7,7 @@ import { accessSync, constants, mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 
-import { nearestName } from "../../src/command/nearest";
+import { nearestName } from "../../src/config/nearest";
 import { ensureEtcd } from "../tools/etcd";
 import { type Cluster, startCluster } from "../tools/cluster";
 import { repositoryDir, runToEnd } from "../tools/install";
@@ -20,7 +20,7 @@ import { againstBuild, compared, rowResult, type RowResult, shown, type Side, ta
 import { basicScenarios, type Bench, type Outcome, type Row, type Scenario } from "./scenarios";
 import { snapshotScenarios } from "./snapshot-scenarios";
 import { readCpuTicks, stealShare } from "./steal";
-import { messageOf } from "../../src/errors";
+import { messageOf } from "../../src/base/errors";
 
 const usualScenarios = [
   ...basicScenarios,

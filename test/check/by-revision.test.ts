@@ -7,7 +7,7 @@ import {
   RangeResponseSchema,
 } from "../../src/proto/gen/etcd/rpc_pb";
 import { CommandSchema } from "../../src/proto/gen/keelson/command_pb";
-import { SeededRng } from "../../src/rng";
+import { SeededRng } from "../../src/base/rng";
 import { KvModel } from "../model/kv-model";
 import { checkByRevision } from "./by-revision";
 import { courseModel, registerKey, registerModel, searchOrder } from "./by-search";

@@ -4,7 +4,7 @@
  * their calls. If the walk through that order finds no contradiction it is a witness; if it does, no other order
  * exists. Cost: sorting.
  */
-import { toBinaryString } from "../../src/bytes";
+import { toBinaryString } from "../../src/base/bytes";
 import { answerOf, differenceText, requestText, revisionOf, timelineText } from "./describe";
 import { type History, type Operation, outcomeUnknown, type Verdict } from "./history";
 import { Evaluation, KvTimeline, type KvVersion, txnChanged, versionText, WouldRefuse } from "./kv-state";

@@ -3,7 +3,7 @@
  * Wing and Gong's algorithm with Lowe's memory of the places already visited. Exponential at worst, so histories are
  * kept short and split first (by key, by lease), and the search gives up after a number of steps.
  */
-import { toBinaryString } from "../../src/bytes";
+import { toBinaryString } from "../../src/base/bytes";
 import { Evaluation, type KvTimeline, versionText, WouldRefuse } from "./kv-state";
 import { answerOf, operationText, revisionOf } from "./describe";
 import { type Operation, outcomeUnknown } from "./history";

@@ -1,5 +1,5 @@
 /** Operations as short lines of text, and a picture of those around a clash. */
-import { toBinaryString } from "../../src/bytes";
+import { toBinaryString } from "../../src/base/bytes";
 import type { Compare, RequestOp } from "../../src/proto/gen/etcd/rpc_pb";
 import type { Operation } from "./history";
 import { answerText } from "./kv-state";

@@ -18,7 +18,7 @@ import {
   type TxnRequest,
   type TxnResponse,
 } from "../../src/proto/gen/etcd/rpc_pb";
-import { toBinaryString } from "../../src/bytes";
+import { toBinaryString } from "../../src/base/bytes";
 import type { RevisionChanges } from "../../src/state/mvcc/changes";
 import { compareHolds, sortRank, within } from "../model/rules";
 

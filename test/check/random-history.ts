@@ -17,7 +17,7 @@ import {
   TxnResponseSchema,
 } from "../../src/proto/gen/etcd/rpc_pb";
 import { CommandSchema } from "../../src/proto/gen/keelson/command_pb";
-import type { SeededRng } from "../../src/rng";
+import type { SeededRng } from "../../src/base/rng";
 import type { Change, RevisionChanges } from "../../src/state/mvcc/changes";
 import { KvModel, modelRecord, type ModelOpAnswer, type ModelRange } from "../model/kv-model";
 import type { History, Operation } from "./history";

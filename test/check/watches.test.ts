@@ -3,7 +3,7 @@ import { create } from "@bufbuild/protobuf";
 import { fromBinary } from "@bufbuild/protobuf";
 import { KeyValueSchema } from "../../src/proto/gen/etcd/kv_pb";
 import { WatchCreateRequestSchema, WatchResponseSchema } from "../../src/proto/gen/etcd/rpc_pb";
-import { SeededRng } from "../../src/rng";
+import { SeededRng } from "../../src/base/rng";
 import type { RevisionChanges } from "../../src/state/mvcc/changes";
 import { randomHistory } from "./random-history";
 import { checkWatchStream, RecordedTruth, type WatchMessage } from "./watches";

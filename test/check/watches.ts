@@ -6,7 +6,7 @@ import type { WatchCreateRequest, WatchResponse } from "../../src/proto/gen/etcd
 import type { RevisionChanges } from "../../src/state/mvcc/changes";
 import { StreamChecker, type Truth } from "../../src/watch/checker";
 import type { Verdict } from "./history";
-import { messageOf } from "../../src/errors";
+import { messageOf } from "../../src/base/errors";
 
 export type WatchMessage =
   | { readonly kind: "asked"; readonly request: WatchCreateRequest; readonly at: number }

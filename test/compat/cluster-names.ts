@@ -1,5 +1,5 @@
 /** Makes what two clusters say comparable: ids, addresses, times and sizes differ, everything else must not. */
-import { hex16, hexId } from "../../src/ids";
+import { hex16, hexId } from "../../src/base/ids";
 import { Cluster as ClusterRpc } from "../../src/proto/gen/etcd/rpc_pb";
 import type { Cluster } from "../tools/cluster";
 import type { CommandResult } from "../tools/etcdctl";

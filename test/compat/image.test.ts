@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { version } from "../../package.json";
 import { parseCommandLine } from "../../src/command/parse";
-import { etcdLevel } from "../../src/version";
+import { etcdLevel } from "../../src/base/version";
 import { repositoryDir } from "../tools/install";
 import { manualBlock, manualPages, pageText } from "../tools/manual";
 

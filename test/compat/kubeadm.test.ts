@@ -7,7 +7,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { create, type DescMethodUnary, type MessageInitShape, type MessageShape } from "@bufbuild/protobuf";
 import { callMember } from "../../src/client/grpc-call";
-import { messageOf, refusals } from "../../src/errors";
+import { messageOf, refusals } from "../../src/base/errors";
 import { Auth, Cluster, Maintenance } from "../../src/proto/gen/etcd/rpc_pb";
 import { ensureEtcd } from "../tools/etcd";
 import { issueCertificate } from "../tools/kubernetes";

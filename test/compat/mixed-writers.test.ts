@@ -1,6 +1,6 @@
 /** Beside a member of the release, writers are recorded, and what that member could not follow is refused. */
 import { expect, test } from "bun:test";
-import { refusals } from "../../src/errors";
+import { refusals } from "../../src/base/errors";
 import { type ClusterMember, startCluster } from "../tools/cluster";
 import { ensureReleased } from "../tools/released";
 

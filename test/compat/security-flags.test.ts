@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect, type ConnectionOptions } from "node:tls";
 import { readClientTls } from "../../src/client/tls";
-import { refusals } from "../../src/errors";
+import { refusals } from "../../src/base/errors";
 import { Auth, KV } from "../../src/proto/gen/etcd/rpc_pb";
 import { type PairFiles, revocationList, TestAuthority } from "../../src/transport/tls/testing";
 import { Cluster, type ClusterMember } from "../tools/cluster";

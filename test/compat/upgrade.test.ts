@@ -1,8 +1,8 @@
 /** From each earlier release to this build without a pause: one member after the other, under load. */
 import { beforeAll, expect, test } from "bun:test";
 import { join } from "node:path";
-import { refusals } from "../../src/errors";
-import { newestLevel, usersLevel } from "../../src/feature-level";
+import { refusals } from "../../src/base/errors";
+import { newestLevel, usersLevel } from "../../src/base/feature-level";
 import { Auth } from "../../src/proto/gen/etcd/rpc_pb";
 import { slowestWrite } from "../faults/hard-day";
 import { writeReport } from "../faults/report";

@@ -14,7 +14,7 @@ import {
   toJsonString,
 } from "@bufbuild/protobuf";
 import { methods } from "../../src/api/methods";
-import { prefixRangeEnd } from "../../src/bytes";
+import { prefixRangeEnd } from "../../src/base/bytes";
 import { Permission_Type as Type } from "../../src/proto/gen/etcd/auth_pb";
 import { Election } from "../../src/proto/gen/etcd/election_pb";
 import { Lock } from "../../src/proto/gen/etcd/lock_pb";

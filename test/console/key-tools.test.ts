@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { dirname, join } from "node:path";
 import type { Page } from "playwright-core";
-import { hex16 } from "../../src/ids";
+import { hex16 } from "../../src/base/ids";
 import { Permission_Type as Permission } from "../../src/proto/gen/etcd/auth_pb";
 import { KV, Lease } from "../../src/proto/gen/etcd/rpc_pb";
 import { RestHarness } from "../rest/harness";

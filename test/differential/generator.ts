@@ -28,7 +28,7 @@ import {
   type RequestOp,
   type TxnRequest,
 } from "../../src/proto/gen/etcd/rpc_pb";
-import { SeededRng } from "../../src/rng";
+import { SeededRng } from "../../src/base/rng";
 import { frame } from "../tools/grpc-client";
 import type { Step } from "./steps";
 

@@ -2,7 +2,7 @@
  * The list of all changes, as every member tells it: one watch of everything on each, straight to the member and not
  * through the network of the faults, taken up again wherever it broke. Members must tell the same.
  */
-import { toBinaryString } from "../../src/bytes";
+import { toBinaryString } from "../../src/base/bytes";
 import { toBinary } from "@bufbuild/protobuf";
 import { KeyValueSchema } from "../../src/proto/gen/etcd/kv_pb";
 import { Watch, type WatchResponse } from "../../src/proto/gen/etcd/rpc_pb";

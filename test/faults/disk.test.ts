@@ -5,7 +5,7 @@
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { GrpcCode } from "../../src/errors";
+import { GrpcCode } from "../../src/base/errors";
 import { KV, Maintenance } from "../../src/proto/gen/etcd/rpc_pb";
 import { GrpcClient, type Reply } from "../tools/grpc-client";
 import { ensureStrace, runToEnd } from "../tools/install";

@@ -13,7 +13,7 @@ import {
   writeSync,
 } from "node:fs";
 import { join } from "node:path";
-import type { SeededRng } from "../../src/rng";
+import type { SeededRng } from "../../src/base/rng";
 import { ensureDebianProgram, ensureStrace, runToEnd } from "../tools/install";
 
 const asRoot = process.getuid?.() === 0 ? [] : ["sudo", "-n"];

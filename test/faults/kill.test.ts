@@ -3,7 +3,7 @@
  * nobody knows the outcome of either happened wholly or not at all. 20 rounds; KEELSON_KILL_ROUNDS=100 for more.
  */
 import { expect, test } from "bun:test";
-import { SeededRng } from "../../src/rng";
+import { SeededRng } from "../../src/base/rng";
 import { startKeelson } from "../tools/server";
 import { checkLeases, leaseKey, Load, type LeasedKey } from "./load";
 

@@ -1,9 +1,9 @@
 /** Concurrent writers that note down what they were told, and the reading back of what the store then holds. */
-import { GrpcCode } from "../../src/errors";
+import { GrpcCode } from "../../src/base/errors";
 import { KV, Lease, Watch } from "../../src/proto/gen/etcd/rpc_pb";
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import type { RequestOpSchema } from "../../src/proto/gen/etcd/rpc_pb";
-import { SeededRng } from "../../src/rng";
+import { SeededRng } from "../../src/base/rng";
 import { ConnectionLost, GrpcClient, type Reply } from "../tools/grpc-client";
 import { valueOf, violations, finalState, type HistoryEvent, type Operation } from "./history";
 

@@ -4,7 +4,7 @@ import { create, toBinary } from "@bufbuild/protobuf";
 import { spawn } from "node:child_process";
 import { connect } from "node:http2";
 import { join } from "node:path";
-import { waitingRangesMax } from "../../src/limits";
+import { waitingRangesMax } from "../../src/base/limits";
 import { KV, RangeRequestSchema } from "../../src/proto/gen/etcd/rpc_pb";
 import { frame, GrpcClient, methodPath, refusal } from "../tools/grpc-client";
 import { type Server, startKeelson } from "../tools/server";

@@ -7,7 +7,7 @@ import {
   type MessageShape,
 } from "@bufbuild/protobuf";
 import { once } from "node:events";
-import { GrpcCode } from "../../src/errors";
+import { GrpcCode } from "../../src/base/errors";
 import { KV, Lease } from "../../src/proto/gen/etcd/rpc_pb";
 import type { Operation, OperationKind } from "../check/history";
 import { revisionOf } from "../check/describe";

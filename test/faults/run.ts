@@ -5,7 +5,7 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { nearestName } from "../../src/command/nearest";
+import { nearestName } from "../../src/config/nearest";
 import { repositoryDir, runToEnd } from "../tools/install";
 import { writeReport } from "./report";
 import { type RunResult, ScenarioRun } from "./scenario-run";

@@ -6,7 +6,7 @@ import { mkdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { create } from "@bufbuild/protobuf";
 import { KV, Maintenance, PutRequestSchema } from "../../src/proto/gen/etcd/rpc_pb";
-import { SeededRng } from "../../src/rng";
+import { SeededRng } from "../../src/base/rng";
 import type { Operation } from "../check/history";
 import type { MemberState } from "../check/members";
 import { Cluster, type ClusterMember, type StartOptions } from "../tools/cluster";

@@ -1,7 +1,7 @@
 /** Bad input at the doors of a leader with TLS and users: it refuses, writes nothing, and stays in office. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
-import { refusals } from "../../src/errors";
+import { refusals } from "../../src/base/errors";
 import { Permission_Type as Type } from "../../src/proto/gen/etcd/auth_pb";
 import { Auth, KV } from "../../src/proto/gen/etcd/rpc_pb";
 import { TestAuthority } from "../../src/transport/tls/testing";

@@ -5,7 +5,7 @@ import {
   WatchCreateRequestSchema,
   WatchCreateRequest_FilterType as Filter,
 } from "../../src/proto/gen/etcd/rpc_pb";
-import type { SeededRng } from "../../src/rng";
+import type { SeededRng } from "../../src/base/rng";
 import type { WatchMessage, WatchStreamRecord } from "../check/watches";
 import { GrpcClient } from "../tools/grpc-client";
 import type { Endpoint, Recorder } from "./recorder";

@@ -1,5 +1,5 @@
 /** What clients do to the store while faults come and go. Every value is unique, so that its origin can be told. */
-import { toBinaryString } from "../../src/bytes";
+import { toBinaryString } from "../../src/base/bytes";
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import {
   Compare_CompareResult as Result,
@@ -8,7 +8,7 @@ import {
   type RangeRequestSchema,
   type RequestOpSchema,
 } from "../../src/proto/gen/etcd/rpc_pb";
-import type { SeededRng } from "../../src/rng";
+import type { SeededRng } from "../../src/base/rng";
 import { type Recorder, RecordingClient } from "./recorder";
 
 export const utf8 = (text: string): Uint8Array<ArrayBuffer> => Uint8Array.from(Buffer.from(text));

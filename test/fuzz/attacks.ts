@@ -12,7 +12,7 @@ import {
 import { connect, type Socket } from "node:net";
 import type { EventEmitter } from "node:events";
 import { KV, Lease, Maintenance, Watch } from "../../src/proto/gen/etcd/rpc_pb";
-import type { SeededRng } from "../../src/rng";
+import type { SeededRng } from "../../src/base/rng";
 import { ConnectionLost, frame, GrpcClient, methodPath } from "../tools/grpc-client";
 import type { Server } from "../tools/server";
 

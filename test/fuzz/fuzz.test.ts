@@ -5,7 +5,7 @@
  */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { KV, Watch } from "../../src/proto/gen/etcd/rpc_pb";
-import { SeededRng } from "../../src/rng";
+import { SeededRng } from "../../src/base/rng";
 import { GrpcClient } from "../tools/grpc-client";
 import { startKeelson, type Server } from "../tools/server";
 import { type Attack, attacks, type Findings } from "./attacks";

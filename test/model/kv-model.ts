@@ -3,8 +3,8 @@
  * is computed from them by looking. Without slices or storage; what it says is what 8 says. Tests
  * compare the real thing with it.
  */
-import { toBinaryString } from "../../src/bytes";
-import type { RefusalName } from "../../src/errors";
+import { toBinaryString } from "../../src/base/bytes";
+import type { RefusalName } from "../../src/base/errors";
 import {
   type Compare,
   type PutRequest,

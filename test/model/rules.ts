@@ -5,7 +5,7 @@ import {
   Compare_CompareTarget as Target,
   RangeRequest_SortTarget as SortTarget,
 } from "../../src/proto/gen/etcd/rpc_pb";
-import { toBinaryString } from "../../src/bytes";
+import { toBinaryString } from "../../src/base/bytes";
 
 /** What the rules look at; keys and values are binary strings. The mod revision is given beside it. */
 interface RuledVersion {

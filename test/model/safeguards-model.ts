@@ -1,7 +1,7 @@
 /** An obvious model of protected prefixes, named moments and rollbacks, in front of the model of the keys. */
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
-import { fromBinaryString, toBinaryString } from "../../src/bytes";
-import type { RefusalName } from "../../src/errors";
+import { fromBinaryString, toBinaryString } from "../../src/base/bytes";
+import type { RefusalName } from "../../src/base/errors";
 import type { RequestOp } from "../../src/proto/gen/etcd/rpc_pb";
 import { type Command, CommandSchema, type RecordChange } from "../../src/proto/gen/keelson/command_pb";
 import type { KvModel, ModelResult, ModelVersion } from "./kv-model";

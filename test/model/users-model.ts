@@ -2,8 +2,8 @@
  * A simple model of users and permissions: root, who may do everything, and guest, who may use all keys with its
  * role and none without.
  */
-import type { RefusalName } from "../../src/errors";
-import { hardeningLevel } from "../../src/feature-level";
+import type { RefusalName } from "../../src/base/errors";
+import { hardeningLevel } from "../../src/base/feature-level";
 import type { AuthChange, Command } from "../../src/proto/gen/keelson/command_pb";
 
 export class UsersModel {

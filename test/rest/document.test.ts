@@ -5,7 +5,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { Validator } from "@seriousme/openapi-schema-validator";
 import Ajv, { type ValidateFunction } from "ajv";
-import { SeededRng } from "../../src/rng";
+import { SeededRng } from "../../src/base/rng";
 import { operations } from "../../src/rest/operations/all";
 import { scratchDir } from "../tools/server";
 import { type Asked, type AskOptions, at, RestHarness } from "./harness";

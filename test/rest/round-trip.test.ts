@@ -4,7 +4,7 @@
  */
 import { connect } from "node:net";
 import { afterAll, beforeAll, expect, test } from "bun:test";
-import { SeededRng } from "../../src/rng";
+import { SeededRng } from "../../src/base/rng";
 import { at, RestHarness } from "./harness";
 
 const keys = Number(process.env["KEELSON_REST_KEYS"] ?? 4_200);

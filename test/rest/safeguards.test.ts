@@ -1,7 +1,7 @@
 /** Writers, protected prefixes, moments, rollbacks and watchers on three members: through every door, and with users. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { join } from "node:path";
-import { GrpcCode, refusals } from "../../src/errors";
+import { GrpcCode, refusals } from "../../src/base/errors";
 import { Permission_Type as Type } from "../../src/proto/gen/etcd/auth_pb";
 import { Auth, KV, Watch } from "../../src/proto/gen/etcd/rpc_pb";
 import { Visitor } from "../console/visitor";

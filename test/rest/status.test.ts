@@ -7,7 +7,7 @@ import { canWrite } from "../../src/command/inspect/remote";
 import { screenFor } from "../../src/command/inspect/screen";
 import { statusLines } from "../../src/command/inspect/status";
 import { Store } from "../../src/command/migrate/store";
-import { newestLevel } from "../../src/feature-level";
+import { newestLevel } from "../../src/base/feature-level";
 import { MoveBatchSchema } from "../../src/proto/gen/keelson/move_pb";
 import type { OverviewJson } from "../../src/rest/operations/overview";
 import { until } from "../tools/until";

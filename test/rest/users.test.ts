@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { refusals } from "../../src/errors";
+import { refusals } from "../../src/base/errors";
 import { Permission_Type as Type } from "../../src/proto/gen/etcd/auth_pb";
 import { Auth, KV, Watch } from "../../src/proto/gen/etcd/rpc_pb";
 import { TestAuthority } from "../../src/transport/tls/testing";

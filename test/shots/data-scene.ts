@@ -1,5 +1,5 @@
 /** Search, Kubernetes objects, watch, comparison, leases, locks and the transaction builder; see run.ts. */
-import { hex16 } from "../../src/ids";
+import { hex16 } from "../../src/base/ids";
 import { KV, Lease } from "../../src/proto/gen/etcd/rpc_pb";
 import { fillRegistry, pod } from "../console/registry";
 import { startCluster } from "../tools/cluster";

@@ -2,10 +2,10 @@
  * A cluster of complete members with the same virtual time. Each has its own world, and a
  * simulated network connects them.
  */
-import type { MemberId } from "../../src/ids";
+import type { MemberId } from "../../src/base/ids";
 import type { JoinPlan } from "../../src/member/membership/join-plan";
 import type { Member, MemberOptions } from "../../src/member/member";
-import { SeededRng } from "../../src/rng";
+import { SeededRng } from "../../src/base/rng";
 import { VirtualClock } from "./clock";
 import { Network } from "./network";
 import { World } from "./world";

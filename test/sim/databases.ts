@@ -10,7 +10,7 @@ import { Database } from "bun:sqlite";
 import { createHash } from "node:crypto";
 import { basename, dirname } from "node:path";
 import type { DatabaseJobs, SnapshotFile } from "../../src/ports";
-import type { Rng } from "../../src/rng";
+import type { Rng } from "../../src/base/rng";
 import { StateMachine } from "../../src/state/state-machine";
 import { DatabaseFullError, DatabaseJobError } from "../../src/storage/jobs/jobs";
 import { adoptStateDatabase } from "../../src/storage/sqlite";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { SeededRng } from "../../src/rng";
+import { SeededRng } from "../../src/base/rng";
 import { type Fate, PowerCutError, SimulatedDisk } from "./disk";
 
 const path = "/d/file";

@@ -7,7 +7,7 @@
  * survive without an earlier one.
  */
 import type { Disk, DiskFile } from "../../src/ports";
-import type { Rng } from "../../src/rng";
+import type { Rng } from "../../src/base/rng";
 
 const sectorBytes = 512;
 const growthMax = 1024 ** 2;

@@ -1,20 +1,20 @@
 /** Causes faults. The seed decides which kinds occur, when, and for how long. */
 import { create } from "@bufbuild/protobuf";
 import { ownCall } from "../../src/api/plain-call";
-import { newestLevel } from "../../src/feature-level";
-import type { MemberId } from "../../src/ids";
+import { newestLevel } from "../../src/base/feature-level";
+import type { MemberId } from "../../src/base/ids";
 import {
   MemberAddRequestSchema,
   MemberPromoteRequestSchema,
   MemberRemoveRequestSchema,
   MoveLeaderRequestSchema,
 } from "../../src/proto/gen/etcd/rpc_pb";
-import { SeededRng } from "../../src/rng";
+import { SeededRng } from "../../src/base/rng";
 import type { VirtualClock } from "./clock";
 import type { SimulatedHost } from "./host";
 import type { Links } from "./links";
 import { type FaultFamily, type SimulationOptions, olderLevelOf } from "./options";
-import { messageOf } from "../../src/errors";
+import { messageOf } from "../../src/base/errors";
 
 interface FaultContext {
   readonly clock: VirtualClock;

@@ -5,7 +5,7 @@
 import { expect, test } from "bun:test";
 import { ownCall } from "../../src/api/plain-call";
 import { create } from "@bufbuild/protobuf";
-import { refuse } from "../../src/errors";
+import { refuse } from "../../src/base/errors";
 import { PutRequestSchema } from "../../src/proto/gen/etcd/rpc_pb";
 import type { SimulatedHost } from "./host";
 import { drawOptions } from "./options";

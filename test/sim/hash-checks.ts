@@ -1,9 +1,9 @@
 /** Sends a compaction into each of the leader's periodic hash checks. A check may be skipped, but never finds a mismatch. */
 import { nobody } from "../../src/api/caller";
-import { StoreError } from "../../src/errors";
+import { StoreError } from "../../src/base/errors";
 import type { Member } from "../../src/member/member";
 import type { MemberOptions } from "../../src/member/options";
-import type { Rng } from "../../src/rng";
+import type { Rng } from "../../src/base/rng";
 import { Violation } from "./violation";
 
 /** The options of members in runs with hash checks. */

@@ -2,13 +2,13 @@
  * The machine of one member in the simulator: its disk, its databases, and the process that runs there. The
  * process can crash and start again. Each run of the process is called a life.
  */
-import { assert } from "../../src/assert";
-import { newestLevel } from "../../src/feature-level";
-import type { MemberId } from "../../src/ids";
+import { assert } from "../../src/base/assert";
+import { newestLevel } from "../../src/base/feature-level";
+import type { MemberId } from "../../src/base/ids";
 import type { JoinPlan } from "../../src/member/membership/join-plan";
 import { Member, type MemberEvents, type MemberOptions } from "../../src/member/member";
 import type { Clock, Disk, Ports } from "../../src/ports";
-import type { SeededRng } from "../../src/rng";
+import type { SeededRng } from "../../src/base/rng";
 import { ClusterService } from "../../src/service/cluster";
 import { KvService } from "../../src/service/kv";
 import { LeaseService } from "../../src/service/lease";

@@ -2,8 +2,8 @@
  * Decides which members may talk to each other. The real transport decides this in the handshake,
  * but simulated networks have none.
  */
-import { commonLevel } from "../../src/feature-level";
-import type { MemberId } from "../../src/ids";
+import { commonLevel } from "../../src/base/feature-level";
+import type { MemberId } from "../../src/base/ids";
 import type { PeerHandler, PeerIdentity } from "../../src/ports";
 import type { RefusalReason } from "../../src/transport/peer/handshake";
 

@@ -4,7 +4,7 @@
  */
 import { expect, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
-import { fromBinaryString } from "../../src/bytes";
+import { fromBinaryString } from "../../src/base/bytes";
 import {
   CompactionRequestSchema,
   type RangeRequest,

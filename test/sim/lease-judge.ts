@@ -2,9 +2,9 @@
  * Checks that leases keep their promises (P15), measured in virtual time: no lease expires early, each
  * expires in the end, and clients are told the truth about them.
  */
-import type { LeaseId, Term } from "../../src/ids";
+import type { LeaseId, Term } from "../../src/base/ids";
 import type { Lessor, LeaseTiming, Renewal } from "../../src/member/leases/lessor";
-import type { Rng } from "../../src/rng";
+import type { Rng } from "../../src/base/rng";
 import type { SimulatedHost } from "./host";
 import type { Step, Truth } from "./truth";
 import { claim } from "./violation";

@@ -3,10 +3,10 @@
  * A link can be disconnected, blocked, slow or lossy. It can also repeat messages, or let them overtake each
  * other. Messages are passed as objects. Their encoding has its own tests.
  */
-import type { MemberId } from "../../src/ids";
+import type { MemberId } from "../../src/base/ids";
 import type { PeerMessage } from "../../src/member/requests/peer-message";
 import type { PeerAddress, Peers } from "../../src/ports";
-import type { Rng } from "../../src/rng";
+import type { Rng } from "../../src/base/rng";
 import type { VirtualClock } from "./clock";
 import { type Party, refusalOf, tellOfStranger } from "./introductions";
 

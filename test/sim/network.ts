@@ -2,10 +2,10 @@
  * A simulated network for tests. It can delay, lose and repeat messages, and separate members. Each message
  * is an event of the virtual clock.
  */
-import type { MemberId } from "../../src/ids";
+import type { MemberId } from "../../src/base/ids";
 import type { PeerMessage } from "../../src/member/requests/peer-message";
 import type { Peers } from "../../src/ports";
-import type { SeededRng } from "../../src/rng";
+import type { SeededRng } from "../../src/base/rng";
 import type { VirtualClock } from "./clock";
 import { type Party, refusalOf, tellOfStranger } from "./introductions";
 

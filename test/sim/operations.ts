@@ -1,7 +1,7 @@
 /** Creates random requests of clients, and checks each response (level 1 of the linearizability check). */
 import { create } from "@bufbuild/protobuf";
-import { StoreError } from "../../src/errors";
-import type { LeaseId, LogIndex, Revision } from "../../src/ids";
+import { StoreError } from "../../src/base/errors";
+import type { LeaseId, LogIndex, Revision } from "../../src/base/ids";
 import {
   CompactionRequestSchema,
   Compare_CompareResult as Result,
@@ -24,7 +24,7 @@ import {
   TxnRequestSchema,
   TxnResponseSchema,
 } from "../../src/proto/gen/etcd/rpc_pb";
-import type { Rng } from "../../src/rng";
+import type { Rng } from "../../src/base/rng";
 import { decodeAnswer } from "../../src/api/call";
 import { ownCall as call } from "../../src/api/plain-call";
 import type { EncodedMessage } from "../../src/proto/encoded-message";

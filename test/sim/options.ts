@@ -3,8 +3,8 @@
  * the load, and the kinds of faults. Each kind of fault is off in about half of the runs, so that runs
  * with few kinds are tested too.
  */
-import { firstLevel, recordsLevel } from "../../src/feature-level";
-import { SeededRng } from "../../src/rng";
+import { firstLevel, recordsLevel } from "../../src/base/feature-level";
+import { SeededRng } from "../../src/base/rng";
 import type { MemberBounds } from "../../src/member/options";
 import type { LinkOptions } from "./links";
 

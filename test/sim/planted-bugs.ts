@@ -306,9 +306,9 @@ export const plantedBugs: readonly PlantedBug[] = [
     what: "a request whose time ran out is said to have had no effect",
     seed: 1,
     patches: [
-      { file: "src/errors.ts", find: '  "timeout",\n', replace: "" },
-      { file: "src/errors.ts", find: '  "timeoutDueToLeaderFail",\n', replace: "" },
-      { file: "src/errors.ts", find: '  "timeoutDueToConnectionLost",\n', replace: "" },
+      { file: "src/base/errors.ts", find: '  "timeout",\n', replace: "" },
+      { file: "src/base/errors.ts", find: '  "timeoutDueToLeaderFail",\n', replace: "" },
+      { file: "src/base/errors.ts", find: '  "timeoutDueToConnectionLost",\n', replace: "" },
     ],
   },
   {

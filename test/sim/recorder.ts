@@ -1,7 +1,7 @@
 /** Records the requests of clients, in the form that the checkers in `test/check` read. */
 import { type DescMessage, fromBinary } from "@bufbuild/protobuf";
-import { concatBytes } from "../../src/bytes";
-import { StoreError } from "../../src/errors";
+import { concatBytes } from "../../src/base/bytes";
+import { StoreError } from "../../src/base/errors";
 import {
   DeleteRangeResponseSchema,
   PutResponseSchema,

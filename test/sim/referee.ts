@@ -6,7 +6,7 @@ import { voterSets } from "../../src/consensus/configuration";
 import type { BriefStatus } from "../../src/consensus/raft";
 import { quorumHolds } from "../../src/consensus/quorum";
 import type { Entry, Ready } from "../../src/consensus/types";
-import type { LogIndex, MemberId, Term } from "../../src/ids";
+import type { LogIndex, MemberId, Term } from "../../src/base/ids";
 import type { PeerMessage } from "../../src/member/requests/peer-message";
 import type { DurableLog, LogBatch } from "../../src/storage/wal/types";
 import type { SimulatedHost } from "./host";

@@ -1,5 +1,5 @@
 /** A minimal protobuf decoder. It reads single fields of a response without creating objects for the rest. */
-import { concatBytes, toBinaryString } from "../../src/bytes";
+import { concatBytes, toBinaryString } from "../../src/base/bytes";
 import type { EncodedMessage } from "../../src/proto/encoded-message";
 
 /** The fields of a message by their numbers. They are decoded when they are read. */

@@ -4,12 +4,12 @@
  */
 import { create } from "@bufbuild/protobuf";
 import { nobody } from "../../src/api/caller";
-import { fromBinaryString } from "../../src/bytes";
-import { StoreError } from "../../src/errors";
-import { recordsLevel } from "../../src/feature-level";
+import { fromBinaryString } from "../../src/base/bytes";
+import { StoreError } from "../../src/base/errors";
+import { recordsLevel } from "../../src/base/feature-level";
 import type { Member } from "../../src/member/member";
 import { CommandSchema } from "../../src/proto/gen/keelson/command_pb";
-import type { Rng } from "../../src/rng";
+import type { Rng } from "../../src/base/rng";
 import { type Operation, recordsOfMoment } from "../../src/state/testing";
 import { modelRecord } from "../model/kv-model";
 import type { VirtualClock } from "./clock";

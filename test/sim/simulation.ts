@@ -5,13 +5,13 @@
  */
 import { fromBinary } from "@bufbuild/protobuf";
 import type { ConfigurationChange } from "../../src/consensus/types";
-import { newestLevel, UnknownLevelError } from "../../src/feature-level";
-import type { LeaseId, MemberId } from "../../src/ids";
+import { newestLevel, UnknownLevelError } from "../../src/base/feature-level";
+import type { LeaseId, MemberId } from "../../src/base/ids";
 import type { JoinPlan } from "../../src/member/membership/join-plan";
 import type { Member, MemberOptions } from "../../src/member/member";
 import { MemberSchema } from "../../src/proto/gen/etcd/rpc_pb";
 import { setRandomSeed } from "bun:jsc";
-import { SeededRng } from "../../src/rng";
+import { SeededRng } from "../../src/base/rng";
 import { LogFullError } from "../../src/storage/wal/errors";
 import { checkByRevision } from "../check/by-revision";
 import { SimulatedBackups } from "./backups";

@@ -4,7 +4,7 @@
  */
 import { Raft } from "../../src/consensus/raft";
 import type { ConfigurationChange, Ready } from "../../src/consensus/types";
-import type { LeaseId, LogIndex, Term } from "../../src/ids";
+import type { LeaseId, LogIndex, Term } from "../../src/base/ids";
 import { Lessor, type LeaseSource, type LeaseTiming, type Renewal } from "../../src/member/leases/lessor";
 import type { Command } from "../../src/proto/gen/keelson/command_pb";
 import type { Applied } from "../../src/state/results";

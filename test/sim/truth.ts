@@ -4,7 +4,7 @@
  */
 
 import type { ConfigurationChange, Entry } from "../../src/consensus/types";
-import type { LogIndex, Revision, Term } from "../../src/ids";
+import type { LogIndex, Revision, Term } from "../../src/base/ids";
 import { AlarmType, type TxnRequest } from "../../src/proto/gen/etcd/rpc_pb";
 import type { Command } from "../../src/proto/gen/keelson/command_pb";
 import type { ApplyResult } from "../../src/state/results";

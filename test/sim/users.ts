@@ -5,13 +5,13 @@
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import type { Caller } from "../../src/api/caller";
 import { PlainCall } from "../../src/api/plain-call";
-import { isRefusal, StoreError } from "../../src/errors";
-import { usersLevel } from "../../src/feature-level";
+import { isRefusal, StoreError } from "../../src/base/errors";
+import { usersLevel } from "../../src/base/feature-level";
 import type { Member } from "../../src/member/member";
 import { Permission_Type as Type } from "../../src/proto/gen/etcd/auth_pb";
 import { PutRequestSchema, WatchRequestSchema } from "../../src/proto/gen/etcd/rpc_pb";
 import { AuthChangeSchema } from "../../src/proto/gen/keelson/command_pb";
-import type { Rng } from "../../src/rng";
+import type { Rng } from "../../src/base/rng";
 import type { VirtualClock } from "./clock";
 import type { SimulatedHost } from "./host";
 import type { Noted, Recorder } from "./recorder";

@@ -3,15 +3,15 @@
  * If a member stops, its watchers continue on another one from the same revision.
  */
 import { create } from "@bufbuild/protobuf";
-import { concatBytes } from "../../src/bytes";
-import type { Revision } from "../../src/ids";
+import { concatBytes } from "../../src/base/bytes";
+import type { Revision } from "../../src/base/ids";
 import {
   type WatchCreateRequest,
   WatchCreateRequest_FilterType as FilterType,
   WatchCreateRequestSchema,
   WatchRequestSchema,
 } from "../../src/proto/gen/etcd/rpc_pb";
-import type { Rng } from "../../src/rng";
+import type { Rng } from "../../src/base/rng";
 import type { EncodedMessage } from "../../src/proto/encoded-message";
 import { type ReceivedEvent, type ReceivedMessage, StreamChecker } from "../../src/watch/checker";
 import { WatchClient } from "./client-streams";

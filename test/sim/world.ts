@@ -1,7 +1,7 @@
 /** One complete member with a virtual clock, a simulated disk and a database in memory. */
 import { Member, type MemberEvents, type MemberOptions } from "../../src/member/member";
 import type { Clock, Disk, Peers, Ports } from "../../src/ports";
-import { SeededRng } from "../../src/rng";
+import { SeededRng } from "../../src/base/rng";
 import { wrapSyncs } from "../../src/storage/disk-wrap";
 import { VirtualClock } from "./clock";
 import { SimulatedDatabases } from "./databases";

@@ -1,6 +1,6 @@
 /** Clients that use the keys of `fillRegistry` well and badly. */
 import { create, toBinary } from "@bufbuild/protobuf";
-import { prefixRangeEnd } from "../../src/bytes";
+import { prefixRangeEnd } from "../../src/base/bytes";
 import { KV, RangeRequestSchema } from "../../src/proto/gen/etcd/rpc_pb";
 import { frame, GrpcClient, methodPath } from "./grpc-client";
 

@@ -16,7 +16,7 @@ import {
   type MessageShape,
 } from "@bufbuild/protobuf";
 import { connect, constants, type ClientHttp2Session, type ClientHttp2Stream } from "node:http2";
-import { refusals, type RefusalName } from "../../src/errors";
+import { refusals, type RefusalName } from "../../src/base/errors";
 
 /** The status with which a call ended. */
 export interface Status {

@@ -1,5 +1,5 @@
 /** Sets up users on a server, and logs them in. */
-import { prefixRangeEnd } from "../../src/bytes";
+import { prefixRangeEnd } from "../../src/base/bytes";
 import type { Permission_Type } from "../../src/proto/gen/etcd/auth_pb";
 import { Auth } from "../../src/proto/gen/etcd/rpc_pb";
 import type { GrpcClient } from "./grpc-client";

@@ -4,7 +4,7 @@
  * A thread would not isolate enough. The runtime's asynchronous file operations share a pool with the syncs of the Raft
  * log. And a process cannot exit, or release its ports and its lock, while a thread waits for a frozen file system.
  */
-import { messageOf } from "../../errors";
+import { messageOf } from "../../base/errors";
 import { BackupError } from "../backup-error";
 import { FolderFiles } from "./folder-files";
 import type { FolderHelper, FolderOperations } from "./folder-port";

@@ -1,5 +1,5 @@
 /** Stores backups in a folder. The folder may be a mount that hangs, so a helper process accesses it, with timeouts. */
-import { formatDurationMs } from "../../duration";
+import { formatDurationMs } from "../../base/duration";
 import { systemClock } from "../../member/system";
 import { BackupError } from "../backup-error";
 import { startFolderHelper } from "./folder-helper";

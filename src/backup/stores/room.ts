@@ -1,6 +1,6 @@
 /** Checks free disk space. A backup must not fill a disk that a member uses, or the member would refuse writes. */
 import type { StatsFs } from "node:fs";
-import { diskReserveBytes } from "../../limits";
+import { diskReserveBytes } from "../../base/limits";
 import { freeBytesOf, sizeBytesOf } from "../../storage/disk";
 import { BackupError } from "../backup-error";
 

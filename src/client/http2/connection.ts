@@ -22,7 +22,7 @@ import {
   writeFrameHeader,
 } from "../../proto/http2/protocol";
 import { encodeMetadata, type Metadata, RequestHeaderEncoder } from "./request-headers";
-import { messageOf } from "../../errors";
+import { messageOf } from "../../base/errors";
 
 const grpcPrefixBytes = 5;
 /** A WINDOW_UPDATE for the connection is sent each time this many bytes have been received. */

@@ -1,6 +1,6 @@
 /** Extracts the fields of an X.509 certificate (RFC 5280) that verification needs. Rejects what Go's parser rejects. */
 import { createHash, X509Certificate } from "node:crypto";
-import { derChildren, derTag, objectId, readDer } from "../../der";
+import { derChildren, derTag, objectId, readDer } from "../../base/der";
 
 /** Subject alternative names, or one half of a CA's name constraints. */
 export interface Names {

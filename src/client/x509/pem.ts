@@ -1,9 +1,9 @@
 /** Reads certificates and private keys from PEM files, as tolerantly as Go's `encoding/pem`. */
 import { createPrivateKey, type KeyObject } from "node:crypto";
 import { readFileSync } from "node:fs";
-import { pem } from "../../certificate";
-import { messageOf } from "../../errors";
-import { readSavedText } from "../../saved-text";
+import { pem } from "../../base/certificate";
+import { messageOf } from "../../base/errors";
+import { readSavedText } from "../../base/saved-text";
 import { type Certificate, parseCertificate } from "./parse";
 
 export interface PemBlock {

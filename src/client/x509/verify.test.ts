@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { type CertificatePair, type CertificateRequest, makeCertificate } from "../../certificate";
+import { type CertificatePair, type CertificateRequest, makeCertificate } from "../../base/certificate";
 import { parseCertificate } from "./parse";
 import { certificateBlocks } from "./pem";
 import { TrustStore } from "./trust-store";

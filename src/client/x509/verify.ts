@@ -1,5 +1,5 @@
 /** Verifies certificate chains by the rules of Go's `crypto/x509`, with its error messages. */
-import { messageOf } from "../../errors";
+import { messageOf } from "../../base/errors";
 import { hostProblem } from "./host-names";
 import { nameConstraintProblem } from "./name-constraints";
 import { type Certificate, keyUsageBit, oid, parseCertificate } from "./parse";

@@ -4,19 +4,19 @@ import { constants } from "node:os";
 import { SingleBar } from "cli-progress";
 import { Argument, Command, CommanderError, InvalidArgumentError, Option } from "commander";
 
-import { parseDurationMs } from "../../duration";
-import { nearestName } from "../nearest";
+import { parseDurationMs } from "../../base/duration";
+import { nearestName } from "../../config/nearest";
 import type { Target } from "../../client/connect";
 import { readClientTls } from "../../client/tls";
-import { type ClientTlsFlags, ClientTlsSettings } from "../client-tls";
+import { type ClientTlsFlags, ClientTlsSettings } from "../../config/client-tls";
 import { clientTlsFlags } from "../connection-flags";
-import { BadUsage } from "../settings";
+import { BadUsage } from "../../config/settings";
 import { type BenchOptions, type Workload, workloads } from "./options";
 import { type ProfileName, profiles } from "./profiles";
 import { jsonReport, passed, textReport } from "./report";
 import { type Progress, runBenchmark, warmingUp } from "./run";
 import { startBackgroundThreads } from "../../storage/background-threads";
-import { messageOf } from "../../errors";
+import { messageOf } from "../../base/errors";
 
 /** Either signal ends the benchmark early. The report is still printed. */
 const endingSignals = ["SIGINT", "SIGTERM"] as const;

@@ -1,7 +1,7 @@
 /** Opens connections to the endpoints, and makes the calls that are not measured. */
 import { create, type DescMessage, fromBinary, type MessageShape, toBinary } from "@bufbuild/protobuf";
 
-import { grpcCodeNames } from "../../errors";
+import { grpcCodeNames } from "../../base/errors";
 import { RangeRequestSchema, RangeResponseSchema } from "../../proto/gen/etcd/rpc_pb";
 import type { Target } from "../../client/connect";
 import { Connection } from "../../client/http2/connection";

@@ -11,7 +11,7 @@ import type { Target } from "../../client/connect";
 import { Connection } from "../../client/http2/connection";
 import type { ProbeReport } from "./probe";
 import { methodPaths } from "./requests";
-import { messageOf } from "../../errors";
+import { messageOf } from "../../base/errors";
 
 declare const self: Worker;
 

@@ -13,7 +13,7 @@ import {
   TxnRequestSchema,
   TxnResponseSchema,
 } from "../../proto/gen/etcd/rpc_pb";
-import { SeededRng } from "../../rng";
+import { SeededRng } from "../../base/rng";
 import { callOnce } from "./client";
 import type { Connection } from "../../client/http2/connection";
 import type { BenchOptions } from "./options";

@@ -7,7 +7,7 @@ import {
   RequestOpSchema,
   TxnRequestSchema,
 } from "../../proto/gen/etcd/rpc_pb";
-import { SeededRng } from "../../rng";
+import { SeededRng } from "../../base/rng";
 import type { BenchOptions } from "./options";
 
 /** The full names of the gRPC methods that are used. */

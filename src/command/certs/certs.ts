@@ -1,6 +1,6 @@
 /** The command `keelson certs`: its options and output. */
 import { Command, CommanderError, InvalidArgumentError, Option } from "commander";
-import { BadValue } from "../flag-types";
+import { BadValue } from "../../config/flag-types";
 import { BadFolder, CertificateFolder, type Made, type Wishes } from "./folder";
 import { authorityName, type MemberHosts, ownerName, parseMembers, peerAuthorityName } from "./owners";
 

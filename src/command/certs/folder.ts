@@ -15,7 +15,12 @@ import {
 } from "node:fs";
 import { isIP } from "node:net";
 import { dirname, join } from "node:path";
-import { type CertificatePair, clientOnlyComment, makeCertificate, signCertificate } from "../../certificate";
+import {
+  type CertificatePair,
+  clientOnlyComment,
+  makeCertificate,
+  signCertificate,
+} from "../../base/certificate";
 import { parseCertificate } from "../../client/x509/parse";
 import { authorityName, type MemberHosts, parseHost, peerAuthorityName } from "./owners";
 

@@ -1,7 +1,7 @@
 /** Parses the certificate owners given to `keelson certs`: members with their addresses, and clients. */
 import { isIP } from "node:net";
-import { BadValue } from "../flag-types";
-import { memberName } from "../flags";
+import { BadValue } from "../../config/flag-types";
+import { memberName } from "../../config/flags";
 
 export interface MemberHosts {
   readonly name: string;

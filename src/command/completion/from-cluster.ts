@@ -1,7 +1,7 @@
 /** Fetches keys, members, leases, users and roles for completion, with a short timeout. */
-import { prefixRangeEnd } from "../../bytes";
+import { prefixRangeEnd } from "../../base/bytes";
 import { type CallOptions, GrpcClient } from "../../client/grpc-client";
-import { hexId } from "../../ids";
+import { hexId } from "../../base/ids";
 import { leaseText } from "../ctl/go-text";
 import type { CommandLine } from "../ctl/grammar";
 import { prefixRange } from "../ctl/keys";

@@ -1,6 +1,6 @@
 /** `ctl diff`: compares the keys below a prefix at two revisions, reading both revisions page by page in key order. */
 import { structuredPatch } from "diff";
-import { utf8Text } from "../../bytes";
+import { utf8Text } from "../../base/bytes";
 import { pagesOf } from "../../client/pages";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
 import { paint, print, printLines } from "../terminal/output";

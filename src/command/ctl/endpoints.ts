@@ -1,7 +1,7 @@
 /** The ctl commands that call each endpoint separately: `endpoint health`, `status`, `hashkv`, and `defrag`. */
 import { type GrpcClient, wasRefused } from "../../client/grpc-client";
-import { goDuration } from "../../go-duration";
-import { hexId } from "../../ids";
+import { goDuration } from "../../base/go-duration";
+import { hexId } from "../../base/ids";
 import type { StatusResponse } from "../../proto/gen/etcd/rpc_pb";
 import { complain, paint } from "../terminal/output";
 import { whileWaiting } from "../terminal/progress";

@@ -1,6 +1,6 @@
 /** etcdctl's exit codes and error messages. */
 import { Unreachable } from "../../client/dial";
-import { GrpcCode, grpcCodeNames, messageOf, StoreError } from "../../errors";
+import { GrpcCode, grpcCodeNames, messageOf, StoreError } from "../../base/errors";
 
 export const exit = {
   error: 1,

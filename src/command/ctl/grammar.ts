@@ -2,8 +2,8 @@
  * Defines command trees and parses command lines by etcdctl's rules: flags may appear anywhere,
  * `--flag=false` is allowed, and a command may be abbreviated to any unambiguous prefix.
  */
-import { parseDurationMs } from "../../duration";
-import { nearestName } from "../nearest";
+import { parseDurationMs } from "../../base/duration";
+import { nearestName } from "../../config/nearest";
 import { exit, Failure } from "./failure";
 import { parseInteger, quote } from "./go-text";
 

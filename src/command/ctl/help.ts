@@ -1,5 +1,5 @@
 /** Help texts and "did you mean", made from a tree of commands. */
-import { nearestName } from "../nearest";
+import { nearestName } from "../../config/nearest";
 import { describedNames, wrap } from "../terminal/wrap";
 import { quote } from "./go-text";
 import { type Command, type CommandLine, type Flag, namesFor } from "./grammar";

@@ -1,5 +1,5 @@
 /** The ctl commands `get`, `put` and `del`. `txn` reuses the functions that build their requests and print results. */
-import { prefixRangeEnd } from "../../bytes";
+import { prefixRangeEnd } from "../../base/bytes";
 import type { CallOptions, RequestOf } from "../../client/grpc-client";
 import type { DeleteRangeResponse, PutResponse, RangeResponse } from "../../proto/gen/etcd/rpc_pb";
 import { bytesOf } from "../terminal/byte-text";

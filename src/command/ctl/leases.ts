@@ -1,6 +1,6 @@
 /** The `lease` subcommands. Their JSON output follows the structs of etcd's Go client, not the protobuf messages. */
 import { keepLease, renewLease } from "../../client/lease-keeper";
-import { refusals, StoreError } from "../../errors";
+import { refusals, StoreError } from "../../base/errors";
 import type { LeaseGrantResponse, LeaseKeepAliveResponse } from "../../proto/gen/etcd/rpc_pb";
 import { textOf } from "../terminal/byte-text";
 import { printLines } from "../terminal/output";

@@ -1,6 +1,6 @@
 /** The commands under `member`, and `move-leader`. */
-import { StoreError } from "../../errors";
-import { hexId } from "../../ids";
+import { StoreError } from "../../base/errors";
+import { hexId } from "../../base/ids";
 import type { Member, MemberListResponse, ResponseHeader } from "../../proto/gen/etcd/rpc_pb";
 import { badArguments } from "./failure";
 import { listOrNull } from "./go-json";

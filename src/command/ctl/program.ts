@@ -1,6 +1,6 @@
 /** Code shared by etcdctl and etcdutl: selects the command, prints help, and maps errors to exit codes. */
-import { etcdLevel } from "../../version";
-import { withoutPasswords } from "../passwords";
+import { etcdLevel } from "../../base/version";
+import { withoutPasswords } from "../../config/passwords";
 import { textOf } from "../terminal/byte-text";
 import { allowColours, complain, OutputFailed, printLines } from "../terminal/output";
 import { errorText, exit, Failure } from "./failure";

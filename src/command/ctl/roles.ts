@@ -1,5 +1,5 @@
 /** The commands under `role`. */
-import { prefixRangeEnd } from "../../bytes";
+import { prefixRangeEnd } from "../../base/bytes";
 import type { Permission } from "../../proto/gen/etcd/auth_pb";
 import { bytesOf, textOf } from "../terminal/byte-text";
 import { badArguments } from "./failure";

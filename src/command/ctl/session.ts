@@ -9,7 +9,7 @@ import {
   wasRefused,
 } from "../../client/grpc-client";
 import { readConnection, variableOf } from "../connection-flags";
-import { withoutPasswords } from "../passwords";
+import { withoutPasswords } from "../../config/passwords";
 import { complain } from "../terminal/output";
 import { badArguments, errorText, exit, failsWith, Failure } from "./failure";
 import { Printer } from "./printer";

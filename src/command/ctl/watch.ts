@@ -1,6 +1,6 @@
 /** `watch`: prints changes, and runs a command for each. */
 import { cancelReasonOf, eventType, Watcher, type WatchWish } from "../../client/watcher";
-import { messageOf, StoreError } from "../../errors";
+import { messageOf, StoreError } from "../../base/errors";
 import type { Event } from "../../proto/gen/etcd/kv_pb";
 import type { WatchResponse } from "../../proto/gen/etcd/rpc_pb";
 import { bytesOf } from "../terminal/byte-text";

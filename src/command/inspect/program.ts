@@ -1,7 +1,7 @@
 /** Code shared by `status`, `top`, `doctor` and `sql`. It prints help and one-line errors, and chooses exit codes. */
 import { Command, CommanderError, Option } from "commander";
-import { messageOf } from "../../errors";
-import { BadUsage } from "../bad-usage";
+import { messageOf } from "../../base/errors";
+import { BadUsage } from "../../config/bad-usage";
 import { connectionFlags } from "../connection-flags";
 import { safe } from "./screen";
 

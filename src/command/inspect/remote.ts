@@ -2,11 +2,11 @@
 import { connectionProblem } from "../../client/connection-problem";
 import { fetchServer } from "../../client/direct-fetch";
 import type { ClientOptions } from "../../client/grpc-client";
-import { messageOf } from "../../errors";
+import { messageOf } from "../../base/errors";
 import type { OverviewJson } from "../../rest/operations/overview";
-import { BadUsage } from "../bad-usage";
+import { BadUsage } from "../../config/bad-usage";
 import { basicAuthorization, type ConnectionFlags, readConnection, variableOf } from "../connection-flags";
-import { parseDurationMs } from "../../duration";
+import { parseDurationMs } from "../../base/duration";
 import { exitCodes, Failure } from "./program";
 import { milliseconds } from "./screen";
 

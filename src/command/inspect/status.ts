@@ -1,6 +1,6 @@
 /** The command `keelson status`. It shows the cluster's health, its members, alarms and the last backup. */
-import { printableJson } from "../../printable-json";
-import { isFreezeAlarm } from "../../migration-freeze";
+import { printableJson } from "../../base/printable-json";
+import { isFreezeAlarm } from "../../base/migration-freeze";
 import type { OverviewJson } from "../../rest/operations/overview";
 import { exitCodes, Failure, program, runProgram, withConnection } from "./program";
 import { canWrite, Remote, type RemoteFlags, type Survey } from "./remote";

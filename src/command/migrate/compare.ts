@@ -1,5 +1,5 @@
 /** Compares source and target by hashes. */
-import type { Revision } from "../../ids";
+import type { Revision } from "../../base/ids";
 import { allKeys, callTimeoutMs, hashTimeoutMs, isPassing, type Store } from "./store";
 import type { Display, Target } from "./target";
 

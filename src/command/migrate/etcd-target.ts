@@ -3,10 +3,10 @@
  * the source's only if the target was restored from a snapshot of the source, and each later revision is replayed
  * as one request.
  */
-import { compareBytes, toBinaryString } from "../../bytes";
+import { compareBytes, toBinaryString } from "../../base/bytes";
 import { wasRefused } from "../../client/grpc-client";
-import type { ClusterId, LeaseId, Revision } from "../../ids";
-import { leaseTtlSecondsMax } from "../../limits";
+import type { ClusterId, LeaseId, Revision } from "../../base/ids";
+import { leaseTtlSecondsMax } from "../../base/limits";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
 import type { AuthContents } from "../../state/auth/auth-table";
 import { replaceUsers } from "./etcd-users";

@@ -3,7 +3,7 @@
  * there, so this happens within seconds of a restore.
  */
 import { wasRefused } from "../../client/grpc-client";
-import type { Revision } from "../../ids";
+import type { Revision } from "../../base/ids";
 import { hashOfKeys } from "./compare";
 import { differences } from "./etcd-target";
 import { FellBehind, Follower } from "./follower";

@@ -2,7 +2,7 @@
  * Watches all keys of the source cluster. Delivers each revision once, complete and in order, even across reconnects.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Revision } from "../../ids";
+import type { Revision } from "../../base/ids";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
 import { allKeys, callTimeoutMs, isPassing, type Store } from "./store";
 

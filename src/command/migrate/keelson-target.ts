@@ -1,7 +1,7 @@
 /** A Keelson cluster as a migration target. The source's revisions and history are preserved (`state/move-in.ts`). */
 import { create, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
-import { toBinaryString } from "../../bytes";
-import type { ClusterId, LeaseId, Revision } from "../../ids";
+import { toBinaryString } from "../../base/bytes";
+import type { ClusterId, LeaseId, Revision } from "../../base/ids";
 import { MoveBatchSchema, type MoveInResponse } from "../../proto/gen/keelson/move_pb";
 import type { AuthContents } from "../../state/auth/auth-table";
 import { encodeInt64, encodeRecord, encodeTombstone, parseRecord } from "../../state/mvcc/record";

@@ -2,9 +2,9 @@
 import { join } from "node:path";
 import { decodeConfigurationChange } from "../../consensus/configuration-change";
 import type { Entry } from "../../consensus/types";
-import { newestLevel, UnknownLevelError } from "../../feature-level";
-import { hexId, type MemberId } from "../../ids";
-import { logTailBytesMax } from "../../limits";
+import { newestLevel, UnknownLevelError } from "../../base/feature-level";
+import { hexId, type MemberId } from "../../base/ids";
+import { logTailBytesMax } from "../../base/limits";
 import { entriesBetween } from "../../member/data-directory";
 import type { MemberPlaces } from "../../member/first-state";
 import { decodeCommand } from "../../member/requests/command-codec";

@@ -3,7 +3,7 @@
  * the target cluster, and keeps them alive there.
  */
 import { wasRefused } from "../../client/grpc-client";
-import type { LeaseId } from "../../ids";
+import type { LeaseId } from "../../base/ids";
 import type { LeaseTtls } from "./source";
 import { answerOf, inParallel, type Store } from "./store";
 

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { Command } from "commander";
 import type { ClientOptions } from "../../client/grpc-client";
 import { systemDisk } from "../../storage/disk";
-import { BadUsage } from "../bad-usage";
+import { BadUsage } from "../../config/bad-usage";
 import { type ConnectionFlags, connectionFlags, endpointDefault, readConnection } from "../connection-flags";
 import { addMemberFlags, type MemberFlags, newMemberOf } from "../snapshot/member-flags";
 import { type OutputFlags, print, runProgram, tell, withOutputFlags, withProgress } from "../snapshot/output";

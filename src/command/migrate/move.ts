@@ -1,8 +1,8 @@
 /** A live migration between two clusters: copies the data, follows new writes, cuts over and compares hashes. */
 import { wasRefused } from "../../client/grpc-client";
 import { isSecure } from "../../client/place";
-import { messageOf } from "../../errors";
-import type { LeaseId, Revision } from "../../ids";
+import { messageOf } from "../../base/errors";
+import type { LeaseId, Revision } from "../../base/ids";
 import type { AuthContents } from "../../state/auth/auth-table";
 import type { EtcdDatabase } from "../../storage/etcd-files/database";
 import { compare, type Comparison, HashesDiffer } from "./compare";

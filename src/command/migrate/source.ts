@@ -1,8 +1,8 @@
 /** What a migration reads from the source cluster besides keys: snapshots, users and the TTLs of leases. */
 import { closeSync, openSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { messageOf } from "../../errors";
-import type { LeaseId, Revision } from "../../ids";
+import { messageOf } from "../../base/errors";
+import type { LeaseId, Revision } from "../../base/ids";
 import type { AuthContents } from "../../state/auth/auth-table";
 import { EtcdDatabase } from "../../storage/etcd-files/database";
 import { checkDigest, type Progress } from "../../storage/snapshot-file";

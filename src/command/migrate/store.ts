@@ -9,9 +9,9 @@ import {
   type ResponseOf,
   wasRefused,
 } from "../../client/grpc-client";
-import { GrpcCode, messageOf, StoreError } from "../../errors";
-import type { LeaseId, Revision } from "../../ids";
-import { freezeMemberId } from "../../migration-freeze";
+import { GrpcCode, messageOf, StoreError } from "../../base/errors";
+import type { LeaseId, Revision } from "../../base/ids";
+import { freezeMemberId } from "../../base/migration-freeze";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
 import { AlarmRequest_AlarmAction as AlarmAction, AlarmType } from "../../proto/gen/etcd/rpc_pb";
 

@@ -1,5 +1,5 @@
 /** The interface of a migration's target cluster. */
-import type { LeaseId, Revision } from "../../ids";
+import type { LeaseId, Revision } from "../../base/ids";
 import type { AuthContents } from "../../state/auth/auth-table";
 import type { EtcdDatabase } from "../../storage/etcd-files/database";
 import type { Progress } from "../../storage/snapshot-file";

@@ -1,7 +1,7 @@
 /** `keelson migrate --to-etcd`: converts the data directory of a stopped member to etcd's format, in place. */
 import { existsSync, rmSync } from "node:fs";
 import { basename, join, resolve } from "node:path";
-import { hex16, hexId } from "../../ids";
+import { hex16, hexId } from "../../base/ids";
 import { handOver, type MemberPlaces } from "../../member/first-state";
 import {
   datedName,

@@ -11,7 +11,7 @@ import { listingJson } from "../../backup/json";
 import { parseMoment, parseRevision } from "../../backup/point-text";
 import { buildDatabase } from "../../backup/replay";
 import { failedVerification, verifyPlan } from "../../backup/verify";
-import { BadUsage } from "../bad-usage";
+import { BadUsage } from "../../config/bad-usage";
 import { type MemberFlags, newMemberOf } from "./member-flags";
 import { type OutputFlags, print, tell, withOutputFlags, withProgress } from "./output";
 import { makeDataDirectory } from "./restore";

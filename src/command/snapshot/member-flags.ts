@@ -1,9 +1,9 @@
 /** A restore or a migration creates the data directory of a member. These flags describe that member. */
 import { type Command, CommanderError, InvalidArgumentError } from "commander";
 import type { InitialMember } from "../../member/membership/bootstrap";
-import { parseEndpoints } from "../endpoint";
-import { BadValue } from "../flag-types";
-import { initialCluster, memberName } from "../flags";
+import { parseEndpoints } from "../../config/endpoint";
+import { BadValue } from "../../config/flag-types";
+import { initialCluster, memberName } from "../../config/flags";
 import type { NewMember } from "./restore";
 
 export interface MemberFlags {

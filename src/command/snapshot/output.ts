@@ -1,11 +1,11 @@
 /** What `keelson snapshot` and `keelson migrate` print: progress, results and errors. */
 import { SingleBar } from "cli-progress";
 import { type Command, CommanderError, Option } from "commander";
-import { messageOf } from "../../errors";
+import { messageOf } from "../../base/errors";
 import type { Progress } from "../../storage/snapshot-file";
-import { BadUsage } from "../bad-usage";
+import { BadUsage } from "../../config/bad-usage";
 import { humanBytes } from "../ctl/go-text";
-import { withoutPasswords } from "../passwords";
+import { withoutPasswords } from "../../config/passwords";
 
 export interface OutputFlags {
   readonly writeOut: "text" | "json";

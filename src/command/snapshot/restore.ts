@@ -1,7 +1,7 @@
 /** `keelson snapshot restore`: creates a data directory from a snapshot, for a member of a new cluster. */
 import { existsSync, lstatSync, readdirSync, rmSync, statSync } from "node:fs";
 import { join, relative } from "node:path";
-import { hex16 } from "../../ids";
+import { hex16 } from "../../base/ids";
 import { createMember, type FirstState, hasUnfinishedLog, type MemberPlaces } from "../../member/first-state";
 import { foundCluster, type InitialMember } from "../../member/membership/bootstrap";
 import { unfinishedName } from "../../member/snapshots/generations";

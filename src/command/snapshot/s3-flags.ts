@@ -1,8 +1,8 @@
 /** The options with which the snapshot commands access S3. They have the same names and variables as the server's. */
 import { type Command, Option } from "commander";
 import type { S3Settings } from "../../backup/options";
-import { BadUsage } from "../bad-usage";
-import { BadValue, boolean } from "../flag-types";
+import { BadUsage } from "../../config/bad-usage";
+import { BadValue, boolean } from "../../config/flag-types";
 
 export interface S3Flags {
   readonly s3Endpoint?: string;

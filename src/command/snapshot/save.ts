@@ -7,7 +7,7 @@ import { fetchServer } from "../../client/direct-fetch";
 import type { ClientTls } from "../../client/tls";
 import { systemDisk } from "../../storage/disk";
 import { BadSnapshot, checkSnapshot, type Progress, type SnapshotFacts } from "./file";
-import { messageOf } from "../../errors";
+import { messageOf } from "../../base/errors";
 
 const pollMs = 200;
 /** Number of retries after a broken connection. The count is reset whenever a download makes progress. */

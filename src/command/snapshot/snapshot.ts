@@ -1,11 +1,11 @@
 /** The command `keelson snapshot`: its subcommands and their options. */
 import { tmpdir } from "node:os";
 import { Command, CommanderError } from "commander";
-import { parseClientEndpoints } from "../client-endpoints";
-import { type ClientTlsFlags, ClientTlsSettings } from "../client-tls";
+import { parseClientEndpoints } from "../../config/client-endpoints";
+import { type ClientTlsFlags, ClientTlsSettings } from "../../config/client-tls";
 import { clientTlsFlags } from "../connection-flags";
 import { endpointDefault, variableOf } from "../connection-flags";
-import { BadValue } from "../flag-types";
+import { BadValue } from "../../config/flag-types";
 import { readTokenFile } from "../token-file";
 import { addBackupCommands, type BackupFlags, isDestination, restoreBackup, verifyBackups } from "./backups";
 import { checkSnapshot, type SnapshotFacts } from "./file";

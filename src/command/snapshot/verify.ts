@@ -1,7 +1,7 @@
 /** `keelson snapshot verify`: a trial restore. Converts a snapshot to a temporary state database and opens it. */
 import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { messageOf } from "../../errors";
+import { messageOf } from "../../base/errors";
 import type { HashAnswer } from "../../state/mvcc/hash-kv";
 import { StateMachine } from "../../state/state-machine";
 import {

@@ -2,7 +2,7 @@
 import { read } from "node:fs";
 import { isatty } from "node:tty";
 import { promisify } from "node:util";
-import { BadUsage } from "../bad-usage";
+import { BadUsage } from "../../config/bad-usage";
 
 const chunk = Buffer.allocUnsafe(65_536);
 let unread = Buffer.alloc(0);

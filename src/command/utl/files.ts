@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { messageOf } from "../../errors";
+import { messageOf } from "../../base/errors";
 import { StateMachine } from "../../state/state-machine";
 import { boltChecksum } from "../../storage/etcd-files/bolt-copy";
 import { EtcdDatabase } from "../../storage/etcd-files/database";
@@ -13,13 +13,13 @@ import {
   snapshotToDatabase,
 } from "../../storage/snapshot-file";
 import { openStateDatabase } from "../../storage/sqlite";
-import { etcdClusterVersion } from "../../version";
-import { inPlace } from "../bad-usage";
+import { etcdClusterVersion } from "../../base/version";
+import { inPlace } from "../../config/bad-usage";
 import { badArguments } from "../ctl/failure";
 import { humanBytes } from "../ctl/go-text";
 import { fieldLines, type Printer } from "../ctl/printer";
-import { parseEndpoints } from "../endpoint";
-import { initialCluster, memberName } from "../flags";
+import { parseEndpoints } from "../../config/endpoint";
+import { initialCluster, memberName } from "../../config/flags";
 import { newMemberOf } from "../snapshot/member-flags";
 import { restoreMemberFolder } from "../snapshot/restore-member-folder";
 import { complain, printLines } from "../terminal/output";

@@ -1,6 +1,6 @@
 /** Runs one Raft node without a network and collects the messages it sends. The test plays the other members. */
-import type { LogIndex, MemberId, Term } from "../../ids";
-import { SeededRng } from "../../rng";
+import type { LogIndex, MemberId, Term } from "../../base/ids";
+import { SeededRng } from "../../base/rng";
 import { decodeConfigurationChange } from "../configuration-change";
 import { Raft, type ConsensusOptions, type InitialState } from "../raft";
 import type { ConfirmedRead, Entry, HardState, Message, Ready } from "../types";

@@ -2,9 +2,9 @@
  * Runs a small cluster through random actions and faults from one seed. `Referee` checks Raft's safety rules at
  * each step.
  */
-import { assert } from "../../assert";
-import type { MemberId } from "../../ids";
-import { SeededRng } from "../../rng";
+import { assert } from "../../base/assert";
+import type { MemberId } from "../../base/ids";
+import { SeededRng } from "../../base/rng";
 import type { Configuration, Message } from "../types";
 import { Referee } from "./rules";
 import {

@@ -2,8 +2,8 @@
  * Checks the rules R1–R9, R13 and R15 of `consensus/rules.md` during a simulation. It sees each member's status,
  * Readys, messages and disk, and throws at the first step that breaks a rule.
  */
-import { assert } from "../../assert";
-import type { LogIndex, MemberId, Term } from "../../ids";
+import { assert } from "../../base/assert";
+import type { LogIndex, MemberId, Term } from "../../base/ids";
 import { voterSets } from "../configuration";
 import { quorumHolds } from "../quorum";
 import type { Status } from "../raft";

@@ -1,6 +1,6 @@
 /** The log of one member as a simulated disk holds it. Every write succeeds. */
-import { assert } from "../../assert";
-import type { LogIndex, Term } from "../../ids";
+import { assert } from "../../base/assert";
+import type { LogIndex, Term } from "../../base/ids";
 import type { Entry, HardState, SnapshotPosition } from "../types";
 
 export class SimulatedLog {

@@ -2,9 +2,9 @@
  * Drives a `Raft` instance as a real member does, but the test decides each step: when batches reach the disk,
  * when entries are applied, and what a crash leaves behind.
  */
-import { assert } from "../../assert";
-import type { LogIndex, MemberId, Term } from "../../ids";
-import { SeededRng, type Rng } from "../../rng";
+import { assert } from "../../base/assert";
+import type { LogIndex, MemberId, Term } from "../../base/ids";
+import { SeededRng, type Rng } from "../../base/rng";
 import { decodeConfigurationChange } from "../configuration-change";
 import { Raft, type Completion, type ConsensusOptions } from "../raft";
 import type {

@@ -28,9 +28,9 @@
  *     status [1]                     prints the status
  *     quiet | loud                   sets whether `stabilize` reports its steps
  */
-import { assert } from "../../assert";
-import type { MemberId } from "../../ids";
-import { SeededRng } from "../../rng";
+import { assert } from "../../base/assert";
+import type { MemberId } from "../../base/ids";
+import { SeededRng } from "../../base/rng";
 import { decodeConfigurationChange } from "../configuration-change";
 import type { Entry, Message, Ready } from "../types";
 import { Referee } from "./rules";

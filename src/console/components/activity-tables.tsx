@@ -1,6 +1,6 @@
 /** @jsxImportSource #console */
 /** The tables on the Activity page, and their columns. */
-import { fromBinaryString } from "../../bytes";
+import { fromBinaryString } from "../../base/bytes";
 import type { ActivityRow, ActivityView } from "../../service/status/activity/activity";
 import type {
   ClientConnection,
@@ -9,7 +9,7 @@ import type {
   Subject,
 } from "../../service/status/activity/report";
 import { factsOf } from "../../service/status/activity/error-causes";
-import { stageNames } from "../../trace";
+import { stageNames } from "../../base/trace";
 import type { Child, Html } from "../html";
 import { clockOf } from "../plot-span";
 import { address } from "../query";

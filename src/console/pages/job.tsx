@@ -13,7 +13,7 @@ import type { Action, Outcome, Page, PageContent, PageRequest } from "../page";
 import { countOf, millisecondsOf } from "../text";
 import { curl } from "./keys/commands";
 import { plansOf } from "./keys/plan";
-import { refuse } from "../../errors";
+import { refuse } from "../../base/errors";
 
 const titles: Readonly<Record<string, string>> = {
   "write keys": "Writing keys",

@@ -7,7 +7,7 @@ import {
   MemberRemoveRequestSchema,
 } from "../../proto/gen/etcd/rpc_pb";
 import type { ClusterView, MemberView } from "../../service/status/cluster-status";
-import { hex16 } from "../../ids";
+import { hex16 } from "../../base/ids";
 import { Problem } from "../../transport/http/problem";
 import { NoticeBox, Panel, Section } from "../components/boxes";
 import { Button, LinkButton } from "../components/button";

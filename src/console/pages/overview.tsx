@@ -1,6 +1,6 @@
 /** @jsxImportSource #console */
 /** The console's home page. It shows the cluster's health and explains any problems. */
-import { isFreezeAlarm } from "../../migration-freeze";
+import { isFreezeAlarm } from "../../base/migration-freeze";
 import type { ClusterView, MemberView } from "../../service/status/cluster-status";
 import type { Posture } from "../../service/status/member-status";
 import { Empty, NoticeBox, Section } from "../components/boxes";

@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /** Protected prefixes: their list, and the forms that add and remove one. */
-import { emptyBytes, fromBinaryString } from "../../bytes";
-import { isRefusal } from "../../errors";
+import { emptyBytes, fromBinaryString } from "../../base/bytes";
+import { isRefusal } from "../../base/errors";
 import { confirmationOf } from "../../service/protection";
 import { Empty, Section } from "../components/boxes";
 import { Button } from "../components/button";

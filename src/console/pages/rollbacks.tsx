@@ -3,8 +3,8 @@
  * A put can be set to roll back automatically unless it is confirmed in time. This file has the list of such puts, the
  * banner on the key's page, and the "keep" and "roll back" actions.
  */
-import { fromBinaryString, toBinaryString } from "../../bytes";
-import { refuse } from "../../errors";
+import { fromBinaryString, toBinaryString } from "../../base/bytes";
+import { refuse } from "../../base/errors";
 import type { Rollback } from "../../service/rollbacks";
 import { Empty, NoticeBox } from "../components/boxes";
 import { Button } from "../components/button";

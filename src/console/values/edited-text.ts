@@ -3,7 +3,7 @@
  * CRLF, so a hidden form field records whether the value used LF or CRLF. A value with mixed line ends cannot be edited
  * as text.
  */
-import { utf8Text } from "../../bytes";
+import { utf8Text } from "../../base/bytes";
 
 /** The line ends that a value uses. "none" means a single line. If the user adds lines to such a value, they get LF. */
 type LineEnds = "lf" | "crlf" | "none";

@@ -3,7 +3,7 @@
  * gateway and Consul. A JSON file has either one top-level object per key, or an array of such objects.
  * Parsing blocks, so the server does it in a Worker (`uploaded-keys.ts`).
  */
-import { BadText, readSavedText } from "../../saved-text";
+import { BadText, readSavedText } from "../../base/saved-text";
 import { kindOf, optionalBytes, requiredKey } from "../../transport/http/byte-fields";
 import { Problem } from "../../transport/http/problem";
 import { BadJson, readJson } from "../../transport/http/strict-json";

@@ -1,5 +1,5 @@
 /** Replaces invisible characters with visible codes, fast enough for large values. Also formats keys as one line. */
-import { utf8Text } from "../../bytes";
+import { utf8Text } from "../../base/bytes";
 import { type Piece, piecesOf } from "../text";
 
 /** Matches control and invisible characters, except space, line feed and tab. */

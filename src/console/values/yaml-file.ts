@@ -1,6 +1,6 @@
 /** Reads and writes YAML files that map keys to values. Binary data has the tag !!binary. */
 import { isMap, isScalar, Lexer, parseDocument, stringify } from "yaml";
-import { toBinaryString, utf8Text } from "../../bytes";
+import { toBinaryString, utf8Text } from "../../base/bytes";
 import { Problem } from "../../transport/http/problem";
 
 /** Limits per entry. The parser needs hundreds of bytes of memory for each token and each line. */

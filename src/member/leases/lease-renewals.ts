@@ -5,8 +5,8 @@
  * only then answers. Otherwise a newer leader, which knows nothing of the renewal, could expire the lease earlier than
  * the client was told.
  */
-import { isRefusal, refuse } from "../../errors";
-import { type LeaseId, type MemberId, noMember, type Term } from "../../ids";
+import { isRefusal, refuse } from "../../base/errors";
+import { type LeaseId, type MemberId, noMember, type Term } from "../../base/ids";
 import type { StateMachine } from "../../state/state-machine";
 import type { Lessor, Renewal } from "./lessor";
 import { PeerCallError, type PeerCalls } from "../requests/peer-calls";

@@ -2,7 +2,7 @@
  * A map keyed by lease id, sharded into 256 small maps. A Map rehashes all its entries when it grows. With a million
  * leases in one Map, that would block the event loop for 100 ms.
  */
-import type { LeaseId } from "../../ids";
+import type { LeaseId } from "../../base/ids";
 
 const shards = 256;
 

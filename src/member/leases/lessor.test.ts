@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import type { LeaseId } from "../../ids";
-import { SeededRng } from "../../rng";
+import type { LeaseId } from "../../base/ids";
+import { SeededRng } from "../../base/rng";
 import type { LessorOptions, LeaseCheckpoint, LeaseSource, LeaseTiming } from "./lessor";
 import { Lessor } from "./lessor";
 import type { CancelTimer, Clock } from "../../ports";

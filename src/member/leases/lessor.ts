@@ -8,7 +8,7 @@
  * The heap of deadlines is updated lazily. A renewal only sets `Lease.deadlineMs`. When the lease's old heap entry is
  * due, the scan for expired leases replaces it with one for the new deadline. So a renewal costs only a map lookup.
  */
-import type { LeaseId, Term } from "../../ids";
+import type { LeaseId, Term } from "../../base/ids";
 import { DeadlineHeap } from "./deadline-heap";
 import { DeadlineSpread } from "./deadline-spread";
 import { LeaseShards } from "./lease-shards";

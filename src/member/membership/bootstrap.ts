@@ -3,11 +3,11 @@
  * entries that remove all other members.
  */
 import { create, toBinary } from "@bufbuild/protobuf";
-import { assert } from "../../assert";
+import { assert } from "../../base/assert";
 import { changed } from "../../consensus/configuration";
 import { decodeConfigurationChange, encodeConfigurationChange } from "../../consensus/configuration-change";
 import type { Configuration, ConfigurationChange, Entry, HardState } from "../../consensus/types";
-import { type LogIndex, type MemberId, noMember, type Term } from "../../ids";
+import { type LogIndex, type MemberId, noMember, type Term } from "../../base/ids";
 import { MemberSchema } from "../../proto/gen/etcd/rpc_pb";
 import type { LogIdentity } from "../../storage/wal/types";
 import { clusterIdOf, memberIdOf } from "./identity";

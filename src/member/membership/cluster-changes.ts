@@ -1,5 +1,5 @@
 /** Writes one log line for each leader change and each membership change. */
-import { hexId, type MemberId, noMember, type Term } from "../../ids";
+import { hexId, type MemberId, noMember, type Term } from "../../base/ids";
 import type { Member as MemberRecord } from "../../proto/gen/etcd/rpc_pb";
 import type { MemberEvents } from "../options";
 

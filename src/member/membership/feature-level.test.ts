@@ -2,7 +2,7 @@ import { create } from "@bufbuild/protobuf";
 import { expect, test } from "bun:test";
 import { Cluster, type Node, peerUrl } from "../../../test/sim/cluster";
 import { World } from "../../../test/sim/world";
-import { firstLevel, newestLevel } from "../../feature-level";
+import { firstLevel, newestLevel } from "../../base/feature-level";
 import { PutRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import type { Member } from "../member";
 

@@ -4,11 +4,11 @@
  * are rejected (`transport/peer/handshake.ts`), so a downgrade is no longer possible.
  */
 import type { Raft } from "../../consensus/raft";
-import { hardeningLevel } from "../../feature-level";
-import type { MemberId, Term } from "../../ids";
+import { hardeningLevel } from "../../base/feature-level";
+import type { MemberId, Term } from "../../base/ids";
 import type { Command } from "../../proto/gen/keelson/command_pb";
 import type { StateMachine } from "../../state/state-machine";
-import { etcdClusterVersion } from "../../version";
+import { etcdClusterVersion } from "../../base/version";
 import type { Peers } from "../../ports";
 
 interface FeatureLevelParts {

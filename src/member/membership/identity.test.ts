@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { hexId } from "../../ids";
+import { hexId } from "../../base/ids";
 import { clusterIdOf, memberIdOf } from "./identity";
 
 test("etcd's default member and cluster get the ids that etcd gives them", () => {

@@ -3,7 +3,7 @@
  * gives the same ids as in etcd.
  */
 import { createHash } from "node:crypto";
-import type { ClusterId, MemberId } from "../../ids";
+import type { ClusterId, MemberId } from "../../base/ids";
 
 function firstEightBytes(data: string | Uint8Array): bigint {
   return createHash("sha1").update(data).digest().readBigUInt64BE(0);

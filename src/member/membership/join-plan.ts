@@ -4,9 +4,9 @@
  * without flags. The member uses the plan to find its peers until it has received the replicated member list.
  */
 import { join } from "node:path";
-import { type ClusterId, hexId, type MemberId } from "../../ids";
+import { type ClusterId, hexId, type MemberId } from "../../base/ids";
 import type { Disk, PeerAddress } from "../../ports";
-import { messageOf } from "../../errors";
+import { messageOf } from "../../base/errors";
 
 export interface JoinPlan {
   readonly clusterId: ClusterId;

@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
 import { Cluster, peerUrl } from "../../../test/sim/cluster";
-import { refuse, StoreError } from "../../errors";
+import { refuse, StoreError } from "../../base/errors";
 import { PutRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import type { Member } from "../member";
 

@@ -1,7 +1,7 @@
 /** Transfers leadership, either for an operator (MoveLeader) or before this member stops. */
 import type { Raft } from "../../consensus/raft";
-import { GrpcCode, refuse, StoreError } from "../../errors";
-import { type MemberId, noMember } from "../../ids";
+import { GrpcCode, refuse, StoreError } from "../../base/errors";
+import { type MemberId, noMember } from "../../base/ids";
 import type { Clock, Peers } from "../../ports";
 
 interface LeaderTransferParts {

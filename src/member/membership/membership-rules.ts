@@ -3,8 +3,8 @@
  * runs the checks, because it knows best which members are connected and how much of the log they have.
  */
 import type { ProgressStatus } from "../../consensus/raft";
-import type { RefusalName } from "../../errors";
-import type { LogIndex, MemberId } from "../../ids";
+import type { RefusalName } from "../../base/errors";
+import type { LogIndex, MemberId } from "../../base/ids";
 import type { Member as MemberRecord } from "../../proto/gen/etcd/rpc_pb";
 
 /** A member counts as healthy when it has been connected for this long, as in etcd. */

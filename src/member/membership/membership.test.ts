@@ -5,8 +5,8 @@
 import { expect, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
 import { Cluster, type Node, peerUrl } from "../../../test/sim/cluster";
-import { refuse, type RefusalName } from "../../errors";
-import type { MemberId } from "../../ids";
+import { refuse, type RefusalName } from "../../base/errors";
+import type { MemberId } from "../../base/ids";
 import { PutRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import type { Member } from "../member";
 import type { WorkObserver } from "../work-observer";

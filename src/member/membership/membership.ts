@@ -3,8 +3,16 @@ import { Type } from "@sinclair/typebox";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import type { Raft } from "../../consensus/raft";
 import type { ConfigurationChange } from "../../consensus/types";
-import { GrpcCode, isRefusal, messageOf, type RefusalName, refusals, refuse, StoreError } from "../../errors";
-import { hexId, type MemberId, noMember } from "../../ids";
+import {
+  GrpcCode,
+  isRefusal,
+  messageOf,
+  type RefusalName,
+  refusals,
+  refuse,
+  StoreError,
+} from "../../base/errors";
+import { hexId, type MemberId, noMember } from "../../base/ids";
 import {
   type Member as MemberRecord,
   MemberListResponseSchema,

@@ -1,5 +1,5 @@
 /** The other members and their peer URLs, to which the transport connects. */
-import { type MemberId, noMember } from "../../ids";
+import { type MemberId, noMember } from "../../base/ids";
 import type { StateMachine } from "../../state/state-machine";
 import type { JoinPlan } from "./join-plan";
 import type { PeerMessage } from "../requests/peer-message";

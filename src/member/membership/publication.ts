@@ -1,9 +1,9 @@
 /** Publishes the name and client URLs of a member to the cluster. */
-import { refuse } from "../../errors";
-import type { LogIndex, MemberId } from "../../ids";
+import { refuse } from "../../base/errors";
+import type { LogIndex, MemberId } from "../../base/ids";
 import type { Command } from "../../proto/gen/keelson/command_pb";
 import type { StateMachine } from "../../state/state-machine";
-import { etcdClusterVersion } from "../../version";
+import { etcdClusterVersion } from "../../base/version";
 import { foundingTerm } from "./bootstrap";
 import type { MemberOptions } from "../options";
 

@@ -6,8 +6,8 @@
  * whether their disks are idle. If their disks are what holds up the commit, it stays and keeps serving reads.
  */
 import type { Raft, Status } from "../../consensus/raft";
-import { messageOf } from "../../errors";
-import { hexId, type MemberId, noMember } from "../../ids";
+import { messageOf } from "../../base/errors";
+import { hexId, type MemberId, noMember } from "../../base/ids";
 import type { Clock } from "../../ports";
 import type { PeerCalls } from "../requests/peer-calls";
 

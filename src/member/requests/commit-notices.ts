@@ -3,9 +3,9 @@
  * carries the commit index too, and the empty append is dropped. With a single writing client, this halves the number
  * of messages between members.
  */
-import { ChurnMap } from "../../churn-map";
+import { ChurnMap } from "../../base/churn-map";
 import type { Message } from "../../consensus/types";
-import type { MemberId } from "../../ids";
+import type { MemberId } from "../../base/ids";
 import type { CancelTimer, Clock } from "../../ports";
 
 type Append = Extract<Message, { readonly kind: "append" }>;

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { SeededRng } from "../../rng";
+import { SeededRng } from "../../base/rng";
 import { DuplicateFilter } from "./duplicate-filter";
 
 test("each sequence number of an incarnation is accepted once, in whatever order they arrive", () => {

@@ -1,5 +1,5 @@
 /** Detects duplicate messages, using bounded memory. Each sender numbers its messages from 1. */
-import type { MemberId } from "../../ids";
+import type { MemberId } from "../../base/ids";
 
 /**
  * The maximum number of gaps to remember. A gap is a skipped sequence number whose message may still arrive. Once a

@@ -1,10 +1,10 @@
 /** Wraps each operation in a `Command` for the Raft log. The command records who proposed it and when. */
-import { emptyBytes } from "../../bytes";
-import { hardeningLevel } from "../../feature-level";
-import type { Idempotency } from "../../idempotency";
-import type { MemberId } from "../../ids";
+import { emptyBytes } from "../../base/bytes";
+import { hardeningLevel } from "../../base/feature-level";
+import type { Idempotency } from "../../base/idempotency";
+import type { MemberId } from "../../base/ids";
 import type { Identity } from "../../state/auth/auth-table";
-import type { Trace } from "../../trace";
+import type { Trace } from "../../base/trace";
 import type { Command } from "../../proto/gen/keelson/command_pb";
 import { hostOf, ipv4Of } from "./client-address";
 

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { VirtualClock } from "../../../test/sim/clock";
 import type { Raft } from "../../consensus/raft";
 import type { Entry } from "../../consensus/types";
-import { catchUpBytesPerSecond, catchUpPieceBytes } from "../../limits";
+import { catchUpBytesPerSecond, catchUpPieceBytes } from "../../base/limits";
 import { OlderEntries } from "./older-entries";
 
 const entryBytes = 16 * 1024;

@@ -5,7 +5,7 @@
  */
 import type { Raft } from "../../consensus/raft";
 import type { WantedRange } from "../../consensus/types";
-import { catchUpBytesPerSecond, catchUpPieceBytes } from "../../limits";
+import { catchUpBytesPerSecond, catchUpPieceBytes } from "../../base/limits";
 import type { DurableLog } from "../../storage/wal/types";
 import type { Clock } from "../../ports";
 

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { VirtualClock } from "../../../test/sim/clock";
-import { refuse } from "../../errors";
+import { refuse } from "../../base/errors";
 import { PeerCallError, PeerCalls } from "./peer-calls";
 import type { MemberMessage } from "./peer-message";
 

@@ -2,8 +2,8 @@
  * RPCs between members, for example to promote a learner or to read a lease's remaining TTL. If a message is lost, the
  * call times out. The caller then does not know whether the call had an effect.
  */
-import { refuse, type RefusalName, refusals, StoreError } from "../../errors";
-import { hexId, type MemberId } from "../../ids";
+import { refuse, type RefusalName, refusals, StoreError } from "../../base/errors";
+import { hexId, type MemberId } from "../../base/ids";
 import type { MemberMessage } from "./peer-message";
 import type { CancelTimer, Clock } from "../../ports";
 import { DuplicateFilter } from "./duplicate-filter";

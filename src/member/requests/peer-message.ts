@@ -3,7 +3,7 @@
  * reach the leader. Any message may be lost, repeated, delayed or out of order.
  */
 import type { Message } from "../../consensus/types";
-import type { LogIndex, MemberId, Term } from "../../ids";
+import type { LogIndex, MemberId, Term } from "../../base/ids";
 
 interface Envelope {
   readonly from: MemberId;
@@ -75,7 +75,7 @@ export type MemberMessage = Envelope &
         readonly incarnation: bigint;
         readonly id: number;
         /**
-         * With "refused", the body is the name of an error in `errors.ts`. With
+         * With "refused", the body is the name of an error in `base/errors.ts`. With
          * "failed", it is a text for the log.
          */
         readonly outcome: "ok" | "refused" | "failed";

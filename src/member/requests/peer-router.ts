@@ -1,8 +1,8 @@
 /** Routes each message from a peer to its handler: Raft, forwarded proposals, read indexes or peer calls. */
 import type { Raft } from "../../consensus/raft";
 import type { ConfirmedRead, Message } from "../../consensus/types";
-import { readsWithTermLevel } from "../../feature-level";
-import { type MemberId, noMember } from "../../ids";
+import { readsWithTermLevel } from "../../base/feature-level";
+import { type MemberId, noMember } from "../../base/ids";
 import { ReceivedProposals } from "./received-proposals";
 import { PeerCalls } from "./peer-calls";
 import type { LogClock } from "../log-clock";

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
 import type { ProposalResult, Raft } from "../../consensus/raft";
-import { refuse, StoreError } from "../../errors";
+import { refuse, StoreError } from "../../base/errors";
 import { PutRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import type { Command } from "../../proto/gen/keelson/command_pb";
 import type { ApplyResult } from "../../state/results";

@@ -5,14 +5,19 @@
  * The caller gets the result when the entry is applied. Otherwise the caller gets one of two kinds of error: the
  * proposal certainly had no effect, or its outcome is unknown.
  */
-import { ChurnMap } from "../../churn-map";
+import { ChurnMap } from "../../base/churn-map";
 import type { Raft } from "../../consensus/raft";
-import { refuse, type RefusalName } from "../../errors";
-import { type LogIndex, type MemberId, noMember, type Term } from "../../ids";
-import { appendBytesMax, forwardedBatchesMax, forwardedBytesMax, uncommittedBytesMax } from "../../limits";
+import { refuse, type RefusalName } from "../../base/errors";
+import { type LogIndex, type MemberId, noMember, type Term } from "../../base/ids";
+import {
+  appendBytesMax,
+  forwardedBatchesMax,
+  forwardedBytesMax,
+  uncommittedBytesMax,
+} from "../../base/limits";
 import type { Command, RequestId } from "../../proto/gen/keelson/command_pb";
 import type { ApplyResult } from "../../state/results";
-import type { Trace } from "../../trace";
+import type { Trace } from "../../base/trace";
 import { encodeCommand } from "./command-codec";
 
 /** A proposal that has no result yet. `submittedAtMs` is from the monotonic clock. */

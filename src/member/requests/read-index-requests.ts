@@ -1,6 +1,6 @@
 /** Answers followers' ReadIndex requests. One heartbeat round confirms these requests and the leader's own reads. */
 import type { Raft } from "../../consensus/raft";
-import type { LogIndex, MemberId } from "../../ids";
+import type { LogIndex, MemberId } from "../../base/ids";
 import type { MemberMessage } from "./peer-message";
 
 type ReadIndexRequest = Extract<MemberMessage, { kind: "read-index" }>;

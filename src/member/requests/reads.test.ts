@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { Raft } from "../../consensus/raft";
-import { refuse } from "../../errors";
+import { refuse } from "../../base/errors";
 import { type SendReadIndex, Reads } from "./reads";
 
 const noQuestion: SendReadIndex = () => {

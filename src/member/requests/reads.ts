@@ -3,8 +3,8 @@
  * leader gets the read index from Raft, a follower gets it from the leader.
  */
 import type { Raft } from "../../consensus/raft";
-import { refuse, type StoreError } from "../../errors";
-import { type LogIndex, type MemberId, noMember, type Term } from "../../ids";
+import { refuse, type StoreError } from "../../base/errors";
+import { type LogIndex, type MemberId, noMember, type Term } from "../../base/ids";
 import type { Clock } from "../../ports";
 import type { MemberCounters } from "../options";
 

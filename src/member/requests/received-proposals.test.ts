@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { Raft } from "../../consensus/raft";
-import type { MemberId } from "../../ids";
+import type { MemberId } from "../../base/ids";
 import { ReceivedProposals } from "./received-proposals";
 import type { MemberMessage } from "./peer-message";
 import type { Clock } from "../../ports";

@@ -3,8 +3,8 @@
  * which it was sent. The leader sends a refusal only if it is certain that no entry of the batch is in the log.
  */
 import type { Raft } from "../../consensus/raft";
-import { type MemberId, noMember, type Term } from "../../ids";
-import { uncommittedBytesMax } from "../../limits";
+import { type MemberId, noMember, type Term } from "../../base/ids";
+import { uncommittedBytesMax } from "../../base/limits";
 import { stampedAgain } from "./command-codec";
 import type { LogClock } from "../log-clock";
 import type { MemberMessage } from "./peer-message";

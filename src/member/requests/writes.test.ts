@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
 import { Cluster } from "../../../test/sim/cluster";
-import { refuse } from "../../errors";
-import { firstLevel, newestLevel } from "../../feature-level";
+import { refuse } from "../../base/errors";
+import { firstLevel, newestLevel } from "../../base/feature-level";
 import { PutRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import type { MemberOptions } from "../options";
 import { type Author, Envelopes } from "./envelopes";

@@ -2,11 +2,11 @@
  * Proposes writes and returns their results. A follower with a full disk cannot apply entries, so it cannot compute
  * results. Such a follower asks the leader to perform each write and to send back the result.
  */
-import { assert } from "../../assert";
-import { refuse, refuseApplied } from "../../errors";
-import { writesForOthersLevel } from "../../feature-level";
-import type { MemberId, Term } from "../../ids";
-import { committedUnappliedMax } from "../../limits";
+import { assert } from "../../base/assert";
+import { refuse, refuseApplied } from "../../base/errors";
+import { writesForOthersLevel } from "../../base/feature-level";
+import type { MemberId, Term } from "../../base/ids";
+import { committedUnappliedMax } from "../../base/limits";
 import type { Command } from "../../proto/gen/keelson/command_pb";
 import { decodeResult, encodeResult } from "../../state/result-codec";
 import type { ApplyResult } from "../../state/results";
@@ -15,7 +15,7 @@ import { decodeCommand, encodeCommand, stampedAgain } from "./command-codec";
 import type { Author, Envelopes } from "./envelopes";
 import type { LogClock } from "../log-clock";
 import { PeerCallError, type PeerCalls } from "./peer-calls";
-import type { Trace } from "../../trace";
+import type { Trace } from "../../base/trace";
 import type { Clock } from "../../ports";
 import type { Proposals } from "./proposals";
 import type { SpaceGuard } from "../space/space-guard";

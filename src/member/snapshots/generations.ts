@@ -8,8 +8,8 @@
  */
 import type { Database } from "bun:sqlite";
 import { dirname, join } from "node:path";
-import type { LogIndex } from "../../ids";
-import { sliceBudgetMs } from "../../limits";
+import type { LogIndex } from "../../base/ids";
+import { sliceBudgetMs } from "../../base/limits";
 import { LoadingState } from "../../state/generation";
 import { StateMachine } from "../../state/state-machine";
 import type { RecoveredLog } from "../../storage/wal/types";

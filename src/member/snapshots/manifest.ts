@@ -5,7 +5,7 @@
 import { fromBinary } from "@bufbuild/protobuf";
 import { Type } from "@sinclair/typebox";
 import type { Configuration, SnapshotPosition } from "../../consensus/types";
-import type { LogIndex, MemberId, Revision, Term } from "../../ids";
+import type { LogIndex, MemberId, Revision, Term } from "../../base/ids";
 import { MemberSchema } from "../../proto/gen/etcd/rpc_pb";
 import { decodeJson, encodeJson } from "../requests/peer-json";
 import type { DatabaseImage } from "../../ports";

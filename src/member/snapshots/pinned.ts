@@ -1,5 +1,5 @@
 /** Makes snapshots for clients, in etcd's format. While a snapshot is open, compaction removes no database rows. */
-import { GrpcCode, refuse, StoreError } from "../../errors";
+import { GrpcCode, refuse, StoreError } from "../../base/errors";
 import type { Clock, OnCancel } from "../../ports";
 import type { Pin } from "../../state/mvcc/pins";
 import type { StateMachine } from "../../state/state-machine";

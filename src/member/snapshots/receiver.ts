@@ -8,8 +8,8 @@
 import type { Database } from "bun:sqlite";
 import { dirname } from "node:path";
 import type { SnapshotPosition } from "../../consensus/types";
-import { hexId, type LogIndex, type MemberId } from "../../ids";
-import { diskReserveBytes, snapshotPieceBytes, snapshotSilenceMs } from "../../limits";
+import { hexId, type LogIndex, type MemberId } from "../../base/ids";
+import { diskReserveBytes, snapshotPieceBytes, snapshotSilenceMs } from "../../base/limits";
 import type { LoadingState } from "../../state/generation";
 import type { LogBatch } from "../../storage/wal/types";
 import { databasePathOf, discardGeneration, incomingPathOf, loadInSlices } from "./generations";

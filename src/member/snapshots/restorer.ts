@@ -4,7 +4,7 @@
  * a failed build is retried until it succeeds.
  */
 import { dirname } from "node:path";
-import type { LogIndex } from "../../ids";
+import type { LogIndex } from "../../base/ids";
 import type { Ports } from "../../ports";
 import type { LoadingState } from "../../state/generation";
 import type { RestoreEntry } from "../../state/graft";

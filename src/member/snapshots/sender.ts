@@ -6,14 +6,14 @@
  */
 import type { Raft } from "../../consensus/raft";
 import type { SnapshotPosition } from "../../consensus/types";
-import type { LogIndex, MemberId } from "../../ids";
+import type { LogIndex, MemberId } from "../../base/ids";
 import {
   diskReserveBytes,
   snapshotBytesPerSecond,
   snapshotPieceBytes,
   snapshotRetryMsMax,
   snapshotSilenceMs,
-} from "../../limits";
+} from "../../base/limits";
 import type { Clock, DatabaseImage, Disk } from "../../ports";
 import { configurationIn, dataName, encodeManifest, manifestName } from "./manifest";
 

@@ -11,8 +11,8 @@ import {
   sameState,
   shortLog,
 } from "../../../test/sim/lagging";
-import { refuse, type StoreError } from "../../errors";
-import { retiredStateMs, snapshotBytesPerSecond } from "../../limits";
+import { refuse, type StoreError } from "../../base/errors";
+import { retiredStateMs, snapshotBytesPerSecond } from "../../base/limits";
 import { createRequest, Reader } from "../../watch/test-support";
 
 const refused = "could not install the leader's snapshot; the leader will offer another";

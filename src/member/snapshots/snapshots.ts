@@ -1,10 +1,10 @@
 /** Sends and receives snapshots between members, and replaces this member's state with a received or restored one. */
 import { dirname, join } from "node:path";
-import { assert } from "../../assert";
+import { assert } from "../../base/assert";
 import type { Raft } from "../../consensus/raft";
 import type { SnapshotPosition } from "../../consensus/types";
-import { type LogIndex, type MemberId, noMember } from "../../ids";
-import { retiredStateMs } from "../../limits";
+import { type LogIndex, type MemberId, noMember } from "../../base/ids";
+import { retiredStateMs } from "../../base/limits";
 import type { LoadingState, RetiredState } from "../../state/generation";
 import type { RestoreEntry } from "../../state/graft";
 import type { StateMachine } from "../../state/state-machine";

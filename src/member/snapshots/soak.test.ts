@@ -9,7 +9,7 @@ import { Cluster } from "../../../test/sim/cluster";
 import { fairWeather } from "../../../test/sim/network";
 import { installed, lines, put, sameState, shortLog } from "../../../test/sim/lagging";
 import { RangeRequestSchema } from "../../proto/gen/etcd/rpc_pb";
-import { SeededRng } from "../../rng";
+import { SeededRng } from "../../base/rng";
 import { parseRecord } from "../../state/mvcc/record";
 import { createRequest, Reader } from "../../watch/test-support";
 

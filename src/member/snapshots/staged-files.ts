@@ -4,9 +4,9 @@
  * that the restore replaced.
  */
 import { join } from "node:path";
-import { emptyBytes } from "../../bytes";
-import type { MemberId } from "../../ids";
-import { diskReserveBytes, snapshotPieceBytes } from "../../limits";
+import { emptyBytes } from "../../base/bytes";
+import type { MemberId } from "../../base/ids";
+import { diskReserveBytes, snapshotPieceBytes } from "../../base/limits";
 import type { Ports } from "../../ports";
 import type { Restore } from "../../state/restores";
 import { DatabaseFullError } from "../../storage/jobs/job-thread";

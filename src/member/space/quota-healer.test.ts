@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
 import { Cluster } from "../../../test/sim/cluster";
 import { World } from "../../../test/sim/world";
-import { isRefusal } from "../../errors";
+import { isRefusal } from "../../base/errors";
 import {
   AlarmType,
   CompactionRequestSchema,

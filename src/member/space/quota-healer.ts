@@ -3,9 +3,9 @@
  * itself, because quotas and file sizes differ between members.
  */
 import { create } from "@bufbuild/protobuf";
-import { formatDurationMs } from "../../duration";
-import { isRefusal, messageOf } from "../../errors";
-import { hexId, type LogIndex, type MemberId, noMember, type Revision } from "../../ids";
+import { formatDurationMs } from "../../base/duration";
+import { isRefusal, messageOf } from "../../base/errors";
+import { hexId, type LogIndex, type MemberId, noMember, type Revision } from "../../base/ids";
 import {
   AlarmRequest_AlarmAction as AlarmAction,
   AlarmRequestSchema,

@@ -5,7 +5,7 @@
 import { expect, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
 import { Cluster } from "../../../test/sim/cluster";
-import { refuse } from "../../errors";
+import { refuse } from "../../base/errors";
 import { AlarmType, PutRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import type { Member } from "../member";
 

@@ -9,7 +9,7 @@
 import { Type } from "@sinclair/typebox";
 import { create } from "@bufbuild/protobuf";
 import type { Raft } from "../../consensus/raft";
-import { hexId, type MemberId, noMember } from "../../ids";
+import { hexId, type MemberId, noMember } from "../../base/ids";
 import { type AlarmMember, AlarmMemberSchema, AlarmType } from "../../proto/gen/etcd/rpc_pb";
 import type { LeaderTransfer } from "../membership/leader-transfer";
 import type { PeerCalls } from "../requests/peer-calls";

@@ -1,7 +1,7 @@
 /** Checks before a write is proposed whether the quota and the disks have space for it. */
-import { refuse } from "../../errors";
-import type { MemberId } from "../../ids";
-import { diskReserveBytes } from "../../limits";
+import { refuse } from "../../base/errors";
+import type { MemberId } from "../../base/ids";
+import { diskReserveBytes } from "../../base/limits";
 import { AlarmType } from "../../proto/gen/etcd/rpc_pb";
 import type { Command } from "../../proto/gen/keelson/command_pb";
 import type { StateMachine } from "../../state/state-machine";

@@ -7,7 +7,7 @@ import {
   ScalarType,
   toBinary,
 } from "@bufbuild/protobuf";
-import { SeededRng } from "../../rng";
+import { SeededRng } from "../../base/rng";
 import {
   file_etcd_rpc,
   PutRequestSchema,

@@ -3,7 +3,7 @@
  * for each message, which takes several times as long.
  */
 import type { DescMessage, Message, MessageShape } from "@bufbuild/protobuf";
-import { emptyBytes } from "../../bytes";
+import { emptyBytes } from "../../base/bytes";
 import { compile, type Field, fieldsOf, leaveToLibrary } from "./fields";
 import { Reader } from "./reader";
 

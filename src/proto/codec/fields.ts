@@ -1,6 +1,6 @@
 /** What the compiled decoders and encoders know about the fields of a schema. */
 import { type DescField, type DescMessage, ScalarType } from "@bufbuild/protobuf";
-import { emptyBytes } from "../../bytes";
+import { emptyBytes } from "../../base/bytes";
 
 /** Compiled codecs throw this to fall back to the protobuf library. It is created once, so a throw costs little. */
 export const unusual = new Error("left to the protobuf library");

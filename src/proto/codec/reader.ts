@@ -2,7 +2,7 @@
  * Reads protobuf values for the compiled decoders. On malformed or rare input it throws the error `unusual`, so that
  * the protobuf library decodes the message instead.
  */
-import { emptyBytes } from "../../bytes";
+import { emptyBytes } from "../../base/bytes";
 import { unusual } from "./fields";
 
 const utf8 = new TextDecoder("utf-8", { fatal: true });

@@ -1,6 +1,6 @@
 /** The operation that reports client activity, as shown by `keelson top` and the console's Activity page. */
 import { type Static, Type } from "@sinclair/typebox";
-import { fromBinaryString } from "../../bytes";
+import { fromBinaryString } from "../../base/bytes";
 import type { ActivityRow, ActivityView } from "../../service/status/activity/activity";
 import { errorCauses } from "../../service/status/activity/error-causes";
 import type { Subject } from "../../service/status/activity/report";

@@ -3,7 +3,7 @@ import type { Call } from "../../api/call";
 import { rulesOf } from "../../api/methods";
 import { create } from "@bufbuild/protobuf";
 import { Type } from "@sinclair/typebox";
-import { afterEffect, refuse } from "../../errors";
+import { afterEffect, refuse } from "../../base/errors";
 import {
   Maintenance,
   Cluster,
@@ -18,9 +18,9 @@ import {
   MemberUpdateRequestSchema,
 } from "../../proto/gen/etcd/rpc_pb";
 import type { PlannedChange } from "../../service/status/overview";
-import { keelsonVersion } from "../../version";
+import { keelsonVersion } from "../../base/version";
 import { type Answer, json } from "../../transport/http/answer";
-import { hex16 } from "../../ids";
+import { hex16 } from "../../base/ids";
 import { operation, type Operation } from "../operation";
 import { choice, flag, idOf } from "../parameters";
 import { Decimal, HexId, named } from "../schemas";

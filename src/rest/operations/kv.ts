@@ -2,7 +2,7 @@
 import { rulesOf } from "../../api/methods";
 import { create } from "@bufbuild/protobuf";
 import { Type } from "@sinclair/typebox";
-import { hex16 } from "../../ids";
+import { hex16 } from "../../base/ids";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
 import {
   Compare_CompareResult as Result,

@@ -2,8 +2,8 @@
 import { rulesOf } from "../../api/methods";
 import { create } from "@bufbuild/protobuf";
 import { Type } from "@sinclair/typebox";
-import { prefixRangeEnd } from "../../bytes";
-import { afterEffect, GrpcCode, refuse, StoreError } from "../../errors";
+import { prefixRangeEnd } from "../../base/bytes";
+import { afterEffect, GrpcCode, refuse, StoreError } from "../../base/errors";
 import { Lock, LockRequestSchema } from "../../proto/gen/etcd/lock_pb";
 import {
   DeleteRangeRequestSchema,
@@ -23,7 +23,7 @@ import { type Call, decodeAnswer } from "../../api/call";
 import { json, jsonHeaders, jsonText } from "../../transport/http/answer";
 import { byteField } from "../../transport/http/byte-fields";
 import { pacer } from "../../api/pacer";
-import { hex16, int64Max } from "../../ids";
+import { hex16, int64Max } from "../../base/ids";
 import { operation, type Operation, type RestRequest } from "../operation";
 import { flag, idOf, integer } from "../parameters";
 import { basePath } from "../../api/paths";

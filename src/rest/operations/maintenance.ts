@@ -8,7 +8,7 @@ import {
   Maintenance,
   MemberListRequestSchema,
 } from "../../proto/gen/etcd/rpc_pb";
-import { int64Max } from "../../ids";
+import { int64Max } from "../../base/ids";
 import type { JobView } from "../../service/jobs";
 import type { SnapshotInfo } from "../../service/snapshots";
 import { type Answer, json, jsonBody, jsonHeaders } from "../../transport/http/answer";

@@ -1,6 +1,6 @@
 /** Operations on protected prefixes, in which range deletes need a confirmation. */
 import { Type } from "@sinclair/typebox";
-import { fromBinaryString } from "../../bytes";
+import { fromBinaryString } from "../../base/bytes";
 import { confirmationOf } from "../../service/protection";
 import { json } from "../../transport/http/answer";
 import { byteField } from "../../transport/http/byte-fields";

@@ -2,7 +2,7 @@
 import { Type } from "@sinclair/typebox";
 import { rulesOf } from "../../api/methods";
 import { basePath } from "../../api/paths";
-import { emptyBytes, fromBinaryString, toBinaryString } from "../../bytes";
+import { emptyBytes, fromBinaryString, toBinaryString } from "../../base/bytes";
 import { Maintenance } from "../../proto/gen/etcd/rpc_pb";
 import type { Preview } from "../../service/restore/previews";
 import type { DoneRestore } from "../../service/restore/restores";

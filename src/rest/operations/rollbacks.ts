@@ -2,7 +2,7 @@
 import { create } from "@bufbuild/protobuf";
 import { Type } from "@sinclair/typebox";
 import { rulesOf } from "../../api/methods";
-import { fromBinaryString } from "../../bytes";
+import { fromBinaryString } from "../../base/bytes";
 import { KV, PutRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import { rollbackSecondsDefault } from "../../service/rollbacks";
 import { json } from "../../transport/http/answer";

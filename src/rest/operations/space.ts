@@ -1,6 +1,6 @@
 /** Operations that report the database's space usage. */
 import { Type } from "@sinclair/typebox";
-import { emptyBytes, fromBinaryString, toBinaryString } from "../../bytes";
+import { emptyBytes, fromBinaryString, toBinaryString } from "../../base/bytes";
 import type { Group, RankedKey } from "../../service/space";
 import { fullIn } from "../../service/status/growth";
 import { json } from "../../transport/http/answer";

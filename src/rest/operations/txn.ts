@@ -18,8 +18,8 @@ import {
   TxnRequestSchema,
   type TxnResponse,
 } from "../../proto/gen/etcd/rpc_pb";
-import { refuse } from "../../errors";
-import { int64Max } from "../../ids";
+import { refuse } from "../../base/errors";
+import { int64Max } from "../../base/ids";
 import { isLargeTxn, sizeOf } from "../../service/encode-txn";
 import type { LargeResponses } from "../../service/large-responses";
 import { type Answer, json, jsonHeaders, jsonText } from "../../transport/http/answer";

@@ -19,8 +19,8 @@ import {
   type WatchResponse,
   WatchResponseSchema,
 } from "../../proto/gen/etcd/rpc_pb";
-import { isRefusal, type RefusalName, refusals, refuse } from "../../errors";
-import { int64Max } from "../../ids";
+import { isRefusal, type RefusalName, refusals, refuse } from "../../base/errors";
+import { int64Max } from "../../base/ids";
 import { type Answer, type BodyWriter, jsonText } from "../../transport/http/answer";
 import { keyValueJson, metadataJson } from "../../transport/http/key-json";
 import { byteField } from "../../transport/http/byte-fields";

@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
 import { VirtualClock } from "../../../test/sim/clock";
 import { nobody } from "../../api/caller";
-import { refuse } from "../../errors";
-import { silentLogger } from "../../log";
+import { refuse } from "../../base/errors";
+import { silentLogger } from "../../base/log";
 import { AuditLog } from "./audit-log";
 import type { AuditEntry } from "./entry";
 

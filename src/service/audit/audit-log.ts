@@ -6,10 +6,10 @@
 import type { Audit, AuditEvent } from "../../api/audit";
 import { isDenial } from "../../api/audit";
 import type { Call } from "../../api/call";
-import { messageOf } from "../../errors";
-import type { Logger, LogOutput } from "../../log";
+import { messageOf } from "../../base/errors";
+import type { Logger, LogOutput } from "../../base/log";
 import type { Clock } from "../../ports";
-import { printableJson } from "../../printable-json";
+import { printableJson } from "../../base/printable-json";
 import { hostOf } from "../login-throttle";
 import { Allowance } from "./allowance";
 import type { AuditEntry } from "./entry";

@@ -1,10 +1,10 @@
 /** Reads the newest entries of the audit logs of all members, for the console. */
 import { Type } from "@sinclair/typebox";
 import type { Call } from "../../api/call";
-import { hex16 } from "../../ids";
+import { hex16 } from "../../base/ids";
 import type { Member } from "../../member/member";
 import { decodeJson, encodeJson } from "../../member/requests/peer-json";
-import { readTail } from "../../outside-files";
+import { readTail } from "../../base/outside-files";
 import { checkRoot } from "../permissions";
 import { type AuditLog, NewestEntries } from "./audit-log";
 import { type AuditEntry, auditEntryShape } from "./entry";

@@ -3,7 +3,7 @@ import type { DescMessage, Message } from "@bufbuild/protobuf";
 import { type Audit, type AuditEvent, isDenial } from "../../api/audit";
 import type { Call } from "../../api/call";
 import type { BoundMethod, BoundMethods, Method } from "../../api/methods";
-import { hexId } from "../../ids";
+import { hexId } from "../../base/ids";
 import { type AlarmRequest, AlarmRequest_AlarmAction } from "../../proto/gen/etcd/rpc_pb";
 
 /** Root-only RPCs that are not audited here. MoveIn audits itself. The others change nothing and reveal no keys. */

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { ownCall } from "../../api/plain-call";
 import type { RestorePoint } from "../../backup/restore-plan";
 import { TestCluster } from "../../backup/test-support";
-import { noMember } from "../../ids";
+import { noMember } from "../../base/ids";
 import { encodeJson } from "../../member/requests/peer-json";
 import { backupProgressKind } from "../../state/record-table";
 import { Backups } from "./backups";

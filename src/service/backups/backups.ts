@@ -16,10 +16,10 @@ import {
 import { endOf, pointText, type RestorePlan, type RestorePoint } from "../../backup/restore-plan";
 import { BadSchedule, checkSchedule, type ScheduleInput } from "../../backup/schedule";
 import type { Verification } from "../../backup/verify";
-import { GrpcCode, isRefusal, messageOf, refuse, StoreError } from "../../errors";
-import { hex16 } from "../../ids";
+import { GrpcCode, isRefusal, messageOf, refuse, StoreError } from "../../base/errors";
+import { hex16 } from "../../base/ids";
 import { systemRng } from "../../member/system";
-import type { ServerOptions } from "../../server-options";
+import type { ServerOptions } from "../../config/server-options";
 import type { BackupSchedule } from "../../backup/options";
 import { backupProgressKind } from "../../state/record-table";
 import type { JobContext } from "../jobs";

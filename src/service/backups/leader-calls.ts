@@ -1,7 +1,7 @@
 /** Peer calls to the leader about backups. Only the leader takes backups and archives the log. */
 import { type Static, Type } from "@sinclair/typebox";
-import { refuse } from "../../errors";
-import { noMember } from "../../ids";
+import { refuse } from "../../base/errors";
+import { noMember } from "../../base/ids";
 import type { Member } from "../../member/member";
 import { decodeJson, encodeJson, oneOf } from "../../member/requests/peer-json";
 import { answerOf } from "../status/other-member";

@@ -2,7 +2,7 @@
 import { readdir, readFile, stat } from "node:fs/promises";
 import { join } from "node:path";
 import type { Origin } from "../../backup/leader";
-import { hexId } from "../../ids";
+import { hexId } from "../../base/ids";
 import { forcedFileName } from "../../member/data-directory";
 import type { Member } from "../../member/member";
 import { lockFileName } from "../../storage/lock";

@@ -1,9 +1,9 @@
 /** Copies keys from a snapshot into the running store. Uses ordinary transactions, with the caller's permissions. */
 import { create, fromBinary, type MessageInitShape } from "@bufbuild/protobuf";
 import { decodeAnswer } from "../../api/call";
-import { fromBinaryString } from "../../bytes";
-import { refuse } from "../../errors";
-import type { LeaseId, Revision } from "../../ids";
+import { fromBinaryString } from "../../base/bytes";
+import { refuse } from "../../base/errors";
+import type { LeaseId, Revision } from "../../base/ids";
 import { KeyValueSchema } from "../../proto/gen/etcd/kv_pb";
 import {
   Compare_CompareTarget as Target,

@@ -2,8 +2,8 @@
 import { copyFile, link, mkdir, open, rename } from "node:fs/promises";
 import type { Call } from "../../api/call";
 import { ownCall } from "../../api/plain-call";
-import { GrpcCode, messageOf, refuse, StoreError } from "../../errors";
-import { hex16, type MemberId, type Revision } from "../../ids";
+import { GrpcCode, messageOf, refuse, StoreError } from "../../base/errors";
+import { hex16, type MemberId, type Revision } from "../../base/ids";
 import type { Member } from "../../member/member";
 import { type Restore, restoreKind, storedRestore, storedRestores } from "../../state/restores";
 import { systemDisk } from "../../storage/disk";

@@ -1,7 +1,7 @@
 /** The peer call that asks a member for its progress in a restore. */
 import { type Static, Type } from "@sinclair/typebox";
-import { messageOf } from "../../errors";
-import type { MemberId } from "../../ids";
+import { messageOf } from "../../base/errors";
+import type { MemberId } from "../../base/ids";
 import type { Member } from "../../member/member";
 import { decodeJson, encodeJson } from "../../member/requests/peer-json";
 import { storedRestore } from "../../state/restores";

@@ -5,7 +5,7 @@
 import { Type } from "@sinclair/typebox";
 import type { Call } from "../../api/call";
 import type { BackupProblem } from "../../backup/health";
-import { hex16, type MemberId } from "../../ids";
+import { hex16, type MemberId } from "../../base/ids";
 import { RightsService } from "../rights";
 import type { Member } from "../../member/member";
 import { decodeJson, encodeJson } from "../../member/requests/peer-json";

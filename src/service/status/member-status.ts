@@ -1,10 +1,10 @@
 /** The status that a member reports about itself, for the console and the API. */
 import { type Static, Type } from "@sinclair/typebox";
 import { createHash } from "node:crypto";
-import { hex16, type MemberId } from "../../ids";
+import { hex16, type MemberId } from "../../base/ids";
 import type { Member } from "../../member/member";
 import { AlarmType } from "../../proto/gen/etcd/rpc_pb";
-import { etcdLevel, keelsonVersion } from "../../version";
+import { etcdLevel, keelsonVersion } from "../../base/version";
 import { CommitTimes } from "./commit-times";
 import { type Growth, growthOf } from "./growth";
 import { oneOf } from "../../member/requests/peer-json";

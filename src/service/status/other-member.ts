@@ -1,5 +1,5 @@
 /** Turns a failed call to another member into an error for the client. */
-import { GrpcCode, StoreError } from "../../errors";
+import { GrpcCode, StoreError } from "../../base/errors";
 import { PeerCallError } from "../../member/requests/peer-calls";
 
 /** Awaits a call to another member. Converts a `PeerCallError` into the client error Unavailable. */

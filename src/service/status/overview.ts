@@ -3,8 +3,8 @@
  * and whether all members have the same data.
  */
 import type { Call } from "../../api/call";
-import { messageOf, type RefusalName, refusals, refuse } from "../../errors";
-import { hex16, hexId, type MemberId, noMember } from "../../ids";
+import { messageOf, type RefusalName, refusals, refuse } from "../../base/errors";
+import { hex16, hexId, type MemberId, noMember } from "../../base/ids";
 import { HashAnswerShape, hashMethod } from "../../member/consistency";
 import type { Member } from "../../member/member";
 import { refusalByLeader } from "../../member/membership/membership";

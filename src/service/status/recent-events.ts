@@ -5,7 +5,7 @@
 
 import { type Static, Type } from "@sinclair/typebox";
 import { oneOf } from "../../member/requests/peer-json";
-import { isFreezeAlarm } from "../../migration-freeze";
+import { isFreezeAlarm } from "../../base/migration-freeze";
 import { marks } from "./series";
 
 export const ClusterEventShape = Type.Object({

@@ -1,10 +1,10 @@
 /** The last lines of each member's log, for its page in the console. */
 import { type Static, Type } from "@sinclair/typebox";
 import type { Call } from "../../api/call";
-import { emptyBytes } from "../../bytes";
-import { messageOf } from "../../errors";
-import type { MemberId } from "../../ids";
-import type { LogFields, Logger } from "../../log";
+import { emptyBytes } from "../../base/bytes";
+import { messageOf } from "../../base/errors";
+import type { MemberId } from "../../base/ids";
+import type { LogFields, Logger } from "../../base/log";
 import type { Member } from "../../member/member";
 import { decodeJson, encodeJson, oneOf } from "../../member/requests/peer-json";
 import { checkRoot } from "../permissions";

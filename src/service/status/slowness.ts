@@ -1,6 +1,6 @@
 /** Pure functions that decide from a member's metrics whether it is slow, and why. */
 import { type Static, Type } from "@sinclair/typebox";
-import { fromBinaryString } from "../../bytes";
+import { fromBinaryString } from "../../base/bytes";
 import { type Row, RowShape } from "./activity/report";
 import type { Sight } from "./activity/sight";
 

@@ -3,7 +3,7 @@
  * and the other arguments. A report that is older than three seconds counts as missing.
  */
 import { type BackupProblem, backupProblemTexts } from "../../backup/health";
-import { isFreezeAlarm } from "../../migration-freeze";
+import { isFreezeAlarm } from "../../base/migration-freeze";
 import { fullSight, type Sight } from "./activity/sight";
 import { blockedWrites, stallOf } from "./blocked-writes";
 import { failingRequests } from "./failing-requests";

@@ -3,9 +3,9 @@
  * they need no SQLite tables of their own.
  */
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
-import { compareBytes } from "../../bytes";
-import type { RefusalName } from "../../errors";
-import { firstLevel, hardeningLevel } from "../../feature-level";
+import { compareBytes } from "../../base/bytes";
+import type { RefusalName } from "../../base/errors";
+import { firstLevel, hardeningLevel } from "../../base/feature-level";
 import {
   type Permission,
   Permission_Type as Type,

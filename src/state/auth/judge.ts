@@ -1,9 +1,9 @@
 /** Permission checks for operations. They run at apply time, so every member reaches the same decision. */
-import type { RefusalName } from "../../errors";
-import { hardeningLevel } from "../../feature-level";
+import type { RefusalName } from "../../base/errors";
+import { hardeningLevel } from "../../base/feature-level";
 import type { PutRequest, RequestOp, TxnRequest } from "../../proto/gen/etcd/rpc_pb";
 import type { Command } from "../../proto/gen/keelson/command_pb";
-import type { LeaseId } from "../../ids";
+import type { LeaseId } from "../../base/ids";
 import type { LeaseTable } from "../lease/lease-table";
 import { keyRange } from "../mvcc/key-range";
 import type { Rollbacks } from "../rollbacks";

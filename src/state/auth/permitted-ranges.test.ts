@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { emptyBytes } from "../../bytes";
+import { emptyBytes } from "../../base/bytes";
 import { keyRange } from "../mvcc/key-range";
 import { isPermissionRange } from "./auth-table";
 import { PermittedRanges } from "./permitted-ranges";

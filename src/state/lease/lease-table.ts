@@ -3,11 +3,11 @@
  * expired.
  */
 import type { Statement } from "bun:sqlite";
-import type { LeaseId } from "../../ids";
+import type { LeaseId } from "../../base/ids";
 import { DamagedStateError } from "../damage";
 import { encodeInt64 } from "../mvcc/record";
 import type { Journal } from "../position";
-import { type RowSum, rowChecksum } from "../../row-sum";
+import { type RowSum, rowChecksum } from "../../base/row-sum";
 
 /** A lease as callers see it. */
 export interface LeaseInfo {

@@ -1,10 +1,10 @@
 /** Types that describe what a revision changed. They are the source of watch events. */
-import type { Revision } from "../../ids";
+import type { Revision } from "../../base/ids";
 
 /** One change of one key. Changes of a revision are ordered by `sub`. */
 export interface Change {
   readonly type: "put" | "delete";
-  /** The key as a binary string (`bytes.ts`). */
+  /** The key as a binary string (`base/bytes.ts`). */
   readonly key: string;
   readonly revision: Revision;
   readonly sub: number;

@@ -2,9 +2,9 @@
  * etcd's HashKV: a CRC-32C over the stored key versions. Members with the same history compute the same hash, no matter
  * how far physical compaction has progressed on each.
  */
-import { emptyBytes } from "../../bytes";
-import { crc32c, joinCrc32c } from "../../checksum";
-import type { Revision } from "../../ids";
+import { emptyBytes } from "../../base/bytes";
+import { crc32c, joinCrc32c } from "../../base/checksum";
+import type { Revision } from "../../base/ids";
 import { parseRecord, RecordFields } from "./record";
 import { type CompactionTrail, RevisionHash } from "./revision-hash";
 import type { MvccStore } from "./store";

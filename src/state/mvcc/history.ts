@@ -1,6 +1,6 @@
 /** Reads old revisions for watchers, by scanning the `revisions` table in write order. */
-import { refuse } from "../../errors";
-import type { Revision } from "../../ids";
+import { refuse } from "../../base/errors";
+import type { Revision } from "../../base/ids";
 import type { Change, RevisionChanges } from "./changes";
 import { parseRecord, RecordFields } from "./record";
 import type { RevisionRow } from "./revision-rows";

@@ -1,5 +1,5 @@
 /** What the key index stores about one key: which database row holds each of its versions. */
-import type { Revision } from "../../ids";
+import type { Revision } from "../../base/ids";
 import type { Lease } from "../lease/lease-table";
 
 /** Indexes into the array `KeyEntry.#older`. */

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { SeededRng } from "../../rng";
+import { SeededRng } from "../../base/rng";
 import { KeyEntry } from "./key-entry";
 import { KeyIndex } from "./key-index";
 

@@ -1,5 +1,5 @@
 /** Converts `key` and `range_end` of requests to ranges of keys (E8). */
-import { toBinaryString } from "../../bytes";
+import { toBinaryString } from "../../base/bytes";
 
 export interface KeyRange {
   readonly low: string;

@@ -2,8 +2,8 @@
  * Lists keys without their values, in slices at a pinned revision. Without a delimiter, it lists all keys under a
  * prefix in order. With a delimiter, it lists one level, like `ls`: subfolders appear, but not the keys in them.
  */
-import { fromBinaryString } from "../../bytes";
-import type { Revision } from "../../ids";
+import { fromBinaryString } from "../../base/bytes";
+import type { Revision } from "../../base/ids";
 import type { KeyEntry } from "./key-entry";
 import { encodeRecord, parseRecord } from "./record";
 import type { MvccStore } from "./store";

@@ -1,5 +1,5 @@
 /** Revisions that readers still need. */
-import type { Revision } from "../../ids";
+import type { Revision } from "../../base/ids";
 
 /** Until it is released, a pin keeps physical compaction from removing the rows visible at `revision`. */
 export interface Pin {

@@ -1,7 +1,7 @@
 /** Executes range requests with all their options, either in one step or in slices at a pinned revision (E8). */
-import { emptyBytes, fromBinaryString } from "../../bytes";
-import { refuse } from "../../errors";
-import type { Revision } from "../../ids";
+import { emptyBytes, fromBinaryString } from "../../base/bytes";
+import { refuse } from "../../base/errors";
+import type { Revision } from "../../base/ids";
 import {
   type RangeRequest,
   RangeRequest_SortOrder as Order,

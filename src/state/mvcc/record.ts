@@ -3,8 +3,8 @@
  * zero fields are left out. The code is hand-written for speed: every put encodes a record, and every start decodes
  * all records.
  */
-import { assert } from "../../assert";
-import { emptyBytes } from "../../bytes";
+import { assert } from "../../base/assert";
+import { emptyBytes } from "../../base/bytes";
 import { varintSize, writeVarint } from "../../proto/wire";
 
 const keyTag = 0x0a;

@@ -1,6 +1,6 @@
 /** Computes etcd's HashKV. Key versions are hashed in revision order, in etcd's storage format. */
-import { crc32c } from "../../checksum";
-import type { Revision } from "../../ids";
+import { crc32c } from "../../base/checksum";
+import type { Revision } from "../../base/ids";
 import { storedTombstone } from "./record";
 
 export class RevisionHash {

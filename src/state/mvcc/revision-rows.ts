@@ -1,12 +1,12 @@
 /** Accesses the `revisions` table. Its rows are appended, read by sequence number, and removed by compaction. */
 import type { Statement } from "bun:sqlite";
-import type { Revision } from "../../ids";
-import { emptyBytes } from "../../bytes";
-import { open, plainKeyId, seal, sealOverheadBytes } from "../../seal";
+import type { Revision } from "../../base/ids";
+import { emptyBytes } from "../../base/bytes";
+import { open, plainKeyId, seal, sealOverheadBytes } from "../../base/seal";
 import { DamagedStateError, isDamage } from "../damage";
 import type { RowValues } from "../kept-writes";
 import type { Journal } from "../position";
-import { rowChecksum } from "../../row-sum";
+import { rowChecksum } from "../../base/row-sum";
 import { RecordCache } from "./record-cache";
 
 /** One stored version of a key. For a tombstone, `record` contains only the key and the mod revision. */

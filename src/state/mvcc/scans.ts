@@ -2,7 +2,7 @@
  * Scans of a key range that run in steps. A scan searches keys, compares two revisions, or lists the events between two
  * revisions. Between steps it remembers only keys and revisions, so it need not block compaction.
  */
-import type { Revision } from "../../ids";
+import type { Revision } from "../../base/ids";
 import type { KeyEntry } from "./key-entry";
 import { type ListedKey, listedKey } from "./listing";
 import { parseRecord, recordValue } from "./record";

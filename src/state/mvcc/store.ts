@@ -1,13 +1,13 @@
 /**
  * The multi-version store: an index in memory, rows in SQLite, and the one revision that is being written.
  */
-import { assert } from "../../assert";
-import { fromBinaryString } from "../../bytes";
-import type { Revision } from "../../ids";
+import { assert } from "../../base/assert";
+import { fromBinaryString } from "../../base/bytes";
+import type { Revision } from "../../base/ids";
 import { DamagedStateError } from "../damage";
 import type { Lease, LeaseTable } from "../lease/lease-table";
 import type { Journal } from "../position";
-import type { RowSum } from "../../row-sum";
+import type { RowSum } from "../../base/row-sum";
 import type { Change, RevisionChanges } from "./changes";
 import { KeyEntry } from "./key-entry";
 import { KeyIndex } from "./key-index";

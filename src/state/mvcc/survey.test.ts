@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { openStateDatabase } from "../../storage/sqlite";
 import { StateMachine } from "../state-machine";
-import { SeededRng } from "../../rng";
+import { SeededRng } from "../../base/rng";
 import { compactFully, put, rangeOf, remove, reopened } from "../testing";
 import { type Findings, Survey, type SurveyQuery } from "./survey";
 

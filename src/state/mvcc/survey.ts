@@ -4,7 +4,7 @@
  *
  * The index stores only the total size of a key's older versions, so each version is assumed to have the average size.
  */
-import type { Revision } from "../../ids";
+import type { Revision } from "../../base/ids";
 import type { KeyEntry } from "./key-entry";
 import type { KeyIndex } from "./key-index";
 import { prefixEndOf } from "./listing";

@@ -3,7 +3,7 @@
  * deletes the older versions of the same key. So its cost depends on the number of writes since the last compaction,
  * not on the number of keys.
  */
-import type { Revision } from "../../ids";
+import type { Revision } from "../../base/ids";
 import { DamagedStateError } from "../damage";
 import type { Moments } from "../moments";
 import type { Writers } from "../writers";

@@ -1,5 +1,5 @@
 /** Old versions of one key. */
-import type { Revision } from "../../ids";
+import type { Revision } from "../../base/ids";
 import type { MvccStore } from "./store";
 
 export interface KeyVersions {

@@ -12,8 +12,8 @@ import {
   writeFileSync,
 } from "node:fs";
 import { dirname } from "node:path";
-import { assert } from "../../assert";
-import { crc32c } from "../../checksum";
+import { assert } from "../../base/assert";
+import { crc32c } from "../../base/checksum";
 import { systemDisk } from "../disk";
 import { libc } from "../libc";
 import { type BoltEntry, BoltReader } from "./bolt-reader";

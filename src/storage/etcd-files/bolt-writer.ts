@@ -4,7 +4,7 @@
  *
  *     metas, freelist │ leaves, their branch │ leaves, their branch │ upper branches │ … next bucket … │ root
  */
-import { assert } from "../../assert";
+import { assert } from "../../base/assert";
 import {
   boltMagic,
   boltVersion,

@@ -1,7 +1,7 @@
 /** Decodes the buckets of etcd's bbolt database. Their layout is the same in etcd 3.4 to 3.7. */
 import { type DescMessage, fromBinary, type MessageShape } from "@bufbuild/protobuf";
-import { messageOf } from "../../errors";
-import type { LogIndex, MemberId, Revision } from "../../ids";
+import { messageOf } from "../../base/errors";
+import type { LogIndex, MemberId, Revision } from "../../base/ids";
 import { RoleSchema, UserSchema } from "../../proto/gen/etcd/auth_pb";
 import { type StoredLease, StoredLeaseSchema } from "../../proto/gen/etcd/files_pb";
 import { type AlarmMember, AlarmMemberSchema } from "../../proto/gen/etcd/rpc_pb";

@@ -3,8 +3,8 @@ import type { Database } from "bun:sqlite";
 import { closeSync, fsyncSync, ftruncateSync, openSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { create, type DescMessage, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
-import { crc32c } from "../../checksum";
-import { type ClusterId, hex16, hexId, type MemberId, type Term } from "../../ids";
+import { crc32c } from "../../base/checksum";
+import { type ClusterId, hex16, hexId, type MemberId, type Term } from "../../base/ids";
 import {
   LogEntrySchema,
   LogOwnerSchema,

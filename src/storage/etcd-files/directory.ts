@@ -2,8 +2,8 @@
 import { closeSync, existsSync, openSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fromBinary } from "@bufbuild/protobuf";
-import { crc32c } from "../../checksum";
-import { hex16, hexId, type LogIndex, type MemberId } from "../../ids";
+import { crc32c } from "../../base/checksum";
+import { hex16, hexId, type LogIndex, type MemberId } from "../../base/ids";
 import {
   MembershipChange_Type as ChangeType,
   MembershipChangeSchema,

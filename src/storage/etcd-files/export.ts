@@ -1,10 +1,10 @@
 /** Exports a state database as an etcd bbolt file. The member may keep writing to the database during the export. */
 import type { Database } from "bun:sqlite";
 import { fromBinary } from "@bufbuild/protobuf";
-import { emptyBytes } from "../../bytes";
-import type { Revision } from "../../ids";
+import { emptyBytes } from "../../base/bytes";
+import type { Revision } from "../../base/ids";
 import { type AlarmMember, AlarmMemberSchema, MemberSchema } from "../../proto/gen/etcd/rpc_pb";
-import { rowChecksum } from "../../row-sum";
+import { rowChecksum } from "../../base/row-sum";
 import { DamagedStateError } from "../../state/damage";
 import { bumpsOf, bumpsSetting } from "../../state/mvcc/bumps";
 import { encodeInt64 } from "../../state/mvcc/record";

@@ -1,6 +1,6 @@
 /** Summarizes a database in etcd's format, or imports it into a state database. Either takes one sequential pass. */
 import type { Database } from "bun:sqlite";
-import type { Revision } from "../../ids";
+import type { Revision } from "../../base/ids";
 import { Generation } from "../../state/generation";
 import { bumpsSetting } from "../../state/mvcc/bumps";
 import { parseRecord } from "../../state/mvcc/record";

@@ -3,9 +3,9 @@
  * the caller keeps compaction from removing any.
  */
 import type { Statement } from "bun:sqlite";
-import type { Revision } from "../../ids";
-import { rowChecksum } from "../../row-sum";
-import { open, plainKeyId, sealOverheadBytes } from "../../seal";
+import type { Revision } from "../../base/ids";
+import { rowChecksum } from "../../base/row-sum";
+import { open, plainKeyId, sealOverheadBytes } from "../../base/seal";
 import { DamagedStateError } from "../../state/damage";
 import type { RowValues } from "../../state/kept-writes";
 import { parseRecord, RecordFields } from "../../state/mvcc/record";

@@ -2,8 +2,8 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fromBinary } from "@bufbuild/protobuf";
-import { crc32c } from "../../checksum";
-import type { LogIndex } from "../../ids";
+import { crc32c } from "../../base/checksum";
+import type { LogIndex } from "../../base/ids";
 import { type LogRecord, LogRecordSchema } from "../../proto/gen/etcd/files_pb";
 import { BadSnapshot } from "../bad-snapshot";
 import { systemDisk } from "../disk";

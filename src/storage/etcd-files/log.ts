@@ -1,6 +1,6 @@
 /** Reads etcd's WAL: member and cluster id, membership changes, and the entries not yet applied to the database. */
 import { fromBinary } from "@bufbuild/protobuf";
-import type { ClusterId, LogIndex, MemberId, Term } from "../../ids";
+import type { ClusterId, LogIndex, MemberId, Term } from "../../base/ids";
 import {
   LogEntrySchema,
   LogOwnerSchema,

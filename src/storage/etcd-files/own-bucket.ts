@@ -7,7 +7,7 @@
  *     settings/N   [[name, value]], without users and roles
  *     times/N      [[revision, timeMs]], each as the difference from the one before
  */
-import type { LogIndex, Revision, Term } from "../../ids";
+import type { LogIndex, Revision, Term } from "../../base/ids";
 import type { Journal } from "../../state/position";
 import type { SettingsTable } from "../../state/settings-table";
 import { TimeMarks } from "../../state/time-marks";

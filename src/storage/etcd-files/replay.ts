@@ -5,8 +5,8 @@
  */
 import { create, fromBinary, type MessageInitShape } from "@bufbuild/protobuf";
 import { BinaryReader } from "@bufbuild/protobuf/wire";
-import { usersLevel } from "../../feature-level";
-import type { LeaseId } from "../../ids";
+import { usersLevel } from "../../base/feature-level";
+import type { LeaseId } from "../../base/ids";
 import { type LoggedRequest, LoggedRequestSchema } from "../../proto/gen/etcd/files_pb";
 import {
   AlarmRequest_AlarmAction as AlarmAction,

@@ -4,8 +4,8 @@
  * Keys are passed as binary strings.
  */
 import { Database } from "bun:sqlite";
-import { fromBinaryString, toBinaryString } from "../../bytes";
-import type { Revision } from "../../ids";
+import { fromBinaryString, toBinaryString } from "../../base/bytes";
+import type { Revision } from "../../base/ids";
 import type { ReportProgress } from "../../ports";
 import type { KeyRange } from "../../state/mvcc/key-range";
 import { prefixEndOf } from "../../state/mvcc/listing";

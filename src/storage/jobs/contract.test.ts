@@ -11,7 +11,7 @@ import { SimulatedDatabases } from "../../../test/sim/databases";
 import { SimulatedDisk } from "../../../test/sim/disk";
 import type { DatabaseImage, DatabaseJobs, Disk } from "../../ports";
 import { CommandSchema } from "../../proto/gen/keelson/command_pb";
-import { SeededRng } from "../../rng";
+import { SeededRng } from "../../base/rng";
 import { StateMachine } from "../../state/state-machine";
 import { systemDisk } from "../disk";
 import { openStateDatabase } from "../sqlite";

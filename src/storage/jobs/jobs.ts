@@ -5,8 +5,8 @@
 import type { Database } from "bun:sqlite";
 import { closeSync, statSync } from "node:fs";
 import { dirname } from "node:path";
-import type { LogIndex } from "../../ids";
-import { diskReserveBytes } from "../../limits";
+import type { LogIndex } from "../../base/ids";
+import { diskReserveBytes } from "../../base/limits";
 import type { DatabaseImage, DatabaseJobs, SnapshotFile } from "../../ports";
 import type { StateMachine } from "../../state/state-machine";
 import { systemDisk } from "../disk";

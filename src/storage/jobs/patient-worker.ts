@@ -5,7 +5,7 @@
 import { Database } from "bun:sqlite";
 import { readSync } from "node:fs";
 import type { ReportProgress, SnapshotFile } from "../../ports";
-import { rowChecksum, RowSum } from "../../row-sum";
+import { rowChecksum, RowSum } from "../../base/row-sum";
 import { libc } from "../libc";
 import type { HeldFile } from "./checkpoint-worker";
 import { hashFile } from "./hash-file";

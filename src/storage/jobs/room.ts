@@ -1,5 +1,5 @@
 /** Checks free disk space before the database is copied, so that enough remains for SQLite and the Raft log. */
-import { diskReserveBytes } from "../../limits";
+import { diskReserveBytes } from "../../base/limits";
 import { systemDisk } from "../disk";
 import { DatabaseFullError } from "./job-thread";
 

@@ -1,7 +1,7 @@
 /** Damaged logs: the damage must be reported with file, offset and advice, or must not matter. */
 import { beforeAll, describe, expect, test } from "bun:test";
 import type { Entry, HardState } from "../../consensus/types";
-import { SeededRng } from "../../rng";
+import { SeededRng } from "../../base/rng";
 import { SimulatedDisk } from "../../../test/sim/disk";
 import { formatVersion, readFrameHeader, viewOf } from "./format";
 import { createLog, LogDamagedError, LogVersionError, openLog } from "./open-log";

@@ -1,6 +1,6 @@
 /** The in-memory index of the Raft log: the file offset of each entry, and the first index of each term. */
-import { assert } from "../../assert";
-import type { LogIndex, Term } from "../../ids";
+import { assert } from "../../base/assert";
+import type { LogIndex, Term } from "../../base/ids";
 import type { Segment } from "./segment";
 
 interface TermRun {

@@ -2,10 +2,10 @@
  * The file format of the Raft log's segments. A segment is a sequence of frames. Each frame holds records and is
  * written with a single write. `README.md` has diagrams. All numbers are little-endian.
  */
-import { assert } from "../../assert";
+import { assert } from "../../base/assert";
 import type { Entry, EntryKind, HardState } from "../../consensus/types";
-import type { MemberId } from "../../ids";
-import { open, sealInto, sealOverheadBytes } from "../../seal";
+import type { MemberId } from "../../base/ids";
+import { open, sealInto, sealOverheadBytes } from "../../base/seal";
 import type { LogBatch, LogIdentity } from "./types";
 
 export const formatVersion = 1;

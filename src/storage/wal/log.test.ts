@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Disk } from "../../ports";
-import { SeededRng } from "../../rng";
+import { SeededRng } from "../../base/rng";
 import { SimulatedDisk } from "../../../test/sim/disk";
 import type { Entry } from "../../consensus/types";
 import { systemDisk } from "../disk";

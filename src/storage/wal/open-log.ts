@@ -1,9 +1,9 @@
 /**
  * Creates and opens the durable Raft log, which stores a member's entries and hard state. See `storage/wal/README.md`.
  */
-import { assert } from "../../assert";
+import { assert } from "../../base/assert";
 import type { HardState } from "../../consensus/types";
-import { noMember, type LogIndex } from "../../ids";
+import { noMember, type LogIndex } from "../../base/ids";
 import type { Disk } from "../../ports";
 import { EntryIndex } from "./entry-index";
 import { fullError, isFull, LogDamagedError } from "./errors";

@@ -1,6 +1,6 @@
 /** Batches that wait to be written to the log. */
 import type { HardState } from "../../consensus/types";
-import type { LogIndex, Term } from "../../ids";
+import type { LogIndex, Term } from "../../base/ids";
 import type { LogBatch } from "./types";
 
 /**

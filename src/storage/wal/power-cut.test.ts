@@ -5,7 +5,7 @@
 import { describe, expect, test } from "bun:test";
 import type { Entry, HardState } from "../../consensus/types";
 import type { Disk } from "../../ports";
-import { SeededRng } from "../../rng";
+import { SeededRng } from "../../base/rng";
 import { PowerCutError, SimulatedDisk } from "../../../test/sim/disk";
 import { wrapSyncs } from "../disk-wrap";
 import { createLog, LogFailedError, LogFullError, logExists, openLog } from "./open-log";

@@ -3,7 +3,7 @@
  * in the synced part is damage, and the log is refused. Invalid data after that part is a torn write, and is dropped.
  */
 import type { HardState } from "../../consensus/types";
-import type { LogIndex, Term } from "../../ids";
+import type { LogIndex, Term } from "../../base/ids";
 import type { Disk, DiskFile } from "../../ports";
 import { EntryIndex } from "./entry-index";
 import { LogDamagedError, LogVersionError } from "./errors";

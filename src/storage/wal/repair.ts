@@ -1,5 +1,5 @@
 /** Repairs the log's tail at startup, so that every recovered entry is durable. */
-import { assert } from "../../assert";
+import { assert } from "../../base/assert";
 import type { Disk, DiskFile } from "../../ports";
 import { isFull } from "./errors";
 import { FrameBuilder, frameHeaderBytes, FrameType, sealFrame, viewOf } from "./format";

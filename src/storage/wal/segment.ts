@@ -1,5 +1,5 @@
 /** One segment file of the log, and where its entries are. */
-import type { LogIndex, Term } from "../../ids";
+import type { LogIndex, Term } from "../../base/ids";
 import type { DiskFile } from "../../ports";
 
 export interface Segment {

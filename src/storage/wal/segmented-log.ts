@@ -1,7 +1,7 @@
 /** The open Raft log. It writes batches as frames, syncs them, begins new segment files and removes old ones. */
-import { assert } from "../../assert";
+import { assert } from "../../base/assert";
 import type { Entry, HardState } from "../../consensus/types";
-import type { LogIndex, Term } from "../../ids";
+import type { LogIndex, Term } from "../../base/ids";
 import type { Disk } from "../../ports";
 import type { EntryIndex } from "./entry-index";
 import {
@@ -28,7 +28,7 @@ import { newPendingFrame, type PendingFrame } from "./pending-frame";
 import { removeInOrder } from "./repair";
 import { type Segment, segmentName, startRoomBytes } from "./segment";
 import type { DurableLog, LogBatch, LogIdentity, LogObserver } from "./types";
-import { messageOf } from "../../errors";
+import { messageOf } from "../../base/errors";
 
 /** Bytes that are read from disk at a time. */
 const readChunkBytes = 256 * 1024;

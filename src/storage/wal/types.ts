@@ -1,6 +1,6 @@
 /** The durable log as the rest of a member uses it. */
 import type { Entry, HardState, SnapshotPosition } from "../../consensus/types";
-import type { ClusterId, LogIndex, MemberId, Term } from "../../ids";
+import type { ClusterId, LogIndex, MemberId, Term } from "../../base/ids";
 
 /** Whose log this is. Written at the beginning of every segment. */
 export interface LogIdentity {

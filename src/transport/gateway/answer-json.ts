@@ -5,7 +5,7 @@
 import { fromBinary, toJson, type DescField, type DescMessage, type Message } from "@bufbuild/protobuf";
 import { BinaryReader, WireType } from "@bufbuild/protobuf/wire";
 import { KeyValueSchema } from "../../proto/gen/etcd/kv_pb";
-import { assert } from "../../assert";
+import { assert } from "../../base/assert";
 import { type Answer } from "../../api/call";
 import { EncodedMessage } from "../../proto/encoded-message";
 import { KeyValueJson } from "./key-value-json";

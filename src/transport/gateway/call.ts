@@ -4,10 +4,10 @@
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { DescMethod } from "@bufbuild/protobuf";
-import { InvariantError } from "../../assert";
-import { GrpcCode, refuse, StoreError } from "../../errors";
-import { grpcOverheadBytes } from "../../limits";
-import type { Logger } from "../../log";
+import { InvariantError } from "../../base/assert";
+import { GrpcCode, refuse, StoreError } from "../../base/errors";
+import { grpcOverheadBytes } from "../../base/limits";
+import type { Logger } from "../../base/log";
 import type { Admission, ClientMetadata } from "../../api/admission";
 import type { Call } from "../../api/call";
 import { certificateNameOf } from "../http/admin-access";
@@ -20,7 +20,7 @@ import type { BoundMethod } from "../../api/methods";
 import { httpStatus, metadataOf, parseGatewayTimeout } from "./headers";
 import { JsonSyntaxError } from "./json-scanner";
 import { isDenial } from "../../api/audit";
-import { Trace } from "../../trace";
+import { Trace } from "../../base/trace";
 import { remoteAddress } from "../remote-address";
 
 /** What all calls of a gateway share. */

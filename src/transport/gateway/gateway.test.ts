@@ -13,8 +13,8 @@ import {
   type WatchRequestSchema,
   type RangeResponse,
 } from "../../proto/gen/etcd/rpc_pb";
-import { GrpcCode, refuse, StoreError, type GrpcCode as Code } from "../../errors";
-import { InvariantError } from "../../assert";
+import { GrpcCode, refuse, StoreError, type GrpcCode as Code } from "../../base/errors";
+import { InvariantError } from "../../base/assert";
 import { runDoor, type RunningDoor } from "../http/door-fixture";
 import { EncodedMessage } from "../../proto/encoded-message";
 import { Admission } from "../../api/admission";

@@ -1,8 +1,8 @@
 /** The JSON gateway. It serves /v3/* over HTTP/1.1 with the handlers of the method table. */
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { GrpcCode, refuse, StoreError } from "../../errors";
-import { requestBytesMaxDefault, unreadRangeBytesMax } from "../../limits";
-import type { Logger } from "../../log";
+import { GrpcCode, refuse, StoreError } from "../../base/errors";
+import { requestBytesMaxDefault, unreadRangeBytesMax } from "../../base/limits";
+import type { Logger } from "../../base/log";
 import { Deadlines } from "../grpc/deadlines";
 import { Admission } from "../../api/admission";
 import { LeaderWatch } from "../../api/leader-watch";

@@ -1,6 +1,6 @@
 /** Converts HTTP/1.1 headers to gRPC metadata and deadlines, and gRPC status codes to HTTP status codes. */
 import type { IncomingHttpHeaders } from "node:http";
-import { GrpcCode } from "../../errors";
+import { GrpcCode } from "../../base/errors";
 import { timeoutUnitMs } from "../timeout-units";
 
 /** Standard HTTP headers. A service can read them as metadata with the name `grpcgateway-<header>`. */

@@ -3,7 +3,7 @@
  * requests, the body is a sequence of JSON messages.
  */
 import { create, type DescMessage, type Message, type MessageShape } from "@bufbuild/protobuf";
-import { GrpcCode, type StoreError } from "../../errors";
+import { GrpcCode, type StoreError } from "../../base/errors";
 import type { Answer, ServerStream } from "../../api/call";
 import type { BoundMethod } from "../../api/methods";
 import { jsonPieces, jsonText } from "./answer-json";

@@ -1,8 +1,8 @@
 /** A call with one request and one answer. */
 import { toBinary, type DescMessage, type Message } from "@bufbuild/protobuf";
 import { create } from "@bufbuild/protobuf";
-import { GrpcCode, refuse, StoreError } from "../../errors";
-import { grpcOverheadBytes } from "../../limits";
+import { GrpcCode, refuse, StoreError } from "../../base/errors";
+import { grpcOverheadBytes } from "../../base/limits";
 import { KV } from "../../proto/gen/etcd/rpc_pb";
 import { type Answer } from "../../api/call";
 import { EncodedMessage } from "../../proto/encoded-message";

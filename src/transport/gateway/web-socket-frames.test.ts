@@ -1,7 +1,7 @@
 /** Tests with frames that are divided anywhere or invalid in some way. */
 import { describe, expect, test } from "bun:test";
 import { isUtf8 } from "node:buffer";
-import { SeededRng } from "../../rng";
+import { SeededRng } from "../../base/rng";
 import { Utf8Check } from "./utf8-check";
 import { closeCodeOf, FrameError, FrameReader, Opcode } from "./web-socket-frames";
 

@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import type { IncomingMessage } from "node:http";
 import { Duplex, type Writable } from "node:stream";
-import { silentLogger } from "../../log";
+import { silentLogger } from "../../base/log";
 import type { Gateway } from "./gateway";
 import { Opcode } from "./web-socket-frames";
 import { webSockets } from "./web-socket";

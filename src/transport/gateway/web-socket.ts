@@ -5,7 +5,7 @@
 import { createHash } from "node:crypto";
 import { type IncomingHttpHeaders, type IncomingMessage, type ServerResponse, STATUS_CODES } from "node:http";
 import type { Duplex } from "node:stream";
-import type { Logger } from "../../log";
+import type { Logger } from "../../base/log";
 import type { Denial } from "../http/access";
 import type { Upgrades } from "../http/http-server";
 import { splitTarget } from "../http/target";

@@ -1,5 +1,5 @@
 /** The parsed and validated headers of a gRPC call. Calls with identical headers may share one instance. */
-import { GrpcCode, StoreError } from "../../errors";
+import { GrpcCode, StoreError } from "../../base/errors";
 import type { RequestHeaders } from "../http2/request";
 import type { HeaderList } from "../http2/stream";
 import { type Credentials, tokenIn } from "../../api/caller";

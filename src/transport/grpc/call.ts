@@ -1,8 +1,8 @@
 /** What unary and streaming calls have in common: metadata, deadline, limits and the final status. */
 import type { DescMessage, DescMethod, MessageShape } from "@bufbuild/protobuf";
 import { fromBinary } from "@bufbuild/protobuf";
-import { InvariantError } from "../../assert";
-import { GrpcCode, messageOf, refuse, StoreError } from "../../errors";
+import { InvariantError } from "../../base/assert";
+import { GrpcCode, messageOf, refuse, StoreError } from "../../base/errors";
 import type { Answer, Call } from "../../api/call";
 import type { Caller } from "../../api/caller";
 import { Cancelable } from "../../api/cancelable";
@@ -19,7 +19,7 @@ import { Encoder } from "../../proto/codec/encode";
 import { encodeGrpcMessage } from "./metadata";
 import { wireProblem } from "./wire-check";
 import { isDenial } from "../../api/audit";
-import { Trace } from "../../trace";
+import { Trace } from "../../base/trace";
 
 const ignoreUnknownFields = { readUnknownFields: false } as const;
 const encoder = new Encoder();

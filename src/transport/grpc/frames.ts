@@ -2,7 +2,7 @@
  * gRPC messages have a prefix of five bytes: a flag, and the length in four bytes. A DATA frame of HTTP/2 may
  * contain several messages, or only a part of one.
  */
-import { GrpcCode, StoreError } from "../../errors";
+import { GrpcCode, StoreError } from "../../base/errors";
 import { readUint32, writeUint32 } from "../../proto/http2/protocol";
 
 export const prefixBytes = 5;

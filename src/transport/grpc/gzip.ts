@@ -5,8 +5,8 @@
 import { constants, createGzip, gunzip, gunzipSync, gzipSync } from "node:zlib";
 import { pipeline } from "node:stream/promises";
 import { promisify } from "node:util";
-import { concatBytes } from "../../bytes";
-import { GrpcCode, messageOf, StoreError } from "../../errors";
+import { concatBytes } from "../../base/bytes";
+import { GrpcCode, messageOf, StoreError } from "../../base/errors";
 import { Gate } from "../../api/gate";
 import type { Call } from "../../api/call";
 

@@ -1,6 +1,6 @@
 /** The options of a gRPC server. */
 import type { Duplex } from "node:stream";
-import { grpcOverheadBytes, requestBytesMaxDefault, unreadRangeBytesMax } from "../../limits";
+import { grpcOverheadBytes, requestBytesMaxDefault, unreadRangeBytesMax } from "../../base/limits";
 import type { BoundMethods } from "../../api/methods";
 import { Admission } from "../../api/admission";
 import type { GrpcObserver } from "../../api/observer";

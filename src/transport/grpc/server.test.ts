@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, describe, expect, spyOn, test } from "bun:test";
 import { create, toBinary } from "@bufbuild/protobuf";
 import * as grpc from "@grpc/grpc-js";
-import { InvariantError } from "../../assert";
-import { GrpcCode, refusals, refuse } from "../../errors";
+import { InvariantError } from "../../base/assert";
+import { GrpcCode, refusals, refuse } from "../../base/errors";
 import type { PutRequest, RangeRequest, WatchRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import {
   PutRequestSchema,

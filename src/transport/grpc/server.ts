@@ -3,7 +3,7 @@
  */
 import type { Duplex } from "node:stream";
 import type { ConnectionFacts } from "../../api/observer";
-import { refuse } from "../../errors";
+import { refuse } from "../../base/errors";
 import type { GrpcCall } from "./call";
 import { Connection } from "./connection";
 import { ServerCore } from "./core";

@@ -1,6 +1,6 @@
 /** A streaming gRPC call, with backpressure in both directions between the client and the handler. */
 import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
-import { GrpcCode, StoreError } from "../../errors";
+import { GrpcCode, StoreError } from "../../base/errors";
 import { KV } from "../../proto/gen/etcd/rpc_pb";
 import type { Answer, ServerStream, StreamHandler } from "../../api/call";
 import { decodeRequest, encodeAnswer, type Encoded, GrpcCall } from "./call";

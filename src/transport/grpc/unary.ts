@@ -3,7 +3,7 @@
  * the handler is synchronous.
  */
 import type { DescMessage, Message } from "@bufbuild/protobuf";
-import { GrpcCode, StoreError } from "../../errors";
+import { GrpcCode, StoreError } from "../../base/errors";
 import { KV } from "../../proto/gen/etcd/rpc_pb";
 import type { Answer, UnaryHandler } from "../../api/call";
 import { deadlineExceeded, decodeRequest, encodeAnswer, type Encoded, GrpcCall } from "./call";

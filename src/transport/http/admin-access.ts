@@ -6,12 +6,12 @@
  */
 import { createHash, createHmac, timingSafeEqual } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
-import { readSavedText } from "../../saved-text";
+import { readSavedText } from "../../base/saved-text";
 import { admin, type Caller, unauthenticated } from "../../api/caller";
 import { bearerOf, type HttpLogins } from "../../service/http-logins";
 import { Problem } from "./problem";
 import type { Duplex } from "node:stream";
-import { isRefusal, type StoreError } from "../../errors";
+import { isRefusal, type StoreError } from "../../base/errors";
 import { clientNameOf } from "../tls/client-check";
 import type { NodeRequest } from "./node-request";
 

@@ -1,5 +1,5 @@
 /** Keys and values as JSON fields: `key` is text, `key64` is base64url. Only one of the two may be given. */
-import { utf8Text } from "../../bytes";
+import { utf8Text } from "../../base/bytes";
 import { Problem } from "./problem";
 import { base64UrlDecode } from "./raw-target";
 

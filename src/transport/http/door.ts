@@ -4,9 +4,9 @@
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Duplex } from "node:stream";
-import type { Logger } from "../../log";
+import type { Logger } from "../../base/log";
 import type { Metrics } from "../../metrics/metrics";
-import { refuse } from "../../errors";
+import { refuse } from "../../base/errors";
 import { writeError } from "../gateway/call";
 import type { Gateway } from "../gateway/gateway";
 import { BrowserAccess, type Denial } from "./access";

@@ -1,5 +1,5 @@
 /** Conditional requests (RFC 9110, section 13). The entity tag of a key is its mod revision in quotes. */
-import { int64Max } from "../../ids";
+import { int64Max } from "../../base/ids";
 import { Problem } from "./problem";
 
 /** The entity tags of an If-Match or If-None-Match header, as mod revisions. */

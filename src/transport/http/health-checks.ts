@@ -1,10 +1,10 @@
 /** The health checks behind /health, /livez and /readyz. */
-import type { Logger } from "../../log";
-import { OncePerMinute } from "../../log";
+import type { Logger } from "../../base/log";
+import { OncePerMinute } from "../../base/log";
 import type { Metrics } from "../../metrics/metrics";
-import { freezeMemberId } from "../../migration-freeze";
+import { freezeMemberId } from "../../base/migration-freeze";
 import type { Alarm, HealthSource } from "./health-source";
-import { messageOf } from "../../errors";
+import { messageOf } from "../../base/errors";
 
 /** An answer to the client. */
 export interface Reply {

@@ -1,6 +1,6 @@
 /** Formats stored keys as JSON and as HTTP headers. */
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
-import { hex16 } from "../../ids";
+import { hex16 } from "../../base/ids";
 import { byteField } from "./byte-fields";
 import { entityTag } from "./etag";
 

@@ -4,8 +4,8 @@
  */
 import type { Call } from "../../api/call";
 import { Gate } from "../../api/gate";
-import { refuse } from "../../errors";
-import { unreadRangeBytesMax, waitingRangesMax } from "../../limits";
+import { refuse } from "../../base/errors";
+import { unreadRangeBytesMax, waitingRangesMax } from "../../base/limits";
 import type { Answer, BodyWriter } from "./answer";
 
 /** About what one list holds if its values have the default maximum size. */

@@ -8,7 +8,7 @@ import { bodyGoesOn } from "./connection-deadlines";
 import type { PlainRequest } from "./plain-request";
 import { Problem } from "./problem";
 import { whenWritable } from "./write";
-import { Trace } from "../../trace";
+import { Trace } from "../../base/trace";
 import { remoteAddress } from "../remote-address";
 
 /** Limit for all request bodies that are in memory at the same time, in bytes. */

@@ -1,6 +1,6 @@
 /** The pages about a member: health, metrics, versions and the process. */
 import type { IncomingHttpHeaders } from "node:http";
-import type { Logger } from "../../log";
+import type { Logger } from "../../base/log";
 import type { Metrics } from "../../metrics/metrics";
 import { checksOf, HealthChecks, type CheckType, type Reply } from "./health-checks";
 import { debugVars } from "./debug-vars";

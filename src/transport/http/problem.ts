@@ -2,7 +2,7 @@
  * Errors as problem documents (RFC 9457). They contain etcd's text and code, the id of the request and
  * advice. For a failed write they also tell whether it may have been applied.
  */
-import { GrpcCode, type RefusalName, StoreError } from "../../errors";
+import { GrpcCode, type RefusalName, StoreError } from "../../base/errors";
 
 /** Every kind of problem with its status, its title and its default advice. */
 export const problemKinds = {

@@ -1,6 +1,6 @@
 /** Parses JSON strictly: ambiguous text is refused, with the line and the cause. */
-import { BadText, readSavedText } from "../../saved-text";
-import { utf8Text } from "../../bytes";
+import { BadText, readSavedText } from "../../base/saved-text";
+import { utf8Text } from "../../base/bytes";
 import { jsonFault } from "./json-fault";
 import { Problem } from "./problem";
 

@@ -3,7 +3,7 @@
  * requests are refused.
  */
 import type { Duplex } from "node:stream";
-import { unreadRangeBytesMax } from "../../limits";
+import { unreadRangeBytesMax } from "../../base/limits";
 
 /** The error message for a read request that is refused because too many response bytes are unread. */
 export const tooManyWaiting = [

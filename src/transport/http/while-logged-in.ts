@@ -1,6 +1,6 @@
 /** Stops a download when the login that requested it ends. */
 import type { Caller } from "../../api/caller";
-import { refuse } from "../../errors";
+import { refuse } from "../../base/errors";
 import type { BodyWriter } from "./answer";
 
 /** Returns a writer that throws once the caller's password has changed or its user was deleted. */

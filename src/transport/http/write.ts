@@ -3,7 +3,7 @@
  * other work run in between, and waits for slow clients.
  */
 import type { ServerResponse } from "node:http";
-import { sliceBudgetMs } from "../../limits";
+import { sliceBudgetMs } from "../../base/limits";
 
 const chunkCharacters = 64 * 1024;
 /** A client that stops reading a large response is disconnected after this long, to free the response's memory. */

@@ -1,6 +1,6 @@
 /** Encodes an HTTP/1.1 response into a single buffer that holds both headers and body. */
 import { STATUS_CODES } from "node:http";
-import { assert } from "../../assert";
+import { assert } from "../../base/assert";
 
 /** An HTTP response whose body is completely in memory. */
 export interface LaneAnswer {

@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { connect } from "node:net";
 import { Duplex } from "node:stream";
 import { admin } from "../../api/caller";
-import { SeededRng } from "../../rng";
+import { SeededRng } from "../../base/rng";
 import { runDoor, type RunningDoor } from "../http/door-fixture";
 import { ConnectionDeadlines } from "../http/connection-deadlines";
 import type { HttpDoorOptions, RestHandler } from "../http/door";

@@ -20,7 +20,7 @@ import {
   streamIdMax,
   windowBytesDefault,
 } from "../../proto/http2/protocol";
-import { messageOf } from "../../errors";
+import { messageOf } from "../../base/errors";
 
 /** The flow-control window for receiving on each stream. */
 const streamWindowBytes = 4 * 1024 ** 2;

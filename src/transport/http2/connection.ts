@@ -3,7 +3,7 @@
  * blocks and tracks the flow-control windows. Throwing a {@link ConnectionError} ends the connection.
  */
 import type { Duplex } from "node:stream";
-import { ChurnMap } from "../../churn-map";
+import { ChurnMap } from "../../base/churn-map";
 import {
   ConnectionError,
   requireLength,

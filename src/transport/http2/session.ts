@@ -15,7 +15,7 @@ import { type OutputBudget } from "./output";
 import { errorCode, setting, windowBytesDefault } from "../../proto/http2/protocol";
 import { RequestDecoder, type RequestHeaders } from "./request";
 import { Http2Stream, type StreamSession } from "./stream";
-import { messageOf } from "../../errors";
+import { messageOf } from "../../base/errors";
 
 /** Gets the events of one connection. */
 export interface SessionHandler {

@@ -1,5 +1,5 @@
 /** Reassembles peer messages from the chunks of one HTTP/2 stream. */
-import type { MemberId } from "../../ids";
+import type { MemberId } from "../../base/ids";
 import type { PeerMessage } from "../../member/requests/peer-message";
 import { Malformed } from "./bytes";
 import { decodeMessage, messageLength, prefixBytes, refersToBytes } from "./codec";

@@ -7,9 +7,9 @@
  * because both are known from the connection's handshake. The checksum is needed because a command that was
  * changed on its way would make one member differ from the others for ever.
  */
-import { utf8Text } from "../../bytes";
+import { utf8Text } from "../../base/bytes";
 import type { Entry, Message, SnapshotPosition } from "../../consensus/types";
-import type { MemberId } from "../../ids";
+import type { MemberId } from "../../base/ids";
 import type { PeerMessage } from "../../member/requests/peer-message";
 import { ByteReader, ByteWriter, Malformed } from "./bytes";
 

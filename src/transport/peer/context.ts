@@ -1,5 +1,5 @@
 /** What all parts of one member's peer transport share. */
-import type { OncePerMinute } from "../../log";
+import type { OncePerMinute } from "../../base/log";
 import type { PeerHandler, PeerIdentity } from "../../ports";
 import { OutputBudget } from "../http2/output";
 import { deadMsMin, dialTimeoutMsMin, checksPerDeadTime } from "./limits";

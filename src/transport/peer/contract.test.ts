@@ -9,7 +9,7 @@ import { Links } from "../../../test/sim/links";
 import { Network } from "../../../test/sim/network";
 import type { PeerMessage } from "../../member/requests/peer-message";
 import type { Peers } from "../../ports";
-import { SeededRng } from "../../rng";
+import { SeededRng } from "../../base/rng";
 import { StubMember, type StubMemberOptions, TestMember } from "./testing";
 
 // The time is for busy machines. Each test takes less than a second when it runs alone.

@@ -4,7 +4,7 @@ import type { TLSSocket } from "node:tls";
 import type { Clock } from "../../ports";
 import { isSecure, openSecureSocket, openSocket, type Place, placeOf } from "../../client/connect";
 import type { TlsOptions } from "../../client/tls";
-import { socketPathOf, socketProblemOf } from "../../socket-url";
+import { socketPathOf, socketProblemOf } from "../../base/socket-url";
 import { badCertificateNotice, handshakeProblem } from "../tls/rejections";
 
 /** How connections to members are secured. */

@@ -1,7 +1,7 @@
 /** Fetches pieces of files from one member, over a separate connection that is closed when idle. */
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import { hexId, type MemberId } from "../../ids";
+import { hexId, type MemberId } from "../../base/ids";
 import type { CancelTimer } from "../../ports";
 import { Http2ClientSession } from "../http2/client-session";
 import type { ClientReceiver, ClientStream } from "../http2/client-stream";
@@ -10,7 +10,7 @@ import { dial, targetOf } from "./dial";
 import { checksumHeader, noPiece, pieceQuery, type PieceRequest } from "./files";
 import { filePath, helloHeaders, readRefusal } from "./handshake";
 import { fileConnectionIdleMs, pieceBytesMax, pieceIdleMs } from "./limits";
-import { messageOf } from "../../errors";
+import { messageOf } from "../../base/errors";
 
 const refusalBytesMax = 4096;
 

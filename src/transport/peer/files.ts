@@ -1,9 +1,9 @@
 /** The format of the requests and responses with which a member downloads a file from a peer, piece by piece. */
-import type { MemberId } from "../../ids";
+import type { MemberId } from "../../base/ids";
 import type { PeerHandler } from "../../ports";
 import type { HeaderList } from "../http2/stream";
 import { fileNameBytesMax, pieceBytesMax } from "./limits";
-import { messageOf } from "../../errors";
+import { messageOf } from "../../base/errors";
 
 export const checksumHeader = "keelson-crc32";
 /** The `reason` in the error response when the requested piece cannot be read, for example if the file is missing. */

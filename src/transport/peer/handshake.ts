@@ -2,10 +2,10 @@
  * The peer handshake: the headers by which members identify themselves in each request and response, and all reasons
  * for refusing a connection.
  */
-import type { FeatureLevels } from "../../feature-level";
-import { type ClusterId, hexId, type MemberId } from "../../ids";
+import type { FeatureLevels } from "../../base/feature-level";
+import { type ClusterId, hexId, type MemberId } from "../../base/ids";
 import type { PeerIdentity } from "../../ports";
-import { keelsonVersion } from "../../version";
+import { keelsonVersion } from "../../base/version";
 import type { SentHeaders } from "../http2/client-stream";
 
 export const messagePaths = {

@@ -6,7 +6,7 @@ import { afterEach, describe, expect, mock, test } from "bun:test";
 import { type ClientHttp2Session, connect as connectHttp2, constants } from "node:http2";
 import { createServer, type Server, type Socket } from "node:net";
 import fc from "fast-check";
-import { hexId } from "../../ids";
+import { hexId } from "../../base/ids";
 import { tcp, wireFrames } from "../grpc/testing";
 import { frameType, preface, writeFrameHeader } from "../../proto/http2/protocol";
 import { ByteWriter } from "./bytes";

@@ -4,8 +4,8 @@
  */
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import { commonLevel } from "../../feature-level";
-import type { MemberId } from "../../ids";
+import { commonLevel } from "../../base/feature-level";
+import type { MemberId } from "../../base/ids";
 import { FrequencyLimit } from "../http2/frequency-limit";
 import { errorCode } from "../../proto/http2/protocol";
 import type { RequestHeaders } from "../http2/request";

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
-import { CapturingLogger, OncePerMinute } from "../../log";
+import { CapturingLogger, OncePerMinute } from "../../base/log";
 import type { Clock } from "../../ports";
-import { SeededRng } from "../../rng";
+import { SeededRng } from "../../base/rng";
 import { OutputBudget } from "../http2/output";
 import type { PeerContext } from "./context";
 import { Lane } from "./lane";

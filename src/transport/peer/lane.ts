@@ -3,7 +3,7 @@
  * that small urgent messages never wait behind appends. When a connection fails, the queued messages are lost.
  */
 import type { Duplex } from "node:stream";
-import { hexId, type MemberId } from "../../ids";
+import { hexId, type MemberId } from "../../base/ids";
 import type { PeerMessage } from "../../member/requests/peer-message";
 import type { CancelTimer } from "../../ports";
 import { Http2ClientSession } from "../http2/client-session";

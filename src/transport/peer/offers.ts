@@ -4,7 +4,7 @@
  * HTTP/1.1 upgrade request. After that, the other member acts as the HTTP/2 client.
  */
 import type { Socket } from "node:net";
-import type { MemberId } from "../../ids";
+import type { MemberId } from "../../base/ids";
 import type { PeerContext } from "./context";
 import { dial, targetOf } from "./dial";
 import { helloHeaders, offerPath } from "./handshake";

@@ -1,5 +1,5 @@
 /** The options of the peer transport, and its interface. */
-import type { Logger } from "../../log";
+import type { Logger } from "../../base/log";
 import type { Clock, Peers, Rng } from "../../ports";
 import type { Metrics } from "../../metrics/metrics";
 import type { SecurityOptions } from "../listener";

@@ -2,7 +2,7 @@
  * The pages of the peer port: etcd's `GET /members` and `/version`,
  * and hints for clients that use this port by mistake.
  */
-import { hexId } from "../../ids";
+import { hexId } from "../../base/ids";
 import type { HttpServerLike } from "../listener";
 import type { MemberPage, PeerPages } from "./options";
 import { offerPath } from "./handshake";

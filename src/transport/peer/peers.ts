@@ -1,7 +1,7 @@
 /** The peer transport: HTTP/2 streams between members. See README.md. */
 import type { Duplex } from "node:stream";
-import { hexId, type MemberId } from "../../ids";
-import { OncePerMinute } from "../../log";
+import { hexId, type MemberId } from "../../base/ids";
+import { OncePerMinute } from "../../base/log";
 import type { PeerMessage } from "../../member/requests/peer-message";
 import type { CancelTimer, PeerAddress, PeerHandler, PeerIdentity } from "../../ports";
 import { reservedFor } from "../connection-room";

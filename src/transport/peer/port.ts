@@ -3,8 +3,8 @@
  * from clients that use the wrong port.
  */
 import type { Duplex } from "node:stream";
-import { commonLevel } from "../../feature-level";
-import { hexId, type MemberId } from "../../ids";
+import { commonLevel } from "../../base/feature-level";
+import { hexId, type MemberId } from "../../base/ids";
 import { OutputBudget } from "../http2/output";
 import { type PeerContext, warnSeldom, withoutNumbers } from "./context";
 import { answerHeaders, type Hello, readHello, refusalBody, type RefusalReason, refusals } from "./handshake";

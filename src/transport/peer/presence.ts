@@ -1,5 +1,5 @@
 /** Tracks which members are connected to this one, since when, and each member's incarnation (process run). */
-import { hexId, type MemberId } from "../../ids";
+import { hexId, type MemberId } from "../../base/ids";
 import type { Hello, LaneName } from "./handshake";
 
 /** A connection on which a member sends messages. */

@@ -3,7 +3,7 @@ import { afterAll, afterEach, beforeAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { TlsSettings } from "../../server-options";
+import type { TlsSettings } from "../../config/server-options";
 import { TestAuthority, tlsSettings } from "../tls/testing";
 import { until } from "../../../test/tools/until";
 import { TestMember, type TestMemberOptions } from "./testing";

@@ -1,12 +1,12 @@
 /** Members that consist only of a peer transport, for tests and measurements. */
 import { createServer } from "node:net";
-import type { FeatureLevels } from "../../feature-level";
-import { CapturingLogger } from "../../log";
+import type { FeatureLevels } from "../../base/feature-level";
+import { CapturingLogger } from "../../base/log";
 import type { PeerMessage } from "../../member/requests/peer-message";
 import type { Clock, PeerAddress, PeerHandler, Peers, Rng } from "../../ports";
 import type { Metrics } from "../../metrics/metrics";
-import { SeededRng } from "../../rng";
-import type { TlsSettings } from "../../server-options";
+import { SeededRng } from "../../base/rng";
+import type { TlsSettings } from "../../config/server-options";
 import { listenerTls, outgoingTls } from "../tls/security";
 import { TlsFiles } from "../tls/tls-files";
 import type { PeerPages, PeerTransport } from "./options";

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { type CertificatePair, type CertificateRequest, makeCertificate } from "../../certificate";
+import { type CertificatePair, type CertificateRequest, makeCertificate } from "../../base/certificate";
 import { parseCertificate } from "../../client/x509/parse";
 import { certificateBlocks } from "../../client/x509/pem";
 import { revocationProblem } from "./client-check";

@@ -1,11 +1,11 @@
 /** The checks that etcd makes on a client certificate after CA verification, with etcd's error messages. */
 import type { Duplex } from "node:stream";
-import { clientOnlyComment } from "../../certificate";
+import { clientOnlyComment } from "../../base/certificate";
 import { names } from "../../client/names";
 import { canonicalAddress, hostProblem } from "../../client/x509/host-names";
 import { type Certificate, commonNameOf } from "../../client/x509/parse";
 import { isSignedBy } from "../../client/x509/verify";
-import type { TlsSettings } from "../../server-options";
+import type { TlsSettings } from "../../config/server-options";
 import { namesOfAddress } from "./hosts-file";
 
 const verified = new WeakMap<Duplex, string>();

@@ -2,8 +2,8 @@
 import { randomUUID, X509Certificate } from "node:crypto";
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
-import { makeCertificate } from "../../certificate";
-import type { TlsSettings } from "../../server-options";
+import { makeCertificate } from "../../base/certificate";
+import type { TlsSettings } from "../../config/server-options";
 
 const dayMs = 86_400_000;
 /** A certificate is replaced this long before it expires. */

@@ -2,7 +2,7 @@
 import { addressText } from "../../client/x509/host-names";
 import { keyUsageFix } from "../../client/x509/key-usage";
 import type { Certificate } from "../../client/x509/parse";
-import { type Logger, OncePerMinute } from "../../log";
+import { type Logger, OncePerMinute } from "../../base/log";
 
 /** The listener on which a connection arrived, by etcd's name for it. */
 export type EndpointKind = "client" | "peer";

@@ -2,9 +2,9 @@
 import { type ClientTls, readClientTls, type TlsOptions } from "../../client/tls";
 import { sentChain } from "../../client/x509/handshake";
 import { CertificateError } from "../../client/x509/verify";
-import type { Logger } from "../../log";
-import { fingerprintOf, isBesideData, watchFiles } from "../../outside-files";
-import type { TlsSettings } from "../../server-options";
+import type { Logger } from "../../base/log";
+import { fingerprintOf, isBesideData, watchFiles } from "../../base/outside-files";
+import type { TlsSettings } from "../../config/server-options";
 import type { SecurityOptions } from "../listener";
 import type { OutgoingTls } from "../peer/dial";
 import { nameProblem } from "./client-check";

@@ -2,9 +2,9 @@
 import { X509Certificate } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type CertificatePair, type CertificateRequest, makeCertificate } from "../../certificate";
-import { der, derTag, objectId } from "../../der";
-import type { TlsSettings } from "../../server-options";
+import { type CertificatePair, type CertificateRequest, makeCertificate } from "../../base/certificate";
+import { der, derTag, objectId } from "../../base/der";
+import type { TlsSettings } from "../../config/server-options";
 
 const dayMs = 86_400_000;
 

@@ -5,8 +5,8 @@
 import { readFileSync } from "node:fs";
 import { isSecure } from "../../../client/place";
 import type { ClientTls } from "../../../client/tls";
-import { messageOf } from "../../../errors";
-import { readSavedText } from "../../../saved-text";
+import { messageOf } from "../../../base/errors";
+import { readSavedText } from "../../../base/saved-text";
 import { JobThread } from "../../../storage/jobs/job-thread";
 import { BackupError } from "../../backup-error";
 

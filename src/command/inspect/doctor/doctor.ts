@@ -1,6 +1,6 @@
 /** The command `keelson doctor`: finds current and upcoming problems, and says how to fix them. */
-import { printableJson } from "../../../printable-json";
-import { BadUsage } from "../../bad-usage";
+import { printableJson } from "../../../base/printable-json";
+import { BadUsage } from "../../../config/bad-usage";
 import { exitCodes, Failure, program, runProgram, withConnection } from "../program";
 import { Remote, type RemoteFlags } from "../remote";
 import { counted, hanging, print, safe, type Screen, screenFor } from "../screen";

@@ -1,7 +1,7 @@
 /** Checks of `keelson doctor` that are used for both running clusters and data directories. */
 import { backupProblemTexts } from "../../../backup/health";
 import type { OverviewJson } from "../../../rest/operations/overview";
-import { isFreezeAlarm, unfreezeAdvice } from "../../../migration-freeze";
+import { isFreezeAlarm, unfreezeAdvice } from "../../../base/migration-freeze";
 import { bytes, count, counted, milliseconds, percent, span } from "../screen";
 
 export interface Finding {

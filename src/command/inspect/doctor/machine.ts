@@ -12,9 +12,9 @@ import {
 } from "node:fs";
 import { createServer, isIP } from "node:net";
 import { join } from "node:path";
-import { messageOf } from "../../../errors";
-import { silentLogger } from "../../../log";
-import type { ServerOptions } from "../../../server-options";
+import { messageOf } from "../../../base/errors";
+import { silentLogger } from "../../../base/log";
+import type { ServerOptions } from "../../../config/server-options";
 import { TlsFiles } from "../../../transport/tls/tls-files";
 import {
   fail,

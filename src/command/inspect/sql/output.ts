@@ -1,5 +1,5 @@
 /** Streams the rows of a query result, so that memory use does not grow with the number of rows. */
-import { printableJson } from "../../../printable-json";
+import { printableJson } from "../../../base/printable-json";
 import { counted, safe, screenFor, table } from "../screen";
 
 export type Value = string | number | bigint | Uint8Array | null;

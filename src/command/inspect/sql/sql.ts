@@ -2,10 +2,10 @@
 import type { Database } from "bun:sqlite";
 import { statSync } from "node:fs";
 import { createInterface } from "node:readline";
-import { messageOf } from "../../../errors";
-import { readSavedText } from "../../../saved-text";
+import { messageOf } from "../../../base/errors";
+import { readSavedText } from "../../../base/saved-text";
 import { half, type Progress, snapshotToDatabase } from "../../../storage/snapshot-file";
-import { BadUsage } from "../../bad-usage";
+import { BadUsage } from "../../../config/bad-usage";
 import { exitCodes, program, runProgram } from "../program";
 import { withProgress } from "../../terminal/progress";
 import { print, safe } from "../screen";

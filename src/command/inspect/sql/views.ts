@@ -1,10 +1,10 @@
 /** Views with readable keys and values, over a private copy of a state database. */
 import type { Database } from "bun:sqlite";
 import { fromBinary } from "@bufbuild/protobuf";
-import { utf8Text } from "../../../bytes";
-import { hex16 } from "../../../ids";
+import { utf8Text } from "../../../base/bytes";
+import { hex16 } from "../../../base/ids";
 import { MemberSchema } from "../../../proto/gen/etcd/rpc_pb";
-import { open } from "../../../seal";
+import { open } from "../../../base/seal";
 import { parseRecord } from "../../../state/mvcc/record";
 import { RevisionRows } from "../../../state/mvcc/revision-rows";
 import { Journal } from "../../../state/position";

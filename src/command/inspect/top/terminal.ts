@@ -1,7 +1,7 @@
 /** Runs the panel of `keelson top` on a terminal. Restores the terminal's state no matter how the command ends. */
 import { constants } from "node:os";
 import { emitKeypressEvents, type Key } from "node:readline";
-import { messageOf } from "../../../errors";
+import { messageOf } from "../../../base/errors";
 import { screenFor } from "../screen";
 import type { Panel, Reading } from "./panel";
 

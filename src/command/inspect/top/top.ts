@@ -1,10 +1,10 @@
 /** `keelson top` shows client activity. It refreshes on a terminal, and prints one report when piped. */
-import { printableJson } from "../../../printable-json";
+import { printableJson } from "../../../base/printable-json";
 import { Option } from "commander";
 import type { ActivityJson } from "../../../rest/operations/activity";
 import type { OverviewJson } from "../../../rest/operations/overview";
 import { type WindowName, windowNames } from "../../../service/status/activity/windows";
-import { BadUsage } from "../../bad-usage";
+import { BadUsage } from "../../../config/bad-usage";
 import { exitCodes, program, runProgram, withConnection } from "../program";
 import { durationMs, Remote, type RemoteFlags } from "../remote";
 import { print, safe, screenFor, table } from "../screen";

@@ -1,7 +1,7 @@
 /** The lists that `keelson top` shows, with their columns. */
 import type { ActivityJson } from "../../../rest/operations/activity";
 import { factsOf } from "../../../service/status/activity/error-causes";
-import { stageNames } from "../../../trace";
+import { stageNames } from "../../../base/trace";
 import { bytes, type Column, count, milliseconds, percent, rate, safe, span } from "../screen";
 import { nameOfId } from "../status";
 

@@ -1,6 +1,6 @@
 /** @jsxImportSource #console */
 /** Formats a role's permissions as text. Also provides the form fields for choosing a key range. */
-import { compareBytes, emptyBytes, prefixRangeEnd } from "../../../bytes";
+import { compareBytes, emptyBytes, prefixRangeEnd } from "../../../base/bytes";
 import { Permission_Type as Type } from "../../../proto/gen/etcd/auth_pb";
 import type { Grant, Keys } from "../../../service/rights";
 import { Field, Select } from "../../components/form";

@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /** The list of roles, and the page of one role with its permissions. */
 import { create } from "@bufbuild/protobuf";
-import { emptyBytes } from "../../../bytes";
+import { emptyBytes } from "../../../base/bytes";
 import {
   AuthRoleAddRequestSchema,
   AuthRoleDeleteRequestSchema,

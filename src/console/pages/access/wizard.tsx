@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /** The wizard that enables authentication without locking anybody out. Also handles disabling it. */
 import { create } from "@bufbuild/protobuf";
-import { afterEffect } from "../../../errors";
+import { afterEffect } from "../../../base/errors";
 import { AuthDisableRequestSchema, AuthEnableRequestSchema } from "../../../proto/gen/etcd/rpc_pb";
 import { Empty, NoticeBox } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";

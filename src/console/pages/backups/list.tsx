@@ -5,7 +5,7 @@ import type { Listing } from "../../../backup/destinations";
 import { timeText } from "../../../backup/json";
 import { parseMoment, parseRevision } from "../../../backup/point-text";
 import type { RestorePoint } from "../../../backup/restore-plan";
-import { StoreError } from "../../../errors";
+import { StoreError } from "../../../base/errors";
 import { Empty, NoticeBox, Section } from "../../components/boxes";
 import { Button } from "../../components/button";
 import { Field, Form, QueryForm, Select, TextInput } from "../../components/form";

@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /** The forms that set and stop the backup schedule. */
 import { BadSchedule, keepDefault } from "../../../backup/schedule";
-import { isRefusal } from "../../../errors";
+import { isRefusal } from "../../../base/errors";
 import type { BackupSchedule } from "../../../backup/options";
 import { Problem } from "../../../transport/http/problem";
 import { Button, LinkButton } from "../../components/button";

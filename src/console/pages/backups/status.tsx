@@ -1,6 +1,6 @@
 /** @jsxImportSource #console */
 /** The status page of scheduled backups. It is rendered every second, so it must not contact a backup destination. */
-import { parseDurationMs } from "../../../duration";
+import { parseDurationMs } from "../../../base/duration";
 import type { BackupSchedule } from "../../../backup/options";
 import type { DestinationStatus } from "../../../service/backups/backups";
 import { Empty, NoticeBox, Section } from "../../components/boxes";

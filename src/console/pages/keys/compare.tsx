@@ -1,6 +1,6 @@
 /** @jsxImportSource #console */
 /** The page that compares the keys under a prefix at two revisions. The user can undo some or all of the changes. */
-import { emptyBytes, fromBinaryString, toBinaryString } from "../../../bytes";
+import { emptyBytes, fromBinaryString, toBinaryString } from "../../../base/bytes";
 import { Problem } from "../../../transport/http/problem";
 import { Empty } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";

@@ -3,7 +3,7 @@
  * Confirmations for deleting keys. The user must type each affected protected prefix.
  * For a large deletion, the user must also type the key count.
  */
-import { fromBinaryString, toBinaryString } from "../../../bytes";
+import { fromBinaryString, toBinaryString } from "../../../base/bytes";
 import { Field, TextInput } from "../../components/form";
 import type { Form } from "../../form";
 import type { Html } from "../../html";

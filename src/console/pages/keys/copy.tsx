@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /** Copies and renames keys by replacing their prefix. */
-import { emptyBytes, toBinaryString } from "../../../bytes";
-import { isRefusal } from "../../../errors";
+import { emptyBytes, toBinaryString } from "../../../base/bytes";
+import { isRefusal } from "../../../base/errors";
 import { Empty } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
 import { Checkbox, Field, Form, TextInput } from "../../components/form";

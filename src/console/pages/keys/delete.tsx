@@ -3,7 +3,7 @@
  * Deletes keys, prefixes, or search results, after a preview. Everything is deleted in one transaction, except for
  * large sets of search results, which are deleted in batches.
  */
-import { fromBinaryString, toBinaryString } from "../../../bytes";
+import { fromBinaryString, toBinaryString } from "../../../base/bytes";
 import { Problem } from "../../../transport/http/problem";
 
 import { Empty, NoticeBox } from "../../components/boxes";

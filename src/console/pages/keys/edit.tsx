@@ -4,7 +4,7 @@
  * the key in the meantime.
  */
 import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
-import { hex16 } from "../../../ids";
+import { hex16 } from "../../../base/ids";
 import { Problem } from "../../../transport/http/problem";
 import { base64UrlDecode } from "../../../transport/http/raw-target";
 import { Disclosure, NoticeBox } from "../../components/boxes";
@@ -34,7 +34,7 @@ import {
 } from "./place";
 import { getKey, guarded, kubernetesPart, putOp, unchanged } from "./store";
 import { create } from "@bufbuild/protobuf";
-import { isRefusal } from "../../../errors";
+import { isRefusal } from "../../../base/errors";
 import { PutRequestSchema } from "../../../proto/gen/etcd/rpc_pb";
 import { Watchers } from "../../components/watchers";
 import { changesKey, writesSome } from "./rights";

@@ -1,6 +1,6 @@
 /** @jsxImportSource #console */
 /** Form fields shared by several key pages. */
-import { fromBinaryString } from "../../../bytes";
+import { fromBinaryString } from "../../../base/bytes";
 import type { SearchText } from "../../../service/key-search";
 import { Problem } from "../../../transport/http/problem";
 import { Checkbox, Field, TextInput } from "../../components/form";

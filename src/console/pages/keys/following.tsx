@@ -4,7 +4,7 @@
  * and the key count of the range shown. When the stamp changes, the browser refetches the elements that have a
  * `data-part` attribute.
  */
-import { toBinaryString } from "../../../bytes";
+import { toBinaryString } from "../../../base/bytes";
 import { type Bounds, keyBounds, prefixBounds, type Progress } from "../../../service/key-scanner";
 import { Live } from "../../components/live";
 import { Meter } from "../../components/values";

@@ -1,6 +1,6 @@
 /** @jsxImportSource #console */
 /** Marks what a search has found in a key or value. */
-import { toBinaryString } from "../../../bytes";
+import { toBinaryString } from "../../../base/bytes";
 import { Bytes } from "../../components/values";
 import type { Html } from "../../html";
 

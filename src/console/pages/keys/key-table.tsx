@@ -1,6 +1,6 @@
 /** @jsxImportSource #console */
 /** The table on the Keys page. Its rows are expandable prefixes, keys, or search results. */
-import { toBinaryString } from "../../../bytes";
+import { toBinaryString } from "../../../base/bytes";
 import type { KeyPage, ListedKey, ListedPrefix } from "../../../service/key-browser";
 import { prefixBounds } from "../../../service/key-scanner";
 import { patternsOf } from "../../../service/key-search";

@@ -1,8 +1,8 @@
 /** @jsxImportSource #console */
 /** The pages that show, grant and revoke leases. */
 import { create } from "@bufbuild/protobuf";
-import { fromBinaryString } from "../../../bytes";
-import { hex16 } from "../../../ids";
+import { fromBinaryString } from "../../../base/bytes";
+import { hex16 } from "../../../base/ids";
 import { LeaseGrantRequestSchema, LeaseRevokeRequestSchema } from "../../../proto/gen/etcd/rpc_pb";
 import { keyBounds } from "../../../service/key-scanner";
 import type { ListedLease } from "../../../service/lease-browser";

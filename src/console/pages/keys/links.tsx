@@ -1,6 +1,6 @@
 /** @jsxImportSource #console */
 /** Links to keys and leases. */
-import { hex16 } from "../../../ids";
+import { hex16 } from "../../../base/ids";
 import { Bytes } from "../../components/values";
 import type { Html } from "../../html";
 import type { PageRequest } from "../../page";

@@ -1,6 +1,6 @@
 /** @jsxImportSource #console */
 /** Locks and elections, with their holders, waiters and fencing revisions. */
-import { emptyBytes, fromBinaryString, toBinaryString } from "../../../bytes";
+import { emptyBytes, fromBinaryString, toBinaryString } from "../../../base/bytes";
 import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
 import { prefixBounds } from "../../../service/key-scanner";
 import { Empty, Section } from "../../components/boxes";

@@ -1,5 +1,5 @@
 /** Search results for the command palette as JSON: members, actions and keys. */
-import { fromBinaryString, toBinaryString } from "../../../bytes";
+import { fromBinaryString, toBinaryString } from "../../../base/bytes";
 import { keyBounds, prefixBounds } from "../../../service/key-scanner";
 import { patternsOf } from "../../../service/key-search";
 import { json } from "../../../transport/http/answer";

@@ -1,6 +1,6 @@
 /** The parameters in the URL of the key list: which keys it shows, and how. */
 import { isUtf8 } from "node:buffer";
-import { fromBinaryString, toBinaryString } from "../../../bytes";
+import { fromBinaryString, toBinaryString } from "../../../base/bytes";
 import { Problem } from "../../../transport/http/problem";
 import { base64UrlDecode } from "../../../transport/http/raw-target";
 import type { Form } from "../../form";

@@ -1,5 +1,5 @@
 /** Permission checks for the key pages. They also decide whether links to these pages are shown. */
-import { toBinaryString } from "../../../bytes";
+import { toBinaryString } from "../../../base/bytes";
 import type { KeyAccess, Rights } from "../../../service/rights";
 import type { Query } from "../../query";
 import { keyOf, prefixOf } from "./place";

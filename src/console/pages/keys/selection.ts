@@ -2,7 +2,7 @@
  * A selection is the set of keys that an action works on. It is either all keys with a prefix, the results of a search,
  * or the items ticked in the key list.
  */
-import { emptyBytes, fromBinaryString, toBinaryString } from "../../../bytes";
+import { emptyBytes, fromBinaryString, toBinaryString } from "../../../base/bytes";
 import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
 import type { Found } from "../../../service/key-scanner";
 import type { SearchText } from "../../../service/key-search";

@@ -2,7 +2,7 @@
  * Reads and compares keys at two revisions, called the "sides": `before` and `after`. A compacted revision can be a
  * side only if it was saved as a moment, which is a named revision that survives compaction.
  */
-import { fromBinaryString, toBinaryString } from "../../../bytes";
+import { fromBinaryString, toBinaryString } from "../../../base/bytes";
 import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
 import type { ChangeKind, Progress } from "../../../service/key-scanner";
 import { Problem } from "../../../transport/http/problem";

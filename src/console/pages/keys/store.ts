@@ -1,6 +1,6 @@
 /** Helpers for reading keys and for conditional writes. They call the same services as the other APIs. */
 import { create } from "@bufbuild/protobuf";
-import { emptyBytes, prefixRangeEnd } from "../../../bytes";
+import { emptyBytes, prefixRangeEnd } from "../../../base/bytes";
 import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
 import {
   Compare_CompareResult as Result,

@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /** Renders the dry run of a transaction, and the results of a real run. */
 import { create } from "@bufbuild/protobuf";
-import { hex16 } from "../../../ids";
+import { hex16 } from "../../../base/ids";
 import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
 import { type RangeResponse, type TxnResponse, TxnRequestSchema } from "../../../proto/gen/etcd/rpc_pb";
 import { State } from "../../components/state";

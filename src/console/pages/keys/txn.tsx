@@ -1,6 +1,6 @@
 /** @jsxImportSource #console */
 /** The transaction builder page. The user first sees a dry run, and then confirms that same transaction. */
-import { isRefusal } from "../../../errors";
+import { isRefusal } from "../../../base/errors";
 import { confirming } from "../../../service/protection";
 import { NoticeBox } from "../../components/boxes";
 import { Button } from "../../components/button";

@@ -3,7 +3,7 @@
  * The live watch page. Each request renders the newest events between two revisions. When keys change, the browser
  * requests the events after the last revision it has. So the server buffers nothing for a paused or slow browser.
  */
-import { fromBinaryString, toBinaryString } from "../../../bytes";
+import { fromBinaryString, toBinaryString } from "../../../base/bytes";
 import { Problem } from "../../../transport/http/problem";
 import { Button, LinkButton } from "../../components/button";
 import { Checkbox, Field, QueryForm, Select } from "../../components/form";

@@ -1,5 +1,5 @@
 /** Reads what people type for a point in history: a revision, a time, or the name of a moment. */
-import { GrpcCode, StoreError } from "../../../errors";
+import { GrpcCode, StoreError } from "../../../base/errors";
 import type { Bounds } from "../../../service/key-scanner";
 import { Problem } from "../../../transport/http/problem";
 import type { PageRequest } from "../../page";

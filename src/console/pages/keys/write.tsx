@@ -3,8 +3,8 @@
  * Previews planned writes and runs them. They run as one transaction if the user asks for that and they fit into one.
  * Otherwise they run as a background job.
  */
-import { refuse } from "../../../errors";
-import { hex16 } from "../../../ids";
+import { refuse } from "../../../base/errors";
+import { hex16 } from "../../../base/ids";
 import { byteField } from "../../../transport/http/byte-fields";
 import { NoticeBox } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";

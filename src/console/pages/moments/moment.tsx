@@ -1,6 +1,12 @@
 /** @jsxImportSource #console */
 /** The pages of one moment (a named revision that survives compaction): its keys, its expiry and its deletion. */
-import { compareBytes, emptyBytes, fromBinaryString, prefixRangeEnd, toBinaryString } from "../../../bytes";
+import {
+  compareBytes,
+  emptyBytes,
+  fromBinaryString,
+  prefixRangeEnd,
+  toBinaryString,
+} from "../../../base/bytes";
 import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
 import type { MomentInfo } from "../../../service/moments";
 import { Problem } from "../../../transport/http/problem";

@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /** Lists the moments (named revisions that survive compaction), with a form to create one. */
-import { fromBinaryString } from "../../../bytes";
-import { isRefusal } from "../../../errors";
+import { fromBinaryString } from "../../../base/bytes";
+import { isRefusal } from "../../../base/errors";
 import { faultOfName, momentKeptMsDefault } from "../../../service/moments";
 import { Problem } from "../../../transport/http/problem";
 import { Empty, Section } from "../../components/boxes";

@@ -1,5 +1,5 @@
 /** The URLs of a named moment, and the form field for its expiry. */
-import { fromBinaryString } from "../../../bytes";
+import { fromBinaryString } from "../../../base/bytes";
 import type { MomentInfo } from "../../../service/moments";
 import { address, escapeBytes } from "../../query";
 import { parameter } from "../keys/place";

@@ -1,6 +1,6 @@
 /** @jsxImportSource #console */
 /** Browses the key tree of a snapshot that was opened for a restore, and compares it with the current store. */
-import { emptyBytes, fromBinaryString, toBinaryString } from "../../../bytes";
+import { emptyBytes, fromBinaryString, toBinaryString } from "../../../base/bytes";
 import type { Counts, LevelRow, Preview, SnapshotFacts } from "../../../service/restore/previews";
 import type { Answer } from "../../../transport/http/answer";
 import { Empty, NoticeBox, Section } from "../../components/boxes";

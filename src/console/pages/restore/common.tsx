@@ -1,6 +1,6 @@
 /** @jsxImportSource #console */
 /** Helpers shared by the pages that show a snapshot opened for a restore. */
-import { emptyBytes } from "../../../bytes";
+import { emptyBytes } from "../../../base/bytes";
 import type { Counts, Preview } from "../../../service/restore/previews";
 import { type Command, Fact, Facts, shellQuoted } from "../../components/values";
 import type { Html } from "../../html";

@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /** Pages that show one key of a snapshot, and that copy a key or prefix from the snapshot into the live store. */
-import { toBinaryString } from "../../../bytes";
-import { hex16 } from "../../../ids";
+import { toBinaryString } from "../../../base/bytes";
+import { hex16 } from "../../../base/ids";
 import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
 import { countsQuery } from "../../../service/restore/previews";
 import type { Answer } from "../../../transport/http/answer";

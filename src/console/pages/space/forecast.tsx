@@ -1,6 +1,6 @@
 /** @jsxImportSource #console */
 /** When the database will be full, why, and what helps. */
-import { fromBinaryString } from "../../../bytes";
+import { fromBinaryString } from "../../../base/bytes";
 import type { Cause, SpaceService } from "../../../service/space";
 import { fullIn } from "../../../service/status/growth";
 import type { MemberStatus } from "../../../service/status/member-status";

@@ -1,6 +1,6 @@
 /** @jsxImportSource #console */
 /** The Space page. It shows which prefixes and keys take up the space in this member's database. */
-import { emptyBytes, fromBinaryString, toBinaryString } from "../../../bytes";
+import { emptyBytes, fromBinaryString, toBinaryString } from "../../../base/bytes";
 import type { Group, RankedKey, SpaceSurvey } from "../../../service/space";
 import { Empty, Section } from "../../components/boxes";
 import { LinkButton } from "../../components/button";

@@ -1,8 +1,8 @@
 /** Client activity across the cluster. It is fetched from the members only on demand. */
 import { Type } from "@sinclair/typebox";
 import type { Call } from "../../../api/call";
-import { refuse } from "../../../errors";
-import { hex16, type MemberId } from "../../../ids";
+import { refuse } from "../../../base/errors";
+import { hex16, type MemberId } from "../../../base/ids";
 import type { Member } from "../../../member/member";
 import { decodeJson, encodeJson } from "../../../member/requests/peer-json";
 import { type ActivitySources, ownReport } from "./own-report";

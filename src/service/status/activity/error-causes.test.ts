@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { GrpcCode, type RefusalName } from "../../../errors";
+import { GrpcCode, type RefusalName } from "../../../base/errors";
 import { causeOfRpc, type ErrorCause, factsOf } from "./error-causes";
 
 test.each<[keyof typeof GrpcCode, RefusalName | undefined, number | undefined, ErrorCause]>([

@@ -1,5 +1,5 @@
 /** The causes by which errors of all APIs are counted, and whom each one blames. */
-import { GrpcCode, type RefusalName } from "../../../errors";
+import { GrpcCode, type RefusalName } from "../../../base/errors";
 
 /**
  * - "login" and "access": the client was rejected. Anyone who reaches the port can cause these.

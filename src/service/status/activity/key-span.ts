@@ -1,6 +1,6 @@
 /** Summarizes a request's key range as one short key or prefix. Keys are binary strings here. */
-import { toBinaryString } from "../../../bytes";
-import type { TracedKeys } from "../../../trace";
+import { toBinaryString } from "../../../base/bytes";
+import type { TracedKeys } from "../../../base/trace";
 
 /** Longer keys are truncated and treated as prefixes. */
 export const keyBytesMax = 200;

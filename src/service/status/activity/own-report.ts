@@ -3,7 +3,7 @@
  */
 import type { Call } from "../../../api/call";
 import type { ConnectionFacts } from "../../../api/observer";
-import { fromBinaryString } from "../../../bytes";
+import { fromBinaryString } from "../../../base/bytes";
 import { endOfKeys } from "../../../watch/interval-index";
 import type { WatchStream } from "../../../watch/stream";
 import type { Watcher } from "../../../watch/watcher";

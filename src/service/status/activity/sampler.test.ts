@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { nobody } from "../../../api/caller";
-import { stagesOf, Trace } from "../../../trace";
+import { stagesOf, Trace } from "../../../base/trace";
 import { groupOf, spanOfKeys } from "./key-span";
 import { ownReport } from "./own-report";
 import { Sampler } from "./sampler";

@@ -4,7 +4,7 @@
  */
 import type { TracedCall } from "../../../api/call";
 import type { Clock } from "../../../ports";
-import { stagesOf } from "../../../trace";
+import { stagesOf } from "../../../base/trace";
 import { spanOfKeys } from "./key-span";
 import { Outcomes } from "./outcomes";
 import { Periods } from "./periods";

@@ -1,6 +1,6 @@
 /** Decides what a caller may learn about the requests of others. */
 import type { Caller } from "../../../api/caller";
-import { emptyBytes, fromBinaryString, prefixRangeEnd } from "../../../bytes";
+import { emptyBytes, fromBinaryString, prefixRangeEnd } from "../../../base/bytes";
 import type { AuthTable } from "../../../state/auth/auth-table";
 import { keyRange } from "../../../state/mvcc/key-range";
 import type { Subject } from "./report";

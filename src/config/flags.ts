@@ -3,14 +3,14 @@
  * compatibility list all use it. Names and defaults are those of etcd 3.6.
  */
 import { isIP } from "node:net";
-import { parseDurationMs } from "../duration";
+import { parseDurationMs } from "../base/duration";
 import { keepDefault } from "../backup/schedule";
 import { authToken } from "./auth-token";
 import { cipherSuites } from "./cipher-suites";
 import { parseEndpoints, type UrlUse } from "./endpoint";
 import { BadValue, boolean, custom, duration, type FlagType, integer, list, oneOf, text } from "./flag-types";
 import { logRotation } from "./log-rotation";
-import type { AutoCompaction, Endpoint, InitialMember, LogLevel } from "../server-options";
+import type { AutoCompaction, Endpoint, InitialMember, LogLevel } from "./server-options";
 
 export const flagGroups = {
   member: "Member",
@@ -699,7 +699,7 @@ export function flagOf(name: FlagName): Flag<unknown> {
 const beginningFlags =
   /^(?:initial-(?:advertise|cluster)|discovery|join|(?:cacert|cert|key|insecure-skip-tls-verify)$)/;
 
-/** Whether this is a bootstrap flag, which only matters to a member without data. See `command/beginning.ts`. */
+/** Whether this is a bootstrap flag, which only matters to a member without data. See `config/bootstrap-flags.ts`. */
 export function isForBeginning(name: FlagName): boolean {
   return beginningFlags.test(name);
 }

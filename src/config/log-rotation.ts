@@ -1,6 +1,6 @@
 /** Parses --log-rotation-config-json, in which sizes are megabytes and ages are days, as in etcd. */
 import { BadValue, custom } from "./flag-types";
-import type { LogRotation } from "../server-options";
+import type { LogRotation } from "./server-options";
 
 /** Used when the size is 0, as in etcd. */
 const sizeMegabytesDefault = 100;

@@ -4,7 +4,7 @@ import { isSecure } from "../client/place";
 import type { ClientTls } from "../client/tls";
 import { keyUsageFix, lacksDigitalSignature } from "../client/x509/key-usage";
 import { readCertificates, readPrivateKey } from "../client/x509/pem";
-import { messageOf } from "../errors";
+import { messageOf } from "../base/errors";
 import { boolean } from "./flag-types";
 import { BadUsage, inPlace, type Setting } from "./bad-usage";
 

@@ -1,9 +1,9 @@
 /** Parses URLs of listeners and members by etcd's rules. */
 import { isIP } from "node:net";
 
-import { socketProblemOf } from "../socket-url";
+import { socketProblemOf } from "../base/socket-url";
 import { BadValue } from "./flag-types";
-import type { Endpoint } from "../server-options";
+import type { Endpoint } from "./server-options";
 
 /** What a URL is used for. Some URLs are only valid for listening. */
 export type UrlUse = "listen" | "advertise-client" | "advertise-peer";

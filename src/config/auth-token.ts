@@ -2,8 +2,8 @@
 import { createPublicKey } from "node:crypto";
 import { accessSync, constants, readFileSync } from "node:fs";
 
-import type { JwtFiles } from "../server-options";
-import { parseDurationMs } from "../duration";
+import type { JwtFiles } from "./server-options";
+import { parseDurationMs } from "../base/duration";
 import { BadValue, custom } from "./flag-types";
 
 const signMethods = /^(?:(?:RS|PS|ES|HS)(?:256|384|512)|EdDSA)$/;

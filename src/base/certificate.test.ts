@@ -3,7 +3,7 @@ import { createPrivateKey, generateKeyPairSync, X509Certificate } from "node:cry
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { ensureDebianProgram } from "../test/tools/install";
+import { ensureDebianProgram } from "../../test/tools/install";
 import { type CertificateRequest, makeCertificate } from "./certificate";
 
 const from = new Date("2026-01-02T03:04:05Z");

@@ -17,7 +17,7 @@ import {
   type YAMLMap,
 } from "yaml";
 
-import { BadText, readSavedText } from "../saved-text";
+import { BadText, readSavedText } from "../base/saved-text";
 import { boolean } from "./flag-types";
 import { type FlagName, flagNames, flagOf } from "./flags";
 import { nearestName } from "./nearest";

@@ -1,5 +1,5 @@
 /** Versions that this build reports. */
-import { version } from "../package.json";
+import { version } from "../../package.json";
 
 /** Keelson's own version. */
 export const keelsonVersion: string = version;

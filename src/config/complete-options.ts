@@ -1,11 +1,11 @@
 /** Turns settings into the complete options of a member, and checks them against each other. */
 import { isIP } from "node:net";
-import { quotaBytesDefault } from "../limits";
+import { quotaBytesDefault } from "../base/limits";
 import { readBackupSettings } from "./backup-settings";
-import { BeginningProblems, readBeginning, readJoinLogin, readJoinTls } from "./beginning";
-import { formatDurationMs } from "../duration";
+import { BeginningProblems, readBeginning, readJoinLogin, readJoinTls } from "./bootstrap-flags";
+import { formatDurationMs } from "../base/duration";
 import { withoutRepetition } from "./endpoint";
-import { isUnspecified } from "../server-options";
+import { isUnspecified } from "./server-options";
 import {
   autoCompaction,
   flagNames,
@@ -15,7 +15,7 @@ import {
   isForBeginning,
   logStreams,
 } from "./flags";
-import type { Endpoint, ServerOptions } from "../server-options";
+import type { Endpoint, ServerOptions } from "./server-options";
 import { BadUsage, inPlace, isAbsent, parseSetting, type Setting, type Settings } from "./settings";
 import { readTls } from "./tls-settings";
 

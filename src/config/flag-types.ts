@@ -1,5 +1,5 @@
 /** The types of flag values: how each is parsed, and its name in the help text. */
-import { formatDurationMs, parseDurationMs } from "../duration";
+import { formatDurationMs, parseDurationMs } from "../base/duration";
 
 /** Thrown for an invalid value. The message completes the sentence "--flag: ...". */
 export class BadValue extends Error {

@@ -4,7 +4,7 @@ import { fromWorkingDirectory, isUrl } from "../backup/destination";
 import { BadSchedule, checkSchedule } from "../backup/schedule";
 import { checkS3Access } from "../backup/stores/s3-access";
 import { parseEndpoint } from "../backup/stores/s3-address";
-import type { ServerOptions } from "../server-options";
+import type { ServerOptions } from "./server-options";
 import type { BackupSchedule } from "../backup/options";
 import { type FlagName, flagOf, type FlagValues } from "./flags";
 

@@ -3,7 +3,7 @@
  * named after etcd's flags, without abbreviations and with the unit last, as in `heartbeatIntervalMs`.
  */
 import { join } from "node:path";
-import type { BackupSchedule, S3Settings } from "./backup/options";
+import type { BackupSchedule, S3Settings } from "../backup/options";
 
 /** An address where a listener binds, or that a member advertises, already parsed. */
 export interface Endpoint {

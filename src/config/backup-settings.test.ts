@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { resolve } from "node:path";
-import { parseCommandLine } from "./parse";
+import { parseCommandLine } from "../command/parse";
 
 test("a relative folder becomes absolute, and missing credentials are a warning", () => {
   expect(

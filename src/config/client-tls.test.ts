@@ -3,9 +3,9 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { chmodSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type CertificatePair, type CertificateRequest, makeCertificate } from "../certificate";
+import { type CertificatePair, type CertificateRequest, makeCertificate } from "../base/certificate";
 import { type ClientTlsFlags, ClientTlsSettings } from "./client-tls";
-import { runHealth } from "./health";
+import { runHealth } from "../command/health";
 
 const folder = mkdtempSync(join(tmpdir(), "keelson-client-tls-"));
 const file = (name: string): string => join(folder, name);

@@ -1,6 +1,6 @@
 /** Combines the TLS flags of the client listeners, or of the peer listener, by etcd's rules. */
 import { join } from "node:path";
-import { type Endpoint, hasTls, type TlsSettings, type TlsVersion } from "../server-options";
+import { type Endpoint, hasTls, type TlsSettings, type TlsVersion } from "./server-options";
 import { usualCiphers } from "./cipher-suites";
 import type { FlagName, FlagValues } from "./flags";
 
