@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { refusals } from "../base/errors";
-import { FakeCall } from "../service/fake-backend";
+import { FakeCall } from "../service/test-support";
 import { Gate } from "./gate";
 
 /** Tasks that run until the test ends them. */

@@ -1,6 +1,6 @@
 /** The backup schedule and its progress, stored as replicated named records. They contain no credentials. */
 import type { BackupSchedule } from "./options";
-import { backupProgressKind, type RecordTable } from "../state/record-table";
+import { backupProgressKind, type RecordTable } from "../state/database/record-table";
 
 export type Records = Pick<RecordTable, "get">;
 

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { join } from "node:path";
 import { scratchDir } from "../../test/tools/server";
-import { type ClockJump, clockJumpsRecord } from "../state/clock-jumps";
+import { type ClockJump, clockJumpsRecord } from "../state/history/clock-jumps";
 import { buildDatabase } from "./replay";
 import { planRestore } from "./restore-plan";
 import { pathOf } from "./segment";

@@ -12,7 +12,7 @@ import {
   storedClockJumps,
   uncertainRevisions,
   type UncertainRevisions,
-} from "../state/clock-jumps";
+} from "../state/history/clock-jumps";
 import type { StateMachine } from "../state/state-machine";
 import type { Segment } from "./segment";
 

@@ -153,7 +153,7 @@ export const refusals = {
    * code tells them to retry later.
    */
   overloaded: { code: GrpcCode.resourceExhausted, text: "etcdserver: too many requests" },
-  /** The next four errors exist only in Keelson. They limit the cost of one request; see `state/txn-cost.ts`. */
+  /** The next four errors exist only in Keelson. They limit the cost of one request; see `state/txn/txn-cost.ts`. */
   responseTooLarge: {
     code: GrpcCode.resourceExhausted,
     text:
@@ -194,7 +194,7 @@ export const refusals = {
     code: GrpcCode.unimplemented,
     text: "keelson: users and roles can be changed when all members are connected and run a release that knows them",
   },
-  /** The next three errors exist only in Keelson. They concern `keelson migrate`; see `state/move-in.ts`. */
+  /** The next three errors exist only in Keelson. They concern `keelson migrate`; see `state/migration.ts`. */
   movingIn: {
     code: GrpcCode.failedPrecondition,
     text: "keelson: this cluster is being filled by keelson migrate, and takes writes after the cut-over",
@@ -209,7 +209,7 @@ export const refusals = {
     code: GrpcCode.failedPrecondition,
     text: "keelson: this works when all members are connected and run a release that knows it",
   },
-  /** The next three errors exist only in Keelson. They concern named records; see `state/record-table.ts`. */
+  /** The next three errors exist only in Keelson. They concern named records; see `state/database/record-table.ts`. */
   recordChanged: { code: GrpcCode.aborted, text: "keelson: it was changed meanwhile: read it again" },
   recordTooLarge: { code: GrpcCode.invalidArgument, text: "keelson: the name or the content is too long" },
   tooManyRecords: {

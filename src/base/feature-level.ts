@@ -11,14 +11,14 @@
 export const firstLevel = 1;
 /**
  * From this level on, log time can go backwards. Log time is the leader's clock as recorded in log entries. It must be
- * set back if an earlier leader's clock was ahead (`state/generation.ts`).
+ * set back if an earlier leader's clock was ahead (`state/database/generation.ts`).
  */
 export const timeGoesBackLevel = 2;
 /** From this level, a follower with a full disk asks the leader to execute writes (`member/requests/writes.ts`). */
 export const writesForOthersLevel = 2;
-/** This level adds users, roles and permissions. Every member checks permissions (`state/auth/judge.ts`). */
+/** This level adds users, roles and permissions. Every member checks permissions (`state/auth/authorize.ts`). */
 export const usersLevel = 3;
-/** From this level, the state has named records: replicated values outside the key space (`state/record-table.ts`). */
+/** From this level, the state has named records: replicated values outside the key space (`state/database/record-table.ts`). */
 export const recordsLevel = 4;
 /** From this level, a request for a read index carries the follower's term (`member/requests/peer-router.ts`). */
 export const readsWithTermLevel = 4;

@@ -74,7 +74,7 @@ export const idempotencyKeptMs = 15 * 60_000;
 /** When the stored results of idempotent writes total this many bytes, writes with a new idempotency key are refused. */
 export const keptResultsBytesMax = 256 * 1024 ** 2;
 /**
- * Limits for one transaction or range delete (`state/txn-cost.ts`): the size of its response, the same if all members
+ * Limits for one transaction or range delete (`state/txn/txn-cost.ts`): the size of its response, the same if all members
  * store it under an idempotency key, and the data that it scans. They decide how commands are applied, so they can only
  * be changed with a new feature level.
  */

@@ -1,5 +1,5 @@
 /** The changes that each session has made, as shell commands. They are only kept in memory. */
-import { remember } from "../service/remember";
+import { remember } from "../service/auth/remember";
 
 const sessionsMax = 64;
 const stepsMax = 500;

@@ -10,8 +10,8 @@ import type { Query } from "./query";
 import type { Notice } from "./notices";
 import type { Section } from "./navigation";
 import type { AuditReader } from "../service/audit/audit-reader";
-import type { AuthService } from "../service/auth";
-import type { Rights, RightsService } from "../service/rights";
+import type { AuthService } from "../service/auth/auth";
+import type { Rights, RightsService } from "../service/auth/rights";
 import type { Clicks } from "./clicks";
 import type { MemberLogs } from "../service/status/recent-log";
 

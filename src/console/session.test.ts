@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import type { HttpLogins } from "../service/http-logins";
+import type { HttpLogins } from "../service/auth/http-logins";
 import { AdminAccess } from "../transport/http/admin-access";
 import { cookiesOf, type Session, Sessions } from "./session";
 

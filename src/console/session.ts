@@ -11,7 +11,7 @@
 import { createHmac, hash, randomBytes, timingSafeEqual } from "node:crypto";
 import type { TLSSocket } from "node:tls";
 import { admin, type Caller } from "../api/caller";
-import { remember } from "../service/remember";
+import { remember } from "../service/auth/remember";
 import type { AdminAccess } from "../transport/http/admin-access";
 import type { NodeRequest } from "../transport/http/node-request";
 

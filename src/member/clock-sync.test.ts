@@ -4,7 +4,7 @@ import { Cluster } from "../../test/sim/cluster";
 import { thisMember } from "../api/caller";
 import { newestLevel } from "../base/feature-level";
 import { CommandSchema } from "../proto/gen/keelson/command_pb";
-import { storedClockJumps, uncertainRevisions } from "../state/clock-jumps";
+import { storedClockJumps, uncertainRevisions } from "../state/history/clock-jumps";
 import { bytes, type Operation } from "../state/testing";
 import type { Member } from "./member";
 

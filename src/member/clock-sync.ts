@@ -11,7 +11,7 @@ import { type MemberId, noMember, type Term } from "../base/ids";
 import { idempotencyKeptMs } from "../base/limits";
 import type { Clock } from "../ports";
 import { type Command, RecordChangeSchema } from "../proto/gen/keelson/command_pb";
-import { type ClockJump, clockJumpsRecord, storedClockJumps } from "../state/clock-jumps";
+import { type ClockJump, clockJumpsRecord, storedClockJumps } from "../state/history/clock-jumps";
 import type { StateMachine } from "../state/state-machine";
 import { type LogClock, toleranceMs } from "./log-clock";
 import type { MemberEvents } from "./options";

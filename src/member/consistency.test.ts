@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { Cluster, type Node } from "../../test/sim/cluster";
 import { lines, put } from "../../test/sim/lagging";
 import { AlarmType } from "../proto/gen/etcd/rpc_pb";
-import { Journal } from "../state/position";
+import { Journal } from "../state/database/position";
 import { compareHashes } from "./consistency";
 import type { Member } from "./member";
 import type { MemberOptions } from "./options";

@@ -9,7 +9,7 @@
 import { create } from "@bufbuild/protobuf";
 import type { Clock } from "../ports";
 import { type Command, EndRollbackSchema, RecordChangeSchema } from "../proto/gen/keelson/command_pb";
-import { momentKind } from "../state/moments";
+import { momentKind } from "../state/safeguards/moments";
 import type { StateMachine } from "../state/state-machine";
 import type { ClockSync } from "./clock-sync";
 import type { LogClock } from "./log-clock";

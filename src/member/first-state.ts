@@ -17,7 +17,7 @@ import {
 } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { decodeConfigurationChange } from "../consensus/configuration-change";
-import { rebaseState } from "../state/rebase";
+import { rebaseState } from "../state/restore/rebase";
 import { StateMachine } from "../state/state-machine";
 import { systemDisk } from "../storage/disk";
 import type { Contents } from "../storage/etcd-files/import";

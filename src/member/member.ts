@@ -50,7 +50,7 @@ import { Shortage } from "./space/shortage";
 import { Snapshots } from "./snapshots/snapshots";
 import { SpaceGuard } from "./space/space-guard";
 import { timeoutReason } from "./requests/timeout-reason";
-import { storedRestores } from "../state/restores";
+import { storedRestores } from "../state/restore/restores";
 import { StallDetector } from "./stall-detector";
 import { Timers } from "./timers";
 import { watchHubOf } from "./watch-feed";

@@ -2,7 +2,7 @@
 import type { Message } from "@bufbuild/protobuf";
 import type { Method } from "../api/methods";
 import type { TxnRequest } from "../proto/gen/etcd/rpc_pb";
-import { isReadOnlyTxn } from "../state/validate";
+import { isReadOnlyTxn } from "../state/txn/validate";
 import type { Catalogue } from "./catalogue";
 import { doublingBounds, type Histogram, type Labelled } from "./instruments";
 

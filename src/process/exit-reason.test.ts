@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { InvariantError } from "../base/assert";
 import { refuse } from "../base/errors";
-import { DamagedStateError } from "../state/damage";
+import { DamagedStateError } from "../state/database/damage";
 import { LogFailedError } from "../storage/wal/errors";
 import { exitReasonOf, isFatal } from "./exit-reason";
 

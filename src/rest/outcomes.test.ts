@@ -5,7 +5,7 @@ import { InvariantError } from "../base/assert";
 import { refuse } from "../base/errors";
 import { CapturingLogger } from "../base/log";
 import { Jobs } from "../service/jobs";
-import { programError } from "../service/queue";
+import { programError } from "../service/locks/queue";
 import { RestApi } from "./rest";
 import type { ApiServices } from "../service/services";
 

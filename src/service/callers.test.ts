@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
 import type { Call } from "../api/call";
-import type { AuthService } from "./auth";
-import type { ElectionService } from "./election";
-import type { HealthService } from "./grpc-health";
-import type { ReflectionService } from "./reflection";
+import type { AuthService } from "./auth/auth";
+import type { ElectionService } from "./locks/election";
+import type { HealthService } from "./rpc/grpc-health";
+import type { ReflectionService } from "./rpc/reflection";
 import type { ApiServices } from "./services";
 import type { ClusterStatus } from "./status/cluster-status";
 

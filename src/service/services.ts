@@ -1,26 +1,26 @@
 /** The services that REST and the console use. */
 import type { Audit } from "../api/audit";
 import type { Backups } from "./backups/backups";
-import type { ClusterService } from "./cluster";
-import type { HistoryService } from "./history";
+import type { ClusterService } from "./rpc/cluster";
+import type { HistoryService } from "./browse/history";
 import type { Jobs } from "./jobs";
-import type { KeyBrowser } from "./key-browser";
-import type { KvService } from "./kv";
-import type { LeaseService } from "./lease";
-import type { LockService } from "./lock";
-import type { MaintenanceService } from "./maintenance";
+import type { KeyBrowser } from "./browse/key-browser";
+import type { KvService } from "./kv/kv";
+import type { LeaseService } from "./rpc/lease";
+import type { LockService } from "./locks/lock";
+import type { MaintenanceService } from "./rpc/maintenance";
 import type { Activity } from "./status/activity/activity";
 import type { ClusterStatus } from "./status/cluster-status";
 import type { Overview } from "./status/overview";
 import type { Previews } from "./restore/previews";
 import type { Restores } from "./restore/restores";
-import type { Snapshots } from "./snapshots";
-import type { MomentService } from "./moments";
-import type { ProtectionService } from "./protection";
-import type { RollbackService } from "./rollbacks";
-import type { SpaceService } from "./space";
-import type { WatcherService } from "./watchers";
-import type { WatchService } from "./watch";
+import type { Snapshots } from "./snapshots/stored-snapshots";
+import type { MomentService } from "./safeguards/moments";
+import type { ProtectionService } from "./safeguards/protection";
+import type { RollbackService } from "./safeguards/rollbacks";
+import type { SpaceService } from "./browse/space";
+import type { WatcherService } from "./watch/watchers";
+import type { WatchService } from "./watch/watch";
 
 /** The properties of the store that REST shows. */
 interface StoreView {

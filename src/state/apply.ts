@@ -17,24 +17,24 @@ import {
   type TxnRequest,
 } from "../proto/gen/etcd/rpc_pb";
 import type { AuthChange, Command, LeaseRevoke, RecordChange } from "../proto/gen/keelson/command_pb";
-import { applyDeleteRange, applyTxn } from "./apply-txn";
+import { applyDeleteRange, applyTxn } from "./txn/apply-txn";
 import type { AuthTable } from "./auth/auth-table";
-import { refusalOfOperation } from "./auth/judge";
+import { refusalOfOperation } from "./auth/authorize";
 import type { ClusterTable } from "./cluster-table";
-import type { KeptResults } from "./kept-results";
+import type { KeptResults } from "./idempotency/stored-results";
 import type { LeaseTable } from "./lease/lease-table";
-import { isMoving, moveIn } from "./move-in";
+import { isMoving, moveIn } from "./migration";
 import { SortedRuns } from "./mvcc/sorted-runs";
 import type { MvccStore } from "./mvcc/store";
-import type { Moments } from "./moments";
-import { missingConfirmation } from "./protected-prefixes";
-import type { Rollbacks } from "./rollbacks";
-import type { RecordTable } from "./record-table";
-import { dueRestore } from "./restores";
+import type { Moments } from "./safeguards/moments";
+import { missingConfirmation } from "./safeguards/protected-prefixes";
+import type { Rollbacks } from "./safeguards/rollbacks";
+import type { RecordTable } from "./database/record-table";
+import { dueRestore } from "./restore/restores";
 import type { ApplyResult } from "./results";
 import { type Slice, spend, type Steps } from "./slices";
-import type { TimeMarks } from "./time-marks";
-import { resolvePut } from "./txn";
+import type { TimeMarks } from "./history/time-marks";
+import { resolvePut } from "./txn/txn";
 
 export interface ApplyContext {
   readonly store: MvccStore;
@@ -51,7 +51,7 @@ export interface ApplyContext {
   isAwaited: boolean;
 }
 
-/** Applies a command. A command with an idempotency key is applied at most once; see `state/kept-results.ts`. */
+/** Applies a command. A command with an idempotency key is applied at most once; see `state/idempotency/stored-results.ts`. */
 export function applyCommand(
   context: ApplyContext,
   term: Term,

@@ -20,11 +20,11 @@ import {
 } from "../proto/gen/etcd/rpc_pb";
 import type { RefusalName } from "../base/errors";
 import type { PublishMember, UpdateMember } from "../proto/gen/keelson/command_pb";
-import { DamagedStateError } from "./damage";
-import type { Journal } from "./position";
+import { DamagedStateError } from "./database/damage";
+import type { Journal } from "./database/position";
 import { type RowSum, rowChecksum } from "../base/row-sum";
-import { alarms, members } from "./schema";
-import { SettingsTable } from "./settings-table";
+import { alarms, members } from "./database/schema";
+import { SettingsTable } from "./database/settings-table";
 
 const clusterVersionName = "cluster_version";
 /**

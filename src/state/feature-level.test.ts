@@ -10,7 +10,7 @@ import {
 } from "../base/feature-level";
 import { CommandSchema } from "../proto/gen/keelson/command_pb";
 import { openStateDatabase } from "../storage/sqlite";
-import { rebaseState } from "./rebase";
+import { rebaseState } from "./restore/rebase";
 import { StateMachine } from "./state-machine";
 import { bytes, type Operation } from "./testing";
 

@@ -19,7 +19,7 @@ import { type Command, CommandSchema } from "../proto/gen/keelson/command_pb";
 import { openStateDatabase } from "../storage/sqlite";
 import type { ApplyResult } from "./results";
 import { StateMachine } from "./state-machine";
-import { checkTxn } from "./validate";
+import { checkTxn } from "./txn/validate";
 
 const runs = Number(process.env["KEELSON_MODEL_RUNS"] ?? 150);
 

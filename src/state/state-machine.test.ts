@@ -11,7 +11,7 @@ import {
 } from "../proto/gen/etcd/rpc_pb";
 import { CommandSchema } from "../proto/gen/keelson/command_pb";
 import { openStateDatabase } from "../storage/sqlite";
-import { DamagedStateError } from "./damage";
+import { DamagedStateError } from "./database/damage";
 import { StateMachine } from "./state-machine";
 import { apply, bytes, compact, hashOf, put, rangeOf, remove, txn } from "./testing";
 

@@ -29,14 +29,14 @@ import type {
 } from "../proto/gen/etcd/rpc_pb";
 import type { Command } from "../proto/gen/keelson/command_pb";
 import type { AuthTable, Identity } from "./auth/auth-table";
-import { refusalOfLease, refusalOfOperation } from "./auth/judge";
+import { refusalOfLease, refusalOfOperation } from "./auth/authorize";
 import { type ApplyContext, applyCommand } from "./apply";
-import { Generation, LoadingState, RetiredState } from "./generation";
-import type { Moments } from "./moments";
+import { Generation, LoadingState, RetiredState } from "./database/generation";
+import type { Moments } from "./safeguards/moments";
 import type { KeyIndex } from "./mvcc/key-index";
-import type { Rollbacks } from "./rollbacks";
-import type { Writer } from "./writers";
-import { isMoving, moveOf } from "./move-in";
+import type { Rollbacks } from "./safeguards/rollbacks";
+import type { Writer } from "./history/writers";
+import { isMoving, moveOf } from "./migration";
 import { bumpsOf, bumpsSetting } from "./mvcc/bumps";
 import { HashRun, type SlicedHash } from "./mvcc/hash-kv";
 import { keyRange } from "./mvcc/key-range";
@@ -44,13 +44,13 @@ import { type ListingQuery, ListingRun, type SlicedListing } from "./mvcc/listin
 import { type RangeAnswer, RangeRun, readRevision, type SlicedRange } from "./mvcc/range";
 import type { SweepStep } from "./mvcc/sweep";
 import { type KeyVersions, versionsOf } from "./mvcc/versions";
-import { Journal, type JudgeCommitError } from "./position";
-import type { RecordTable } from "./record-table";
+import { Journal, type JudgeCommitError } from "./database/position";
+import type { RecordTable } from "./database/record-table";
 import type { Applied, ApplyResult } from "./results";
-import { txnLimits } from "./response-limits";
-import { ResponseRecords } from "./response-records";
+import { txnLimits } from "./txn/response-limits";
+import { ResponseRecords } from "./txn/response-records";
 import type { Steps } from "./slices";
-import { oldestRevisionOf, type SlicedTxn, TxnRun } from "./txn";
+import { oldestRevisionOf, type SlicedTxn, TxnRun } from "./txn/txn";
 import type { LeaseInfo } from "./lease/lease-table";
 import type { Pin } from "./mvcc/pins";
 import type { History } from "./mvcc/history";
@@ -475,7 +475,7 @@ export class StateMachine {
   compactionStep(rowsMax: number): SweepStep {
     if (this.#pending !== undefined || this.writesAgain) return { done: false, waiting: true, removed: 0 };
     const { sweep, moments, writers } = this.#now;
-    // Compaction keeps copies of the key versions that named moments need (`state/moments.ts`). First delete the copies
+    // Compaction keeps copies of the key versions that named moments need (`state/safeguards/moments.ts`). First delete the copies
     // for moments that no longer exist, to free space for new copies.
     if (moments.hasLeftovers) {
       moments.removeLeftovers(Math.ceil(rowsMax / 2));
@@ -571,7 +571,7 @@ export class StateMachine {
   isRaised(alarm: AlarmType): boolean {
     return this.#now.cluster.isRaised(alarm);
   }
-  /** True while a migration is importing another cluster's history; see `state/move-in.ts`. */
+  /** True while a migration is importing another cluster's history; see `state/migration.ts`. */
   get isMoving(): boolean {
     return isMoving(this.#now.cluster.settings);
   }

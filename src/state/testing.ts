@@ -3,7 +3,7 @@ import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { type RangeRequest, RangeRequestSchema, type TxnRequestSchema } from "../proto/gen/etcd/rpc_pb";
 import { type Command, CommandSchema } from "../proto/gen/keelson/command_pb";
 import type { Applied, ApplyResult } from "./results";
-import type { Moment } from "./moments";
+import type { Moment } from "./safeguards/moments";
 import { prefixEndOf } from "./mvcc/listing";
 import { StateMachine } from "./state-machine";
 import type { HashAnswer } from "./mvcc/hash-kv";

@@ -1,8 +1,8 @@
 /** The one place that opens the state database and decides its pragmas, format and schema. */
 import { Database } from "bun:sqlite";
 import { hardeningFormat } from "../base/feature-level";
-import first from "../state/migrations/0000_first.sql" with { type: "text" };
-import idempotencyAndTime from "../state/migrations/0001_idempotency-and-time.sql" with { type: "text" };
+import first from "../state/database/migrations/0000_first.sql" with { type: "text" };
+import idempotencyAndTime from "../state/database/migrations/0001_idempotency-and-time.sql" with { type: "text" };
 
 /** The application id that marks an SQLite file as Keelson's ("Keel"). */
 const applicationId = 0x4b65656c;

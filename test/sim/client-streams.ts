@@ -6,8 +6,8 @@ import {
   type WatchRequestSchema,
   type WatchResponseSchema,
 } from "../../src/proto/gen/etcd/rpc_pb";
-import type { LeaseService } from "../../src/service/lease";
-import type { WatchService } from "../../src/service/watch";
+import type { LeaseService } from "../../src/service/rpc/lease";
+import type { WatchService } from "../../src/service/watch/watch";
 import { type Answer, type Call } from "../../src/api/call";
 import { type Caller, thisMember } from "../../src/api/caller";
 import { EncodedMessage } from "../../src/proto/encoded-message";

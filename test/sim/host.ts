@@ -9,16 +9,16 @@ import type { JoinPlan } from "../../src/member/membership/join-plan";
 import { Member, type MemberEvents, type MemberOptions } from "../../src/member/member";
 import type { Clock, Disk, Ports } from "../../src/ports";
 import type { SeededRng } from "../../src/base/rng";
-import { ClusterService } from "../../src/service/cluster";
-import { KvService } from "../../src/service/kv";
-import { LeaseService } from "../../src/service/lease";
-import { MaintenanceService } from "../../src/service/maintenance";
-import { WatchService } from "../../src/service/watch";
+import { ClusterService } from "../../src/service/rpc/cluster";
+import { KvService } from "../../src/service/kv/kv";
+import { LeaseService } from "../../src/service/rpc/lease";
+import { MaintenanceService } from "../../src/service/rpc/maintenance";
+import { WatchService } from "../../src/service/watch/watch";
 import type { VirtualClock } from "./clock";
 import { SimulatedDatabases } from "./databases";
 import { SimulatedDisk } from "./disk";
 import type { Links } from "./links";
-import { watchBackendOf } from "../../src/service/watch-backend";
+import { watchBackendOf } from "../../src/service/watch/watch-backend";
 
 /** The services that clients call in one life. */
 interface Services {

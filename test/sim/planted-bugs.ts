@@ -193,7 +193,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     seed: 1,
     patches: [
       {
-        file: "src/state/position.ts",
+        file: "src/state/database/position.ts",
         find: "    this.#save.run(\n",
         replace: "    if ((at.appliedIndex & 1) === 0) this.#save.run(\n",
       },
@@ -205,7 +205,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     seed: 1,
     patches: [
       {
-        file: "src/state/position.ts",
+        file: "src/state/database/position.ts",
         find: 'not match its checksum");\n    this.committedIndex = at.appliedIndex;\n',
         replace:
           'not match its checksum");\n    this.committedIndex = at.appliedIndex;\n    at.revision = Math.max(1, at.revision - 1);\n',
@@ -344,7 +344,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     needs: ({ safeguards, users }) => safeguards && !users,
     patches: [
       {
-        file: "src/state/rollbacks.ts",
+        file: "src/state/safeguards/rollbacks.ts",
         find: "if (applies && !keep)",
         replace: "if (!keep)",
       },
@@ -357,7 +357,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     needs: ({ safeguards, users }) => safeguards && !users,
     patches: [
       {
-        file: "src/state/moments.ts",
+        file: "src/state/safeguards/moments.ts",
         find: "revision < from ||",
         replace: "revision <= from ||",
       },
@@ -409,7 +409,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     needs: ({ users }) => users,
     patches: [
       {
-        file: "src/service/watch.ts",
+        file: "src/service/watch/watch.ts",
         find: "backend.onAuthChange?.(() => this.#endForbidden());",
         replace: "",
       },

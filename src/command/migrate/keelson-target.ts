@@ -1,4 +1,4 @@
-/** A Keelson cluster as a migration target. The source's revisions and history are preserved (`state/move-in.ts`). */
+/** A Keelson cluster as a migration target. The source's revisions and history are preserved (`state/migration.ts`). */
 import { create, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import { toBinaryString } from "../../base/bytes";
 import type { ClusterId, LeaseId, Revision } from "../../base/ids";

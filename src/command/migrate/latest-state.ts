@@ -11,7 +11,7 @@ import { decodeCommand } from "../../member/requests/command-codec";
 import { openGeneration } from "../../member/snapshots/generations";
 import type { Disk } from "../../ports";
 import { AlarmType } from "../../proto/gen/etcd/rpc_pb";
-import { dueRestore } from "../../state/restores";
+import { dueRestore } from "../../state/restore/restores";
 import { StateMachine } from "../../state/state-machine";
 import type { EtcdMember } from "../../storage/etcd-files/database";
 import { openStateDatabase } from "../../storage/sqlite";

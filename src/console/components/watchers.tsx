@@ -1,6 +1,6 @@
 /** @jsxImportSource #console */
 /** The clients that watch a key. */
-import type { FoundWatchers } from "../../service/watchers";
+import type { FoundWatchers } from "../../service/watch/watchers";
 import type { Html } from "../html";
 import { countOf, plural } from "../text";
 import { plainText } from "../words";

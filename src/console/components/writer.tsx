@@ -1,6 +1,6 @@
 /** @jsxImportSource #console */
 /** Who wrote a version of a key. */
-import type { Writer } from "../../service/history";
+import type { Writer } from "../../service/browse/history";
 import type { Html } from "../html";
 import { plainText } from "../words";
 

@@ -2,7 +2,7 @@
 /** Protected prefixes: their list, and the forms that add and remove one. */
 import { emptyBytes, fromBinaryString } from "../../base/bytes";
 import { isRefusal } from "../../base/errors";
-import { confirmationOf } from "../../service/protection";
+import { confirmationOf } from "../../service/safeguards/protection";
 import { Empty, Section } from "../components/boxes";
 import { Button } from "../components/button";
 import { Field, Form, TextInput } from "../components/form";

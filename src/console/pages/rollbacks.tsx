@@ -5,7 +5,7 @@
  */
 import { fromBinaryString, toBinaryString } from "../../base/bytes";
 import { refuse } from "../../base/errors";
-import type { Rollback } from "../../service/rollbacks";
+import type { Rollback } from "../../service/safeguards/rollbacks";
 import { Empty, NoticeBox } from "../components/boxes";
 import { Button } from "../components/button";
 import { Form } from "../components/form";

@@ -8,7 +8,7 @@ import { writesForOthersLevel } from "../../base/feature-level";
 import type { MemberId, Term } from "../../base/ids";
 import { committedUnappliedMax } from "../../base/limits";
 import type { Command } from "../../proto/gen/keelson/command_pb";
-import { decodeResult, encodeResult } from "../../state/result-codec";
+import { decodeResult, encodeResult } from "../../state/idempotency/result-codec";
 import type { ApplyResult } from "../../state/results";
 import type { StateMachine } from "../../state/state-machine";
 import { decodeCommand, encodeCommand, stampedAgain } from "./command-codec";

@@ -10,7 +10,7 @@ import type { Database } from "bun:sqlite";
 import { dirname, join } from "node:path";
 import type { LogIndex } from "../../base/ids";
 import { sliceBudgetMs } from "../../base/limits";
-import { LoadingState } from "../../state/generation";
+import { LoadingState } from "../../state/database/generation";
 import { StateMachine } from "../../state/state-machine";
 import type { RecoveredLog } from "../../storage/wal/types";
 import type { Clock, Disk, DiskFile, Ports } from "../../ports";

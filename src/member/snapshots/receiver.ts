@@ -10,7 +10,7 @@ import { dirname } from "node:path";
 import type { SnapshotPosition } from "../../consensus/types";
 import { hexId, type LogIndex, type MemberId } from "../../base/ids";
 import { diskReserveBytes, snapshotPieceBytes, snapshotSilenceMs } from "../../base/limits";
-import type { LoadingState } from "../../state/generation";
+import type { LoadingState } from "../../state/database/generation";
 import type { LogBatch } from "../../storage/wal/types";
 import { databasePathOf, discardGeneration, incomingPathOf, loadInSlices } from "./generations";
 import type { Clock, Disk, Peers, SnapshotFile } from "../../ports";

@@ -6,8 +6,8 @@
 import { dirname } from "node:path";
 import type { LogIndex } from "../../base/ids";
 import type { Ports } from "../../ports";
-import type { LoadingState } from "../../state/generation";
-import type { RestoreEntry } from "../../state/graft";
+import type { LoadingState } from "../../state/database/generation";
+import type { RestoreEntry } from "../../state/restore/graft";
 import { graft } from "../../storage/jobs/graft";
 import { DatabaseFullError } from "../../storage/jobs/job-thread";
 import { databasePathOf, discardGeneration, generationOf, incomingPathOf, loadInSlices } from "./generations";

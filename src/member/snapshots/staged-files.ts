@@ -8,7 +8,7 @@ import { emptyBytes } from "../../base/bytes";
 import type { MemberId } from "../../base/ids";
 import { diskReserveBytes, snapshotPieceBytes } from "../../base/limits";
 import type { Ports } from "../../ports";
-import type { Restore } from "../../state/restores";
+import type { Restore } from "../../state/restore/restores";
 import { DatabaseFullError } from "../../storage/jobs/job-thread";
 import { fetchInTime, syncBytes } from "./receiver";
 

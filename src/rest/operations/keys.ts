@@ -16,7 +16,7 @@ import {
   RangeStreamResponseSchema,
 } from "../../proto/gen/etcd/rpc_pb";
 import { type Call, decodeAnswer } from "../../api/call";
-import type { KeyParts } from "../../service/kv";
+import type { KeyParts } from "../../service/kv/kv";
 import { type Answer, type BodyWriter, json, jsonHeaders, jsonText } from "../../transport/http/answer";
 import type { PlainCall } from "../../api/plain-call";
 import { type Cursor, decodeCursor, encodeCursor } from "../cursor";

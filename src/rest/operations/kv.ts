@@ -20,7 +20,7 @@ import {
   TxnResponseSchema,
   type TxnResponse,
 } from "../../proto/gen/etcd/rpc_pb";
-import type { KeyParts } from "../../service/kv";
+import type { KeyParts } from "../../service/kv/kv";
 import { decodeAnswer } from "../../api/call";
 import { type Answer, json, jsonBody, jsonHeaders } from "../../transport/http/answer";
 import { entityTag, matches, type TagList, tagList } from "../../transport/http/etag";

@@ -1,7 +1,7 @@
 /** Operations on protected prefixes, in which range deletes need a confirmation. */
 import { Type } from "@sinclair/typebox";
 import { fromBinaryString } from "../../base/bytes";
-import { confirmationOf } from "../../service/protection";
+import { confirmationOf } from "../../service/safeguards/protection";
 import { json } from "../../transport/http/answer";
 import { byteField } from "../../transport/http/byte-fields";
 import { Problem } from "../../transport/http/problem";

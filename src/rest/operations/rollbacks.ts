@@ -4,7 +4,7 @@ import { Type } from "@sinclair/typebox";
 import { rulesOf } from "../../api/methods";
 import { fromBinaryString } from "../../base/bytes";
 import { KV, PutRequestSchema } from "../../proto/gen/etcd/rpc_pb";
-import { rollbackSecondsDefault } from "../../service/rollbacks";
+import { rollbackSecondsDefault } from "../../service/safeguards/rollbacks";
 import { json } from "../../transport/http/answer";
 import { byteField, requiredBytes, requiredKey } from "../../transport/http/byte-fields";
 import { operation, type Operation } from "../operation";

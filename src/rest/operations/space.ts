@@ -1,7 +1,7 @@
 /** Operations that report the database's space usage. */
 import { Type } from "@sinclair/typebox";
 import { emptyBytes, fromBinaryString, toBinaryString } from "../../base/bytes";
-import type { Group, RankedKey } from "../../service/space";
+import type { Group, RankedKey } from "../../service/browse/space";
 import { fullIn } from "../../service/status/growth";
 import { json } from "../../transport/http/answer";
 import { byteField } from "../../transport/http/byte-fields";

@@ -20,8 +20,8 @@ import {
 } from "../../proto/gen/etcd/rpc_pb";
 import { refuse } from "../../base/errors";
 import { int64Max } from "../../base/ids";
-import { isLargeTxn, sizeOf } from "../../service/encode-txn";
-import type { LargeResponses } from "../../service/large-responses";
+import { isLargeTxn, sizeOf } from "../../service/kv/encode-txn";
+import type { LargeResponses } from "../../service/kv/large-responses";
 import { type Answer, json, jsonHeaders, jsonText } from "../../transport/http/answer";
 import { optionalBytes, requiredBytes, requiredKey } from "../../transport/http/byte-fields";
 import { keyValueJson } from "../../transport/http/key-json";

@@ -10,7 +10,7 @@ import { messageOf } from "../../base/errors";
 import type { Logger, LogOutput } from "../../base/log";
 import type { Clock } from "../../ports";
 import { printableJson } from "../../base/printable-json";
-import { hostOf } from "../login-throttle";
+import { hostOf } from "../auth/login-throttle";
 import { Allowance } from "./allowance";
 import type { AuditEntry } from "./entry";
 

@@ -5,7 +5,7 @@ import { hex16 } from "../../base/ids";
 import type { Member } from "../../member/member";
 import { decodeJson, encodeJson } from "../../member/requests/peer-json";
 import { readTail } from "../../base/outside-files";
-import { checkRoot } from "../permissions";
+import { checkRoot } from "../auth/permissions";
 import { type AuditLog, NewestEntries } from "./audit-log";
 import { type AuditEntry, auditEntryShape } from "./entry";
 

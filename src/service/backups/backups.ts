@@ -21,7 +21,7 @@ import { hex16 } from "../../base/ids";
 import { systemRng } from "../../member/system";
 import type { ServerOptions } from "../../config/server-options";
 import type { BackupSchedule } from "../../backup/options";
-import { backupProgressKind } from "../../state/record-table";
+import { backupProgressKind } from "../../state/database/record-table";
 import type { JobContext } from "../jobs";
 import { RecordService } from "../records";
 import { previewFolderOf } from "../restore/previews";

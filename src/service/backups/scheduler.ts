@@ -14,7 +14,7 @@ import { hex16 } from "../../base/ids";
 import type { Logger } from "../../base/log";
 import type { Member } from "../../member/member";
 import type { CancelTimer, Clock, Rng } from "../../ports";
-import { backupProgressKind, recordLimits } from "../../state/record-table";
+import { backupProgressKind, recordLimits } from "../../state/database/record-table";
 import { RecordService } from "../records";
 import { type Activity, type Ask, askLeader } from "./leader-calls";
 

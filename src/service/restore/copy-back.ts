@@ -15,7 +15,7 @@ import { prefixEndOf } from "../../state/mvcc/listing";
 import type { Bounds } from "../../storage/jobs/comparison";
 import type { OpenedSnapshot } from "../../storage/jobs/opened-snapshot";
 import type { JobContext } from "../jobs";
-import type { KvService } from "../kv";
+import type { KvService } from "../kv/kv";
 
 export interface CopyOrder {
   readonly kind: "key" | "prefix";

@@ -12,15 +12,15 @@ import { hex16 } from "../../base/ids";
 import type { Member } from "../../member/member";
 import type { ReportProgress } from "../../ports";
 import { type KeyValue, KeyValueSchema } from "../../proto/gen/etcd/kv_pb";
-import { protectedIn } from "../../state/protected-prefixes";
+import { protectedIn } from "../../state/safeguards/protected-prefixes";
 import type { Counts, Level, LevelQuery, LevelRow } from "../../storage/jobs/comparison";
 import { DatabaseFullError, DatabaseJobError } from "../../storage/jobs/job-thread";
 import { OpenedSnapshot } from "../../storage/jobs/opened-snapshot";
 import { refuseWithoutRoom } from "../../storage/jobs/room";
 import type { SnapshotFacts } from "../../storage/snapshot-file";
 import type { JobContext, Jobs, JobView } from "../jobs";
-import type { KvService } from "../kv";
-import type { SnapshotInfo, Snapshots } from "../snapshots";
+import type { KvService } from "../kv/kv";
+import type { SnapshotInfo, Snapshots } from "../snapshots/stored-snapshots";
 import { boundsOf, copyBack, type CopyOrder } from "./copy-back";
 import type { Restores } from "./restores";
 

@@ -5,12 +5,12 @@ import { ownCall } from "../../api/plain-call";
 import { GrpcCode, messageOf, refuse, StoreError } from "../../base/errors";
 import { hex16, type MemberId, type Revision } from "../../base/ids";
 import type { Member } from "../../member/member";
-import { type Restore, restoreKind, storedRestore, storedRestores } from "../../state/restores";
+import { type Restore, restoreKind, storedRestore, storedRestores } from "../../state/restore/restores";
 import { systemDisk } from "../../storage/disk";
 import type { JobContext, Jobs, JobView } from "../jobs";
 import { RecordService } from "../records";
-import { Standings } from "./standing";
-import { Tidy } from "./tidy";
+import { Standings } from "./progress";
+import { Tidy } from "./cleanup";
 
 export type DoneRestore = Restore & Required<Pick<Restore, "done">>;
 type Staged = Pick<Restore, "source" | "snapshotRevision" | "bytes" | "sha256" | "withUsers">;
@@ -94,7 +94,7 @@ export class Restores {
         await this.#offer(path, id);
         await this.#stage(restore, job);
       } catch (error) {
-        // No cleanup is needed here: `service/restore/tidy.ts` removes the named record and the files of an abandoned
+        // No cleanup is needed here: `service/restore/cleanup.ts` removes the named record and the files of an abandoned
         // restore.
         throw unchanged(messageOf(error));
       }

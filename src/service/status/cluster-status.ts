@@ -6,7 +6,7 @@ import { Type } from "@sinclair/typebox";
 import type { Call } from "../../api/call";
 import type { BackupProblem } from "../../backup/health";
 import { hex16, type MemberId } from "../../base/ids";
-import { RightsService } from "../rights";
+import { RightsService } from "../auth/rights";
 import type { Member } from "../../member/member";
 import { decodeJson, encodeJson } from "../../member/requests/peer-json";
 import type { Clock } from "../../ports";

@@ -7,7 +7,7 @@ import type { MemberId } from "../../base/ids";
 import type { LogFields, Logger } from "../../base/log";
 import type { Member } from "../../member/member";
 import { decodeJson, encodeJson, oneOf } from "../../member/requests/peer-json";
-import { checkRoot } from "../permissions";
+import { checkRoot } from "../auth/permissions";
 
 const method = "console-log";
 const linesMax = 8;

@@ -18,7 +18,7 @@ import {
 import type { AuthRoleGrantPermissionRequest } from "../../proto/gen/etcd/rpc_pb";
 import type { AuthChange } from "../../proto/gen/keelson/command_pb";
 import { type KeyRange, keyRange } from "../mvcc/key-range";
-import type { SettingsTable } from "../settings-table";
+import type { SettingsTable } from "../database/settings-table";
 import { PermittedRanges } from "./permitted-ranges";
 
 const rootName = "root";

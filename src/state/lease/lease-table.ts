@@ -4,9 +4,9 @@
  */
 import type { Statement } from "bun:sqlite";
 import type { LeaseId } from "../../base/ids";
-import { DamagedStateError } from "../damage";
+import { DamagedStateError } from "../database/damage";
 import { encodeInt64 } from "../mvcc/record";
-import type { Journal } from "../position";
+import type { Journal } from "../database/position";
 import { type RowSum, rowChecksum } from "../../base/row-sum";
 
 /** A lease as callers see it. */

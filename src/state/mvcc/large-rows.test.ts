@@ -6,7 +6,7 @@ import {
   RangeRequest_SortTarget as SortTarget,
 } from "../../proto/gen/etcd/rpc_pb";
 import { CommandSchema } from "../../proto/gen/keelson/command_pb";
-import { LoadingState } from "../generation";
+import { LoadingState } from "../database/generation";
 import { openStateDatabase } from "../../storage/sqlite";
 import { StateMachine } from "../state-machine";
 import { bytes, compact, hashOf, put, rangeOf } from "../testing";

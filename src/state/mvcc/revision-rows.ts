@@ -3,9 +3,9 @@ import type { Statement } from "bun:sqlite";
 import type { Revision } from "../../base/ids";
 import { emptyBytes } from "../../base/bytes";
 import { open, plainKeyId, seal, sealOverheadBytes } from "../../base/seal";
-import { DamagedStateError, isDamage } from "../damage";
-import type { RowValues } from "../kept-writes";
-import type { Journal } from "../position";
+import { DamagedStateError, isDamage } from "../database/damage";
+import type { RowValues } from "../database/uncommitted-writes";
+import type { Journal } from "../database/position";
 import { rowChecksum } from "../../base/row-sum";
 import { RecordCache } from "./record-cache";
 

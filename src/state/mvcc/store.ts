@@ -4,9 +4,9 @@
 import { assert } from "../../base/assert";
 import { fromBinaryString } from "../../base/bytes";
 import type { Revision } from "../../base/ids";
-import { DamagedStateError } from "../damage";
+import { DamagedStateError } from "../database/damage";
 import type { Lease, LeaseTable } from "../lease/lease-table";
-import type { Journal } from "../position";
+import type { Journal } from "../database/position";
 import type { RowSum } from "../../base/row-sum";
 import type { Change, RevisionChanges } from "./changes";
 import { KeyEntry } from "./key-entry";

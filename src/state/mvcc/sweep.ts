@@ -4,9 +4,9 @@
  * not on the number of keys.
  */
 import type { Revision } from "../../base/ids";
-import { DamagedStateError } from "../damage";
-import type { Moments } from "../moments";
-import type { Writers } from "../writers";
+import { DamagedStateError } from "../database/damage";
+import type { Moments } from "../safeguards/moments";
+import type { Writers } from "../history/writers";
 import type { KeyEntry } from "./key-entry";
 import { parseRecord, RecordFields } from "./record";
 import type { MvccStore } from "./store";

@@ -1,7 +1,7 @@
 /** Summarizes a database in etcd's format, or imports it into a state database. Either takes one sequential pass. */
 import type { Database } from "bun:sqlite";
 import type { Revision } from "../../base/ids";
-import { Generation } from "../../state/generation";
+import { Generation } from "../../state/database/generation";
 import { bumpsSetting } from "../../state/mvcc/bumps";
 import { parseRecord } from "../../state/mvcc/record";
 import type { EtcdDatabase, EtcdRow } from "./database";

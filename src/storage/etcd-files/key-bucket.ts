@@ -6,11 +6,11 @@ import type { Statement } from "bun:sqlite";
 import type { Revision } from "../../base/ids";
 import { rowChecksum } from "../../base/row-sum";
 import { open, plainKeyId, sealOverheadBytes } from "../../base/seal";
-import { DamagedStateError } from "../../state/damage";
-import type { RowValues } from "../../state/kept-writes";
+import { DamagedStateError } from "../../state/database/damage";
+import type { RowValues } from "../../state/database/uncommitted-writes";
 import { parseRecord, RecordFields } from "../../state/mvcc/record";
 import { RevisionRows } from "../../state/mvcc/revision-rows";
-import type { Journal } from "../../state/position";
+import type { Journal } from "../../state/database/position";
 import type { BucketSource, Elements } from "./bolt-writer";
 import { buckets, revisionKeyBytes, tombstoneMark } from "./buckets";
 

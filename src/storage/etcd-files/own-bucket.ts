@@ -8,9 +8,9 @@
  *     times/N      [[revision, timeMs]], each as the difference from the one before
  */
 import type { LogIndex, Revision, Term } from "../../base/ids";
-import type { Journal } from "../../state/position";
-import type { SettingsTable } from "../../state/settings-table";
-import { TimeMarks } from "../../state/time-marks";
+import type { Journal } from "../../state/database/position";
+import type { SettingsTable } from "../../state/database/settings-table";
+import { TimeMarks } from "../../state/history/time-marks";
 import { BadSnapshot } from "../bad-snapshot";
 import type { BoltReader } from "./bolt-reader";
 import { bucketOf, type BucketSource, type Entry } from "./bolt-writer";

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { create } from "@bufbuild/protobuf";
 import fc from "fast-check";
 import { CommandSchema } from "../../proto/gen/keelson/command_pb";
-import { rebaseState } from "../../state/rebase";
+import { rebaseState } from "../../state/restore/rebase";
 import { StateMachine } from "../../state/state-machine";
 import { apply, bytes, compact, hashOf, put, remove } from "../../state/testing";
 import { checkSnapshot, snapshotToDatabase } from "../snapshot-file";

@@ -11,7 +11,7 @@ import type { KeyRange } from "../../state/mvcc/key-range";
 import { prefixEndOf } from "../../state/mvcc/listing";
 import { parseRecord, RecordFields } from "../../state/mvcc/record";
 import { RevisionRows } from "../../state/mvcc/revision-rows";
-import { Journal } from "../../state/position";
+import { Journal } from "../../state/database/position";
 
 /** Counts how many keys are the same, changed, deleted or added in the running store, relative to the snapshot. */
 export interface Counts {

@@ -4,7 +4,7 @@
  */
 import { Database } from "bun:sqlite";
 import { closeSync, fdatasyncSync, openSync, writeFileSync } from "node:fs";
-import { graftState, type RestoreEntry } from "../../state/graft";
+import { graftState, type RestoreEntry } from "../../state/restore/graft";
 import { hashFile } from "./hash-file";
 import { answerJobs } from "./job-thread";
 import { endIfUnwanted } from "./pace";

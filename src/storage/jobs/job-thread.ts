@@ -1,6 +1,6 @@
 /** Runs jobs in a Worker, one after another. This file has both sides: the caller's and the Worker's. */
 import type { ReportProgress } from "../../ports";
-import { isDamage } from "../../state/damage";
+import { isDamage } from "../../state/database/damage";
 
 /** A job has failed. If the job was a SQLite checkpoint, the state on disk is unknown and the process must end. */
 export class DatabaseJobError extends Error {

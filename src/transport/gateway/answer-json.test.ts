@@ -6,7 +6,7 @@ import { describe, expect, test } from "bun:test";
 import { create, toBinary, toJson } from "@bufbuild/protobuf";
 import { RangeResponseSchema, TxnResponseSchema } from "../../proto/gen/etcd/rpc_pb";
 import { SeededRng } from "../../base/rng";
-import { encodeTxn } from "../../service/encode-txn";
+import { encodeTxn } from "../../service/kv/encode-txn";
 import { EncodedMessage } from "../../proto/encoded-message";
 import { jsonPieces } from "./answer-json";
 

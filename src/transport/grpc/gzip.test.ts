@@ -9,7 +9,7 @@ import {
   WatchRequestSchema as WatchRequestDesc,
   WatchResponseSchema,
 } from "../../proto/gen/etcd/rpc_pb";
-import { FakeCall } from "../../service/fake-backend";
+import { FakeCall } from "../../service/test-support";
 import { type ServerStream } from "../../api/call";
 import { EncodedMessage } from "../../proto/encoded-message";
 import { bindMethods } from "../../api/methods";

@@ -13,9 +13,9 @@ import {
 } from "../../proto/gen/etcd/rpc_pb";
 import type { Call, ServerStream } from "../../api/call";
 import { EncodedMessage } from "../../proto/encoded-message";
-import { HealthService } from "../../service/grpc-health";
+import { HealthService } from "../../service/rpc/grpc-health";
 import { bindMethods } from "../../api/methods";
-import { ReflectionService } from "../../service/reflection";
+import { ReflectionService } from "../../service/rpc/reflection";
 import { Admission } from "../../api/admission";
 import { nobody } from "../../api/caller";
 import { Output } from "../http2/output";

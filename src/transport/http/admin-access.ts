@@ -8,7 +8,7 @@ import { createHash, createHmac, timingSafeEqual } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
 import { readSavedText } from "../../base/saved-text";
 import { admin, type Caller, unauthenticated } from "../../api/caller";
-import { bearerOf, type HttpLogins } from "../../service/http-logins";
+import { bearerOf, type HttpLogins } from "../../service/auth/http-logins";
 import { Problem } from "./problem";
 import type { Duplex } from "node:stream";
 import { isRefusal, type StoreError } from "../../base/errors";

@@ -7,7 +7,7 @@ import { MemberSchema } from "../../../proto/gen/etcd/rpc_pb";
 import { open } from "../../../base/seal";
 import { parseRecord } from "../../../state/mvcc/record";
 import { RevisionRows } from "../../../state/mvcc/revision-rows";
-import { Journal } from "../../../state/position";
+import { Journal } from "../../../state/database/position";
 import type { Progress } from "../../../storage/snapshot-file";
 
 /** Decodes UTF-8 bytes to text. Bytes with a NUL stay a blob, because SQLite's text functions stop at a NUL. */

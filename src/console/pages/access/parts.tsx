@@ -1,6 +1,6 @@
 /** @jsxImportSource #console */
 /** Code shared by the user pages and the role pages. */
-import { passwordBytesMax } from "../../../service/passwords";
+import { passwordBytesMax } from "../../../service/auth/passwords";
 import { Disclosure } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
 import { Form, QueryForm } from "../../components/form";

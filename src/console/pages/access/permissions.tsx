@@ -2,7 +2,7 @@
 /** Formats a role's permissions as text. Also provides the form fields for choosing a key range. */
 import { compareBytes, emptyBytes, prefixRangeEnd } from "../../../base/bytes";
 import { Permission_Type as Type } from "../../../proto/gen/etcd/auth_pb";
-import type { Grant, Keys } from "../../../service/rights";
+import type { Grant, Keys } from "../../../service/auth/rights";
 import { Field, Select } from "../../components/form";
 import { Table } from "../../components/table";
 import { TextField } from "../../components/text-field";

@@ -8,7 +8,7 @@ import {
   AuthRoleGrantPermissionRequestSchema,
   AuthRoleRevokePermissionRequestSchema,
 } from "../../../proto/gen/etcd/rpc_pb";
-import type { Keys, RoleView, UserView } from "../../../service/rights";
+import type { Keys, RoleView, UserView } from "../../../service/auth/rights";
 import { Problem } from "../../../transport/http/problem";
 import { Section } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";

@@ -2,7 +2,7 @@
 /** The permission tester: may this user read or write these keys, and by which role? */
 import { create } from "@bufbuild/protobuf";
 import { AuthUserGetRequestSchema } from "../../../proto/gen/etcd/rpc_pb";
-import type { KeyAccess, Keys } from "../../../service/rights";
+import type { KeyAccess, Keys } from "../../../service/auth/rights";
 import { Empty, NoticeBox } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
 import { Field, QueryForm, Select } from "../../components/form";

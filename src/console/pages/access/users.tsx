@@ -8,7 +8,7 @@ import {
   AuthUserGrantRoleRequestSchema,
   AuthUserRevokeRoleRequestSchema,
 } from "../../../proto/gen/etcd/rpc_pb";
-import type { UserView } from "../../../service/rights";
+import type { UserView } from "../../../service/auth/rights";
 import { Problem } from "../../../transport/http/problem";
 import { Panel, Section } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";

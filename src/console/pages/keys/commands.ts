@@ -4,7 +4,7 @@ import { isUtf8 } from "node:buffer";
 import { basePath } from "../../../api/paths";
 import { type Command, shellQuoted } from "../../components/values";
 import { escapeBytes } from "../../query";
-import { confirmationOf } from "../../../service/protection";
+import { confirmationOf } from "../../../service/safeguards/protection";
 
 /** Quotes bytes as a shell argument. Undefined if they contain a NUL byte, because arguments cannot contain one. */
 export function argumentOf(bytes: Uint8Array): string | undefined {

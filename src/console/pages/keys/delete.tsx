@@ -18,7 +18,7 @@ import { RegistryWarning, StaleNotice } from "./banners";
 import { bytesParameter, commands, confirmOption, curl, curlKey, etcdctl } from "./commands";
 import { base64Url, keyHref, keyOf, prefixHref } from "./place";
 import { countKeys, deleteOp, getKey, guarded, prefixRange, quietSince, unchanged } from "./store";
-import { confirming } from "../../../service/protection";
+import { confirming } from "../../../service/safeguards/protection";
 import { pacer } from "../../../api/pacer";
 import { Query } from "../../query";
 import type { Write } from "./batch";

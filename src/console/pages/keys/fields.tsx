@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /** Form fields shared by several key pages. */
 import { fromBinaryString } from "../../../base/bytes";
-import type { SearchText } from "../../../service/key-search";
+import type { SearchText } from "../../../service/browse/key-search";
 import { Problem } from "../../../transport/http/problem";
 import { Checkbox, Field, TextInput } from "../../components/form";
 import { Bytes } from "../../components/values";

@@ -5,7 +5,7 @@
  * `data-part` attribute.
  */
 import { toBinaryString } from "../../../base/bytes";
-import { type Bounds, keyBounds, prefixBounds, type Progress } from "../../../service/key-scanner";
+import { type Bounds, keyBounds, prefixBounds, type Progress } from "../../../service/browse/key-scanner";
 import { Live } from "../../components/live";
 import { Meter } from "../../components/values";
 import type { Html } from "../../html";

@@ -1,9 +1,9 @@
 /** @jsxImportSource #console */
 /** The table on the Keys page. Its rows are expandable prefixes, keys, or search results. */
 import { toBinaryString } from "../../../base/bytes";
-import type { KeyPage, ListedKey, ListedPrefix } from "../../../service/key-browser";
-import { prefixBounds } from "../../../service/key-scanner";
-import { patternsOf } from "../../../service/key-search";
+import type { KeyPage, ListedKey, ListedPrefix } from "../../../service/browse/key-browser";
+import { prefixBounds } from "../../../service/browse/key-scanner";
+import { patternsOf } from "../../../service/browse/key-search";
 import { Icon } from "../../components/icon";
 import { type Column, Table } from "../../components/table";
 import { Amount, Bytes, ExactTime } from "../../components/values";

@@ -3,8 +3,8 @@
  * The page that lists keys at any uncompacted revision. It has a tree view and a flat view, and can search and sort.
  */
 import { emptyBytes, fromBinaryString, toBinaryString } from "../../../base/bytes";
-import type { Position, Progress, SortField } from "../../../service/key-scanner";
-import { patternsOf, wordsOf } from "../../../service/key-search";
+import type { Position, Progress, SortField } from "../../../service/browse/key-scanner";
+import { patternsOf, wordsOf } from "../../../service/browse/key-search";
 import { Problem } from "../../../transport/http/problem";
 import { Disclosure, Empty } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";

@@ -1,6 +1,6 @@
 /** @jsxImportSource #console */
 /** Code shared by the lease pages and the lock pages. */
-import type { LeaseBrowser } from "../../../service/lease-browser";
+import type { LeaseBrowser } from "../../../service/browse/lease-browser";
 import type { Child } from "../../html";
 import type { Page, PageContent, PageRequest, Section } from "../../page";
 import { StaleNotice } from "./banners";

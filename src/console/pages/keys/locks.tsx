@@ -2,7 +2,7 @@
 /** Locks and elections, with their holders, waiters and fencing revisions. */
 import { emptyBytes, fromBinaryString, toBinaryString } from "../../../base/bytes";
 import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
-import { prefixBounds } from "../../../service/key-scanner";
+import { prefixBounds } from "../../../service/browse/key-scanner";
 import { Empty, Section } from "../../components/boxes";
 import { LinkButton } from "../../components/button";
 import { Live } from "../../components/live";

@@ -1,7 +1,7 @@
 /** Search results for the command palette as JSON: members, actions and keys. */
 import { fromBinaryString, toBinaryString } from "../../../base/bytes";
-import { keyBounds, prefixBounds } from "../../../service/key-scanner";
-import { patternsOf } from "../../../service/key-search";
+import { keyBounds, prefixBounds } from "../../../service/browse/key-scanner";
+import { patternsOf } from "../../../service/browse/key-search";
 import { json } from "../../../transport/http/answer";
 import type { Page, PageRequest } from "../../page";
 import { address } from "../../query";

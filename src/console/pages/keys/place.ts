@@ -6,8 +6,8 @@ import { base64UrlDecode } from "../../../transport/http/raw-target";
 import type { Form } from "../../form";
 
 import { address, type Query } from "../../query";
-import type { Position } from "../../../service/key-scanner";
-import type { SearchText } from "../../../service/key-search";
+import type { Position } from "../../../service/browse/key-scanner";
+import type { SearchText } from "../../../service/browse/key-search";
 
 /** How many prefixes in the key tree may be expanded at the same time. */
 export const openMax = 16;

@@ -1,6 +1,6 @@
 /** Permission checks for the key pages. They also decide whether links to these pages are shown. */
 import { toBinaryString } from "../../../base/bytes";
-import type { KeyAccess, Rights } from "../../../service/rights";
+import type { KeyAccess, Rights } from "../../../service/auth/rights";
 import type { Query } from "../../query";
 import { keyOf, prefixOf } from "./place";
 import { selectedRanges, selectionOf } from "./selection";

@@ -4,8 +4,8 @@
  */
 import { emptyBytes, fromBinaryString, toBinaryString } from "../../../base/bytes";
 import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
-import type { Found } from "../../../service/key-scanner";
-import type { SearchText } from "../../../service/key-search";
+import type { Found } from "../../../service/browse/key-scanner";
+import type { SearchText } from "../../../service/browse/key-search";
 import { Problem } from "../../../transport/http/problem";
 import { base64UrlDecode } from "../../../transport/http/raw-target";
 import { pacer } from "../../../api/pacer";

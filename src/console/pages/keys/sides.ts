@@ -4,7 +4,7 @@
  */
 import { fromBinaryString, toBinaryString } from "../../../base/bytes";
 import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
-import type { ChangeKind, Progress } from "../../../service/key-scanner";
+import type { ChangeKind, Progress } from "../../../service/browse/key-scanner";
 import { Problem } from "../../../transport/http/problem";
 import { pacer } from "../../../api/pacer";
 import type { PageRequest } from "../../page";

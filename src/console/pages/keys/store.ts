@@ -40,7 +40,7 @@ interface Found {
 
 /**
  * Reads a key with a serializable read, so the value may be stale. To let this member catch up first, call `confirm` in
- * `service/key-browser.ts`.
+ * `service/browse/key-browser.ts`.
  */
 export async function getKey({ services, call }: StoreAccess, key: Uint8Array, revision = 0): Promise<Found> {
   const request = create(RangeRequestSchema, { key, revision: BigInt(revision), serializable: true });

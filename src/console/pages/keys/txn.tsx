@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /** The transaction builder page. The user first sees a dry run, and then confirms that same transaction. */
 import { isRefusal } from "../../../base/errors";
-import { confirming } from "../../../service/protection";
+import { confirming } from "../../../service/safeguards/protection";
 import { NoticeBox } from "../../components/boxes";
 import { Button } from "../../components/button";
 import { Field, Form, Select, TextArea, TextInput } from "../../components/form";

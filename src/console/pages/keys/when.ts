@@ -1,6 +1,6 @@
 /** Reads what people type for a point in history: a revision, a time, or the name of a moment. */
 import { GrpcCode, StoreError } from "../../../base/errors";
-import type { Bounds } from "../../../service/key-scanner";
+import type { Bounds } from "../../../service/browse/key-scanner";
 import { Problem } from "../../../transport/http/problem";
 import type { PageRequest } from "../../page";
 

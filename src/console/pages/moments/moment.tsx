@@ -8,7 +8,7 @@ import {
   toBinaryString,
 } from "../../../base/bytes";
 import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
-import type { MomentInfo } from "../../../service/moments";
+import type { MomentInfo } from "../../../service/safeguards/moments";
 import { Problem } from "../../../transport/http/problem";
 import { Disclosure, NoticeBox, Section } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";

@@ -2,7 +2,7 @@
 /** Lists the moments (named revisions that survive compaction), with a form to create one. */
 import { fromBinaryString } from "../../../base/bytes";
 import { isRefusal } from "../../../base/errors";
-import { faultOfName, momentKeptMsDefault } from "../../../service/moments";
+import { faultOfName, momentKeptMsDefault } from "../../../service/safeguards/moments";
 import { Problem } from "../../../transport/http/problem";
 import { Empty, Section } from "../../components/boxes";
 import { Button } from "../../components/button";

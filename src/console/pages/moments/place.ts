@@ -1,6 +1,6 @@
 /** The URLs of a named moment, and the form field for its expiry. */
 import { fromBinaryString } from "../../../base/bytes";
-import type { MomentInfo } from "../../../service/moments";
+import type { MomentInfo } from "../../../service/safeguards/moments";
 import { address, escapeBytes } from "../../query";
 import { parameter } from "../keys/place";
 import { timeOfText } from "../keys/when";

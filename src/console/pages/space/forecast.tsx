@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /** When the database will be full, why, and what helps. */
 import { fromBinaryString } from "../../../base/bytes";
-import type { Cause, SpaceService } from "../../../service/space";
+import type { Cause, SpaceService } from "../../../service/browse/space";
 import { fullIn } from "../../../service/status/growth";
 import type { MemberStatus } from "../../../service/status/member-status";
 import { Bytes } from "../../components/values";

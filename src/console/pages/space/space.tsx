@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /** The Space page. It shows which prefixes and keys take up the space in this member's database. */
 import { emptyBytes, fromBinaryString, toBinaryString } from "../../../base/bytes";
-import type { Group, RankedKey, SpaceSurvey } from "../../../service/space";
+import type { Group, RankedKey, SpaceSurvey } from "../../../service/browse/space";
 import { Empty, Section } from "../../components/boxes";
 import { LinkButton } from "../../components/button";
 import { Live } from "../../components/live";

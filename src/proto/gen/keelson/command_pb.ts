@@ -267,7 +267,7 @@ export type Command = Message<"keelson.Command"> & {
 export const CommandSchema: GenMessage<Command> = /*@__PURE__*/ messageDesc(file_keelson_command, 0);
 
 /**
- * Replaces the store with the staged file of the restore that has this id (state/restores.ts).
+ * Replaces the store with the staged file of the restore that has this id (state/restore/restores.ts).
  *
  * @generated from message keelson.RestoreStore
  */

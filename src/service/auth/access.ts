@@ -1,0 +1,257 @@
+/** Authenticates callers, and checks the permissions that depend only on the method, not on the request. */
+import { randomBytes } from "node:crypto";
+import { type Audit, noAudit } from "../../api/audit";
+import type { Call } from "../../api/call";
+import { type Caller, type Credentials, nobody } from "../../api/caller";
+import type { Identification, MemberView } from "../../api/member-view";
+import type { Permission } from "../../api/methods";
+import { compareBytes } from "../../base/bytes";
+import { refuse, type StoreError } from "../../base/errors";
+import type { Member } from "../../member/member";
+import type { AuthTable } from "../../state/auth/auth-table";
+import type { AuthResult } from "../../state/results";
+import { Jwt, type JwtOptions } from "./jwt";
+import { LoginThrottle } from "./login-throttle";
+import { passwordLogin } from "./password-login";
+import { systemClock } from "../../member/system";
+import { SimpleTokens } from "./tokens";
+
+export interface AccessOptions {
+  /** How long a simple token lives after its last use. */
+  readonly tokenTtlMs: number;
+  /** Set to issue JWTs instead of simple tokens. */
+  readonly jwt: JwtOptions | undefined;
+  readonly audit?: Audit;
+}
+
+const unknownToken: Caller = { ...nobody, hasBadToken: true };
+const letters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
+const tokenLetters = 16;
+
+export class Access implements Identification, Pick<MemberView, "refusal"> {
+  readonly #member: Member;
+  readonly #simple: SimpleTokens;
+  readonly #jwt: Jwt | undefined;
+  /** The login for each verified JWT, by the token's claims. */
+  readonly #signedLogins = new WeakMap<Caller, Caller>();
+  readonly #audit: Audit;
+  readonly #throttle = new LoginThrottle(systemClock);
+  /** The current auth table. When a snapshot installs a new table, `#replaced` compares the two. */
+  #auth: AuthTable;
+
+  constructor(member: Member, options: AccessOptions) {
+    this.#member = member;
+    this.#audit = options.audit ?? noAudit;
+    this.#simple = new SimpleTokens(options.tokenTtlMs, () => member.monotonicMs());
+    this.#jwt = options.jwt === undefined ? undefined : new Jwt(options.jwt);
+    this.#auth = member.state.auth;
+    member.onAuthChange((result) => this.#changed(result));
+  }
+
+  get enabled(): boolean {
+    return this.#member.state.auth.enabled;
+  }
+
+  /** If a client sends both a token and a certificate, the token takes precedence. */
+  identify({ token, commonName }: Credentials): Caller {
+    if (token === undefined) return commonName === undefined ? nobody : this.userOf(commonName);
+    const caller =
+      this.#jwt === undefined ? this.#simple.holderOf(token) : this.#signedLogin(this.#jwt, token);
+    return caller === undefined || caller.hasBadToken === true ? unknownToken : caller;
+  }
+
+  #signedLogin(jwt: Jwt, token: string): Caller | undefined {
+    const claims = jwt.holderOf(token);
+    const { state } = this.#member;
+    // A revision that the cluster has not reached would keep the token valid across changes of users and roles.
+    if (claims === undefined || claims.authRevision! > state.auth.revision) return undefined;
+    let login = this.#signedLogins.get(claims);
+    if (login === undefined) {
+      login = passwordLogin(state, claims.user, claims.authRevision);
+      this.#signedLogins.set(claims, login);
+    }
+    return login;
+  }
+
+  /** If this member has not yet applied the log entry that issued the token, waits until the member has caught up. */
+  settle({ token }: Credentials): Promise<void> | undefined {
+    if (token === undefined) return undefined;
+    const { state } = this.#member;
+    const isAhead =
+      this.#jwt === undefined
+        ? this.#simple.createdBy(token) > state.appliedIndex
+        : (this.#jwt.holderOf(token)?.authRevision ?? 0n) > state.auth.revision;
+    return isAhead ? this.#member.linearizable() : undefined;
+  }
+
+  refusal(caller: Caller, permission: Permission): StoreError | undefined {
+    const { auth } = this.#member.state;
+    if (!auth.enabled || caller.kind === "member") return undefined;
+    switch (permission) {
+      case "root": {
+        const refusal = auth.refusalOfRoot(caller);
+        return refusal === undefined ? undefined : refuse(refusal);
+      }
+      case "user":
+      case "alarm":
+      case "lease-write":
+      case "lease-read":
+      case "leases-read":
+        if (caller.hasBadToken === true) return refuse("invalidAuthToken");
+        return caller.authRevision === undefined ? refuse("userEmpty") : undefined;
+      case "open":
+        return undefined;
+      // Permissions on keys, users and roles depend on the request, so each service checks them itself.
+      case "read":
+      case "write":
+      case "txn":
+      case "watch":
+      case "inner":
+      case "own-user":
+      case "own-role":
+      case "auth":
+        return undefined;
+      default:
+        permission satisfies never;
+        return refuse("permissionDenied");
+    }
+  }
+
+  /** Checks a password and returns a token. Throws etcd's refusals. */
+  async logIn(
+    name: string,
+    password: string,
+    call: Pick<Call, "canceled" | "remote">,
+  ): Promise<{ token: string; revision: number }> {
+    const member = this.#member;
+    const { remote } = call;
+    await member.linearizable();
+    for (;;) {
+      const { auth } = member.state;
+      const { revision } = auth;
+      await this.checkPassword(name, password, remote, "Auth/Authenticate");
+      if (call.canceled) throw refuse("canceled");
+      const login =
+        this.#jwt === undefined
+          ? await this.#remembered(name)
+          : { token: this.#jwt.sign(name, revision), revision: member.revision };
+      // Retry if users or roles changed during the check, because the password may no longer be valid.
+      if (member.state.auth.revision === revision) return login;
+    }
+  }
+
+  /** Checks a password, and records the login in the audit log as `action`. Throws etcd's errors. */
+  async checkPassword(
+    name: string,
+    password: string,
+    remote: string | undefined,
+    action: string,
+  ): Promise<void> {
+    const { auth } = this.#member.state;
+    if (!auth.enabled) throw refuse("authNotEnabled");
+    const user = auth.user(name);
+    try {
+      if (!(await this.#throttle.check(this.#attempt(name, password, remote)))) {
+        throw refuse(user?.options?.noPassword === true ? "noPasswordUser" : "authFailed");
+      }
+    } catch (error) {
+      // Do not log an unknown user name: it may be a password typed into the wrong field.
+      const caller = { ...nobody, user: user === undefined ? "" : name };
+      const detail = user === undefined ? "no such user" : undefined;
+      this.#audit.record({ caller, remote }, { kind: "login", action, detail, error });
+      throw error;
+    }
+    this.#audit.record({ caller: this.userOf(name), remote }, { kind: "login", action });
+  }
+
+  /** Whether {@link checkPassword} has accepted this password from this address, and the password is unchanged. */
+  knowsPassword(name: string, password: string, remote: string | undefined): boolean {
+    return this.#throttle.knows(this.#attempt(name, password, remote));
+  }
+
+  #attempt(name: string, password: string, remote: string | undefined) {
+    const user = this.#member.state.auth.user(name);
+    return {
+      remote,
+      user: name,
+      password,
+      hash: user?.options?.noPassword === true ? undefined : user?.password,
+    };
+  }
+
+  async #remembered(name: string): Promise<{ token: string; revision: number }> {
+    const change = {
+      case: "login" as const,
+      value: { $typeName: "keelson.Login" as const, name, tokenPrefix: randomLetters() },
+    };
+    return this.#member.write({ case: "auth", value: { $typeName: "keelson.AuthChange", change } }, "login");
+  }
+
+  /** Returns the `Caller` for a user whose password was verified. It is valid until that password changes. */
+  loginOf(user: string): Caller {
+    return passwordLogin(this.#member.state, user);
+  }
+
+  /** Returns the `Caller` for the name in a client certificate. Checks no credentials. */
+  userOf(user: string): Caller {
+    const member = this.#member;
+    return {
+      kind: "user",
+      user,
+      // Unlike a JWT, this caller always has the current auth revision. So it stays valid when users or roles change.
+      get authRevision() {
+        return member.state.auth.revision;
+      },
+    };
+  }
+
+  /** The `Caller` for requests with the admin token. Such requests run as the user root. */
+  get root(): Caller {
+    const { state } = this.#member;
+    return {
+      kind: "admin",
+      user: "root",
+      get authRevision() {
+        return state.auth.revision;
+      },
+    };
+  }
+
+  #changed(result: AuthResult | undefined): void {
+    if (result === undefined) return this.#replaced();
+    if (result.kind === "login") return this.#simple.add(result.token, this.loginOf(result.user));
+    const { change } = result;
+    if (change.case === "disable") this.#simple.clear();
+    else if (change.case === "userDelete" || change.case === "userChangePassword") {
+      this.#simple.forget(change.value.name);
+    }
+  }
+
+  /**
+   * Called after a snapshot has replaced the auth table. Drops the tokens of users who were deleted or whose password
+   * changed. Applying log entries normally does that, but this member skipped the entries that the snapshot covers.
+   */
+  #replaced(): void {
+    const before = this.#auth;
+    const { auth } = this.#member.state;
+    this.#auth = auth;
+    if (!auth.enabled) return this.#simple.clear();
+    for (const name of before.userNames()) {
+      const password = auth.user(name)?.password;
+      if (password === undefined || compareBytes(password, before.user(name)!.password) !== 0) {
+        this.#simple.forget(name);
+      }
+    }
+  }
+}
+
+function randomLetters(): string {
+  let text = "";
+  while (text.length < tokenLetters) {
+    // Skip byte values of 208 (4 × 52 letters) and above, to avoid modulo bias.
+    for (const byte of randomBytes(tokenLetters)) {
+      if (byte < 4 * letters.length && text.length < tokenLetters) text += letters[byte % letters.length];
+    }
+  }
+  return text;
+}

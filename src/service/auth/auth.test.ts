@@ -1,0 +1,76 @@
+import { expect, test } from "bun:test";
+import { create, type MessageInitShape } from "@bufbuild/protobuf";
+import { installed, lagging, lines, put } from "../../../test/sim/lagging";
+import { World } from "../../../test/sim/world";
+import { PlainCall } from "../../api/plain-call";
+import { nobody } from "../../api/caller";
+import type { StoreError } from "../../base/errors";
+import { writesForOthersLevel } from "../../base/feature-level";
+import {
+  AuthDisableRequestSchema,
+  AuthEnableRequestSchema,
+  AuthRoleGetRequestSchema,
+  AuthUserAddRequestSchema,
+  AuthUserDeleteRequestSchema,
+} from "../../proto/gen/etcd/rpc_pb";
+import { type AuthChangeSchema, CommandSchema } from "../../proto/gen/keelson/command_pb";
+import { Access } from "./access";
+import { AuthService } from "./auth";
+
+test("[E17] below the feature level of users, the answers are those of an etcd without any", () => {
+  const world = new World(1);
+  const member = world.start({ newestLevel: writesForOthersLevel });
+  const auth = new AuthService(member, new Access(member, { tokenTtlMs: 1_000, jwt: undefined }), 4);
+  const call = new PlainCall(nobody);
+  const refusalOf = (asked: Promise<unknown>): unknown =>
+    world.clock.settle(
+      asked.then(
+        () => undefined,
+        (error: unknown) => (error as StoreError).refusal,
+      ),
+    );
+  const add = create(AuthUserAddRequestSchema, { name: "a", options: { noPassword: true } });
+  expect(refusalOf(auth.userAdd(add, call))).toBe("noUsers");
+  expect(refusalOf(auth.userDelete(create(AuthUserDeleteRequestSchema), call))).toBe("userNotFound");
+  expect(refusalOf(auth.roleGet(create(AuthRoleGetRequestSchema), call))).toBe("roleNotFound");
+  expect(refusalOf(auth.authEnable(create(AuthEnableRequestSchema), call))).toBe("rootUserNotExist");
+  expect(refusalOf(auth.authDisable(create(AuthDisableRequestSchema), call))).toBeUndefined();
+  expect(member.state.auth.isEmpty).toBe(true);
+  world.clock.settle(member.stop());
+});
+
+test("[E17] a snapshot ends the logins of users whose password it changes, or who are gone", () => {
+  const { cluster, leader, follower, node } = lagging();
+  cluster.network.heal();
+  type Change = NonNullable<MessageInitShape<typeof AuthChangeSchema>["change"]>;
+  const asRoot = () => ({ caller: { user: "root", authRevision: leader.state.auth.revision } });
+  const change = (made: Change) => {
+    const { operation } = create(CommandSchema, { operation: { case: "auth", value: { change: made } } });
+    return cluster.clock.settle(leader.write(operation, "login", asRoot()));
+  };
+  const names = ["root", "gone", "changed", "same"];
+  for (const name of names) change({ case: "userAdd", value: { name, hashedPassword: "aaaa" } });
+  change({ case: "userGrantRole", value: { user: "root", role: "root" } });
+  change({ case: "enable", value: {} });
+  const access = new Access(follower, { tokenTtlMs: 3_600_000, jwt: undefined });
+  const tokens = names.map((name) => change({ case: "login", value: { name, tokenPrefix: "t" } }).token);
+  const holders = () => tokens.map((token) => access.identify({ token }).user);
+  cluster.until(() => follower.state.appliedIndex === leader.state.appliedIndex);
+  expect(holders()).toEqual(names);
+  const others = cluster.running().filter((member) => member !== follower);
+  cluster.network.part(
+    [follower.id],
+    others.map(({ id }) => id),
+  );
+  change({ case: "userDelete", value: { name: "gone" } });
+  change({ case: "userChangePassword", value: { name: "changed", hashedPassword: "bbbb" } });
+  // So much that the log does not keep these changes.
+  for (let i = 0; i < 80; i++) {
+    cluster.clock.settle(leader.write(put(`k${i}`, new Uint8Array(1_024)), "put", asRoot()));
+  }
+  cluster.clock.run(70_000);
+  cluster.network.heal();
+  cluster.until(() => follower.state.appliedIndex === leader.state.appliedIndex);
+  expect(lines(node, installed)).toBe(1);
+  expect(holders()).toEqual(["root", "", "", "same"]);
+});

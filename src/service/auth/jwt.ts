@@ -1,0 +1,143 @@
+/** Signs and verifies JSON Web Tokens, with the same claims and signing algorithms as etcd. */
+import {
+  constants,
+  createHmac,
+  createPrivateKey,
+  createPublicKey,
+  type KeyObject,
+  sign,
+  timingSafeEqual,
+  verify,
+} from "node:crypto";
+import type { Caller } from "../../api/caller";
+import { refuse } from "../../base/errors";
+import type { Tokens } from "./tokens";
+
+export interface JwtOptions {
+  /** The signing algorithm, such as "RS256". */
+  readonly method: string;
+  readonly publicKey: Uint8Array | undefined;
+  readonly privateKey: Uint8Array | undefined;
+  readonly ttlMs: number;
+}
+
+/** Size of the cache of verified tokens. The cache helps because a client sends the same token with every call. */
+const verifiedMax = 1_000;
+
+/** Three parts in base64url without padding (RFC 7515). `Buffer.from` alone would skip any other character. */
+const compactForm = /^([\w-]+)\.([\w-]+)\.([\w-]+)$/;
+
+interface Verified {
+  readonly caller: Caller;
+  readonly notBeforeMs: number;
+  readonly untilMs: number;
+}
+
+export class Jwt implements Tokens {
+  readonly #method: string;
+  readonly #ttlMs: number;
+  readonly #keys: Keys;
+  readonly #verified = new Map<string, Verified>();
+
+  /** @throws {Error} if the keys are missing, do not fit the signing algorithm, or are not a matching pair. */
+  constructor(options: JwtOptions) {
+    this.#method = options.method;
+    this.#ttlMs = options.ttlMs;
+    this.#keys = keysOf(options);
+  }
+
+  sign(user: string, authRevision: bigint): string {
+    const claims = {
+      exp: Math.floor((Date.now() + this.#ttlMs) / 1_000),
+      revision: Number(authRevision),
+      username: user,
+    };
+    const content = `${encoded({ alg: this.#method, typ: "JWT" })}.${encoded(claims)}`;
+    return `${content}.${this.#keys.sign(Buffer.from(content)).toString("base64url")}`;
+  }
+
+  holderOf(token: string): Caller | undefined {
+    const found = this.#verified.get(token) ?? this.#verify(token);
+    const nowMs = Date.now();
+    return found !== undefined && nowMs < found.untilMs && nowMs >= found.notBeforeMs
+      ? found.caller
+      : undefined;
+  }
+
+  #verify(token: string): Verified | undefined {
+    const [, head = "", body = "", signature = ""] = compactForm.exec(token) ?? [];
+    if (decoded(head)?.["alg"] !== this.#method) return undefined;
+    if (!this.#keys.verify(Buffer.from(`${head}.${body}`), Buffer.from(signature, "base64url")))
+      return undefined;
+    const { username, revision, exp = Infinity, nbf = 0 } = decoded(body) ?? {};
+    if (typeof username !== "string" || typeof revision !== "number" || !Number.isSafeInteger(revision)) {
+      return undefined;
+    }
+    if (revision < 1 || typeof exp !== "number" || typeof nbf !== "number") return undefined;
+    const caller: Caller = { kind: "user", user: username, authRevision: BigInt(revision) };
+    const verified = { caller, notBeforeMs: nbf * 1_000, untilMs: exp * 1_000 };
+    if (this.#verified.size >= verifiedMax) {
+      const [oldest] = this.#verified.keys();
+      this.#verified.delete(oldest!);
+    }
+    this.#verified.set(token, verified);
+    return verified;
+  }
+}
+
+function encoded(content: unknown): string {
+  return Buffer.from(JSON.stringify(content)).toString("base64url");
+}
+
+function decoded(text: string): Record<string, unknown> | undefined {
+  try {
+    const content: unknown = JSON.parse(Buffer.from(text, "base64url").toString());
+    return typeof content === "object" && content !== null ? { ...content } : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+interface Keys {
+  sign(content: Uint8Array): Buffer;
+  verify(content: Uint8Array, signature: Uint8Array): boolean;
+}
+
+const keyTypes: Readonly<Record<string, string>> = { RS: "rsa", PS: "rsa", ES: "ec", Ed: "ed25519" };
+
+function keysOf({ method, publicKey, privateKey }: JwtOptions): Keys {
+  const hash = `sha${method.slice(2)}`;
+  if (method.startsWith("HS")) {
+    if (privateKey === undefined || privateKey.length === 0) throw new Error("missing key data");
+    const mac = (content: Uint8Array) => createHmac(hash, privateKey).update(content).digest();
+    return {
+      sign: mac,
+      verify(content, signature) {
+        const expected = mac(content);
+        return expected.length === signature.length && timingSafeEqual(expected, signature);
+      },
+    };
+  }
+  const secret = privateKey === undefined ? undefined : createPrivateKey(Buffer.from(privateKey));
+  const given = publicKey === undefined ? undefined : createPublicKey(Buffer.from(publicKey));
+  const open = secret === undefined ? given : createPublicKey(secret);
+  if (open === undefined) throw new Error("missing key data");
+  if (open.asymmetricKeyType !== keyTypes[method.slice(0, 2)]) {
+    throw new Error(`a key of type ${open.asymmetricKeyType} cannot sign with ${method}`);
+  }
+  if (given !== undefined && !given.equals(open)) throw new Error("public and private keys don't match");
+  const algorithm = method === "EdDSA" ? null : hash;
+  return {
+    sign(content) {
+      if (secret === undefined) throw refuse("tokenVerifyOnly");
+      return sign(algorithm, content, paddedFor(method, secret));
+    },
+    verify: (content, signature) => verify(algorithm, content, paddedFor(method, open), signature),
+  };
+}
+
+function paddedFor(method: string, key: KeyObject) {
+  if (method.startsWith("ES")) return { key, dsaEncoding: "ieee-p1363" as const };
+  if (!method.startsWith("PS")) return { key };
+  return { key, padding: constants.RSA_PKCS1_PSS_PADDING, saltLength: constants.RSA_PSS_SALTLEN_DIGEST };
+}

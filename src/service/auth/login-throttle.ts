@@ -1,0 +1,168 @@
+/**
+ * Checks login passwords and throttles guessing. After ten failures for a user and address, only one new
+ * password per second is checked, and each refusal is delayed by up to a second. A password that has already
+ * succeeded for that user and address is never throttled.
+ */
+import { hash as digestOf, randomBytes } from "node:crypto";
+import { Gate } from "../../api/gate";
+import { refuse } from "../../base/errors";
+import type { Clock } from "../../ports";
+import { isPassword, passwordBytesMax } from "./passwords";
+import { remember } from "./remember";
+
+const freeFailures = 10;
+const roundMs = 1_000;
+/** Failures are forgotten after this long without another one. */
+const forgetMs = 60_000;
+const rememberedMax = 10_000;
+/** How many wrong passwords and how many connections are remembered for one user and address. */
+const detailsMax = 64;
+/** At most this many refusals are being delayed at any time. Beyond that, failed logins are answered without delay. */
+const waitingMax = 10_000;
+
+export interface Attempt {
+  /** The client's address with its port. */
+  readonly remote: string | undefined;
+  readonly user: string;
+  readonly password: string;
+  /** The stored hash. Undefined if there is no such user. */
+  readonly hash: Uint8Array | undefined;
+}
+
+/** The recent failures of one user from one address. */
+class Failures {
+  count = 0;
+  lastAtMs = 0;
+  comparing = 0;
+  comparedAtMs = -Infinity;
+  /** Maps a failed attempt's digest to the stored hash that it did not match. A repeat is refused without bcrypt. */
+  readonly wrong = new Map<string, Uint8Array>();
+  readonly byConnection = new Map<string | undefined, number>();
+  /**
+   * The current one-second round of throttled attempts. When `over` resolves, the `chosen` attempt has its password
+   * checked. All other attempts of the round are refused.
+   */
+  round: { readonly over: Promise<void>; chosen: Attempt } | undefined;
+}
+
+export class LoginThrottle {
+  readonly #clock: Pick<Clock, "monotonicMs" | "after">;
+  readonly #compare: typeof isPassword;
+  readonly #salt = randomBytes(16).toString("hex");
+  /** Verified passwords: maps an attempt's digest (`#nameOf`) to the stored hash that it matched. */
+  readonly #right = new Map<string, Uint8Array>();
+  readonly #failures = new Map<string, Failures>();
+  readonly #running = new Map<string, { readonly hash: Uint8Array; readonly fits: Promise<boolean> }>();
+  /** Checks the passwords of throttled attempts one at a time, so that they occupy only one bcrypt thread. */
+  readonly #slowLane = new Gate(1, 16);
+  #waiting = 0;
+
+  constructor(clock: Pick<Clock, "monotonicMs" | "after">, compare = isPassword) {
+    this.#clock = clock;
+    this.#compare = compare;
+  }
+
+  /**
+   * Whether this password is cached as correct. REST clients send the password with every request, so the cache saves
+   * much bcrypt work.
+   */
+  knows(attempt: Attempt): boolean {
+    return attempt.hash !== undefined && this.#right.get(this.#nameOf(attempt)) === attempt.hash;
+  }
+
+  /**
+   * Whether the password is correct. Throws `tooManyLogins` if throttling rejects the attempt without
+   * checking it.
+   */
+  async check(attempt: Attempt): Promise<boolean> {
+    if (this.knows(attempt)) return true;
+    const { hash } = attempt;
+    const name = this.#nameOf(attempt);
+    const failures = this.#failuresOf(attempt);
+    if (hash === undefined || failures.wrong.get(name) === hash) {
+      this.#count(failures, attempt);
+      if (failures.count > freeFailures) await this.#holdRefusal();
+      return false;
+    }
+    // Concurrent attempts with the same host, user and password share one bcrypt comparison.
+    const running = this.#running.get(name);
+    if (running?.hash === hash) return running.fits;
+    const fits = this.#judge(attempt, name, hash, failures).finally(() => this.#running.delete(name));
+    this.#running.set(name, { hash, fits });
+    return fits;
+  }
+
+  async #judge(attempt: Attempt, name: string, hash: Uint8Array, failures: Failures): Promise<boolean> {
+    const compare = () => this.#compare(attempt.password, hash);
+    const isThrottled = failures.count + failures.comparing >= freeFailures;
+    if (isThrottled) await this.#turn(attempt, failures);
+    failures.comparing++;
+    const fits = await (isThrottled ? this.#slowLane.pass(compare) : compare()).finally(
+      () => failures.comparing--,
+    );
+    if (fits) remember(this.#right, rememberedMax, name, hash);
+    else {
+      remember(failures.wrong, detailsMax, name, hash);
+      this.#count(failures, attempt);
+    }
+    return fits;
+  }
+
+  /**
+   * Lets one throttled attempt per second proceed, and throws `tooManyLogins` for the others. It prefers the connection
+   * that has made the fewest attempts.
+   */
+  async #turn(attempt: Attempt, failures: Failures): Promise<void> {
+    const tries = ({ remote }: Attempt): number => failures.byConnection.get(remote) ?? 0;
+    remember(failures.byConnection, detailsMax, attempt.remote, tries(attempt) + 1);
+    const round = (failures.round ??= {
+      chosen: attempt,
+      over: this.#pause(Math.max(0, failures.comparedAtMs + roundMs - this.#clock.monotonicMs())).then(() => {
+        failures.round = undefined;
+        failures.comparedAtMs = this.#clock.monotonicMs();
+      }),
+    });
+    if (tries(attempt) < tries(round.chosen)) round.chosen = attempt;
+    if (round.chosen === attempt) await round.over;
+    // A refused attempt waits on its own timer. If all waited for `round.over`, they would be answered in one burst.
+    else await this.#holdRefusal();
+    if (round.chosen !== attempt) throw refuse("tooManyLogins");
+  }
+
+  async #holdRefusal(): Promise<void> {
+    if (this.#waiting >= waitingMax) return;
+    this.#waiting++;
+    await this.#pause(roundMs);
+    this.#waiting--;
+  }
+
+  #pause(durationMs: number): Promise<void> {
+    return new Promise((resolve) => void this.#clock.after(durationMs, resolve));
+  }
+
+  #count(failures: Failures, { remote }: Attempt): void {
+    failures.count++;
+    failures.lastAtMs = this.#clock.monotonicMs();
+    remember(failures.byConnection, detailsMax, remote, (failures.byConnection.get(remote) ?? 0) + 1);
+  }
+
+  #failuresOf({ remote, user, hash }: Attempt): Failures {
+    // All unknown user names from one host share an entry, so that made-up names cannot evict real users' entries.
+    const name = `${hostOf(remote)} ${hash === undefined ? "" : user}`;
+    const failures = this.#failures.get(name) ?? new Failures();
+    if (this.#clock.monotonicMs() - failures.lastAtMs >= forgetMs) failures.count = 0;
+    remember(this.#failures, rememberedMax, name, failures);
+    return failures;
+  }
+
+  /** A digest of address, user and password, used as cache key so that no password stays in memory. */
+  #nameOf({ remote, user, password }: Attempt): string {
+    const used = password.slice(0, passwordBytesMax + 1);
+    return digestOf("sha256", `${this.#salt} ${hostOf(remote)} ${user.length} ${user}${used}`, "base64");
+  }
+}
+
+/** An address without its port. */
+export function hostOf(remote = ""): string {
+  return remote.replace(/:\d+$/, "");
+}

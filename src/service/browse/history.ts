@@ -1,0 +1,86 @@
+/** Reads the earlier versions of a key, and when and by whom revisions were written. */
+import { fromBinary } from "@bufbuild/protobuf";
+import type { Call } from "../../api/call";
+import { toBinaryString } from "../../base/bytes";
+import { GrpcCode, StoreError } from "../../base/errors";
+import type { Revision } from "../../base/ids";
+import type { Member } from "../../member/member";
+import { type KeyValue, KeyValueSchema } from "../../proto/gen/etcd/kv_pb";
+import { storedClockJumps, uncertainRevisions, uncertaintyText } from "../../state/history/clock-jumps";
+import type { Writer } from "../../state/history/writers";
+import { checkRead } from "../auth/permissions";
+
+export type { Writer };
+
+/** Soft size limit of a response. Versions are added until their total size exceeds this limit. */
+const answerBytesMax = 4 * 1024 ** 2;
+
+interface KeyHistory {
+  /** The store's revision when the versions were read. */
+  readonly revision: Revision;
+  /** The newest version is first. A deletion has version 0. */
+  readonly versions: readonly KeyValue[];
+  readonly more: boolean;
+}
+
+export class HistoryService {
+  readonly #member: Member;
+
+  constructor(member: Member) {
+    this.#member = member;
+  }
+
+  /** Returns the versions of a key that are older than the revision `before` and not compacted yet. */
+  async history(
+    key: Uint8Array,
+    before: Revision,
+    versionsMax: number,
+    serializable: boolean,
+    call: Call,
+  ): Promise<KeyHistory> {
+    if (!serializable) await this.#member.linearizable();
+    checkRead(this.#member, call, key);
+    this.#member.consistency.refuseWhenDamaged();
+    const { state } = this.#member;
+    const { records, more } = state.versions(toBinaryString(key), before, versionsMax, answerBytesMax);
+    return {
+      revision: state.revision,
+      versions: records.map((record) => fromBinary(KeyValueSchema, record)),
+      more,
+    };
+  }
+
+  /** When a revision was written, exact to a second. Undefined if that time is no longer recorded. */
+  timeOf(revision: bigint, _call: Call): number | undefined {
+    return this.#member.state.timeOf(Number(revision));
+  }
+
+  /**
+   * Who wrote a revision, if recorded. Checks no permission, so only use it for a key that the caller may
+   * read.
+   */
+  writerOf(revision: bigint, _call: Call): Writer | undefined {
+    return this.#member.state.writerOf(Number(revision));
+  }
+
+  /** Resolves when this member has applied every write that was acknowledged before this call. */
+  catchUp(_call: Call): Promise<void> {
+    return this.#member.linearizable();
+  }
+
+  /**
+   * The newest revision at `timeMs`, exact to a second. Undefined if `timeMs` is before all recorded times.
+   * Rejects with `failedPrecondition` if a clock jump makes the answer uncertain.
+   */
+  async revisionAt(timeMs: number, serializable: boolean, _call: Call): Promise<Revision | undefined> {
+    if (!serializable) await this.#member.linearizable();
+    this.#member.consistency.refuseWhenDamaged();
+    const { state } = this.#member;
+    const revision = state.revisionAt(timeMs);
+    const oldest = Math.max(1, state.compactedRevision);
+    const jumps = storedClockJumps(state.records);
+    const uncertain = uncertainRevisions(jumps, timeMs, revision ?? oldest, state.revision);
+    if (uncertain === undefined) return revision;
+    throw new StoreError(GrpcCode.failedPrecondition, `${uncertaintyText(uncertain)}; ask for a revision`);
+  }
+}

@@ -1,0 +1,457 @@
+/** The KV service: ranges, puts, deletes, transactions, compaction (E7–E10, E13). */
+import type { Member } from "../../member/member";
+import type { SlowApplyFields } from "../../member/slow-apply";
+import { refuse, StoreError } from "../../base/errors";
+import type { Revision } from "../../base/ids";
+import { loneRangeBytesMax, unreadRangeBytesMax, waitingRangesMax } from "../../base/limits";
+import type {
+  CompactionRequest,
+  CompactionResponse,
+  DeleteRangeRequest,
+  PutRequest,
+  RangeRequest,
+  RangeRequestSchema,
+  RangeStreamResponseSchema,
+  TxnRequest,
+  TxnResponse,
+} from "../../proto/gen/etcd/rpc_pb";
+import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
+import { parseRecord } from "../../state/mvcc/record";
+import { asTxn, costBound } from "../../state/txn/txn-cost";
+import { checkDeleteRange, checkPut, checkRange, checkTxn, isReadOnlyTxn } from "../../state/txn/validate";
+import type { RangeAnswer } from "../../state/mvcc/range";
+import { type Call, type ServerStream } from "../../api/call";
+import { EncodedMessage } from "../../proto/encoded-message";
+import { encodeDeleteRange, encodePut, encodeRangeEnd, encodeRecords, rangeRecordTag } from "./encode";
+import { encodeDeletedRecords, encodeTxn, isLargeTxn, sizeOf } from "./encode-txn";
+import { Gate } from "../../api/gate";
+import type { JobContext } from "../jobs";
+import { LargeResponses } from "./large-responses";
+import { checkRead, checkReadTxn } from "../auth/permissions";
+import { type Found, RangeMeter } from "./range-meter";
+import { firstKeysOf, keysIn, TracedReadIndex } from "./tracing";
+import { RangeStreams, refuseUnstreamable } from "./range-stream";
+
+/**
+ * Ranges over more keys than this, or with more bytes, are read in slices, so that
+ * other work can run in between.
+ */
+const rangeAtOnceKeysMax = 1_000;
+const rangeAtOnceBytesMax = 4 * 1024 ** 2;
+/**
+ * Reads that wait for the same read index all resume in the same turn of the event loop. Once this many bytes have been
+ * read, the remaining reads wait for the next turn. Otherwise a thousand reads of a megabyte each would block the event
+ * loop for seconds.
+ */
+const turnBytesMax = 2 * 1024 ** 2;
+/**
+ * Limits for one slice of a large range. They keep a slice under a millisecond, and the garbage collector can run
+ * between slices.
+ */
+const sliceKeysMax = 256;
+const sliceBytesMax = 512 * 1024;
+/**
+ * A large range is read for this long, slice by slice, before it yields to the event loop. A concurrent put takes several
+ * event-loop turns, so it is delayed by a multiple of this time.
+ */
+const sliceMs = 1.5;
+/** How many large ranges are read at the same time. Further ones wait. */
+const largeRangesMax = 4;
+
+/** The fields of a stored key-value. The byte arrays belong to the store and must not be changed. */
+export type KeyParts = Omit<KeyValue, "$typeName" | "$unknown">;
+
+interface KvServiceOptions {
+  readonly txnOpsMax: number;
+  readonly requestBytesMax: number;
+  /**
+   * Limits the total bytes of the large ranges that are being read. A range that takes the total over the limit is
+   * refused, unless no other large range is being read.
+   */
+  readonly rangeBytesMax?: number;
+  /** A larger range is refused even if no other is being read. */
+  readonly loneRangeBytesMax?: number;
+  /** Called for reads that took longer than the member's `warningApplyMs`. */
+  readonly slowRead?: (fields: SlowApplyFields) => void;
+}
+
+export class KvService {
+  readonly largeResponses = new LargeResponses();
+  readonly #member: Member;
+  readonly #options: KvServiceOptions;
+  readonly #largeRanges = new Gate(largeRangesMax, waitingRangesMax);
+  /** Bytes of the large ranges that are being read. */
+  #rangeBytes = 0;
+  readonly #streams: RangeStreams;
+  readonly #meter: RangeMeter;
+  readonly #readIndex: TracedReadIndex;
+  /**
+   * Counts the bytes read. When it exceeds `turnBytesMax`, reads wait for the next event-loop turn, which resets it.
+   */
+  #turnBytes = 0;
+  #nextTurn: Promise<void> | undefined;
+
+  constructor(member: Member, options: KvServiceOptions) {
+    this.#member = member;
+    this.#options = options;
+    this.#streams = new RangeStreams(member, options.requestBytesMax);
+    this.#readIndex = new TracedReadIndex(member);
+    this.#meter = new RangeMeter(member, options.slowRead ?? (() => {}));
+  }
+
+  /** The most operations, and the most comparisons, that one transaction may have. */
+  get txnOpsMax(): number {
+    return this.#options.txnOpsMax;
+  }
+
+  async range(request: RangeRequest, call: Call): Promise<EncodedMessage> {
+    checkRange(request);
+    call.trace?.touches(request);
+    if (!request.serializable) this.#readIndex.passed(call, await this.#readIndex.wait(call));
+    while (this.#turnBytes > turnBytesMax) await this.#turn(call);
+    if (call.canceled) throw refuse("canceled");
+    checkRead(this.#member, call, request.key, request.rangeEnd);
+    const answer = this.#rangeAtOnce(request, call);
+    if (answer === undefined) return this.#largeRanges.pass(() => this.#rangeInSlices(request, call), call);
+    const { revision, records, more, count } = answer;
+    const chunks = [this.#member.headers.field(revision)];
+    if (records.length > 0) {
+      const encoded = encodeRecords(rangeRecordTag, records);
+      chunks.push(encoded);
+      this.#spend(encoded.length);
+    }
+    if (count > 0 || more) chunks.push(encodeRangeEnd(more, count));
+    return new EncodedMessage(chunks);
+  }
+
+  /** Adds to `#turnBytes`. If the sum exceeds `turnBytesMax`, it is reset in the next turn of the event loop. */
+  #spend(bytes: number): void {
+    this.#turnBytes += bytes;
+    if (this.#turnBytes <= turnBytesMax) return;
+    this.#nextTurn ??= this.#member.yield().then(() => {
+      this.#nextTurn = undefined;
+      this.#turnBytes = 0;
+    });
+  }
+
+  /**
+   * Waits for the next turn of the event loop. Call this in a loop: other reads may resume first and exceed
+   * `turnBytesMax` again.
+   */
+  async #turn(call: Call): Promise<void> {
+    await this.#nextTurn;
+    this.#checkWaiting(call);
+  }
+
+  /**
+   * Reads a range synchronously. Returns undefined if the range is so large that it must be read in slices.
+   */
+  #rangeAtOnce(request: RangeRequest, { trace }: Call): RangeAnswer | undefined {
+    this.#member.consistency.refuseWhenDamaged();
+    const beganAtMs = this.#meter.begins(request);
+    try {
+      const answer = this.#readAtOnce(request);
+      // Too large: `#rangeInSlices` will read the range and record its duration.
+      if (answer === undefined) return undefined;
+      const tookMs = this.#meter.ended(request, beganAtMs, answer);
+      trace?.worked(beganAtMs, tookMs, answer.records.length);
+      return answer;
+    } catch (error) {
+      if (error instanceof StoreError) this.#meter.ended(request, beganAtMs, error);
+      throw error;
+    }
+  }
+
+  #readAtOnce(request: RangeRequest): RangeAnswer | undefined {
+    const { state } = this.#member;
+    if (request.rangeEnd.length === 0) return state.range(request);
+    const keys = state.rangeCost(request);
+    if (keys > rangeAtOnceKeysMax) return undefined;
+    if (keys * state.longestRecordBytes <= rangeAtOnceBytesMax) return state.range(request);
+    // The store has some large values, so the range may exceed the byte limit. Read up to that limit to find
+    // out.
+    const sliced = state.rangeSliced(request);
+    try {
+      const { records, done, more, count } = sliced.next(rangeAtOnceKeysMax, rangeAtOnceBytesMax);
+      if (done) return { revision: sliced.revision, records, more, count };
+      // The partial result is discarded, but reading it took time, so it counts towards `turnBytesMax`.
+      this.#spend(rangeAtOnceBytesMax);
+      return undefined;
+    } finally {
+      sliced.close();
+    }
+  }
+
+  async #rangeInSlices(request: RangeRequest, call: Call): Promise<EncodedMessage> {
+    // Check permissions again. They may have changed while this request was queued behind other large ranges.
+    checkRead(this.#member, call, request.key, request.rangeEnd);
+    this.#member.consistency.refuseWhenDamaged();
+    const beganAtMs = this.#meter.begins(request);
+    try {
+      const { chunks, found } = await this.#gather(request, call);
+      this.#meter.ended(request, beganAtMs, found);
+      return new EncodedMessage(chunks);
+    } catch (error) {
+      if (error instanceof StoreError) this.#meter.ended(request, beganAtMs, error);
+      throw error;
+    }
+  }
+
+  async #gather(request: RangeRequest, call: Call): Promise<{ chunks: Uint8Array[]; found: Found }> {
+    const bytesMax = this.#options.rangeBytesMax ?? unreadRangeBytesMax;
+    const sliced = this.#member.state.rangeSliced(request);
+    let keys = 0;
+    let bytes = 0;
+    /** This range's share of `#rangeBytes`. */
+    let heldBytes = 0;
+    try {
+      const chunks = [this.#member.headers.field(sliced.revision)];
+      let sinceMs = this.#member.monotonicMs();
+      let slicedAtMs = sinceMs;
+      for (;;) {
+        const { records, done, more, count } = sliced.next(sliceKeysMax, sliceBytesMax);
+        if (records.length > 0) {
+          const encoded = encodeRecords(rangeRecordTag, records);
+          chunks.push(encoded);
+          keys += records.length;
+          bytes += encoded.length;
+        }
+        this.#rangeBytes += bytes + sliced.sortedBytes - heldBytes;
+        heldBytes = bytes + sliced.sortedBytes;
+        if (heldBytes > (this.#options.loneRangeBytesMax ?? loneRangeBytesMax)) throw refuse("rangeTooLarge");
+        if (this.#rangeBytes > bytesMax && this.#rangeBytes > heldBytes && heldBytes > 0)
+          throw refuse("overloaded");
+        const nowMs = this.#member.monotonicMs();
+        call.trace?.worked(slicedAtMs, nowMs - slicedAtMs, records.length);
+        slicedAtMs = nowMs;
+        if (done) {
+          chunks.push(encodeRangeEnd(more, count));
+          return { chunks, found: { keys, bytes } };
+        }
+        if (nowMs - sinceMs < sliceMs) continue;
+        await this.#yieldToOthers(call);
+        slicedAtMs = sinceMs = this.#member.monotonicMs();
+      }
+    } finally {
+      sliced.close();
+      this.#rangeBytes -= heldBytes;
+    }
+  }
+
+  /** Lets other work run. Throws if the call was canceled or the member stops. */
+  async #yieldToOthers(call: Call): Promise<void> {
+    await this.#member.yield();
+    this.#checkWaiting(call);
+  }
+
+  #checkWaiting(call: Call): void {
+    if (this.#member.stopping) throw refuse("stopped");
+    if (call.canceled) throw refuse("canceled");
+  }
+
+  /** Streams the result of a range request as several responses. See {@link RangeStreams}. */
+  async rangeStream(
+    stream: ServerStream<typeof RangeRequestSchema, typeof RangeStreamResponseSchema>,
+    call: Call,
+  ): Promise<void> {
+    for await (const request of stream.requests) {
+      checkRange(request);
+      refuseUnstreamable(request);
+      call.trace?.touches(request);
+      if (!request.serializable) this.#readIndex.passed(call, await this.#readIndex.wait(call));
+      checkRead(this.#member, call, request.key, request.rangeEnd);
+      this.#member.consistency.refuseWhenDamaged();
+      await this.#streams.answer(request, stream, call);
+    }
+  }
+
+  async put(request: PutRequest, call: Call): Promise<EncodedMessage> {
+    checkPut(request);
+    call.trace?.touches(request);
+    const result = await this.#member.write({ case: "put", value: request }, "put", call);
+    return encodePut(this.#member.headers.field(result.revision), result.previous);
+  }
+
+  /** Reads a single key for the REST API. Cheaper than `range`, because it builds no RangeResponse. */
+  async getKey(request: RangeRequest, call: Call): Promise<{ revision: number; kv: KeyParts | undefined }> {
+    checkRange(request);
+    call.trace?.touches(request);
+    if (!request.serializable) this.#readIndex.passed(call, await this.#readIndex.wait(call));
+    while (this.#turnBytes > turnBytesMax) await this.#turn(call);
+    checkRead(this.#member, call, request.key);
+    const { revision, records } = this.#rangeAtOnce(request, call)!;
+    const record = records[0];
+    if (record === undefined) return { revision, kv: undefined };
+    this.#spend(record.length);
+    const { create, mod, version, lease, keyStart, keyEnd, valueStart, valueEnd } = parseRecord(record);
+    return {
+      revision,
+      kv: {
+        key: record.subarray(keyStart, keyEnd),
+        createRevision: BigInt(create),
+        modRevision: BigInt(mod),
+        version: BigInt(version),
+        lease,
+        value: record.subarray(valueStart, valueEnd),
+      },
+    };
+  }
+
+  /** Like {@link put}, but also returns the key's new version. The version is 1 if the put created the key. */
+  async putVersion(request: PutRequest, call: Call): Promise<{ revision: number; version: number }> {
+    checkPut(request);
+    call.trace?.touches(request);
+    return this.#member.write({ case: "put", value: request }, "put", call);
+  }
+
+  async deleteRange(request: DeleteRangeRequest, call: Call): Promise<EncodedMessage> {
+    checkDeleteRange(request);
+    call.trace?.touches(request);
+    const remove = () => this.#deleteRange(request, call);
+    return request.prevKv ? this.#admit(asTxn(request), call, remove) : remove();
+  }
+
+  async #deleteRange(value: DeleteRangeRequest, call: Call): Promise<EncodedMessage> {
+    const member = this.#member;
+    const { revision, deleted, previous } = await member.write(
+      { case: "deleteRange", value },
+      "delete-range",
+      call,
+    );
+    const header = member.headers.field(revision);
+    if (previous.length <= 1) return encodeDeleteRange(header, deleted, previous);
+    const records = await encodeDeletedRecords(previous, () => this.#yieldWhileEncoding(call));
+    return new EncodedMessage([...encodeDeleteRange(header, deleted, []).chunks, ...records]);
+  }
+
+  async txn(request: TxnRequest, call: Call): Promise<TxnResponse | EncodedMessage> {
+    checkTxn(request, this.#options.txnOpsMax);
+    return this.#admit(request, call, async () => {
+      const response = await this.#runTxn(request, call);
+      return isLargeTxn(response) ? encodeTxn(response, () => this.#yieldWhileEncoding(call)) : response;
+    });
+  }
+
+  /** Like {@link txn}, but never returns an `EncodedMessage`, even for a large response. */
+  async txnResponse(request: TxnRequest, call: Call): Promise<TxnResponse> {
+    checkTxn(request, this.#options.txnOpsMax);
+    return this.#admit(request, call, () => this.#runTxn(request, call));
+  }
+
+  #admit<Result>(request: TxnRequest, call: Call, run: () => Promise<Result>): Promise<Result> {
+    return this.largeResponses.admit(costBound(this.#member.state.store, request).responseBytes, call, run);
+  }
+
+  async #yieldWhileEncoding(call: Call): Promise<void> {
+    await this.#member.yield();
+    if (call.canceled) throw refuse("canceled");
+  }
+
+  async #runTxn(request: TxnRequest, call: Call): Promise<TxnResponse> {
+    call.trace?.touches(firstKeysOf(request));
+    if (isReadOnlyTxn(request)) {
+      if (!isSerializableTxn(request)) this.#readIndex.passed(call, await this.#readIndex.wait(call));
+      checkReadTxn(this.#member, call, request);
+      const response = await this.#readTxn(request, call);
+      this.#member.options.observer?.txnRead(request, response);
+      return response;
+    }
+    const result = await this.#member.write({ case: "txn", value: request }, "txn", call);
+    return this.#withHeader(result.response, result.revision);
+  }
+
+  /** Runs a read-only transaction. A large one shares the concurrency limit of large ranges. */
+  async #readTxn(request: TxnRequest, call: Call): Promise<TxnResponse> {
+    if (this.#keysOf(request) <= rangeAtOnceKeysMax) {
+      const response = await this.#readTxnAtOnce(request, call);
+      if (response !== undefined) return response;
+    }
+    return this.#largeRanges.pass(() => this.#readTxnInSlices(request, call), call);
+  }
+
+  /** Returns an upper bound on the number of keys scanned by a transaction's range operations. */
+  #keysOf({ success, failure }: TxnRequest): number {
+    let keys = 0;
+    for (const { request } of [...success, ...failure]) {
+      if (request.case === "requestRange") keys += this.#member.state.rangeCost(request.value);
+      else if (request.case === "requestTxn") keys += this.#keysOf(request.value);
+    }
+    return keys;
+  }
+
+  /**
+   * Runs a read-only transaction in one step. Returns undefined if it is so large that it must be read in
+   * slices.
+   */
+  async #readTxnAtOnce(request: TxnRequest, call: Call): Promise<TxnResponse | undefined> {
+    while (this.#turnBytes > turnBytesMax) await this.#turn(call);
+    checkReadTxn(this.#member, call, request);
+    this.#member.consistency.refuseWhenDamaged();
+    const { revision } = this.#member;
+    const sliced = this.#member.state.readTxnSliced(request);
+    try {
+      const response = this.#nextSlice(sliced, call);
+      if (response === undefined) return undefined;
+      this.#spend(sizeOf(response).bytes);
+      return this.#withHeader(response, revision);
+    } finally {
+      sliced.close();
+    }
+  }
+
+  async #readTxnInSlices(request: TxnRequest, call: Call): Promise<TxnResponse> {
+    checkReadTxn(this.#member, call, request);
+    this.#member.consistency.refuseWhenDamaged();
+    const { revision } = this.#member;
+    const sliced = this.#member.state.readTxnSliced(request);
+    try {
+      for (;;) {
+        const response = this.#nextSlice(sliced, call);
+        if (response !== undefined) return this.#withHeader(response, revision);
+        await this.#yieldToOthers(call);
+      }
+    } finally {
+      sliced.close();
+    }
+  }
+
+  #nextSlice(sliced: { next(): TxnResponse | undefined }, { trace }: Call): TxnResponse | undefined {
+    const beganAtMs = this.#member.monotonicMs();
+    const response = sliced.next();
+    trace?.worked(
+      beganAtMs,
+      this.#member.monotonicMs() - beganAtMs,
+      response === undefined ? 0 : keysIn(response),
+    );
+    return response;
+  }
+
+  #withHeader(response: TxnResponse, revision: Revision): TxnResponse {
+    response.header = this.#member.headers.message(revision);
+    return response;
+  }
+
+  /** Resolves when this member has removed the rows of compacted revisions. */
+  compactionFinished(job: JobContext): Promise<void> {
+    return this.#member.housekeeping.compactionFinished(job);
+  }
+
+  async compact(request: CompactionRequest, call: Call): Promise<CompactionResponse> {
+    const result = await this.#member.write({ case: "compaction", value: request }, "compaction", call);
+    if (request.physical) await this.#member.housekeeping.compactionFinished();
+    return {
+      $typeName: "etcdserverpb.CompactionResponse",
+      header: this.#member.headers.message(result.revision),
+    };
+  }
+}
+
+/**
+ * Whether a read-only transaction may be answered without a read index. True if all its operations are serializable
+ * ranges, or if it has no operations.
+ */
+function isSerializableTxn(request: TxnRequest): boolean {
+  return [...request.success, ...request.failure].every(
+    (operation) => operation.request.case === "requestRange" && operation.request.value.serializable,
+  );
+}

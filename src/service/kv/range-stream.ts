@@ -1,0 +1,151 @@
+/**
+ * KV.RangeStream of etcd 3.7: a range response that is split into several messages ("parts"), all read at one revision
+ * (E19). Only the last part has the header, `more` and `count`. Kubernetes counts the keys in the last part, so that
+ * part must not be empty. Therefore a part is sent only once it is known whether more keys follow.
+ */
+import { GrpcCode, refuse, StoreError } from "../../base/errors";
+import type { Revision } from "../../base/ids";
+import { unreadRangeBytesMax, waitingRangesMax } from "../../base/limits";
+import type { Member } from "../../member/member";
+import {
+  type RangeRequest,
+  type RangeRequestSchema,
+  RangeRequest_SortOrder as SortOrder,
+  RangeRequest_SortTarget as SortTarget,
+  type RangeStreamResponseSchema,
+} from "../../proto/gen/etcd/rpc_pb";
+import { varintSize, writeVarint } from "../../proto/wire";
+import type { SlicedRange } from "../../state/mvcc/range";
+import { type Call, type ServerStream } from "../../api/call";
+import { EncodedMessage } from "../../proto/encoded-message";
+import { encodeRangeEnd, encodeRecords, rangeRecordTag } from "./encode";
+import { Gate } from "../../api/gate";
+
+/**
+ * The maximum number of keys in a stream's first message. For later messages, the limit is doubled or halved to bring
+ * their size close to --max-request-bytes.
+ */
+const firstPartKeys = 10;
+const partKeysMax = 500;
+/**
+ * A stream fails if its client has read nothing for `stalledReaderMs` and the stream's revision has been compacted.
+ * Otherwise a stalled client could keep compaction from freeing space. The check runs every `stalledLookMs`.
+ */
+const stalledReaderMs = 10_000;
+const stalledLookMs = 1_000;
+/** How many streams may be open at a time. Each holds up to 16 MiB of parts while its client is slow. */
+const openStreamsMax = Math.max(8, Math.floor(unreadRangeBytesMax / (16 * 1024 ** 2)));
+
+type Stream = ServerStream<typeof RangeRequestSchema, typeof RangeStreamResponseSchema>;
+
+export class RangeStreams {
+  readonly #member: Member;
+  readonly #requestBytesMax: number;
+  /** Lets only one stream read keys in each turn of the event loop, however many streams are open. */
+  readonly #parts = new Gate(1);
+  readonly #open = new Gate(openStreamsMax, waitingRangesMax);
+
+  constructor(member: Member, requestBytesMax: number) {
+    this.#member = member;
+    this.#requestBytesMax = requestBytesMax;
+  }
+
+  /**
+   * Answers a request that is already validated. A linearizable request must already have waited for its read index.
+   */
+  answer(request: RangeRequest, stream: Stream, call: Call): Promise<void> {
+    return this.#open.pass(() => this.#answer(request, stream, call), call);
+  }
+
+  async #answer(request: RangeRequest, stream: Stream, call: Call): Promise<void> {
+    // Streams that have ended during the wait may have left their last parts unread.
+    call.refuseBesideUnread?.(0);
+    const sliced = this.#member.state.rangeSliced(request);
+    try {
+      const at = request.revision > 0n ? Number(request.revision) : sliced.revision;
+      await this.#send(sliced, at, stream, call);
+    } finally {
+      sliced.close();
+    }
+  }
+
+  async #send(sliced: SlicedRange, at: Revision, stream: Stream, call: Call): Promise<void> {
+    const header = this.#member.headers.field(sliced.revision);
+    const partBytes = this.#requestBytesMax;
+    let keysMax = firstPartKeys;
+    let held: Uint8Array | undefined;
+    for (;;) {
+      const { records, done, more, count } = await this.#read(sliced, keysMax, 2 * partBytes, call);
+      if (records.length > 0) {
+        if (held !== undefined && !stream.send(part([held]))) await this.#drained(stream, at);
+        held = encodeRecords(rangeRecordTag, records);
+        if (call.trace !== undefined) call.trace.streamedBytes += held.length;
+        if (held.length < partBytes / 2) keysMax = Math.min(keysMax * 2, partKeysMax);
+        else if (held.length > partBytes * 2) keysMax = Math.max(1, keysMax >> 1);
+      }
+      if (done) {
+        const end = encodeRangeEnd(more, count);
+        stream.send(part(held === undefined ? [header, end] : [header, held, end]));
+        return;
+      }
+    }
+  }
+
+  /** Reads the next keys when it is this stream's turn. */
+  #read(sliced: SlicedRange, keysMax: number, bytesMax: number, call: Call) {
+    return this.#parts.pass(async () => {
+      if (call.canceled) throw refuse("canceled");
+      if (this.#member.stopping) throw refuse("stopped");
+      const beganAtMs = this.#member.monotonicMs();
+      const slice = sliced.next(keysMax, bytesMax);
+      call.trace?.worked(beganAtMs, this.#member.monotonicMs() - beganAtMs, slice.records.length);
+      if (!slice.done) await this.#member.yield();
+      return slice;
+    });
+  }
+
+  /**
+   * Waits until the client can receive more. Throws if the client has stalled for `stalledReaderMs` and revision `at`
+   * has been compacted. Otherwise the stream could keep compacted data on disk for ever. Also throws after that time if
+   * other streams wait to be opened.
+   */
+  async #drained(stream: Stream, at: Revision): Promise<void> {
+    const drained = stream.drained().then(() => true);
+    for (let waitedMs = 0; ; waitedMs += stalledLookMs) {
+      if (await Promise.race([drained, this.#member.pause(stalledLookMs).then(() => false)])) return;
+      if (waitedMs < stalledReaderMs) continue;
+      if (this.#member.state.compactedRevision > at) throw refuse("compacted");
+      if (this.#open.waiting > 0) throw refuse("overloaded");
+    }
+  }
+}
+
+/** Encodes a RangeStreamResponse from the encoded fields of its RangeResponse. */
+function part(fields: readonly Uint8Array[]): EncodedMessage {
+  const bytes = fields.reduce((sum, field) => sum + field.length, 0);
+  const prefix = new Uint8Array(1 + varintSize(bytes));
+  prefix[0] = 0x0a;
+  writeVarint(prefix, 1, bytes);
+  return new EncodedMessage([prefix, ...fields]);
+}
+
+/**
+ * Refuses the ranges that etcd does not stream. Like etcd, it accepts a sort target without an order. etcd then sorts each
+ * part separately, while here the parts together equal the response of Range.
+ */
+export function refuseUnstreamable(request: RangeRequest): void {
+  const natural =
+    request.sortOrder === SortOrder.NONE ||
+    (request.sortTarget === SortTarget.KEY && request.sortOrder === SortOrder.ASCEND);
+  if (!natural) {
+    throw new StoreError(GrpcCode.unimplemented, "RangeStream does not support custom sort orders");
+  }
+  const filtered =
+    request.minModRevision !== 0n ||
+    request.maxModRevision !== 0n ||
+    request.minCreateRevision !== 0n ||
+    request.maxCreateRevision !== 0n;
+  if (filtered) {
+    throw new StoreError(GrpcCode.unimplemented, "RangeStream does not support revision filters");
+  }
+}

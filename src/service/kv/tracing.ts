@@ -1,0 +1,54 @@
+/** What the KV service needs to fill in the trace of a request. */
+import type { Call } from "../../api/call";
+import type { Member } from "../../member/member";
+import type { TxnRequest, TxnResponse } from "../../proto/gen/etcd/rpc_pb";
+import type { TracedKeys } from "../../base/trace";
+
+/** Waits for a read index and measures the wait. The clock is read only once for each batch of reads. */
+export class TracedReadIndex {
+  readonly #member: Member;
+  #round: Promise<void> | undefined;
+  #timed: Promise<number> | undefined;
+  readonly #now = (): number => this.#member.monotonicMs();
+
+  constructor(member: Member) {
+    this.#member = member;
+  }
+
+  /**
+   * Like {@link Member.linearizable}, but resolves with the time at which the wait ended. The caller must then record
+   * this time in the trace by calling {@link passed}.
+   */
+  wait({ trace }: Call): Promise<number> {
+    if (trace !== undefined) trace.askedAtMs = trace.startedAtMs;
+    const round = this.#member.linearizable();
+    if (round !== this.#round || this.#timed === undefined) {
+      this.#round = round;
+      this.#timed = round.then(this.#now);
+    }
+    return this.#timed;
+  }
+
+  passed({ trace }: Call, atMs: number): void {
+    if (trace !== undefined) trace.agreedAtMs = atMs;
+  }
+}
+
+/**
+ * Returns the key range that represents a transaction in the statistics. This is the range of its first operation or,
+ * if it has no operations, of its first comparison.
+ */
+export function firstKeysOf({ success, failure, compare }: TxnRequest): TracedKeys | undefined {
+  const first = (success[0] ?? failure[0])?.request;
+  return first?.case === "requestTxn" ? firstKeysOf(first.value) : (first?.value ?? compare[0]);
+}
+
+/** The number of keys that the ranges of a transaction returned. */
+export function keysIn({ responses }: TxnResponse): number {
+  let keys = 0;
+  for (const { response } of responses) {
+    if (response.case === "responseRange") keys += response.value.kvs.length;
+    else if (response.case === "responseTxn") keys += keysIn(response.value);
+  }
+  return keys;
+}

@@ -1,0 +1,102 @@
+/** The Lock service. It only uses the KV, lease and watch services, as in etcd (E18). */
+import { create } from "@bufbuild/protobuf";
+import { GrpcCode, StoreError } from "../../base/errors";
+import type { LockRequest, LockResponse, UnlockRequest, UnlockResponse } from "../../proto/gen/etcd/lock_pb";
+import { LockResponseSchema, UnlockResponseSchema } from "../../proto/gen/etcd/lock_pb";
+import { DeleteRangeRequestSchema, DeleteRangeResponseSchema } from "../../proto/gen/etcd/rpc_pb";
+import type { Call } from "../../api/call";
+import { emptyBytes } from "../../base/bytes";
+import type { KvBackend, WatchBackend } from "../backend";
+import { decodeAnswer } from "../../api/call";
+import {
+  foundBy,
+  guarded,
+  keyRequest,
+  leaveQuietly,
+  oldestRequest,
+  placeKey,
+  programError,
+  putOp,
+  queuePrefix,
+  rangeOp,
+  runProgram,
+  sessionLease,
+  waitForTurn,
+} from "./queue";
+
+function stillQueued(): StoreError {
+  return new StoreError(
+    GrpcCode.unavailable,
+    "mutex: the place in the queue could not be given up; it ends with its lease",
+    false,
+  );
+}
+
+export class LockService {
+  readonly #kv: KvBackend;
+  readonly #watch: WatchBackend;
+
+  constructor(kv: KvBackend, watch: WatchBackend) {
+    this.#kv = kv;
+    this.#watch = watch;
+  }
+
+  /**
+   * Waits until the caller holds the lock, that is, until its key is the oldest in the queue. Calls `queued` if the
+   * caller has to wait.
+   *
+   * If the holder's lease expires, the next client gets the lock, though the old holder may still be working. So a
+   * holder should write in transactions that compare the create revision of its lock key (the fencing token).
+   */
+  lock(request: LockRequest, call: Call, queued: () => void = () => {}): Promise<LockResponse> {
+    const kv = this.#kv;
+    return runProgram(call, this.#watch, async (lifeline) => {
+      const lease = await sessionLease(kv, request.lease, call);
+      const prefix = queuePrefix(request.name);
+      const key = placeKey(request.name, lease);
+      const oldest = rangeOp(oldestRequest(prefix));
+      const entered = await guarded(
+        kv,
+        { key, createRevision: 0n },
+        [putOp(key, emptyBytes, lease), oldest],
+        [rangeOp(keyRequest(key)), oldest],
+        call,
+      );
+      const createRevision = entered.succeeded
+        ? entered.header!.revision
+        : foundBy(entered, 0)[0]!.createRevision;
+      const place = { key, createRevision };
+      const holder = foundBy(entered, 1)[0];
+      if (holder === undefined || holder.createRevision === createRevision) {
+        // If the call was aborted during the put, the client will never learn that it got the lock. So release the
+        // lock.
+        if (lifeline.ended !== undefined && entered.succeeded) await leaveQuietly(kv, place, call);
+        lifeline.check();
+        return create(LockResponseSchema, { header: entered.header!, key });
+      }
+      let own;
+      try {
+        queued();
+        own = await waitForTurn(kv, this.#watch, prefix, place, call, lifeline);
+      } catch (error) {
+        const left = await leaveQuietly(kv, place, call);
+        // If the caller's key could not be deleted, the caller may still get the lock later. So report "still queued"
+        // instead of "canceled". The client of a canceled call may yet see the error, for example if a REST wait timed
+        // out.
+        if (!left && error instanceof StoreError && error.code === GrpcCode.canceled) throw stillQueued();
+        throw error;
+      }
+      if (own === undefined) throw programError("mutex: session is expired", "leaseNotFound");
+      return create(LockResponseSchema, { header: own.header!, key });
+    });
+  }
+
+  /** Releases the lock by deleting its key. Succeeds too if the key no longer exists. */
+  unlock(request: UnlockRequest, call: Call): Promise<UnlockResponse> {
+    return runProgram(call, this.#watch, async () => {
+      const remove = create(DeleteRangeRequestSchema, { key: request.key });
+      const answer = decodeAnswer(DeleteRangeResponseSchema, await this.#kv.deleteRange(remove, call));
+      return create(UnlockResponseSchema, { header: answer.header! });
+    });
+  }
+}

@@ -1,0 +1,240 @@
+/**
+ * The queue that locks and elections are built on. Each participant has a key under a common
+ * prefix, attached to its lease. The key with the lowest create revision is first: its owner holds
+ * the lock or wins the election (E18).
+ */
+import { create } from "@bufbuild/protobuf";
+import { prefixRangeEnd } from "../../base/bytes";
+import { GrpcCode, type RefusalName, refuse, StoreError } from "../../base/errors";
+import { hexId, type LeaseId } from "../../base/ids";
+import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
+import type { RangeRequest, RangeResponse, RequestOp, TxnResponse } from "../../proto/gen/etcd/rpc_pb";
+import {
+  Compare_CompareResult,
+  Compare_CompareTarget,
+  CompareSchema,
+  DeleteRangeRequestSchema,
+  LeaseGrantRequestSchema,
+  LeaseGrantResponseSchema,
+  PutRequestSchema,
+  RangeRequest_SortOrder as SortOrder,
+  RangeRequest_SortTarget as SortTarget,
+  RangeRequestSchema,
+  RangeResponseSchema,
+  RequestOpSchema,
+  TxnRequestSchema,
+  TxnResponseSchema,
+} from "../../proto/gen/etcd/rpc_pb";
+import type { Call } from "../../api/call";
+import { PlainCall } from "../../api/plain-call";
+import type { KvBackend, WatchBackend } from "../backend";
+import { decodeAnswer } from "../../api/call";
+import { InternalWatch, Lifeline } from "./internal-watch";
+
+/** If a caller brings no lease, the server grants one with this TTL. Nobody renews that lease. */
+const sessionTtlSeconds = 60n;
+
+/**
+ * Codes that `runProgram` does not convert to Unknown, because clients use them to decide whether to retry.
+ */
+const codesKept: ReadonlySet<GrpcCode> = new Set<GrpcCode>([
+  GrpcCode.unavailable,
+  GrpcCode.canceled,
+  GrpcCode.deadlineExceeded,
+]);
+
+/**
+ * Creates an error of the lock or election service. As in etcd, its code is Unknown. `refusal` lets code in this
+ * process recognize the underlying error.
+ */
+export function programError(text: string, refusal?: RefusalName): StoreError {
+  return new StoreError(GrpcCode.unknown, text, true, refusal);
+}
+
+/**
+ * Runs a call of the lock or election service. As in etcd, errors of its inner KV and lease calls keep their
+ * text but get the code Unknown, unless their code is in `codesKept`.
+ */
+export async function runProgram<Result>(
+  call: Call,
+  watch: WatchBackend,
+  program: (lifeline: Lifeline) => Promise<Result>,
+): Promise<Result> {
+  const lifeline = new Lifeline(call, watch);
+  try {
+    return await program(lifeline);
+  } catch (error) {
+    if (error instanceof StoreError && !codesKept.has(error.code)) {
+      throw new StoreError(GrpcCode.unknown, error.message, error.definite, error.refusal);
+    }
+    throw error;
+  } finally {
+    lifeline.release();
+  }
+}
+
+/** A participant's place in the queue. */
+export interface Place {
+  readonly key: Uint8Array;
+  /** Serves as a fencing token: each holder of the lock has a higher create revision than the previous holder. */
+  readonly createRevision: bigint;
+}
+
+/** The prefix of all keys of a lock or an election. */
+export function queuePrefix(name: Uint8Array): Uint8Array {
+  return Buffer.concat([name, Buffer.from("/")]);
+}
+
+/** The key of the participant with this lease. */
+export function placeKey(name: Uint8Array, lease: LeaseId): Uint8Array {
+  return Buffer.concat([name, Buffer.from(`/${hexId(lease)}`)]);
+}
+
+/** Returns the caller's lease, or grants a new one with a TTL of 60 s. */
+export async function sessionLease(kv: KvBackend, lease: LeaseId, call: Call): Promise<LeaseId> {
+  if (lease !== 0n) return lease;
+  const request = create(LeaseGrantRequestSchema, { TTL: sessionTtlSeconds });
+  const granted = decodeAnswer(LeaseGrantResponseSchema, await kv.leaseGrant(request, call)).ID;
+  // The call may have been canceled during the grant. Stop here, so that it does not join the queue.
+  if (call.canceled) throw refuse("canceled");
+  return granted;
+}
+
+/** Builds the request for the oldest key of a queue. That key's owner holds the lock or has won the election. */
+export function oldestRequest(prefix: Uint8Array): RangeRequest {
+  return create(RangeRequestSchema, {
+    key: prefix,
+    rangeEnd: prefixRangeEnd(prefix),
+    limit: 1n,
+    sortOrder: SortOrder.ASCEND,
+    sortTarget: SortTarget.CREATE,
+  });
+}
+
+export async function range(kv: KvBackend, request: RangeRequest, call: Call): Promise<RangeResponse> {
+  return decodeAnswer(RangeResponseSchema, await kv.range(request, call));
+}
+
+/**
+ * Runs the operations `then` if the key still has the given create revision, and `otherwise` if not. Revision
+ * 0 means that the key does not exist.
+ */
+export async function guarded(
+  kv: KvBackend,
+  place: Place,
+  then: readonly RequestOp[],
+  otherwise: readonly RequestOp[],
+  call: Call,
+): Promise<TxnResponse> {
+  const compare = create(CompareSchema, {
+    key: place.key,
+    result: Compare_CompareResult.EQUAL,
+    target: Compare_CompareTarget.CREATE,
+    targetUnion: { case: "createRevision", value: place.createRevision },
+  });
+  const request = create(TxnRequestSchema, {
+    compare: [compare],
+    success: [...then],
+    failure: [...otherwise],
+  });
+  return decodeAnswer(TxnResponseSchema, await kv.txn(request, call));
+}
+
+export function putOp(key: Uint8Array, value: Uint8Array, lease: LeaseId): RequestOp {
+  const put = create(PutRequestSchema, { key, value, lease });
+  return create(RequestOpSchema, { request: { case: "requestPut", value: put } });
+}
+
+export function rangeOp(request: RangeRequest): RequestOp {
+  return create(RequestOpSchema, { request: { case: "requestRange", value: request } });
+}
+
+export function keyRequest(key: Uint8Array): RangeRequest {
+  return create(RangeRequestSchema, { key });
+}
+
+/** Returns the key-values from `response.responses[index]`, or none if that is not a Range response. */
+export function foundBy(response: TxnResponse, index: number): readonly KeyValue[] {
+  const answer = response.responses[index]?.response;
+  return answer?.case === "responseRange" ? answer.value.kvs : [];
+}
+
+/** Leaves the queue: deletes `place.key` if its create revision is still `place.createRevision`. */
+export async function leave(kv: KvBackend, place: Place, call: Call): Promise<TxnResponse> {
+  const remove = create(DeleteRangeRequestSchema, { key: place.key });
+  const op = create(RequestOpSchema, { request: { case: "requestDeleteRange", value: remove } });
+  return guarded(kv, place, [op], [], call);
+}
+
+/**
+ * Removes the key of a canceled call from the queue. Returns false if the delete fails. The key then stays until its
+ * lease expires.
+ */
+export async function leaveQuietly(kv: KvBackend, place: Place, call: Call): Promise<boolean> {
+  const detached = new PlainCall(call.caller, undefined, call);
+  try {
+    await leave(kv, place, detached);
+    return true;
+  } catch (error) {
+    if (!(error instanceof StoreError)) throw error;
+    return false;
+  }
+}
+
+/**
+ * Waits until all older keys in the queue are deleted, then returns a Range response with the caller's own key. Returns
+ * undefined as soon as the caller's key is deleted, for example because its lease expired.
+ *
+ * Each waiter watches only the older key directly before its own, so a deletion does not wake the whole queue.
+ */
+export async function waitForTurn(
+  kv: KvBackend,
+  watch: WatchBackend,
+  prefix: Uint8Array,
+  place: Place,
+  call: Call,
+  lifeline: Lifeline,
+): Promise<RangeResponse | undefined> {
+  const olderRequest = create(RangeRequestSchema, {
+    key: prefix,
+    rangeEnd: prefixRangeEnd(prefix),
+    limit: 1n,
+    sortOrder: SortOrder.DESCEND,
+    sortTarget: SortTarget.CREATE,
+    maxCreateRevision: place.createRevision - 1n,
+  });
+  for (;;) {
+    lifeline.check();
+    const older = await range(kv, olderRequest, call);
+    const predecessor = older.kvs[0];
+    if (predecessor === undefined) break;
+    if (!(await waitUntilGone(watch, predecessor.key, place.key, older.header!.revision, lifeline))) break;
+  }
+  lifeline.check();
+  const own = await range(kv, keyRequest(place.key), call);
+  lifeline.check();
+  return own.kvs[0]?.createRevision === place.createRevision ? own : undefined;
+}
+
+/**
+ * Waits until the key `predecessor` or the key `own` is deleted after `revision`. Returns false if the deleted key is
+ * `own`, otherwise true.
+ */
+async function waitUntilGone(
+  backend: WatchBackend,
+  predecessor: Uint8Array,
+  own: Uint8Array,
+  revision: bigint,
+  lifeline: Lifeline,
+): Promise<boolean> {
+  const watch = new InternalWatch(backend, lifeline);
+  try {
+    watch.watch(1n, { key: predecessor }, revision + 1n, "deletes");
+    watch.watch(2n, { key: own }, revision + 1n, "deletes");
+    const response = await watch.next();
+    // The watch is canceled if its start revision is already compacted. `waitForTurn` then reads the queue again.
+    return response.canceled || response.watchId === 1n;
+  } finally {
+    watch.close();
+  }
+}

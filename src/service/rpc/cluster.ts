@@ -1,0 +1,88 @@
+/**
+ * The Cluster service: lists, adds, promotes, updates and removes members (rule E16). As in etcd, its
+ * response headers have no revision.
+ */
+import { create } from "@bufbuild/protobuf";
+import type { Call } from "../../api/call";
+import { refuse } from "../../base/errors";
+import type { Member } from "../../member/member";
+import {
+  type MemberAddRequest,
+  type MemberAddResponse,
+  MemberAddResponseSchema,
+  type MemberListRequest,
+  type MemberListResponse,
+  MemberListResponseSchema,
+  type MemberPromoteRequest,
+  type MemberPromoteResponse,
+  MemberPromoteResponseSchema,
+  type MemberRemoveRequest,
+  type MemberRemoveResponse,
+  MemberRemoveResponseSchema,
+  type MemberUpdateRequest,
+  type MemberUpdateResponse,
+  MemberUpdateResponseSchema,
+} from "../../proto/gen/etcd/rpc_pb";
+import { checkedPeerUrls } from "./peer-urls";
+
+export class ClusterService {
+  readonly #member: Member;
+
+  constructor(member: Member) {
+    this.#member = member;
+  }
+
+  #header() {
+    return this.#member.headers.message(0);
+  }
+
+  /** Returns the members, sorted by id. */
+  async memberList(request: MemberListRequest, _call: Call): Promise<MemberListResponse> {
+    if (request.linearizable) await this.#member.linearizable();
+    return create(MemberListResponseSchema, {
+      header: this.#header(),
+      members: this.#member.state.members(),
+    });
+  }
+
+  /** Adds a member. Its name and client URLs are empty until it has started. */
+  async memberAdd({ peerURLs, isLearner }: MemberAddRequest, _call: Call): Promise<MemberAddResponse> {
+    const peerUrls = checkedPeerUrls(peerURLs);
+    const { id, members } = await this.#member.addMember({ peerUrls, isLearner });
+    return create(MemberAddResponseSchema, {
+      header: this.#header(),
+      member: { ID: id, peerURLs: peerUrls, isLearner },
+      members: [...members],
+    });
+  }
+
+  async memberPromote({ ID }: MemberPromoteRequest, _call: Call): Promise<MemberPromoteResponse> {
+    const members = await this.#member.promoteMember(ID);
+    return create(MemberPromoteResponseSchema, { header: this.#header(), members: [...members] });
+  }
+
+  async memberRemove({ ID }: MemberRemoveRequest, _call: Call): Promise<MemberRemoveResponse> {
+    const members = await this.#member.removeMember(ID);
+    return create(MemberRemoveResponseSchema, { header: this.#header(), members: [...members] });
+  }
+
+  /** Changes the peer URLs of a member. Refuses invalid URLs, unlike etcd, which stores them and fails later. */
+  async memberUpdate({ ID, peerURLs }: MemberUpdateRequest, _call: Call): Promise<MemberUpdateResponse> {
+    const members = await this.#member.updateMember(ID, this.#urlsFor(ID, peerURLs));
+    return create(MemberUpdateResponseSchema, { header: this.#header(), members: [...members] });
+  }
+
+  /**
+   * Returns the checked URLs. If both the member id and the URLs are wrong, the
+   * error is about the id, as in etcd.
+   */
+  #urlsFor(ID: bigint, peerURLs: readonly string[]): string[] {
+    try {
+      return checkedPeerUrls(peerURLs);
+    } catch (error) {
+      throw this.#member.state.members().some((member) => member.ID === ID)
+        ? error
+        : refuse("memberNotFound");
+    }
+  }
+}

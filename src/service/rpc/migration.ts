@@ -1,0 +1,49 @@
+/** The service through which `keelson migrate` imports another cluster's history; see `state/migration.ts`. */
+import { create } from "@bufbuild/protobuf";
+import type { Audit } from "../../api/audit";
+import type { Call } from "../../api/call";
+import { refuse } from "../../base/errors";
+import { recordsLevel } from "../../base/feature-level";
+import { hexId } from "../../base/ids";
+import type { Member } from "../../member/member";
+import {
+  type MoveInRequest,
+  type MoveInResponse,
+  MoveInResponseSchema,
+} from "../../proto/gen/keelson/move_pb";
+
+export class MoveService {
+  readonly #member: Member;
+  readonly #audit: Audit;
+
+  constructor(member: Member, audit: Audit) {
+    this.#audit = audit;
+    this.#member = member;
+  }
+
+  async moveIn(request: MoveInRequest, call: Call): Promise<MoveInResponse> {
+    const member = this.#member;
+    if (request.source === 0n) await member.linearizable();
+    else if (await member.reachesLevel(recordsLevel)) await this.#step(request, call);
+    else throw refuse("olderMembers");
+    const { source, step } = member.state.move;
+    return create(MoveInResponseSchema, { source, step: BigInt(step), revision: BigInt(member.revision) });
+  }
+
+  /**
+   * Applies one step of a migration. A step goes to the audit log only if it is the first or last, or replaces users.
+   */
+  async #step(request: MoveInRequest, call: Call): Promise<void> {
+    const who = { caller: call.caller, remote: call.remote };
+    const begins = !this.#member.state.isMoving;
+    const { batch, revision } = await this.#member.write({ case: "moveIn", value: request }, "move", call);
+    const what = [begins && "begins", batch?.auth && "replaces users and roles", batch?.isLast && "ends"]
+      .filter(Boolean)
+      .join(", ");
+    if (what !== "")
+      this.#audit.record(who, {
+        action: "Move/MoveIn",
+        detail: `source=${hexId(request.source)} revision=${revision} ${what}`,
+      });
+  }
+}

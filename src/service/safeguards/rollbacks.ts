@@ -1,0 +1,61 @@
+/**
+ * The service for provisional puts. Such a put is rolled back unless it is confirmed in time (`state/safeguards/rollbacks.ts`).
+ */
+import { create } from "@bufbuild/protobuf";
+import type { Call } from "../../api/call";
+import { emptyBytes, fromBinaryString } from "../../base/bytes";
+import { refuse } from "../../base/errors";
+import { recordsLevel } from "../../base/feature-level";
+import type { Revision } from "../../base/ids";
+import type { Member } from "../../member/member";
+import type { PutRequest } from "../../proto/gen/etcd/rpc_pb";
+import { EndRollbackSchema, PutWithRollbackSchema } from "../../proto/gen/keelson/command_pb";
+import type { Rollback } from "../../state/safeguards/rollbacks";
+import { checkPut } from "../../state/txn/validate";
+import { refusalOfRead } from "../auth/permissions";
+
+export type { Rollback };
+
+export const rollbackSecondsDefault = 300;
+
+export class RollbackService {
+  readonly #member: Member;
+
+  constructor(member: Member) {
+    this.#member = member;
+  }
+
+  /**
+   * Puts a key. The put is rolled back after `seconds` unless it is confirmed. If `ifModRevision` is set, the key must
+   * have that mod revision; 0 means that the key must not exist. Can throw `keyChanged`, `tooManyRecords`,
+   * `olderMembers` or any error of a normal put.
+   */
+  async put(
+    put: PutRequest,
+    options: { readonly ifModRevision?: bigint; readonly seconds: number },
+    call: Call,
+  ): Promise<{ revision: Revision }> {
+    checkPut(put);
+    if (!(await this.#member.reachesLevel(recordsLevel))) throw refuse("olderMembers");
+    const value = create(PutWithRollbackSchema, { put, ...options });
+    return this.#member.write({ case: "putWithRollback", value }, "put", call);
+  }
+
+  /** Lists pending rollbacks from local state, earliest deadline first. Omits keys that the caller may not read. */
+  list(call: Call): Rollback[] {
+    const { rollbacks } = this.#member.state;
+    const mayRead = ({ key }: Rollback) =>
+      refusalOfRead(this.#member, call, fromBinaryString(key), emptyBytes) === undefined;
+    return rollbacks
+      .list()
+      .filter((one) => rollbacks.applies(one) && mayRead(one))
+      .sort((a, b) => a.untilMs - b.untilMs);
+  }
+
+  /** Confirms or rolls back the pending put that was made at `revision`. Resolves with the store's revision. */
+  async end(revision: bigint, how: "keep" | "roll-back", call: Call): Promise<Revision> {
+    if (!(await this.#member.reachesLevel(recordsLevel))) throw refuse("rollbackNotFound");
+    const value = create(EndRollbackSchema, { revision, keep: how === "keep" });
+    return (await this.#member.write({ case: "endRollback", value }, "record", call)).revision;
+  }
+}

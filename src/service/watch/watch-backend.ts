@@ -1,0 +1,45 @@
+/** Connects watches to a member, and checks their permissions. */
+import { type Audit, noAudit } from "../../api/audit";
+import { refuse } from "../../base/errors";
+import type { Member } from "../../member/member";
+import { WatchCreateRequestSchema } from "../../proto/gen/etcd/rpc_pb";
+import { described } from "../audit/audited-rpcs";
+import type { WatchBackend } from "../backend";
+import { refusalOfRead } from "../auth/permissions";
+
+/** The smallest possible key. If a watch request has an empty key, the permission check uses this key instead. */
+const firstKey = Uint8Array.of(0);
+
+export function watchBackendOf(member: Member, audit: Audit = noAudit): WatchBackend {
+  return {
+    hub: member.hub,
+    monotonicMs: () => member.monotonicMs(),
+    get stopping() {
+      return member.stopping;
+    },
+    onStop: (listener) => member.onStop(listener),
+    refusal({ key, rangeEnd }, call) {
+      const refusal = refusalOfRead(member, call, key.length === 0 ? firstKey : key, rangeEnd);
+      if (refusal === undefined) return undefined;
+      const error = refuse(refusal);
+      const detail = described(WatchCreateRequestSchema, { key, rangeEnd });
+      audit.record(call, { action: "Watch/Watch", detail, error });
+      return error;
+    },
+    onAuthChange: (listener) =>
+      member.onAuthChange((result) => {
+        if (result?.kind !== "login") listener();
+      }),
+    get requiresLogin() {
+      return member.state.auth.enabled;
+    },
+    refusalNow(range, caller) {
+      const { auth } = member.state;
+      // Use the current auth revision, so that only the permission is checked and not the token's age.
+      const identity =
+        caller.authRevision === undefined ? caller : { ...caller, authRevision: auth.revision };
+      const refusal = auth.refusalOf(identity, range, "read");
+      return refusal === undefined || caller.kind === "member" ? undefined : refuse(refusal);
+    },
+  };
+}

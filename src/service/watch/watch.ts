@@ -1,0 +1,137 @@
+/** The Watch service (E11). It connects each client's gRPC stream to its own `WatchStream` in the watch hub. */
+import { grpcCodeNames, refuse, type StoreError } from "../../base/errors";
+import type { WatchRequest, WatchRequestSchema, WatchResponseSchema } from "../../proto/gen/etcd/rpc_pb";
+import type { Call, ServerStream } from "../../api/call";
+import { type Caller, nobody } from "../../api/caller";
+import type { WatchStream } from "../../watch/stream";
+import type { WatchBackend } from "../backend";
+
+type ClientStream = ServerStream<typeof WatchRequestSchema, typeof WatchResponseSchema>;
+
+interface OpenStream {
+  readonly call: Call;
+  /** Who most recently created a watch on the stream. */
+  caller: Caller;
+  /** Ends the stream with this status. */
+  fail(error: StoreError): void;
+}
+
+export class WatchService {
+  readonly #backend: WatchBackend;
+  /** Bytes of events that are queued for slow clients, for metrics. */
+  queuedBytes = 0;
+  /** The streams on which a watch was created. */
+  readonly #open = new Map<WatchStream, OpenStream>();
+  /** The open streams with their calls, for the reports that list watching clients. */
+  readonly streams = new Map<WatchStream, Call>();
+
+  constructor(backend: WatchBackend) {
+    this.#backend = backend;
+    backend.onAuthChange?.(() => this.#endForbidden());
+  }
+
+  /**
+   * Ends streams that have no valid login, and cancels watches whose callers have lost the read permission. As in etcd,
+   * an expired token does not end a watch.
+   */
+  #endForbidden(): void {
+    if (this.#backend.requiresLogin !== true) return;
+    for (const [watching, open] of this.#open) {
+      // The watch was created while authentication was off. Its client may still have sent a certificate or a token.
+      if (open.caller.authRevision === undefined) open.caller = open.call.caller;
+      const { caller } = open;
+      if (caller.kind === "member") continue;
+      if (caller.authRevision === undefined || caller.hasBadToken === true) {
+        // etcd's clients treat a canceled watch as final. After the status Unavailable, they log in and resume.
+        open.fail(refuse(caller.authRevision === undefined ? "authJustEnabled" : "invalidAuthToken"));
+        watching.close();
+        continue;
+      }
+      watching.cancelWhere((range) => {
+        const refusal = this.#backend.refusalNow?.(range, caller);
+        return refusal === undefined ? undefined : reasonOf(refusal);
+      });
+    }
+  }
+
+  /**
+   * Serves one stream until the client cancels it, its connection breaks, or the member stops. As in etcd, a
+   * client that has half-closed the stream still receives events.
+   */
+  async watch(stream: ClientStream, call: Call): Promise<void> {
+    const backend = this.#backend;
+    let queuedBytes = 0;
+    const queued = (bytes: number): void => {
+      this.queuedBytes += bytes - queuedBytes;
+      queuedBytes = bytes;
+    };
+    const watching: WatchStream = backend.hub.openStream(
+      {
+        send(message) {
+          if (stream.send(message)) return true;
+          queued(queuedBytes + message.chunks.reduce((sum, { length }) => sum + length, 0));
+          void stream.drained().then(() => {
+            queued(0);
+            watching.drained();
+          });
+          return false;
+        },
+      },
+      backend.monotonicMs(),
+    );
+    this.streams.set(watching, call);
+    let removeStop = () => {};
+    try {
+      await new Promise<void>((_resolve, reject) => {
+        call.onCancel(() => reject(refuse(backend.stopping ? "stopped" : "watchCanceled")));
+        removeStop = backend.onStop(() => reject(refuse("stopped")));
+        this.#read(stream, watching, { call, caller: nobody, fail: reject }).catch(reject);
+      });
+    } finally {
+      removeStop();
+      this.streams.delete(watching);
+      this.#open.delete(watching);
+      watching.close();
+      queued(0);
+    }
+  }
+
+  async #read(stream: ClientStream, watching: WatchStream, open: OpenStream): Promise<void> {
+    for await (const request of stream.requests) {
+      if (watching.closed) return;
+      this.#handle(request, watching, open);
+      // Reads no further requests until the client has read its responses, so that these do not pile up.
+      while (watching.paused && !watching.closed) await stream.drained();
+    }
+  }
+
+  #handle({ requestUnion }: WatchRequest, watching: WatchStream, open: OpenStream): void {
+    const { call } = open;
+    switch (requestUnion.case) {
+      case "createRequest": {
+        const request = requestUnion.value;
+        const refusal = request.startRevision < 0n ? undefined : this.#backend.refusal?.(request, call);
+        if (refusal !== undefined) return watching.reject(reasonOf(refusal));
+        if (!this.#backend.hub.hasCapacity(watching, request))
+          return watching.reject(reasonOf(refuse("tooManyWatchers")));
+        open.caller = call.caller;
+        this.#open.set(watching, open);
+        return watching.create(request);
+      }
+      case "cancelRequest":
+        return watching.cancel(requestUnion.value.watchId);
+      case "progressRequest":
+        return watching.requestProgress();
+      default:
+        // An unknown kind of request, from a newer client. It is ignored, as in etcd.
+        return;
+    }
+  }
+}
+
+/**
+ * Formats an error as grpc-go does, because etcd's clients match a watch's cancel reason against that text.
+ */
+function reasonOf({ code, message }: StoreError): string {
+  return `rpc error: code = ${grpcCodeNames[code]} desc = ${message}`;
+}

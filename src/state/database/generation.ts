@@ -1,0 +1,161 @@
+/**
+ * A generation is one state database with its in-memory tables and indexes. The state machine switches to a new
+ * generation when it installs a snapshot.
+ */
+import type { Database } from "bun:sqlite";
+import { AuthTable } from "../auth/auth-table";
+import { ClusterTable } from "../cluster-table";
+import { DamagedStateError } from "./damage";
+import { KeptResults } from "../idempotency/stored-results";
+import { LeaseTable } from "../lease/lease-table";
+import { Moments } from "../safeguards/moments";
+import { type History, MvccHistory } from "../mvcc/history";
+import { MvccStore } from "../mvcc/store";
+import { Sweep } from "../mvcc/sweep";
+import { Journal } from "./position";
+import { RecordTable } from "./record-table";
+import { Rollbacks } from "../safeguards/rollbacks";
+import { RowSum } from "../../base/row-sum";
+import { TimeMarks } from "../history/time-marks";
+import { Writers } from "../history/writers";
+
+/** Log time is set back if an entry's proposal time is at least this far behind it. See `proposedAt`. */
+const steppedBackMs = 2 * 3_600_000;
+
+export class Generation {
+  readonly journal: Journal;
+  readonly leases: LeaseTable;
+  readonly cluster: ClusterTable;
+  readonly auth: AuthTable;
+  readonly records: RecordTable;
+  readonly kept: KeptResults;
+  readonly times: TimeMarks;
+  readonly store: MvccStore;
+  readonly writers: Writers;
+  readonly moments: Moments;
+  readonly rollbacks: Rollbacks;
+  readonly sweep: Sweep;
+  readonly history: History;
+  #pageBytes = 0;
+
+  constructor(readonly database: Database) {
+    this.journal = new Journal(database);
+    this.leases = new LeaseTable(this.journal);
+    this.cluster = new ClusterTable(this.journal);
+    this.auth = new AuthTable(this.cluster.settings);
+    this.records = new RecordTable(this.cluster.settings);
+    this.kept = new KeptResults(this.journal);
+    this.times = new TimeMarks(this.journal);
+    this.store = new MvccStore(this.journal, this.leases);
+    const { settings } = this.cluster;
+    this.writers = new Writers(settings.bulk, this.store);
+    this.moments = new Moments(this.records, settings, this.store);
+    this.rollbacks = new Rollbacks(this.records, settings.bulk, this.store);
+    const sweep = new Sweep(this.store, this.moments, this.writers);
+    this.sweep = sweep;
+    this.history = new MvccHistory(this.store, () => sweep.reached);
+  }
+
+  /** Log time, the replicated clock. It is the newest timestamp in `times` or `kept`. */
+  get timeMs(): number {
+    return Math.max(this.times.lastMs, this.kept.lastMs);
+  }
+
+  /**
+   * Call this with each entry's proposal time. Sets log time (the replicated clock) back if the proposal time is at
+   * least `steppedBackMs` behind it. This lets the cluster recover after a wrong wall clock has pushed log time into
+   * the future (`member/log-clock.ts`).
+   */
+  proposedAt(timeMs: number): void {
+    this.kept.settleTime();
+    if (timeMs === 0 || timeMs + steppedBackMs > this.timeMs) return;
+    this.times.forgetAfter(timeMs);
+    this.kept.forgetAfter(timeMs);
+  }
+
+  /** Size of a page of the database, which never changes. */
+  get pageBytes(): number {
+    this.#pageBytes ||= this.pragma("page_size");
+    return this.#pageBytes;
+  }
+
+  /** The value of an SQLite pragma that returns a number. */
+  pragma(name: "page_size" | "page_count" | "freelist_count"): number {
+    const row = this.database.query<unknown, []>(`PRAGMA ${name}`).values()[0];
+    return Number(row?.[0] ?? 0);
+  }
+
+  /**
+   * Reads all rows, in slices of a few milliseconds. Checks each row, the number of rows and the sum of their
+   * checksums.
+   */
+  *load(): Generator<void, void> {
+    const found = new RowSum();
+    yield* this.leases.load(found);
+    this.cluster.load(found);
+    this.auth.load();
+    this.records.load();
+    this.moments.load();
+    yield* this.cluster.settings.bulk.load(found, (name) => this.writers.found(name));
+    yield* this.kept.load(found);
+    yield* this.times.load(found);
+    yield* this.store.load(found);
+    const { rows } = this.journal.position;
+    if (found.count !== rows.count) {
+      throw new DamagedStateError(`${found.count} rows were found where ${rows.count} were written`);
+    }
+    if (!found.equals(rows)) throw new DamagedStateError("its rows are not those that were written");
+  }
+}
+
+/** A state that is being read from its database, before it is used. */
+export class LoadingState {
+  readonly generation: Generation;
+  readonly #steps: Generator<void, void>;
+  #done = false;
+
+  /** @throws {DamagedStateError} as {@link step} does. */
+  constructor(database: Database) {
+    this.generation = new Generation(database);
+    this.#steps = this.generation.load();
+  }
+
+  get done(): boolean {
+    return this.#done;
+  }
+
+  /**
+   * Reads one slice. Returns true when everything is read.
+   *
+   * @throws {DamagedStateError} that says what is wrong.
+   */
+  step(): boolean {
+    this.#done ||= this.#steps.next().done === true;
+    return this.#done;
+  }
+}
+
+/** A state that was replaced. Reads that began on it may finish; nothing is written to it any more. */
+export class RetiredState {
+  readonly #generation: Generation;
+
+  constructor(generation: Generation) {
+    this.#generation = generation;
+  }
+
+  /** Number of reads under way at a pinned revision. */
+  get readers(): number {
+    return this.#generation.store.pins.count;
+  }
+
+  /** Makes all unfinished reads of this state fail when they next access its database. */
+  refuseReaders(): void {
+    this.#generation.journal.retire();
+  }
+
+  /** Fails unfinished reads and closes the database. */
+  close(): void {
+    this.refuseReaders();
+    this.#generation.database.close();
+  }
+}

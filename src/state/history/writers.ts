@@ -1,0 +1,194 @@
+/**
+ * Records which client wrote each revision; etcd does not. Revisions are grouped into blocks of 512. Each block is one
+ * row of the `settings` table, with a list of writers and a run-length encoding of who wrote what. The newest block is
+ * updated in memory and saved at each SQLite commit. A revision's writer is kept at least until compaction has removed
+ * every key version of that revision.
+ */
+import { recordsLevel } from "../../base/feature-level";
+import type { Revision } from "../../base/ids";
+import type { Command } from "../../proto/gen/keelson/command_pb";
+import type { BulkSettings } from "../database/bulk-settings";
+import type { MvccStore } from "../mvcc/store";
+
+export interface Writer {
+  /** Empty while authentication is off. */
+  readonly user: string;
+  /** The client's IP address, or "unix". Empty for writes of the cluster itself. */
+  readonly address: string;
+  readonly by: "client" | "admin-token" | "lease-expiry" | "rollback";
+}
+
+export const writersPrefix = "~writers:";
+const blockRevisions = 512;
+/** Longer user names are cut, which limits the size of a block. */
+const userCharactersMax = 128;
+/**
+ * `thin` skips a block while its revisions still have at least this many key versions in the store. Pruning such a
+ * block would save little space.
+ */
+const thinnedRowsMax = 1_024;
+
+type StoredWriter = [user: string, address: string, by: Writer["by"]];
+/**
+ * `runs` is a flat list of pairs: a 1-based index into `writers` (0 if unknown), then a count of revisions. For
+ * example, [2, 5] means that the second writer wrote five consecutive revisions.
+ */
+type StoredBlock = [writers: StoredWriter[], runs: number[]];
+
+class Block {
+  readonly writers: StoredWriter[];
+  /** For each revision of the block, its writer's index in `writers` plus 1; 0 if unknown. */
+  readonly slots = new Uint16Array(blockRevisions);
+
+  constructor(
+    readonly number: number,
+    stored: string | undefined,
+  ) {
+    const [writers, runs] = stored === undefined ? [[], []] : (JSON.parse(stored) as StoredBlock);
+    this.writers = writers;
+    for (let run = 0, at = 0; run < runs.length; run += 2)
+      this.slots.fill(runs[run]!, at, (at += runs[run + 1]!));
+  }
+
+  /** Serializes the block as a `StoredBlock`, without the writers that no revision refers to any more. */
+  encode(): string {
+    const { slots } = this;
+    const writers: StoredWriter[] = [];
+    const runs: number[] = [];
+    const renumbered = [0];
+    for (let at = 0; at < blockRevisions;) {
+      const first = at;
+      const writer = slots[at]!;
+      while (at < blockRevisions && slots[at] === writer) at++;
+      runs.push((renumbered[writer] ??= writers.push(this.writers[writer - 1]!)), at - first);
+    }
+    return JSON.stringify([writers, runs] satisfies StoredBlock);
+  }
+}
+
+export class Writers {
+  readonly #rows: BulkSettings;
+  readonly #store: MvccStore;
+  /** The block of the newest write. */
+  #open: Block | undefined;
+  #unsaved = false;
+  /** Maps a client address to the writers with that address, as 1-based indexes into `#open.writers`. */
+  readonly #numbers = new Map<number | string, number[]>();
+  /** The numbers of the blocks that `thin` must check. Compaction has removed key versions in their revision ranges. */
+  readonly #stale = new Set<number>();
+
+  constructor(rows: BulkSettings, store: MvccStore) {
+    this.#rows = rows;
+    this.#store = store;
+  }
+
+  /** Called at startup for each `settings` row whose name begins with "~". Finds the blocks that may need pruning. */
+  found(name: string): void {
+    if (!name.startsWith(writersPrefix)) return;
+    // The member may have stopped after a compaction but before it pruned this block. So check the block again.
+    const number = Number(name.slice(writersPrefix.length));
+    if (number <= blockOf(this.#store.compactedRevision)) this.#stale.add(number);
+  }
+
+  /** Call this when a command has written a revision. */
+  written(revision: Revision, command: Command): void {
+    const address = command.clientIpv4 || command.clientAddress;
+    const by = causeOf(command);
+    if (address === "" && by === "client") return;
+    let block = this.#open;
+    if (block?.number !== blockOf(revision)) {
+      this.save();
+      this.#open = block = this.#read(blockOf(revision));
+      this.#numbers.clear();
+    }
+    block.slots[revision % blockRevisions] = this.#numberOf(block, command.user, address, by);
+    this.#unsaved = true;
+  }
+
+  #numberOf({ writers }: Block, fullUser: string, address: number | string, by: Writer["by"]): number {
+    const user = fullUser.length > userCharactersMax ? `${fullUser.slice(0, userCharactersMax)}…` : fullUser;
+    let numbers = this.#numbers.get(address);
+    if (numbers === undefined) this.#numbers.set(address, (numbers = []));
+    for (const number of numbers) {
+      const writer = writers[number - 1]!;
+      if (writer[0] === user && writer[2] === by) return number;
+    }
+    numbers.push(writers.push([user, typeof address === "string" ? address : dotted(address), by]));
+    return writers.length;
+  }
+
+  /** Writes the newest block to the database if it has changed. Call this before each commit. */
+  save(): void {
+    if (!this.#unsaved) return;
+    this.#unsaved = false;
+    this.#rows.set(nameOf(this.#open!.number), this.#open!.encode());
+  }
+
+  /** The writer of a revision, or undefined if unknown. */
+  of(revision: Revision): Writer | undefined {
+    const block = this.#read(blockOf(revision));
+    const writer = block.writers[block.slots[revision % blockRevisions]! - 1];
+    return writer && { user: writer[0], address: writer[1], by: writer[2] };
+  }
+
+  /** Call this when physical compaction has removed a key version written at `revision`. */
+  removed(revision: Revision): void {
+    this.#stale.add(blockOf(revision));
+  }
+
+  /**
+   * Prunes the writers of revisions that compaction has fully removed. Checks at most `blocksMax` blocks per call, and
+   * returns true when no block is left to check.
+   */
+  thin(blocksMax: number): boolean {
+    let left = blocksMax;
+    for (const number of this.#stale) {
+      if (left-- === 0) return false;
+      this.#stale.delete(number);
+      this.#thin(this.#read(number));
+    }
+    return true;
+  }
+
+  #thin(block: Block): void {
+    if (block.writers.length === 0) return;
+    // If a block has only one writer, pruning some of its revisions just makes the run-length encoding longer. So such
+    // a block is kept whole until compaction has removed all of its revisions.
+    const rowsMax = block.writers.length === 1 ? 1 : thinnedRowsMax;
+    const first = block.number * blockRevisions;
+    const stored = this.#store.rows.revisionsIn(first, first + blockRevisions, rowsMax);
+    if (stored.length === rowsMax) return;
+    const before = block.slots.slice();
+    block.slots.fill(0);
+    for (const revision of stored) block.slots[revision - first] = before[revision - first]!;
+    if (before.every((writer, at) => writer === block.slots[at])) return;
+    if (block === this.#open) this.#unsaved = false;
+    if (stored.length === 0) this.#rows.remove(nameOf(block.number));
+    else this.#rows.set(nameOf(block.number), block.encode());
+  }
+
+  #read(number: number): Block {
+    return this.#open?.number === number ? this.#open : new Block(number, this.#rows.get(nameOf(number)));
+  }
+}
+
+function blockOf(revision: Revision): number {
+  return Math.floor(revision / blockRevisions);
+}
+
+function nameOf(block: number): string {
+  return writersPrefix + String(block).padStart(10, "0");
+}
+
+function causeOf({ operation, byAdminToken, version }: Command): Writer["by"] {
+  if (byAdminToken) return "admin-token";
+  if (operation.case === "endRollback" && operation.value.byMember) return "rollback";
+  const expired = operation.case === "leaseRevoke" && operation.value.expiredInTerm !== 0n;
+  // Older releases record a lease expiry as "client". Do the same for commands below feature level `recordsLevel`, so
+  // that all members store identical data.
+  return expired && version >= recordsLevel ? "lease-expiry" : "client";
+}
+
+function dotted(ipv4: number): string {
+  return `${ipv4 >>> 24}.${(ipv4 >>> 16) & 255}.${(ipv4 >>> 8) & 255}.${ipv4 & 255}`;
+}

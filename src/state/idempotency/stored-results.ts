@@ -1,0 +1,214 @@
+/**
+ * The results of writes with an idempotency key. A repeated request gets the stored result and is not applied again.
+ * Results are kept for 15 minutes of log time. They are not evicted to make room: when there are too many, writes with
+ * a new idempotency key are refused.
+ */
+import type { Statement } from "bun:sqlite";
+import { toBinaryString } from "../../base/bytes";
+import type { RefusalName } from "../../base/errors";
+import { hardeningLevel } from "../../base/feature-level";
+import { idempotencyKeptMs as keptMs, keptResultsBytesMax } from "../../base/limits";
+import type { Command } from "../../proto/gen/keelson/command_pb";
+import { openMessage, sealMessage } from "../../base/seal";
+import { DamagedStateError } from "../database/damage";
+import type { Journal } from "../database/position";
+import { decodeResult, encodeResult, keptBytesOf } from "./result-codec";
+import type { ApplyResult } from "../results";
+import { type RowSum, rowChecksum } from "../../base/row-sum";
+
+/** When this many results are kept, writes with a new idempotency key are refused. */
+const resultsMax = 100_000;
+/** Applying one log entry removes at most this many expired results. */
+const expireMax = 64;
+const loadPageRows = 1_000;
+
+interface Kept {
+  readonly key: Uint8Array;
+  readonly timeMs: number;
+  readonly requestHash: Uint8Array;
+  readonly bytes: number;
+}
+
+type Row = [key: Uint8Array, timeMs: number, requestHash: Uint8Array, result: Uint8Array, checksum: number];
+
+export class KeptResults {
+  readonly #journal: Journal;
+  /** The results by idempotency key, oldest first. */
+  readonly #kept = new Map<string, Kept>();
+  #bytes = 0;
+  #lastMs = 0;
+  /** True when the newest result was removed, so that `settleTime` must recompute `#lastMs`. */
+  #lastIsGone = false;
+  readonly #save: Statement;
+  readonly #read: Statement;
+  readonly #remove: Statement;
+
+  constructor(journal: Journal) {
+    this.#journal = journal;
+    const { database } = journal;
+    this.#save = database.prepare("INSERT INTO kept_results VALUES (?1, ?2, ?3, ?4, ?5)");
+    this.#read = database.prepare("SELECT * FROM kept_results WHERE key = ?1");
+    this.#remove = database.prepare("DELETE FROM kept_results WHERE key = ?1 RETURNING checksum");
+  }
+
+  /** Loads and verifies the stored results, and adds their checksums to `sum`. Yields every `loadPageRows` rows. */
+  *load(sum: RowSum): Generator<void, void> {
+    const page = this.#journal.database.prepare(
+      `SELECT rowid, * FROM kept_results WHERE rowid > ?1 ORDER BY rowid LIMIT ${loadPageRows}`,
+    );
+    const found: Kept[] = [];
+    for (let last = 0; ;) {
+      const rows = page.values(last) as [rowid: number, ...Row][];
+      for (const [rowid, key, timeMs, requestHash, result, checksum] of rows) {
+        if (checksumOf(key, timeMs, requestHash, result) !== checksum) {
+          throw new DamagedStateError("a kept result does not match its checksum");
+        }
+        sum.add(checksum);
+        found.push({ key, timeMs, requestHash, bytes: keptBytesOf(result) });
+        last = rowid;
+      }
+      if (rows.length < loadPageRows) break;
+      yield;
+    }
+    // Sort by time. `rowid` does not give the insertion order, because SQLite reuses the ids of deleted rows.
+    found.sort((a, b) => a.timeMs - b.timeMs);
+    for (const kept of found) this.#hold(kept);
+  }
+
+  #hold(kept: Kept): void {
+    this.#kept.set(toBinaryString(kept.key), kept);
+    this.#bytes += kept.bytes;
+    this.#lastMs = kept.timeMs;
+  }
+
+  /** Number of results kept. */
+  get count(): number {
+    return this.#kept.size;
+  }
+
+  /** The time of the newest result. */
+  get lastMs(): number {
+    return this.#lastMs;
+  }
+
+  /**
+   * Called when log time is set back to `timeMs`. Removes the results with a later timestamp, which would otherwise
+   * expire too late.
+   */
+  forgetAfter(timeMs: number): void {
+    const later = [...this.#kept.values()].filter((kept) => kept.timeMs > timeMs);
+    for (const kept of later) this.#forget(kept);
+    this.settleTime();
+  }
+
+  /**
+   * Recomputes `#lastMs` if the newest result was removed. Call this before applying each entry. Otherwise this member
+   * would disagree with a restarted one, which computes `#lastMs` from the results that are still stored.
+   */
+  settleTime(): void {
+    if (!this.#lastIsGone) return;
+    this.#lastIsGone = false;
+    this.#lastMs = 0;
+    for (const { timeMs } of this.#kept.values()) this.#lastMs = timeMs;
+  }
+
+  /**
+   * Returns the log time at which a command is applied. This is the command's proposal time, unless log time is already
+   * later. `markedMs` is the newest time in `TimeMarks`.
+   */
+  timeAt(command: Command, markedMs: number): number {
+    return Math.max(Number(command.proposedAtMs), markedMs, this.#lastMs);
+  }
+
+  /**
+   * Looks up a command's idempotency key. Returns the stored result if the command is a repeat. Returns a refusal if a
+   * different request used the key, or if too many results are kept. Otherwise returns undefined: apply the command
+   * then, and pass its result to {@link keep}.
+   */
+  find(command: Command, nowMs: number): ApplyResult | RefusalName | undefined {
+    this.#expire(nowMs);
+    const kept = this.#kept.get(toBinaryString(storedKeyOf(command)));
+    if (kept !== undefined && kept.timeMs + keptMs > nowMs) {
+      if (!Buffer.from(kept.requestHash).equals(command.requestHash)) return "idempotencyKeyReused";
+      return this.#resultOf(kept);
+    }
+    const earlier = this.#fromOtherLevel(command, nowMs);
+    if (earlier !== undefined) return this.#resultOf(earlier);
+    // An expired result that was not removed yet is replaced by the new one with the same key.
+    if (kept !== undefined) this.#forget(kept);
+    return this.#kept.size >= resultsMax || this.#bytes >= keptResultsBytesMax
+      ? "tooManyIdempotencyKeys"
+      : undefined;
+  }
+
+  /**
+   * A request and its retry may lie on different sides of the raise to feature level 5, in either order, and then have
+   * different stored keys. A result under the shared key may belong to another user, so it only counts for the same
+   * request. This also covers a retry across `auth enable`.
+   */
+  #fromOtherLevel(command: Command, nowMs: number): Kept | undefined {
+    if (command.user === "") return undefined;
+    const otherKey = command.version >= hardeningLevel ? command.idempotencyKey : userKeyOf(command);
+    const kept = this.#kept.get(toBinaryString(otherKey));
+    const isLive = kept !== undefined && kept.timeMs + keptMs > nowMs;
+    return isLive && Buffer.from(kept.requestHash).equals(command.requestHash) ? kept : undefined;
+  }
+
+  keep(command: Command, nowMs: number, result: ApplyResult): void {
+    const message = encodeResult(result);
+    if (message === undefined) return;
+    const encoded = sealMessage(message);
+    const key = storedKeyOf(command);
+    const { requestHash } = command;
+    this.#journal.write(encoded.length + key.length + 64);
+    const checksum = checksumOf(key, nowMs, requestHash, encoded);
+    this.#journal.position.rows.add(checksum);
+    this.#save.run(key, nowMs, requestHash, encoded, checksum);
+    this.#journal.kept?.wrote(() => this.#save.run(key, nowMs, requestHash, encoded, checksum));
+    this.#hold({ key, timeMs: nowMs, requestHash, bytes: keptBytesOf(encoded) });
+  }
+
+  #expire(nowMs: number): void {
+    let left = expireMax;
+    for (const kept of this.#kept.values()) {
+      if (kept.timeMs + keptMs > nowMs || left-- === 0) return;
+      this.#forget(kept);
+    }
+  }
+
+  #forget(kept: Kept): void {
+    this.#journal.write(64);
+    const row = this.#remove.values(kept.key)[0] as [number] | undefined;
+    if (row === undefined) throw new DamagedStateError("a kept result is missing");
+    this.#journal.kept?.wrote(() => this.#remove.values(kept.key));
+    this.#journal.position.rows.subtract(row[0]);
+    this.#kept.delete(toBinaryString(kept.key));
+    this.#bytes -= kept.bytes;
+    this.#lastIsGone ||= kept.timeMs === this.#lastMs;
+  }
+
+  #resultOf(kept: Kept): ApplyResult {
+    this.#journal.readOthers();
+    const row = this.#read.values(kept.key)[0] as Row | undefined;
+    if (row === undefined || checksumOf(row[0], row[1], row[2], row[3]) !== row[4]) {
+      throw new DamagedStateError("a kept result is not what was written");
+    }
+    return decodeResult(openMessage(row[3]));
+  }
+}
+
+/** From feature level 5 on, each user has separate idempotency keys. Clients without a name share theirs. */
+function storedKeyOf(command: Command): Uint8Array {
+  return command.version >= hardeningLevel && command.user !== ""
+    ? userKeyOf(command)
+    : command.idempotencyKey;
+}
+
+/** Idempotency keys are printable ASCII, so the zero byte keeps the result distinct from every other key. */
+function userKeyOf({ idempotencyKey, user }: Command): Uint8Array {
+  return Buffer.concat([idempotencyKey, Buffer.from(`\0${user}`)]);
+}
+
+function checksumOf(key: Uint8Array, timeMs: number, hash: Uint8Array, result: Uint8Array): number {
+  return rowChecksum(Buffer.concat([key, hash, result]), timeMs, key.length);
+}

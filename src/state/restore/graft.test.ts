@@ -1,0 +1,71 @@
+import { expect, test } from "bun:test";
+import { hardeningFormat, hardeningLevel } from "../../base/feature-level";
+import { openStateDatabase } from "../../storage/sqlite";
+import { graftState } from "./graft";
+import { StateMachine } from "../state-machine";
+import { apply, bytes, put } from "../testing";
+
+const open = () => StateMachine.open(openStateDatabase(":memory:"));
+const movePart = (state: StateMachine, step: bigint) =>
+  apply(state, { case: "moveIn", value: { source: 7n, step, data: bytes("part"), hasMore: true } }).result;
+
+const restore = {
+  id: "1",
+  coordinator: "1",
+  source: "",
+  snapshotRevision: 2,
+  bytes: 0,
+  sha256: "",
+  withUsers: false,
+};
+
+test("a restore ends a move: the store takes writes, and no further step", () => {
+  const [snapshot, running] = [open(), open()];
+  put(snapshot, "a");
+  movePart(running, 0n);
+  expect(running.isMoving).toBe(true);
+  for (const state of [snapshot, running]) state.close();
+  graftState(snapshot.database, running.database, { restore, index: 2, term: 1, atMs: 1_000 });
+  const restored = StateMachine.open(snapshot.database);
+  expect(put(restored, "b")).toMatchObject({ kind: "put" });
+  expect(movePart(restored, 1n)).toMatchObject({ name: "moveOutOfStep" });
+});
+
+test("a restore keeps the format number by which older releases refuse the database", () => {
+  const [snapshot, running] = [open(), open()];
+  apply(running, { case: "clusterVersion", value: { version: "3.7.0", featureLevel: hardeningLevel } });
+  for (const state of [snapshot, running]) state.close();
+  graftState(snapshot.database, running.database, { restore, index: 2, term: 1, atMs: 1_000 });
+  expect(snapshot.database.query("PRAGMA user_version").values()).toEqual([[hardeningFormat]]);
+});
+
+test("a restore with users ends the logins of those whose password differs", () => {
+  const [snapshot, running] = [open(), open()];
+  const level = { version: hardeningLevel };
+  running.applyConfiguration(1, 1, { type: "add-voter", memberId: 7n, context: new Uint8Array(0) });
+  apply(
+    running,
+    { case: "clusterVersion", value: { version: "3.6.0", featureLevel: hardeningLevel } },
+    1,
+    level,
+  );
+  for (const [state, ofBob] of [
+    [snapshot, "AAAA"],
+    [running, "BBBB"],
+  ] as const) {
+    for (const value of [
+      { name: "bob", hashedPassword: ofBob },
+      { name: "alice", hashedPassword: "CCCC" },
+    ])
+      apply(state, { case: "auth", value: { change: { case: "userAdd", value } } }, 1, level);
+    state.close();
+  }
+  const entry = { restore: { ...restore, withUsers: true }, index: 5, term: 1, atMs: 1_000 };
+  graftState(snapshot.database, running.database, entry);
+  const { auth } = StateMachine.open(snapshot.database);
+  expect([auth.revision, auth.passwordRevisionOf("bob"), auth.passwordRevisionOf("alice")]).toEqual([
+    4n,
+    4n,
+    3n,
+  ]);
+});

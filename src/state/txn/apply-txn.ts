@@ -1,0 +1,76 @@
+/** Applies transactions and range deletes, whose responses can be far larger than the request. */
+import { keptResultsBytesMax } from "../../base/limits";
+import type { DeleteRangeRequest, TxnRequest } from "../../proto/gen/etcd/rpc_pb";
+import type { Command } from "../../proto/gen/keelson/command_pb";
+import { varintSize } from "../../proto/wire";
+import { keyRange } from "../mvcc/key-range";
+import type { MvccStore } from "../mvcc/store";
+import { limitsOf, recordsFor } from "./response-limits";
+import { fieldBytes } from "./response-records";
+import { encodedResultBytes } from "../idempotency/result-codec";
+import type { ApplyResult } from "../results";
+import type { Slice, Steps } from "../slices";
+import { deleteRange, TxnRun } from "./txn";
+import { asTxn, measurerOf } from "./txn-cost";
+
+interface Context {
+  readonly store: MvccStore;
+  readonly slice: Slice;
+  readonly isAwaited: boolean;
+}
+
+export function* applyDeleteRange(
+  { store, slice, isAwaited }: Context,
+  command: Command,
+  request: DeleteRangeRequest,
+): Steps<ApplyResult> {
+  const range = keyRange(request.key, request.rangeEnd);
+  const previous: Uint8Array[] = [];
+  if (!request.prevKv) {
+    const deleted = yield* deleteRange(store, range, slice);
+    return { kind: "delete-range", revision: store.writingRevision, deleted, previous };
+  }
+  const txn = asTxn(request);
+  const limits = limitsOf(command);
+  const cost = limits && measurerOf(store, txn, store.revision, slice, limits);
+  if (cost !== undefined) yield* cost.add(txn.success[0]!);
+  if (cost?.refusal !== undefined) return { kind: "refused", name: cost.refusal, revision: store.revision };
+  const records = recordsFor(command, isAwaited);
+  const add = (record: Uint8Array): void => {
+    if (records.admit(previous, record)) previous.push(record);
+  };
+  const deleted = yield* deleteRange(store, range, slice, { records, add });
+  if (records.isOversized) return oversized(store, 1 + varintSize(deleted) + records.encodedBytes);
+  return { kind: "delete-range", revision: store.writingRevision, deleted, previous };
+}
+
+export function applyTxn(
+  context: Context,
+  command: Command,
+  request: TxnRequest,
+): ApplyResult | Steps<ApplyResult> {
+  const { store, slice } = context;
+  const run = new TxnRun(store, request, store.revision, slice, "write");
+  const response = run.runGuardedPut();
+  return response
+    ? { kind: "txn", revision: store.writingRevision, response }
+    : txnInSlices(context, command, run);
+}
+
+function* txnInSlices({ store, isAwaited }: Context, command: Command, run: TxnRun): Steps<ApplyResult> {
+  const records = recordsFor(command, isAwaited);
+  const outcome = yield* run.run(records, limitsOf(command));
+  if (outcome.refused !== undefined)
+    return { kind: "refused", name: outcome.refused, revision: store.revision };
+  if (records.isOversized) return oversized(store, fieldBytes(records.encodedBytesOf(outcome.response)));
+  return { kind: "txn", revision: store.writingRevision, response: outcome.response };
+}
+
+/**
+ * Older releases store the whole response of an idempotent write, and refuse further ones while too much is stored. To
+ * refuse the same commands, the dropped response counts with its exact size. All sizes above the limit have one effect.
+ */
+function oversized({ writingRevision: revision }: MvccStore, contentBytes: number): ApplyResult {
+  const keptBytes = Math.min(keptResultsBytesMax, encodedResultBytes(revision, contentBytes));
+  return { kind: "oversized", revision, keptBytes };
+}

@@ -1,0 +1,26 @@
+/** Decides how much of a write's response is built, and which limits apply before the write. */
+import { hardeningLevel } from "../../base/feature-level";
+import {
+  keptResponseBytesMax,
+  keptResultsBytesMax,
+  txnResponseBytesMax,
+  txnScanBytesMax,
+} from "../../base/limits";
+import type { Command } from "../../proto/gen/keelson/command_pb";
+import { ResponseRecords } from "./response-records";
+import type { TxnLimits } from "./txn-cost";
+
+export const txnLimits: TxnLimits = { responseBytes: txnResponseBytesMax, scanBytes: txnScanBytesMax };
+const keptTxnLimits: TxnLimits = { ...txnLimits, responseBytes: keptResponseBytesMax };
+
+/** Undefined for a command of an older feature level, which must keep its original effect. */
+export function limitsOf({ version, idempotencyKey }: Command): TxnLimits | undefined {
+  if (version < hardeningLevel) return undefined;
+  return idempotencyKey.length > 0 ? keptTxnLimits : txnLimits;
+}
+
+/** `isAwaited` is true if a client waits for the response on this member. All members store an idempotent result. */
+export function recordsFor({ idempotencyKey }: Command, isAwaited: boolean): ResponseRecords {
+  if (idempotencyKey.length > 0) return new ResponseRecords(txnResponseBytesMax, keptResultsBytesMax);
+  return new ResponseRecords(isAwaited ? txnResponseBytesMax : 0);
+}
