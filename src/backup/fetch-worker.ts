@@ -9,7 +9,7 @@ import { restoreWithFallback } from "./fallback";
 import { fetchSnapshot } from "./fetch";
 import type { RestorePlan } from "./restore-plan";
 import { openStore } from "./stores/open-store";
-import { requireRoom } from "./stores/room";
+import { requireRoom } from "./stores/free-space";
 import { verifyPlan } from "./verify";
 
 export interface Fetched {

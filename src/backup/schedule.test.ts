@@ -3,7 +3,7 @@ import { backupHealth } from "./health";
 import { parseMoment } from "./point-text";
 import { parseRetention, retained } from "./retention";
 import { checkSchedule, type ScheduleInput } from "./schedule";
-import { parseTiming } from "./timing";
+import { parseTiming } from "./cron";
 
 const hourMs = 3_600_000;
 

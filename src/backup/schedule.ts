@@ -4,7 +4,7 @@ import type { BackupSchedule } from "./options";
 import { BackupError } from "./backup-error";
 import { parseDestination } from "./destination";
 import { parseRetention } from "./retention";
-import { parseTiming } from "./timing";
+import { parseTiming } from "./cron";
 
 export const keepDefault = "last=3,hourly=24,daily=7,weekly=4";
 const destinationsMax = 4;

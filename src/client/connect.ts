@@ -4,13 +4,13 @@
  */
 import { connect, isIP, type Socket } from "node:net";
 import { connect as connectTls, type TLSSocket } from "node:tls";
-import type { Place } from "./place";
+import type { Place } from "./server-address";
 import { lookup } from "./names";
 import type { TlsOptions } from "./tls";
 import { handshakeOptions, serverProblem } from "./x509/handshake";
 import { coverProtocol } from "./x509/key-usage";
 
-export { isSecure, type Place, placeOf } from "./place";
+export { isSecure, type Place, placeOf } from "./server-address";
 export type { Target } from "./fast-socket";
 
 /**

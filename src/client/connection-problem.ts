@@ -1,5 +1,5 @@
 /** Turns connection errors into messages for users of `keelson` commands: what is wrong, and which flag fixes it. */
-import { isSecure } from "./place";
+import { isSecure } from "./server-address";
 
 const authorityUnknown: ReadonlySet<string> = new Set([
   "UNABLE_TO_VERIFY_LEAF_SIGNATURE",

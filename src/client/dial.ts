@@ -1,7 +1,7 @@
 /** Finds a server that answers among several endpoints. */
 import { GrpcCode, messageOf, StoreError } from "../base/errors";
 import { Connection } from "./http2/connection";
-import { isSecure, placeOf } from "./place";
+import { isSecure, placeOf } from "./server-address";
 import type { ClientTls } from "./tls";
 
 /** If an endpoint has not answered within this time, the next one is dialed in parallel. */

@@ -5,7 +5,7 @@
 import { isIP } from "node:net";
 
 import { socketPathOf } from "../base/socket-url";
-import { isSecure, placeOf } from "./place";
+import { isSecure, placeOf } from "./server-address";
 import type { ClientTls } from "./tls";
 
 /**

@@ -2,7 +2,7 @@ import { afterAll, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { scratchDir } from "../../test/tools/server";
-import { TestAuthority } from "../transport/tls/testing";
+import { TestAuthority } from "../transport/tls/test-support";
 import { fetchMember } from "./direct-fetch";
 import { httpsProxyFor, secureFetch } from "./secure-fetch";
 import { readClientTls } from "./tls";

@@ -1,6 +1,6 @@
 /** The flags and environment variables that tell `keelson` commands how to connect. They are the same as etcdctl's. */
 import type { ClientOptions, Login } from "../client/grpc-client";
-import { isSecure } from "../client/place";
+import { isSecure } from "../client/server-address";
 import { BadUsage, inPlace, type Setting } from "../config/bad-usage";
 import { parseClientEndpoints } from "../config/client-endpoints";
 import { parseDurationMs } from "../base/duration";

@@ -1,6 +1,6 @@
 /** The TLS settings of Keelson's client commands. They use the same flags and environment variables as etcdctl. */
 import { statSync } from "node:fs";
-import { isSecure } from "../client/place";
+import { isSecure } from "../client/server-address";
 import type { ClientTls } from "../client/tls";
 import { keyUsageFix, lacksDigitalSignature } from "../client/x509/key-usage";
 import { readCertificates, readPrivateKey } from "../client/x509/pem";

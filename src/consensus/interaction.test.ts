@@ -5,7 +5,7 @@
 import { expect, test } from "bun:test";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { Story } from "./testing/story";
+import { Story } from "./test-support/story";
 
 const folder = join(import.meta.dir, "testdata");
 

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { Inflights } from "./inflights";
 import { Log } from "./log";
 import { TermRuns } from "./term-runs";
-import { entry } from "./testing/lone-member";
+import { entry } from "./test-support/lone-member";
 import type { Entry } from "./types";
 
 const fresh = {

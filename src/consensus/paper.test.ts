@@ -1,7 +1,7 @@
 /** One test per claim of the Raft paper ("In Search of an Understandable Consensus Algorithm") and thesis. */
 import { describe, expect, test } from "bun:test";
 import { encodeConfigurationChange } from "./configuration-change";
-import { entry, LoneMember } from "./testing/lone-member";
+import { entry, LoneMember } from "./test-support/lone-member";
 import type { Entry, Message } from "./types";
 
 const empty = new Uint8Array(0);

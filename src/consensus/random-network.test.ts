@@ -3,7 +3,7 @@
  * `KEELSON_SEED=17` only that one. A failing seed gets a test of its own below.
  */
 import { expect, test } from "bun:test";
-import { runSeed, type RunSummary } from "./testing/random-network";
+import { runSeed, type RunSummary } from "./test-support/random-network";
 
 const seedsRegular = 500;
 

@@ -1,6 +1,6 @@
 /** Where a message or a wait of the paper is left out, and where it must not be. */
 import { describe, expect, test } from "bun:test";
-import { entry, LoneMember } from "./testing/lone-member";
+import { entry, LoneMember } from "./test-support/lone-member";
 
 describe("R13: a follower's question for a read index", () => {
   function leaderOf(voters: bigint[], learners: bigint[] = []): LoneMember {

@@ -13,7 +13,7 @@ import type { HttpObserver } from "../api/observer";
 import { InvariantError } from "../base/assert";
 import { refuse, StoreError } from "../base/errors";
 import type { Logger } from "../base/log";
-import type { RestHandler } from "../transport/http/door";
+import type { RestHandler } from "../transport/http/client-server";
 import type { AdminAccess } from "../transport/http/admin-access";
 import type { Answer } from "../transport/http/answer";
 import { NodeRequest, send } from "../transport/http/node-request";

@@ -5,7 +5,7 @@ import { thisMember } from "../api/caller";
 import { newestLevel } from "../base/feature-level";
 import { CommandSchema } from "../proto/gen/keelson/command_pb";
 import { storedClockJumps, uncertainRevisions } from "../state/history/clock-jumps";
-import { bytes, type Operation } from "../state/testing";
+import { bytes, type Operation } from "../state/test-support";
 import type { Member } from "./member";
 
 const minuteMs = 60_000;

@@ -4,7 +4,7 @@ import { Cluster } from "../../test/sim/cluster";
 import { recordsLevel } from "../base/feature-level";
 import { CommandSchema } from "../proto/gen/keelson/command_pb";
 import { recordValue } from "../state/mvcc/record";
-import { bulkBytes, bytes, type Operation, rangeOf } from "../state/testing";
+import { bulkBytes, bytes, type Operation, rangeOf } from "../state/test-support";
 
 test("a new leader rolls back and ends moments on time, and not before", () => {
   const cluster = new Cluster(3).start();

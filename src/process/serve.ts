@@ -2,7 +2,7 @@
 import type { ServerOptions } from "../config/server-options";
 import { loggerOver, type LogOutput, OncePerMinute, type ProcessLogger } from "../base/log";
 import { startServer } from "../server/server";
-import { BadBeginning } from "../start/beginning";
+import { BadBeginning } from "../start/choose-bootstrap";
 import { whyNoLibc } from "../storage/libc";
 import { etcdLevel, keelsonVersion } from "../base/version";
 import { exitReasonOf, isFatal } from "./exit-reason";

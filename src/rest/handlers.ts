@@ -4,8 +4,8 @@
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { assert } from "../base/assert";
-import type { Denial } from "../transport/http/access";
-import type { RestHandler } from "../transport/http/door";
+import type { Denial } from "../transport/http/browser-access";
+import type { RestHandler } from "../transport/http/client-server";
 import { smallAnswerBytesMax, tooManyWaiting, type WaitingAnswers } from "../transport/http/waiting-answers";
 import type { LaneHandler, LaneRequest } from "../transport/http1/key-lane";
 import { type AdminAccess, visitorOf } from "../transport/http/admin-access";

@@ -15,7 +15,7 @@ import { Admission } from "../api/admission";
 import { createGateway } from "../transport/gateway/gateway";
 import { clientNameOf } from "../transport/tls/client-check";
 import { GrpcServer } from "../transport/grpc/server";
-import { createHttpDoor } from "../transport/http/door";
+import { createHttpDoor } from "../transport/http/client-server";
 import { RestApi } from "../rest/rest";
 import { hex16 } from "../base/ids";
 import { hostOf, Sampler } from "../service/status/activity/sampler";

@@ -25,7 +25,7 @@ import { Restores } from "../service/restore/restores";
 import { Snapshots } from "../service/snapshots/stored-snapshots";
 import { Console } from "../console/console";
 import { explorerPage } from "../console/explorer/explorer";
-import { createHttpDoor } from "../transport/http/door";
+import { createHttpDoor } from "../transport/http/client-server";
 import { WaitingAnswers } from "../transport/http/waiting-answers";
 import { AdminAccess } from "../transport/http/admin-access";
 import { KeyRequestHandler, HttpRestHandler } from "../rest/handlers";

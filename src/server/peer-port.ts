@@ -11,7 +11,7 @@ import type { Disk } from "../ports";
 import { systemClock, systemRng } from "../member/system";
 import { names, serviceRecords } from "../client/names";
 import { type Metrics } from "../metrics/metrics";
-import { askPeers, type BeginningIo } from "../start/beginning";
+import { askPeers, type BeginningIo } from "../start/choose-bootstrap";
 import { callsAs } from "../start/join-login";
 import { discoverMembers } from "../start/discovery";
 import type { PeerPages, PeerTransport } from "../transport/peer/options";

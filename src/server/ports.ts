@@ -5,12 +5,12 @@
 import { readFileSync } from "node:fs";
 import type { ServerOptions } from "../config/server-options";
 import type { Logger } from "../base/log";
-import { reservedFor } from "../transport/connection-room";
+import { reservedFor } from "../transport/connection-limit";
 import { type BoundPorts, bindPorts } from "../transport/listener";
 import { formatRemote, type RemoteEnd } from "../transport/remote-address";
 import { tokenOf } from "../transport/http/admin-access";
 import { listenerTls } from "../transport/tls/security";
-import type { TlsDoorOptions } from "../transport/tls/tls-door";
+import type { TlsDoorOptions } from "../transport/tls/tls-acceptor";
 import type { ServerTls } from "./tls";
 import { messageOf } from "../base/errors";
 

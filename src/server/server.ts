@@ -13,7 +13,7 @@ import { consoleMeasures } from "../metrics/measures";
 import { createMetrics } from "../metrics/metrics";
 import { sampleMember } from "../metrics/sample-member";
 import { keepAddress } from "../start/address";
-import { decideBeginning, warnOfOtherCluster } from "../start/beginning";
+import { decideBeginning, warnOfOtherCluster } from "../start/choose-bootstrap";
 import { becomeVoter } from "../start/promotion";
 import { systemDisk } from "../storage/disk";
 import { wrapSyncs } from "../storage/disk-wrap";

@@ -8,7 +8,7 @@ import { parseCommandLine } from "../command/parse";
 import { CapturingLogger } from "../base/log";
 import { createMetrics } from "../metrics/metrics";
 import type { ServerOptions } from "../config/server-options";
-import { TestAuthority } from "../transport/tls/testing";
+import { TestAuthority } from "../transport/tls/test-support";
 import { openTls } from "./tls";
 
 const directory = mkdtempSync(join(tmpdir(), "keelson-server-tls-"));

@@ -32,7 +32,7 @@ import type { Answer, ServerStream } from "../api/call";
 import { nobody } from "../api/caller";
 import { PlainCall } from "../api/plain-call";
 import { WatchHub } from "../watch/hub";
-import { ModelStore, testHeader } from "../watch/test-support";
+import { ModelStore, testHeader } from "../watch/test-support/fakes";
 import type { KvBackend, WatchBackend } from "./backend";
 import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
 

@@ -12,7 +12,7 @@ import { CommandSchema } from "../proto/gen/keelson/command_pb";
 import { openStateDatabase } from "../storage/sqlite";
 import { rebaseState } from "./restore/rebase";
 import { StateMachine } from "./state-machine";
-import { bytes, type Operation } from "./testing";
+import { bytes, type Operation } from "./test-support";
 
 const startMs = 1_000_000_000_000;
 const yearMs = 365 * 24 * 3_600_000;

@@ -6,7 +6,7 @@ import { MoveBatchSchema } from "../proto/gen/keelson/move_pb";
 import { openStateDatabase } from "../storage/sqlite";
 import { encodeInt64, encodeRecord, encodeTombstone } from "./mvcc/record";
 import { StateMachine } from "./state-machine";
-import { apply, bytes, compact, hashOf, put, rangeOf, remove } from "./testing";
+import { apply, bytes, compact, hashOf, put, rangeOf, remove } from "./test-support";
 
 const open = () => StateMachine.open(openStateDatabase(":memory:"), { sliceKeys: 16 });
 const record = (key: string, main: number, lease?: Uint8Array) =>

@@ -13,7 +13,7 @@ import { CommandSchema } from "../proto/gen/keelson/command_pb";
 import { openStateDatabase } from "../storage/sqlite";
 import { DamagedStateError } from "./database/damage";
 import { StateMachine } from "./state-machine";
-import { apply, bytes, compact, hashOf, put, rangeOf, remove, txn } from "./testing";
+import { apply, bytes, compact, hashOf, put, rangeOf, remove, txn } from "./test-support";
 
 let database: Database;
 let state: StateMachine;

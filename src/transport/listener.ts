@@ -11,7 +11,7 @@ import { assert } from "../base/assert";
 import { isSecure } from "../client/connect";
 import { OncePerMinute } from "../base/log";
 import { bind } from "./bind";
-import { type ConnectionRoom, processRoom, type RoomPort } from "./connection-room";
+import { type ConnectionRoom, processRoom, type RoomPort } from "./connection-limit";
 import { notTls, type Rejections, tlsToPlain } from "./tls/rejections";
 
 /** A server that can close idle connections to make room for new ones. */

@@ -3,8 +3,8 @@ import { refuse } from "../base/errors";
 import { WatchCreateRequest_FilterType as Filter } from "../proto/gen/etcd/rpc_pb";
 import { pendingEventsMax, tailBytesMax, tailRevisionsMax } from "./bounds";
 import { WatchHub, type WatchHubOptions } from "./hub";
-import type { CreateOptions, Write } from "./test-support";
-import { brief, createRequest, ModelStore, Reader, testHeader } from "./test-support";
+import type { CreateOptions, Write } from "./test-support/fakes";
+import { brief, createRequest, ModelStore, Reader, testHeader } from "./test-support/fakes";
 
 let store: ModelStore;
 let hub: WatchHub;

@@ -7,7 +7,7 @@ import {
   Reader,
   testHeader,
   type Write,
-} from "./test-support";
+} from "./test-support/fakes";
 
 const mebibyte = 1024 ** 2;
 

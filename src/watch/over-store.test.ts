@@ -8,11 +8,11 @@ import { SeededRng } from "../base/rng";
 import { StateMachine } from "../state/state-machine";
 import type { RevisionChanges } from "../state/mvcc/changes";
 import { openStateDatabase } from "../storage/sqlite";
-import type { Truth } from "./checker";
-import { StreamChecker } from "./checker";
+import type { Truth } from "./test-support/checker";
+import { StreamChecker } from "./test-support/checker";
 import { WatchHub } from "./hub";
 import { RevisionEvents } from "./revision-events";
-import { createRequest, Reader, testHeader } from "./test-support";
+import { createRequest, Reader, testHeader } from "./test-support/fakes";
 
 const keys = ["a", "b", "b\0", "c", "\xff", "d/1", "d/2"];
 const ends = ["", "", "\0", "c", "d0", "\xff"];

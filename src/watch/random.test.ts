@@ -1,11 +1,11 @@
 import { expect, test } from "bun:test";
 import { SeededRng } from "../base/rng";
 import { WatchCreateRequest_FilterType as Filter } from "../proto/gen/etcd/rpc_pb";
-import { StreamChecker } from "./checker";
+import { StreamChecker } from "./test-support/checker";
 import { WatchHub } from "./hub";
 import type { WatchStream } from "./stream";
-import { createRequest, ModelStore, Reader, testHeader } from "./test-support";
-import type { Write } from "./test-support";
+import { createRequest, ModelStore, Reader, testHeader } from "./test-support/fakes";
+import type { Write } from "./test-support/fakes";
 
 const keys = ["a", "b", "ba", "bb", "c", "c\0", "c\xff", "\0", "\xff", "d/1", "d/2", "d/3"];
 const ends = ["", "", "", "\0", "c", "d", "d0", "\xff", "bb"];

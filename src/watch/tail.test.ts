@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { tailBytesMax, tailRevisionsMax } from "./bounds";
 import { RevisionEvents } from "./revision-events";
 import { Tail } from "./tail";
-import { ModelStore } from "./test-support";
+import { ModelStore } from "./test-support/fakes";
 
 const history = new ModelStore();
 

@@ -5,7 +5,7 @@ import { startProbe } from "../../src/command/bench/probe";
 import { methodPaths } from "../../src/command/bench/requests";
 import { Permission_Type as Type } from "../../src/proto/gen/etcd/auth_pb";
 import { Auth, KV, PutRequestSchema } from "../../src/proto/gen/etcd/rpc_pb";
-import { TestAuthority } from "../../src/transport/tls/testing";
+import { TestAuthority } from "../../src/transport/tls/test-support";
 import { guessPasswords, halfHandshakes, idleConnections } from "../faults/strangers";
 import { frame, GrpcClient } from "../tools/grpc-client";
 import { ensureH2load } from "../tools/install";

@@ -1,10 +1,10 @@
 /**
  * What a watch stream delivered, held against the list of all changes (P7 to P13). The judge itself is
- * `src/watch/checker.ts`; here is the record of one stream, and the truth made from a history's log.
+ * `src/watch/test-support/checker.ts`; here is the record of one stream, and the truth made from a history's log.
  */
 import type { WatchCreateRequest, WatchResponse } from "../../src/proto/gen/etcd/rpc_pb";
 import type { RevisionChanges } from "../../src/state/mvcc/changes";
-import { StreamChecker, type Truth } from "../../src/watch/checker";
+import { StreamChecker, type Truth } from "../../src/watch/test-support/checker";
 import type { Verdict } from "./history";
 import { messageOf } from "../../src/base/errors";
 

@@ -16,7 +16,7 @@ import { Permission_Type as Type } from "../../src/proto/gen/etcd/auth_pb";
 import { Lock } from "../../src/proto/gen/etcd/lock_pb";
 import { Auth, KV, Lease, Maintenance, Watch } from "../../src/proto/gen/etcd/rpc_pb";
 import { operations } from "../../src/rest/operations/all";
-import { TestAuthority } from "../../src/transport/tls/testing";
+import { TestAuthority } from "../../src/transport/tls/test-support";
 import { signedIn } from "../console/signing-in";
 import { Etcdctl } from "../tools/etcdctl";
 import { frame, GrpcClient, methodPath } from "../tools/grpc-client";

@@ -4,12 +4,12 @@
  * the auth store.
  */
 import type { Probe } from "./probe-context";
-import { doorProbes } from "./probes-doors";
+import { doorProbes } from "./probes-apis";
 import { kvProbes } from "./probes-kv";
 import { watchProbes } from "./probes-watch";
 
 export { Context } from "./probe-context";
-export { survivalProbes } from "./probes-doors";
+export { survivalProbes } from "./probes-apis";
 
 /** All probes, in the order in which one server can take them. */
 export const probes: readonly Probe[] = [...kvProbes, ...watchProbes, ...doorProbes];

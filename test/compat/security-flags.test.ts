@@ -6,7 +6,7 @@ import { connect, type ConnectionOptions } from "node:tls";
 import { readClientTls } from "../../src/client/tls";
 import { refusals } from "../../src/base/errors";
 import { Auth, KV } from "../../src/proto/gen/etcd/rpc_pb";
-import { type PairFiles, revocationList, TestAuthority } from "../../src/transport/tls/testing";
+import { type PairFiles, revocationList, TestAuthority } from "../../src/transport/tls/test-support";
 import { Cluster, type ClusterMember } from "../tools/cluster";
 import { GrpcClient } from "../tools/grpc-client";
 import { scratchDir } from "../tools/server";

@@ -1,7 +1,7 @@
 /** A store goes from three members with certificates to a real etcd and back, by `etcdctl snapshot save`. */
 import { afterAll, expect, test } from "bun:test";
 import { join } from "node:path";
-import { TestAuthority } from "../../src/transport/tls/testing";
+import { TestAuthority } from "../../src/transport/tls/test-support";
 import { Cluster } from "../tools/cluster";
 import { ensureEtcd } from "../tools/etcd";
 import { Etcdctl } from "../tools/etcdctl";

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { create } from "@bufbuild/protobuf";
 import { callMember } from "../../src/client/grpc-call";
 import { KV, PutRequestSchema, RangeRequestSchema } from "../../src/proto/gen/etcd/rpc_pb";
-import { TestAuthority } from "../../src/transport/tls/testing";
+import { TestAuthority } from "../../src/transport/tls/test-support";
 import { Cluster, type ClusterMember } from "../tools/cluster";
 import { scratchDir } from "../tools/server";
 

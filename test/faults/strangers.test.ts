@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { refusals } from "../../src/base/errors";
 import { Permission_Type as Type } from "../../src/proto/gen/etcd/auth_pb";
 import { Auth, KV } from "../../src/proto/gen/etcd/rpc_pb";
-import { TestAuthority } from "../../src/transport/tls/testing";
+import { TestAuthority } from "../../src/transport/tls/test-support";
 import { Cluster, type ClusterMember } from "../tools/cluster";
 import { GrpcClient } from "../tools/grpc-client";
 import { ensureDebianProgram } from "../tools/install";

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { refusals } from "../../src/base/errors";
 import { Permission_Type as Type } from "../../src/proto/gen/etcd/auth_pb";
 import { Auth, KV, Watch } from "../../src/proto/gen/etcd/rpc_pb";
-import { TestAuthority } from "../../src/transport/tls/testing";
+import { TestAuthority } from "../../src/transport/tls/test-support";
 import { GrpcClient } from "../tools/grpc-client";
 import { Etcdctl } from "../tools/etcdctl";
 import { freePorts, keelsonCommand, scratchDir } from "../tools/server";

@@ -10,7 +10,7 @@ import { connect as connectTls, createServer as createTlsServer } from "node:tls
 import type { SentCertificate } from "../../src/client/x509/handshake";
 import { backgroundNames, servingName } from "../../src/storage/background-threads";
 import { paceBody } from "../../src/transport/http/paced-reading";
-import { TestAuthority } from "../../src/transport/tls/testing";
+import { TestAuthority } from "../../src/transport/tls/test-support";
 import { scratchDir } from "../tools/server";
 import { until } from "../tools/until";
 

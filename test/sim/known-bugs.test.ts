@@ -17,7 +17,7 @@ import {
   WatchRequestSchema,
 } from "../../src/proto/gen/etcd/rpc_pb";
 import { ownCall as call } from "../../src/api/plain-call";
-import { createRequest } from "../../src/watch/test-support";
+import { createRequest } from "../../src/watch/test-support/fakes";
 import { renewOnce, WatchClient } from "./client-streams";
 import type { SimulatedHost } from "./host";
 import { drawOptions } from "./options";

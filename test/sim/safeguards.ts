@@ -10,7 +10,7 @@ import { recordsLevel } from "../../src/base/feature-level";
 import type { Member } from "../../src/member/member";
 import { CommandSchema } from "../../src/proto/gen/keelson/command_pb";
 import type { Rng } from "../../src/base/rng";
-import { type Operation, recordsOfMoment } from "../../src/state/testing";
+import { type Operation, recordsOfMoment } from "../../src/state/test-support";
 import { modelRecord } from "../model/kv-model";
 import type { VirtualClock } from "./clock";
 import { sameRecords } from "./compare";

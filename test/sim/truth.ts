@@ -9,7 +9,7 @@ import { AlarmType, type TxnRequest } from "../../src/proto/gen/etcd/rpc_pb";
 import type { Command } from "../../src/proto/gen/keelson/command_pb";
 import type { ApplyResult } from "../../src/state/results";
 import type { RevisionChanges } from "../../src/state/mvcc/changes";
-import type { Truth as CheckerTruth } from "../../src/watch/checker";
+import type { Truth as CheckerTruth } from "../../src/watch/test-support/checker";
 import { KvModel, type ModelResult, type ModelVersion, modelRecord } from "../model/kv-model";
 import { SafeguardsModel } from "../model/safeguards-model";
 import { UsersModel } from "../model/users-model";

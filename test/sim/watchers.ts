@@ -1,5 +1,5 @@
 /**
- * Clients with watches. The checker in `src/watch/checker.ts` compares each stream with what really happened.
+ * Clients with watches. The checker in `src/watch/test-support/checker.ts` compares each stream with what really happened.
  * If a member stops, its watchers continue on another one from the same revision.
  */
 import { create } from "@bufbuild/protobuf";
@@ -13,7 +13,11 @@ import {
 } from "../../src/proto/gen/etcd/rpc_pb";
 import type { Rng } from "../../src/base/rng";
 import type { EncodedMessage } from "../../src/proto/encoded-message";
-import { type ReceivedEvent, type ReceivedMessage, StreamChecker } from "../../src/watch/checker";
+import {
+  type ReceivedEvent,
+  type ReceivedMessage,
+  StreamChecker,
+} from "../../src/watch/test-support/checker";
 import { WatchClient } from "./client-streams";
 import type { VirtualClock } from "./clock";
 import type { SimulatedHost } from "./host";

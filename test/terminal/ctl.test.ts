@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { join } from "node:path";
 import { GrpcClient } from "../../src/client/grpc-client";
-import { TestAuthority } from "../../src/transport/tls/testing";
+import { TestAuthority } from "../../src/transport/tls/test-support";
 import { startCluster } from "../tools/cluster";
 import { freePorts, scratchDir, type Server, startEtcd, startKeelson } from "../tools/server";
 import { programFolder, shell, waitingFunctions } from "./programs";

@@ -9,7 +9,7 @@ import type { PeerMessage } from "../../src/member/requests/peer-message";
 import { MessageAssembler } from "../../src/transport/peer/assembler";
 import { ByteWriter } from "../../src/transport/peer/bytes";
 import { encodeMessage } from "../../src/transport/peer/codec";
-import { TestMember } from "../../src/transport/peer/testing";
+import { TestMember } from "../../src/transport/peer/test-support";
 import { until } from "./until";
 import { OutputBudget } from "../../src/transport/http2/output";
 import { Http2Session } from "../../src/transport/http2/session";

@@ -1,5 +1,5 @@
 /** A reference etcd and a Keelson with the same certificates and users. */
-import { TestAuthority } from "../../src/transport/tls/testing";
+import { TestAuthority } from "../../src/transport/tls/test-support";
 import { GrpcClient } from "./grpc-client";
 import { freePorts, scratchDir, type Server, startEtcd, startKeelson } from "./server";
 import { enableUsers, loggedIn } from "./users";

@@ -5,7 +5,7 @@ import { writeFile } from "node:fs/promises";
 import { startS3 } from "../../../test/tools/s3";
 import { s3Error, startS3Mock } from "../../../test/tools/s3-mock";
 import { keelsonCommand, scratchDir } from "../../../test/tools/server";
-import { TestAuthority } from "../../transport/tls/testing";
+import { TestAuthority } from "../../transport/tls/test-support";
 import { BucketStore } from "./bucket-store";
 import { readWhole } from "./checked";
 import { type S3Access, s3AccessProvider } from "./s3-access";

@@ -14,7 +14,7 @@ import {
 import { dirname, join } from "node:path";
 import { BackupError } from "../backup-error";
 import type { FolderOperations } from "./folder-port";
-import { requireRoom } from "./room";
+import { requireRoom } from "./free-space";
 
 const chunkBytes = 512 * 1024;
 /** Bytes written between syncs. Syncing a whole snapshot at once would stall a Raft log on the same disk. */

@@ -11,7 +11,7 @@ import { type OutputFlags, print, runProgram, tell, withOutputFlags, withProgres
 import { chooseTarget } from "./choose-target";
 import { migrateDirectory } from "./from-directory";
 import { KeelsonTarget } from "./keelson-target";
-import { Move } from "./move";
+import { Move } from "./live-migration";
 import { Store } from "./store";
 import type { Display } from "./target";
 import { convertToEtcd } from "./to-etcd";

@@ -13,7 +13,7 @@ import { address, escapeBytes } from "../query";
 import { countOf } from "../text";
 import { plainLine } from "../values/visible";
 import { curl } from "./keys/commands";
-import { base64Url, formBytes, parameter } from "./keys/place";
+import { base64Url, formBytes, parameter } from "./keys/list-url";
 
 function command(origin: string, method: "PUT" | "DELETE", prefix: Uint8Array) {
   // A prefix with a dot is sent in base64, because curl would normalise "." and ".." in the path.

@@ -16,7 +16,7 @@ import type { Html } from "../html";
 import type { Action, Page, PageRequest } from "../page";
 import { plainLine } from "../values/visible";
 import { curl } from "./keys/commands";
-import { keyHref } from "./keys/place";
+import { keyHref } from "./keys/list-url";
 
 function timeLeft({ untilMs }: Rollback, nowMs: number): string {
   const seconds = Math.ceil((untilMs - nowMs) / 1_000);

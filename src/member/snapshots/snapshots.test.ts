@@ -13,7 +13,7 @@ import {
 } from "../../../test/sim/lagging";
 import { refuse, type StoreError } from "../../base/errors";
 import { retiredStateMs, snapshotBytesPerSecond } from "../../base/limits";
-import { createRequest, Reader } from "../../watch/test-support";
+import { createRequest, Reader } from "../../watch/test-support/fakes";
 
 const refused = "could not install the leader's snapshot; the leader will offer another";
 

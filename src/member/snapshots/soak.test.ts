@@ -11,7 +11,7 @@ import { installed, lines, put, sameState, shortLog } from "../../../test/sim/la
 import { RangeRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import { SeededRng } from "../../base/rng";
 import { parseRecord } from "../../state/mvcc/record";
-import { createRequest, Reader } from "../../watch/test-support";
+import { createRequest, Reader } from "../../watch/test-support/fakes";
 
 const seeds = Number(process.env["KEELSON_SEEDS"] ?? "6");
 const first = Number(process.env["KEELSON_SEED"] ?? "1");

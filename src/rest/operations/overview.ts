@@ -2,7 +2,7 @@
 import { type Static, type TSchema, Type } from "@sinclair/typebox";
 import { backupProblems } from "../../backup/health";
 import type { ClusterView, MemberView } from "../../service/status/cluster-status";
-import { verdictCauses } from "../../service/status/judged";
+import { verdictCauses } from "../../service/status/verdict-types";
 import type { Machine } from "../../service/status/member-status";
 import { causes } from "../../service/status/slowness";
 import { freshMs, verdictKinds } from "../../service/status/verdict";

@@ -8,7 +8,7 @@ import { refuse } from "../../base/errors";
 import { hardeningLevel } from "../../base/feature-level";
 import type { Member } from "../../member/member";
 import { type TxnRequest, TxnRequestSchema, TxnResponseSchema } from "../../proto/gen/etcd/rpc_pb";
-import { rangeOf } from "../../state/testing";
+import { rangeOf } from "../../state/test-support";
 import { FakeCall } from "../test-support";
 import { KvService } from "./kv";
 import { LargeResponses } from "./large-responses";

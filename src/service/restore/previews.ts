@@ -16,7 +16,7 @@ import { protectedIn } from "../../state/safeguards/protected-prefixes";
 import type { Counts, Level, LevelQuery, LevelRow } from "../../storage/jobs/comparison";
 import { DatabaseFullError, DatabaseJobError } from "../../storage/jobs/job-thread";
 import { OpenedSnapshot } from "../../storage/jobs/opened-snapshot";
-import { refuseWithoutRoom } from "../../storage/jobs/room";
+import { refuseWithoutRoom } from "../../storage/jobs/free-space";
 import type { SnapshotFacts } from "../../storage/snapshot-file";
 import type { JobContext, Jobs, JobView } from "../jobs";
 import type { KvService } from "../kv/kv";

@@ -13,7 +13,7 @@ import type { Member } from "../../member/member";
 import { decodeJson, encodeJson, HexId, oneOf } from "../../member/requests/peer-json";
 import { DatabaseFullError } from "../../storage/jobs/job-thread";
 import type { PinnedSnapshot } from "../../storage/jobs/pinned-snapshot";
-import { refuseWithoutRoom } from "../../storage/jobs/room";
+import { refuseWithoutRoom } from "../../storage/jobs/free-space";
 import type { JobContext } from "../jobs";
 import type { Call } from "../../api/call";
 import { thisMember } from "../../api/caller";

@@ -1,7 +1,7 @@
 /** Explains why a cluster that has a quorum and a leader does not accept writes. */
 import type { Stall, StallCause } from "../../member/stall-detector";
 import { isFreezeAlarm, unfreezeAdvice } from "../../base/migration-freeze";
-import { type JudgedAlarm, type JudgedMember, named, type Obstacle } from "./judged";
+import { type JudgedAlarm, type JudgedMember, named, type Obstacle } from "./verdict-types";
 
 const frozen: Obstacle = {
   cause: "frozen",

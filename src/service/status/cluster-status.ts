@@ -23,7 +23,7 @@ import {
 import { type ClusterEvent, mergedEvents, withNames } from "./recent-events";
 import { type RingName, Series, SeriesPieceShape } from "./series";
 import type { ActivitySources } from "./activity/own-report";
-import { sightOf } from "./activity/sight";
+import { sightOf } from "./activity/visibility";
 import { type LastBackup, lastSnapshotIn, newest, placed, scheduledBackups } from "./last-backup";
 import { judge, type Verdict } from "./verdict";
 

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { ErrorCause } from "./activity/error-causes";
 import { Outcomes } from "./activity/outcomes";
-import { fullSight, type Sight } from "./activity/sight";
+import { fullSight, type Sight } from "./activity/visibility";
 import { failingRequests } from "./failing-requests";
 
 const app = { client: "10.0.0.1", user: "", agent: "app/1" };

@@ -4,8 +4,8 @@
  */
 import { factsOf } from "./activity/error-causes";
 import { type Failure, type RecentOutcomes, requestsMin } from "./activity/outcomes";
-import type { Sight } from "./activity/sight";
-import { type JudgedMember, named, type Obstacle } from "./judged";
+import type { Sight } from "./activity/visibility";
+import { type JudgedMember, named, type Obstacle } from "./verdict-types";
 
 /** How long the cluster must have served nobody before the rejections of unknown clients count. */
 const idleSecondsMin = { access: 15, login: 300 } as const;

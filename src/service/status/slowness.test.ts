@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import type { Sight } from "./activity/sight";
+import type { Sight } from "./activity/visibility";
 import { emptyRow } from "./activity/tally";
 import type { Pace } from "./slowness";
 import { judge } from "./verdict";

@@ -2,7 +2,7 @@
 import { type Static, Type } from "@sinclair/typebox";
 import { fromBinaryString } from "../../base/bytes";
 import { type Row, RowShape } from "./activity/report";
-import type { Sight } from "./activity/sight";
+import type { Sight } from "./activity/visibility";
 
 /**
  * A member's performance in the last 15 seconds. Each figure is the median of three measurements, so that one

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { StallCause } from "../../member/stall-detector";
-import type { JudgedMember } from "./judged";
+import type { JudgedMember } from "./verdict-types";
 import { judge } from "./verdict";
 
 const member = (id: string, more: Partial<JudgedMember> = {}): JudgedMember => ({

@@ -4,10 +4,16 @@
  */
 import { type BackupProblem, backupProblemTexts } from "../../backup/health";
 import { isFreezeAlarm } from "../../base/migration-freeze";
-import { fullSight, type Sight } from "./activity/sight";
+import { fullSight, type Sight } from "./activity/visibility";
 import { blockedWrites, stallOf } from "./blocked-writes";
 import { failingRequests } from "./failing-requests";
-import { type JudgedAlarm, type JudgedMember, named, type Obstacle, type VerdictCause } from "./judged";
+import {
+  type JudgedAlarm,
+  type JudgedMember,
+  named,
+  type Obstacle,
+  type VerdictCause,
+} from "./verdict-types";
 import { type Slowness, slownessOf } from "./slowness";
 
 export const verdictKinds = [

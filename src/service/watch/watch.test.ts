@@ -11,7 +11,7 @@ import {
 } from "../../proto/gen/etcd/rpc_pb";
 import { EncodedMessage } from "../../proto/encoded-message";
 import { streamWatchersMax } from "../../watch/bounds";
-import { brief, createRequest } from "../../watch/test-support";
+import { brief, createRequest } from "../../watch/test-support/fakes";
 import { FakeBackend, FakeCall, FakeStream, turn } from "../test-support";
 import { WatchService } from "./watch";
 

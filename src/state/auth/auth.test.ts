@@ -9,7 +9,7 @@ import { type AuthChangeSchema, CommandSchema } from "../../proto/gen/keelson/co
 import { openStateDatabase } from "../../storage/sqlite";
 import type { ApplyResult } from "../results";
 import { StateMachine } from "../state-machine";
-import { bytes, type Operation, rangeOf, reopened } from "../testing";
+import { bytes, type Operation, rangeOf, reopened } from "../test-support";
 import { PermittedRanges } from "./permitted-ranges";
 
 let database: Database;

@@ -3,7 +3,7 @@ import { recordsLevel } from "../../base/feature-level";
 import { openStateDatabase } from "../../storage/sqlite";
 import { recordLimits } from "./record-table";
 import { StateMachine } from "../state-machine";
-import { apply } from "../testing";
+import { apply } from "../test-support";
 
 function change(state: StateMachine, name: string, more: { value?: string; ifVersion?: bigint }, kind = "k") {
   const { result } = apply(state, { case: "record", value: { kind, name, ...more } });

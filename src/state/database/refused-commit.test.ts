@@ -10,7 +10,7 @@ import { CommandSchema } from "../../proto/gen/keelson/command_pb";
 import { openStateDatabase } from "../../storage/sqlite";
 import { recordValue } from "../mvcc/record";
 import { StateMachine } from "../state-machine";
-import { apply, bytes, hashOf, put, rangeOf, remove } from "../testing";
+import { apply, bytes, hashOf, put, rangeOf, remove } from "../test-support";
 
 const keys = 4_000;
 const sliceKeys = 750;

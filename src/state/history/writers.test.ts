@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { openStateDatabase } from "../../storage/sqlite";
 import { StateMachine } from "../state-machine";
-import { apply, bytes, bulkBytes, compactFully, put, reopened } from "../testing";
+import { apply, bytes, bulkBytes, compactFully, put, reopened } from "../test-support";
 
 function write(state: StateMachine, key: string, envelope: Parameters<typeof apply>[3]): number {
   return apply(state, { case: "put", value: { key: bytes(key) } }, 1, envelope).result.revision;

@@ -5,7 +5,7 @@ import { CommandSchema } from "../../proto/gen/keelson/command_pb";
 import { openStateDatabase } from "../../storage/sqlite";
 import type { ApplyResult } from "../results";
 import { StateMachine } from "../state-machine";
-import { bytes, put } from "../testing";
+import { bytes, put } from "../test-support";
 
 test("stored idempotent results are limited to 256 MiB, and none is dropped early", () => {
   using database = openStateDatabase(":memory:");

@@ -6,7 +6,7 @@ import { CommandSchema } from "../../proto/gen/keelson/command_pb";
 import { openStateDatabase } from "../../storage/sqlite";
 import type { ApplyResult } from "../results";
 import { StateMachine } from "../state-machine";
-import { bytes, hashOf, type Operation, put, rangeOf } from "../testing";
+import { bytes, hashOf, type Operation, put, rangeOf } from "../test-support";
 
 let database: Database;
 let state: StateMachine;

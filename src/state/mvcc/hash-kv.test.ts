@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { openStateDatabase } from "../../storage/sqlite";
 import { StateMachine } from "../state-machine";
-import { bytes, compact, hashOf, put, remove, txn } from "../testing";
+import { bytes, compact, hashOf, put, remove, txn } from "../test-support";
 
 test("whether anything lives at the hashed revision is found out in slices, too, with the same hash", () => {
   const few = StateMachine.open(openStateDatabase(":memory:"));

@@ -9,7 +9,7 @@ import { CommandSchema } from "../../proto/gen/keelson/command_pb";
 import { LoadingState } from "../database/generation";
 import { openStateDatabase } from "../../storage/sqlite";
 import { StateMachine } from "../state-machine";
-import { bytes, compact, hashOf, put, rangeOf } from "../testing";
+import { bytes, compact, hashOf, put, rangeOf } from "../test-support";
 import { parseRecord } from "./record";
 
 const large = "x".repeat(1_000_000);

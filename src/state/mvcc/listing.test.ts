@@ -3,7 +3,7 @@ import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { openStateDatabase } from "../../storage/sqlite";
 import { StateMachine } from "../state-machine";
-import { compact, put, remove } from "../testing";
+import { compact, put, remove } from "../test-support";
 import { type ListedRow, type ListingQuery, prefixEndOf } from "./listing";
 
 function opened(): StateMachine {

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { openStateDatabase } from "../../storage/sqlite";
 import { StateMachine } from "../state-machine";
-import { put, rangeOf } from "../testing";
+import { put, rangeOf } from "../test-support";
 
 test("only the current version of a key stays cached", () => {
   const state = StateMachine.open(openStateDatabase(":memory:"));

@@ -3,7 +3,7 @@ import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { openStateDatabase } from "../../storage/sqlite";
 import { StateMachine } from "../state-machine";
-import { put, remove } from "../testing";
+import { put, remove } from "../test-support";
 import { prefixEndOf } from "./listing";
 import { Comparison, Events, type KeyFilter, Neighbours, type Position, type Scan, Search } from "./scans";
 

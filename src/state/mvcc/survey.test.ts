@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { openStateDatabase } from "../../storage/sqlite";
 import { StateMachine } from "../state-machine";
 import { SeededRng } from "../../base/rng";
-import { compactFully, put, rangeOf, remove, reopened } from "../testing";
+import { compactFully, put, rangeOf, remove, reopened } from "../test-support";
 import { type Findings, Survey, type SurveyQuery } from "./survey";
 
 function survey(state: StateMachine, query: Partial<SurveyQuery> = {}): Findings {

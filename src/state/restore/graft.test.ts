@@ -3,7 +3,7 @@ import { hardeningFormat, hardeningLevel } from "../../base/feature-level";
 import { openStateDatabase } from "../../storage/sqlite";
 import { graftState } from "./graft";
 import { StateMachine } from "../state-machine";
-import { apply, bytes, put } from "../testing";
+import { apply, bytes, put } from "../test-support";
 
 const open = () => StateMachine.open(openStateDatabase(":memory:"));
 const movePart = (state: StateMachine, step: bigint) =>

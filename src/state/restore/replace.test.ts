@@ -5,7 +5,7 @@ import { RangeRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import { DamagedStateError } from "../database/damage";
 import { LoadingState } from "../database/generation";
 import { StateMachine } from "../state-machine";
-import { apply, bytes, compact, put, remove } from "../testing";
+import { apply, bytes, compact, put, remove } from "../test-support";
 
 const everything = create(RangeRequestSchema, { key: bytes("\0"), rangeEnd: bytes("\0") });
 

@@ -16,7 +16,7 @@ import {
   recordsOfMoment,
   remove,
   reopened,
-} from "../testing";
+} from "../test-support";
 
 function name(state: StateMachine, text: string, more: { revision?: bigint; prefix?: Uint8Array } = {}) {
   const { result } = apply(state, { case: "nameMoment", value: { name: text, ...more } });

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { openStateDatabase } from "../../storage/sqlite";
 import { StateMachine } from "../state-machine";
-import { apply, bytes, type Operation, put } from "../testing";
+import { apply, bytes, type Operation, put } from "../test-support";
 
 const state = StateMachine.open(openStateDatabase(":memory:"));
 for (const name of ["app/", "app/db/", "z, 5%\xff"])

@@ -4,7 +4,7 @@ import { StateMachine } from "../state-machine";
 import { toBinaryString } from "../../base/bytes";
 import { recordValue } from "../mvcc/record";
 import type { ApplyResult } from "../results";
-import { apply, bulkBytes, bytes, compactFully, put, rangeOf, reopened } from "../testing";
+import { apply, bulkBytes, bytes, compactFully, put, rangeOf, reopened } from "../test-support";
 
 const said = (result: ApplyResult) => (result.kind === "refused" ? result.name : result.revision);
 const attempt = (state: StateMachine, value: string, guard: { ifModRevision?: bigint } = {}) =>

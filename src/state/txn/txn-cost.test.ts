@@ -28,7 +28,7 @@ import {
   rangeOf,
   remove,
   reopened,
-} from "../testing";
+} from "../test-support";
 import { TxnRun } from "./txn";
 import { costBound, keyOverheadBytes, type TxnLimits } from "./txn-cost";
 

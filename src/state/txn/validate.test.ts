@@ -8,7 +8,7 @@ import {
   type RequestOpSchema,
   TxnRequestSchema,
 } from "../../proto/gen/etcd/rpc_pb";
-import { bytes } from "../testing";
+import { bytes } from "../test-support";
 import { checkDeleteRange, checkPut, checkRange, checkTxn, isReadOnlyTxn } from "./validate";
 import { withinDeadline } from "../../../test/tools/deadline";
 

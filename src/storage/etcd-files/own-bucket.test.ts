@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { StateMachine } from "../../state/state-machine";
-import { apply, compact, put, recordsOfMoment } from "../../state/testing";
+import { apply, compact, put, recordsOfMoment } from "../../state/test-support";
 import { openStateDatabase } from "../sqlite";
 import { EtcdDatabase, type EtcdRow } from "./database";
 import { importEtcdDatabase } from "./import";

@@ -3,7 +3,7 @@ import { create, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import { LoggedRequestSchema } from "../../proto/gen/etcd/files_pb";
 import { AlarmRequest_AlarmAction as AlarmAction, AlarmType } from "../../proto/gen/etcd/rpc_pb";
 import { StateMachine } from "../../state/state-machine";
-import { bytes } from "../../state/testing";
+import { bytes } from "../../state/test-support";
 import { openStateDatabase } from "../sqlite";
 import { Replay } from "./replay";
 

@@ -7,7 +7,7 @@ import fc from "fast-check";
 import { CommandSchema } from "../../proto/gen/keelson/command_pb";
 import { rebaseState } from "../../state/restore/rebase";
 import { StateMachine } from "../../state/state-machine";
-import { apply, bytes, compact, hashOf, put, remove } from "../../state/testing";
+import { apply, bytes, compact, hashOf, put, remove } from "../../state/test-support";
 import { checkSnapshot, snapshotToDatabase } from "../snapshot-file";
 import { openStateDatabase } from "../sqlite";
 import { BoltReader } from "./bolt-reader";

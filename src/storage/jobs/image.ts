@@ -2,7 +2,7 @@
 import type { DatabaseImage, ReportProgress } from "../../ports";
 import type { HeldFile } from "./checkpoint-worker";
 import { DatabaseJobError, type JobThread } from "./job-thread";
-import type { PatientJob } from "./patient-worker";
+import type { PatientJob } from "./low-priority-worker";
 
 interface HeldImageParts {
   readonly held: HeldFile;

@@ -13,7 +13,7 @@ import { systemDisk } from "../disk";
 import type { CheckpointJob, CheckpointOutcome, HeldFile } from "./checkpoint-worker";
 import { HeldImage } from "./image";
 import { DatabaseDamagedError, DatabaseFullError, DatabaseJobError, JobThread } from "./job-thread";
-import type { ExaminedFile, PatientJob } from "./patient-worker";
+import type { ExaminedFile, PatientJob } from "./low-priority-worker";
 
 export { DatabaseFullError, DatabaseJobError };
 
@@ -47,7 +47,7 @@ class WorkerJobs implements DatabaseJobs {
   #opened: Promise<void> | undefined;
   readonly #disk = systemDisk();
   readonly #images = new Set<HeldImage>();
-  /** The running low-priority Workers (`patient-worker.ts`), which read images and check databases. */
+  /** The running low-priority Workers (`low-priority-worker.ts`), which read images and check databases. */
   readonly #patient = new Set<JobThread<PatientJob>>();
   #imageId = 0;
   #covered: LogIndex = 0;
@@ -180,7 +180,9 @@ class WorkerJobs implements DatabaseJobs {
   }
 
   #startPatient(): JobThread<PatientJob> {
-    const worker = new JobThread<PatientJob>(new Worker(new URL("./patient-worker.ts", import.meta.url)));
+    const worker = new JobThread<PatientJob>(
+      new Worker(new URL("./low-priority-worker.ts", import.meta.url)),
+    );
     this.#patient.add(worker);
     return worker;
   }

@@ -10,7 +10,7 @@ import { type Bounds, Comparison, type LevelQuery } from "./comparison";
 import { hashFile } from "./hash-file";
 import { answerJobs } from "./job-thread";
 import { endIfUnwanted, lowerPriority } from "./pace";
-import { refuseWithoutRoom } from "./room";
+import { refuseWithoutRoom } from "./free-space";
 
 /** The jobs of this Worker. The first is "open", the last "close". */
 export type PreviewJob =

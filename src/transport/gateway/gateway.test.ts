@@ -15,7 +15,7 @@ import {
 } from "../../proto/gen/etcd/rpc_pb";
 import { GrpcCode, refuse, StoreError, type GrpcCode as Code } from "../../base/errors";
 import { InvariantError } from "../../base/assert";
-import { runDoor, type RunningDoor } from "../http/door-fixture";
+import { runDoor, type RunningDoor } from "../http/test-support";
 import { EncodedMessage } from "../../proto/encoded-message";
 import { Admission } from "../../api/admission";
 import { nobody } from "../../api/caller";

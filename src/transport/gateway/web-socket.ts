@@ -6,7 +6,7 @@ import { createHash } from "node:crypto";
 import { type IncomingHttpHeaders, type IncomingMessage, type ServerResponse, STATUS_CODES } from "node:http";
 import type { Duplex } from "node:stream";
 import type { Logger } from "../../base/log";
-import type { Denial } from "../http/access";
+import type { Denial } from "../http/browser-access";
 import type { Upgrades } from "../http/http-server";
 import { splitTarget } from "../http/target";
 import type { Gateway } from "./gateway";

@@ -15,8 +15,8 @@ import { EncodedMessage } from "../../proto/encoded-message";
 import { bindMethods } from "../../api/methods";
 import { frame, compressedFlag, prefixBytes } from "./frames";
 import { Gzip } from "./gzip";
-import type { Running } from "./testing";
-import { grpcHeaders, message, raw, session, start } from "./testing";
+import type { Running } from "./test-support";
+import { grpcHeaders, message, raw, session, start } from "./test-support";
 
 const rangePath = "/etcdserverpb.KV/Range";
 const watchPath = "/etcdserverpb.Watch/Watch";

@@ -11,8 +11,8 @@ import { Deadlines } from "./deadlines";
 import { FrameReader, frame } from "./frames";
 import { encodeGrpcMessage, grpcContentType, parseTimeoutMs } from "./metadata";
 import { PingPolicy } from "./pings";
-import type { Running } from "./testing";
-import { grpcHeaders, message, raw, session, start, tcp, wireFrames } from "./testing";
+import type { Running } from "./test-support";
+import { grpcHeaders, message, raw, session, start, tcp, wireFrames } from "./test-support";
 import { until } from "../../../test/tools/until";
 
 const rangePath = "/etcdserverpb.KV/Range";

@@ -19,8 +19,8 @@ import { ReflectionService } from "../../service/rpc/reflection";
 import { Admission } from "../../api/admission";
 import { nobody } from "../../api/caller";
 import { Output } from "../http2/output";
-import type { Running } from "./testing";
-import { grpcHeaders, message, raw, session, start, tcp, wireFrames } from "./testing";
+import type { Running } from "./test-support";
+import { grpcHeaders, message, raw, session, start, tcp, wireFrames } from "./test-support";
 import { until } from "../../../test/tools/until";
 import { withinDeadline } from "../../../test/tools/deadline";
 

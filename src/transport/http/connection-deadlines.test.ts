@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { ServerResponse } from "node:http";
 import { Duplex } from "node:stream";
-import { runDoor } from "./door-fixture";
+import { runDoor } from "./test-support";
 import { ConnectionDeadlines, timeoutsDefault } from "./connection-deadlines";
 
 test("only a connection that asked nothing for long enough gives way, whoever came before it", () => {

@@ -1,5 +1,5 @@
 /** etcd's page /debug/vars: the command line, the memory in use and the limit of open files. */
-import { openFilesMax } from "../connection-room";
+import { openFilesMax } from "../connection-limit";
 
 /** The page needs no login, so it also hides where backups are stored and how they are reached. */
 const secretFlag = /^(--?(?:[\w-]*(?:password|secret|token)|backup-to|s3-[\w-]+))(=.*)?$/is;

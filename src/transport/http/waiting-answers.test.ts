@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { Duplex } from "node:stream";
-import { runDoor } from "./door-fixture";
+import { runDoor } from "./test-support";
 import { WaitingAnswers } from "./waiting-answers";
 
 /** A socket whose client reads nothing until `takeAll` is called. */

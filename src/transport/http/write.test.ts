@@ -1,7 +1,7 @@
 /** Tests of large answers to clients that do not read them. */
 import { expect, test } from "bun:test";
 import type { Socket } from "node:net";
-import { runDoor } from "./door-fixture";
+import { runDoor } from "./test-support";
 import { writePieces } from "./write";
 
 test("a client that takes nothing of a large answer is cut off; a slow one is not", async () => {

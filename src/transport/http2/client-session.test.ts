@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { createServer as createHttp2Server, type Http2Server, type ServerHttp2Stream } from "node:http2";
 import { connect, createServer, type Server, type Socket } from "node:net";
-import { type WireFrame, wireFrames } from "../grpc/testing";
+import { type WireFrame, wireFrames } from "../grpc/test-support";
 import { Http2ClientSession } from "./client-session";
 import type { ClientReceiver, ClientStream } from "./client-stream";
 import { OutputBudget } from "./output";

@@ -1,7 +1,7 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test";
 import { createServer, type Server, type Socket } from "node:net";
 import fc from "fast-check";
-import { tcp, type WireFrame, wireFrames } from "../grpc/testing";
+import { tcp, type WireFrame, wireFrames } from "../grpc/test-support";
 import { integerBytes } from "../../proto/http2/hpack";
 import { OutputBudget } from "./output";
 import { errorCode, flag, frameType, preface, setting, writeFrameHeader } from "../../proto/http2/protocol";

@@ -10,7 +10,7 @@ import { Network } from "../../../test/sim/network";
 import type { PeerMessage } from "../../member/requests/peer-message";
 import type { Peers } from "../../ports";
 import { SeededRng } from "../../base/rng";
-import { StubMember, type StubMemberOptions, TestMember } from "./testing";
+import { StubMember, type StubMemberOptions, TestMember } from "./test-support";
 
 // The time is for busy machines. Each test takes less than a second when it runs alone.
 setDefaultTimeout(20_000);

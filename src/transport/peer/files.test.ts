@@ -2,7 +2,7 @@ import { afterEach, describe, expect, test } from "bun:test";
 import { createServer } from "node:net";
 import { pieceQuery, readPieceRequest } from "./files";
 import { pieceBytesMax } from "./limits";
-import { TestMember, type TestMemberOptions } from "./testing";
+import { TestMember, type TestMemberOptions } from "./test-support";
 import { until } from "../../../test/tools/until";
 
 const members: TestMember[] = [];

@@ -7,12 +7,12 @@ import { type ClientHttp2Session, connect as connectHttp2, constants } from "nod
 import { createServer, type Server, type Socket } from "node:net";
 import fc from "fast-check";
 import { hexId } from "../../base/ids";
-import { tcp, wireFrames } from "../grpc/testing";
+import { tcp, wireFrames } from "../grpc/test-support";
 import { frameType, preface, writeFrameHeader } from "../../proto/http2/protocol";
 import { ByteWriter } from "./bytes";
 import { encodeMessage } from "./codec";
 import { connectionsMax } from "./limits";
-import { clusterId, TestMember, type TestMemberOptions } from "./testing";
+import { clusterId, TestMember, type TestMemberOptions } from "./test-support";
 import { until } from "../../../test/tools/until";
 import { withinDeadline } from "../../../test/tools/deadline";
 

@@ -6,7 +6,7 @@ import { OutputBudget } from "../http2/output";
 import type { PeerContext } from "./context";
 import { Lane } from "./lane";
 import { retryFirstMs } from "./limits";
-import { clusterId, TestMember, unusedUrl } from "./testing";
+import { clusterId, TestMember, unusedUrl } from "./test-support";
 import { until } from "../../../test/tools/until";
 
 /** A clock whose time stands still. The test runs its timers. */

@@ -4,9 +4,9 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TlsSettings } from "../../config/server-options";
-import { TestAuthority, tlsSettings } from "../tls/testing";
+import { TestAuthority, tlsSettings } from "../tls/test-support";
 import { until } from "../../../test/tools/until";
-import { TestMember, type TestMemberOptions } from "./testing";
+import { TestMember, type TestMemberOptions } from "./test-support";
 
 let directory: string;
 let authority: TestAuthority;

@@ -4,7 +4,7 @@ import { scratchDir } from "../../../test/tools/server";
 import { until } from "../../../test/tools/until";
 import * as pem from "../../client/x509/pem";
 import { outgoingTls } from "./security";
-import { TestAuthority, tlsSettings } from "./testing";
+import { TestAuthority, tlsSettings } from "./test-support";
 
 test("peer connections do not read TLS files on another file system, but use renewed ones", async () => {
   const authority = new TestAuthority(scratchDir("outgoing-tls"), "ca");

@@ -9,7 +9,7 @@ import type { SecurityOptions } from "../listener";
 import type { OutgoingTls } from "../peer/dial";
 import { nameProblem } from "./client-check";
 import { type EndpointKind, type RefusedConnection, Rejections } from "./rejections";
-import { TlsDoor, type TlsDoorOptions } from "./tls-door";
+import { TlsDoor, type TlsDoorOptions } from "./tls-acceptor";
 import type { TlsFiles } from "./tls-files";
 
 /** Creates the TLS acceptor for a client or peer listener, and a logger for the connections that it rejects. */

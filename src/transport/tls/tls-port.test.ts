@@ -16,13 +16,13 @@ import { RangeResponseSchema } from "../../proto/gen/etcd/rpc_pb";
 import type { TlsSettings } from "../../config/server-options";
 import { GrpcServer } from "../grpc/server";
 import { until } from "../../../test/tools/until";
-import { grpcHeaders, message, raw, tcp } from "../grpc/testing";
+import { grpcHeaders, message, raw, tcp } from "../grpc/test-support";
 import { type Listener, listen } from "../listener";
 import { clientNameOf } from "./client-check";
 import { namesOfAddress } from "./hosts-file";
 import { Rejections } from "./rejections";
-import { revocationList, TestAuthority, tlsSettings } from "./testing";
-import { TlsDoor } from "./tls-door";
+import { revocationList, TestAuthority, tlsSettings } from "./test-support";
+import { TlsDoor } from "./tls-acceptor";
 import { TlsFiles } from "./tls-files";
 
 let directory: string;

@@ -3,7 +3,7 @@
  * read would occupy one of the threads that sync the Raft log.
  */
 import { readFileSync } from "node:fs";
-import { isSecure } from "../../../client/place";
+import { isSecure } from "../../../client/server-address";
 import type { ClientTls } from "../../../client/tls";
 import { messageOf } from "../../../base/errors";
 import { readSavedText } from "../../../base/saved-text";

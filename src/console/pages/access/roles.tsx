@@ -20,7 +20,7 @@ import type { Action, Page, PageContent, PageRequest } from "../../page";
 import { address } from "../../query";
 import { plainText } from "../../words";
 import { etcdctl } from "../keys/commands";
-import { base64Url } from "../keys/place";
+import { base64Url } from "../keys/list-url";
 import {
   again,
   asEtcdctl,

@@ -31,7 +31,7 @@ import {
   prefixOf,
   queryBytes,
   withParameters,
-} from "./place";
+} from "./list-url";
 import { planWrites } from "./plan";
 import { mayAll, maySome } from "./rights";
 import { targetsOf, tooManyKeys } from "./selection";

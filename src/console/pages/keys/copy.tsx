@@ -12,7 +12,7 @@ import { plural } from "../../text";
 import { importKeysMax } from "../../values/import-file";
 import { fieldText, plainLine } from "../../values/visible";
 import { StaleNotice } from "./banners";
-import { keyHref, prefixHref } from "./place";
+import { keyHref, prefixHref } from "./list-url";
 import { planWrites } from "./plan";
 import { changesSelection, maySome, readsSelection } from "./rights";
 import {

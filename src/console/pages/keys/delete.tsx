@@ -16,7 +16,7 @@ import { bytesOf, countOf, plural } from "../../text";
 import { plainLine } from "../../values/visible";
 import { RegistryWarning, StaleNotice } from "./banners";
 import { bytesParameter, commands, confirmOption, curl, curlKey, etcdctl } from "./commands";
-import { base64Url, keyHref, keyOf, prefixHref } from "./place";
+import { base64Url, keyHref, keyOf, prefixHref } from "./list-url";
 import { countKeys, deleteOp, getKey, guarded, prefixRange, quietSince, unchanged } from "./store";
 import { confirming } from "../../../service/safeguards/protection";
 import { pacer } from "../../../api/pacer";

@@ -31,7 +31,7 @@ import {
   linkedBytesMax,
   parameter,
   queryBytes,
-} from "./place";
+} from "./list-url";
 import { getKey, guarded, kubernetesPart, putOp, unchanged } from "./store";
 import { create } from "@bufbuild/protobuf";
 import { isRefusal } from "../../../base/errors";

@@ -13,7 +13,7 @@ import type { Page, PageContent, PageRequest } from "../../page";
 import { plural } from "../../text";
 import { StaleNotice } from "./banners";
 import { bytesParameter, commands, curl, etcdctl } from "./commands";
-import { prefixHref } from "./place";
+import { prefixHref } from "./list-url";
 import { coversSecrets } from "./store";
 import { yamlEnd, yamlStart } from "../../values/import-file";
 import { pacer } from "../../../api/pacer";

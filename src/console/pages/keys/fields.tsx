@@ -8,7 +8,7 @@ import { Bytes } from "../../components/values";
 import type { Html } from "../../html";
 import type { PageRequest } from "../../page";
 import { fieldText } from "../../values/visible";
-import { base64Url } from "./place";
+import { base64Url } from "./list-url";
 
 /** The input for a key prefix. A prefix that cannot be edited as text is shown read-only and submitted in base64. */
 export function PrefixField({

@@ -11,7 +11,7 @@ import { Meter } from "../../components/values";
 import type { Html } from "../../html";
 import type { Page, PageContent, PageRequest } from "../../page";
 import { address } from "../../query";
-import { parameter, prefixOf, withParameters } from "./place";
+import { parameter, prefixOf, withParameters } from "./list-url";
 import { RollbackBanner } from "../rollbacks";
 
 /** The range of all keys with this prefix. With `exact`, the range contains only the key equal to `prefix`. */

@@ -20,7 +20,7 @@ import { bytesOf, countOf } from "../../text";
 import { StaleNotice } from "./banners";
 import { commands, curl, curlKey, etcdctl } from "./commands";
 import { titleOf, trailOf } from "./key";
-import { base64Url, keyHref, keyOf } from "./place";
+import { base64Url, keyHref, keyOf } from "./list-url";
 import { getKey, kubernetesPart } from "./store";
 import { WriterName } from "../../components/writer";
 import { difference } from "./difference";

@@ -13,7 +13,7 @@ import { bytesOf, countOf } from "../../text";
 import { plainLine } from "../../values/visible";
 import { Marked } from "./hits";
 import { LeaseLink } from "./links";
-import { keyHref, keysHref, type KeysPlace, linkedKey, listedBytes, openMax } from "./place";
+import { keyHref, keysHref, type KeysPlace, linkedKey, listedBytes, openMax } from "./list-url";
 
 /** How many children of an expanded prefix are shown. A link leads to the rest. */
 const openRowsMax = 50;

@@ -17,7 +17,7 @@ import { naturalView, viewNames, viewTitles, type ViewName } from "../../values/
 import { plainLine } from "../../values/visible";
 import { PastBanner, refusalOf, StaleNotice } from "./banners";
 import { commands, curlKey, etcdctl } from "./commands";
-import { keyHref, keyOf, parameter, prefixHref } from "./place";
+import { keyHref, keyOf, parameter, prefixHref } from "./list-url";
 import { getKey, kubernetesPart } from "./store";
 import { WriterName } from "../../components/writer";
 import { address } from "../../query";

@@ -33,7 +33,7 @@ import {
   prefixOf,
   searchParameters,
   withParameters,
-} from "./place";
+} from "./list-url";
 import { mayAll, maySome, readsSome } from "./rights";
 import { selectionOf, selectionQuery } from "./selection";
 import { getKey, kubernetesPart } from "./store";

@@ -4,7 +4,7 @@ import { hex16 } from "../../../base/ids";
 import { Bytes } from "../../components/values";
 import type { Html } from "../../html";
 import type { PageRequest } from "../../page";
-import { keyHref } from "./place";
+import { keyHref } from "./list-url";
 
 export const leaseHref = (id: bigint): string => `/ui/leases/${hex16(id)}`;
 

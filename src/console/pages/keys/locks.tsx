@@ -20,7 +20,7 @@ import { commands, etcdctl } from "./commands";
 import { leasePage } from "./lease-page";
 import { Countdown } from "./leases";
 import { leaseHref, LeaseLink } from "./links";
-import { parameter, prefixHref, queryBytes } from "./place";
+import { parameter, prefixHref, queryBytes } from "./list-url";
 import { getKey } from "./store";
 
 const queuesMax = 20;

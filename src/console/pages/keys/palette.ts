@@ -8,7 +8,7 @@ import { address } from "../../query";
 import { plainLine } from "../../values/visible";
 import { nameOf } from "../../words";
 import { effortMs, scanRevision } from "./following";
-import { keyHref, prefixHref, searchOf, searchParameters } from "./place";
+import { keyHref, prefixHref, searchOf, searchParameters } from "./list-url";
 
 const keysMax = 7;
 

@@ -2,7 +2,7 @@
 import { toBinaryString } from "../../../base/bytes";
 import type { KeyAccess, Rights } from "../../../service/auth/rights";
 import type { Query } from "../../query";
-import { keyOf, prefixOf } from "./place";
+import { keyOf, prefixOf } from "./list-url";
 import { selectedRanges, selectionOf } from "./selection";
 import { prefixRange } from "./store";
 

@@ -15,7 +15,7 @@ import { countOf } from "../../text";
 import { importKeysMax } from "../../values/import-file";
 import { plainLine } from "../../values/visible";
 import { boundsOf } from "./following";
-import { base64Url, parameter, prefixOf, queryBytes, searchOf, searchParameters } from "./place";
+import { base64Url, parameter, prefixOf, queryBytes, searchOf, searchParameters } from "./list-url";
 import { countKeys, getKey, oneKey, prefixRange, type Range } from "./store";
 import { keysOf } from "./stream";
 

@@ -27,7 +27,7 @@ import {
   searchOf,
   searchParameters,
   withParameters,
-} from "./place";
+} from "./list-url";
 import { readsSome } from "./rights";
 import { getKey } from "./store";
 import { revisionOfText } from "./when";

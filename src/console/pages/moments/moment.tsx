@@ -24,10 +24,10 @@ import { plainText } from "../../words";
 import { curlJson } from "../curl-json";
 import { HiddenSecret } from "../keys/banners";
 import { bytesParameter, curl } from "../keys/commands";
-import { keyOf, parameter, queryBytes } from "../keys/place";
+import { keyOf, parameter, queryBytes } from "../keys/list-url";
 import { kubernetesPart } from "../keys/store";
 import { momentsPage, nameMoment } from "./moments";
-import { compareHref, dateText, momentHref, momentPath, untilOf, untilProblem } from "./place";
+import { compareHref, dateText, momentHref, momentPath, untilOf, untilProblem } from "./urls";
 
 const pageKeys = 50;
 const home = { text: "Moments", href: "/ui/moments" };

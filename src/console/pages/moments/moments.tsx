@@ -17,7 +17,7 @@ import { bytesOf, written } from "../../text";
 import { curlJson } from "../curl-json";
 import { curl } from "../keys/commands";
 import { revisionOfText } from "../keys/when";
-import { compareHref, dateText, momentHref, momentPath, untilOf, untilProblem } from "./place";
+import { compareHref, dateText, momentHref, momentPath, untilOf, untilProblem } from "./urls";
 
 type Fields = Record<"name" | "at" | "prefix" | "until", string>;
 

@@ -14,7 +14,7 @@ import type { Page, PageContent, PageRequest } from "../../page";
 import { countOf } from "../../text";
 import { plainLine } from "../../values/visible";
 import { bytesParameter, curl } from "../keys/commands";
-import { base64Url, parameter, queryBytes } from "../keys/place";
+import { base64Url, parameter, queryBytes } from "../keys/list-url";
 import {
   CountFacts,
   forRoot,

@@ -11,7 +11,7 @@ import type { Html } from "../../html";
 import type { Action, Outcome, Page, PageContent, PageRequest, PostRequest } from "../../page";
 import { bytesOf, written } from "../../text";
 import { curl } from "../keys/commands";
-import { base64Url, formBytes, parameter } from "../keys/place";
+import { base64Url, formBytes, parameter } from "../keys/list-url";
 import { listOf, momentOf, namesOf } from "../snapshots";
 import { forRoot, home, prefixOf, previewHref, previewOf } from "./common";
 import { Unconfirmed } from "./replace";

@@ -9,7 +9,7 @@ import { address } from "../../query";
 import { countOf } from "../../text";
 import { plainLine } from "../../values/visible";
 import { curl } from "../keys/commands";
-import { parameter, queryBytes } from "../keys/place";
+import { parameter, queryBytes } from "../keys/list-url";
 
 /** These pages require root, because a snapshot contains all values and password hashes. */
 export const forRoot = { section: "restore", permission: "root" } as const;

@@ -19,7 +19,7 @@ import { bytesOf, plural } from "../../text";
 import { lineDiff } from "../../values/value-work";
 import { plainLine } from "../../values/visible";
 import { HiddenSecret } from "../keys/banners";
-import { base64Url, formBytes, keyHref, keyOf, parameter } from "../keys/place";
+import { base64Url, formBytes, keyHref, keyOf, parameter } from "../keys/list-url";
 import { getKey, kubernetesPart } from "../keys/store";
 import { LevelTable } from "./browse";
 import { CountFacts, curlJson, forRoot, parentOf, prefixOf, previewHref, previewOf, trailOf } from "./common";

@@ -11,7 +11,7 @@ import { Bytes, Meter, Mono } from "../../components/values";
 import type { Html } from "../../html";
 import type { Action, Outcome, Page, PageContent } from "../../page";
 import { plural, spanOf, written } from "../../text";
-import { parameter } from "../keys/place";
+import { parameter } from "../keys/list-url";
 import { forRoot, home, prefixOf, previewHref, previewOf } from "./common";
 
 const words: Readonly<

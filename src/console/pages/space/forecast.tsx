@@ -8,7 +8,7 @@ import { Bytes } from "../../components/values";
 import type { Child, Html } from "../../html";
 import { address } from "../../query";
 import { bytesOf, countOf, spanOf, written } from "../../text";
-import { parameter } from "../keys/place";
+import { parameter } from "../keys/list-url";
 
 const hourMs = 3_600_000;
 

@@ -13,7 +13,7 @@ import { address } from "../../query";
 import { bytesOf, countOf, plural, spanOf, written } from "../../text";
 import { plainLine } from "../../values/visible";
 import { bytesParameter, curl } from "../keys/commands";
-import { keyHref, parameter, queryBytes } from "../keys/place";
+import { keyHref, parameter, queryBytes } from "../keys/list-url";
 import { Forecast, retentionOf, spaceHref } from "./forecast";
 import { Counting, patienceMs, Progress } from "./maintenance";
 

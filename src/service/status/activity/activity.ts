@@ -7,7 +7,7 @@ import type { Member } from "../../../member/member";
 import { decodeJson, encodeJson } from "../../../member/requests/peer-json";
 import { type ActivitySources, ownReport } from "./own-report";
 import { type Report, reportRowsMax, ReportShape, type Row, type Subject, type TableName } from "./report";
-import { type Sight, sightOf } from "./sight";
+import { type Sight, sightOf } from "./visibility";
 import { addRow, byBusyTime, emptyRow, leading, slowest } from "./tally";
 import { type WindowName, windowsMs } from "./windows";
 

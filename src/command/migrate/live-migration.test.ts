@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { Move } from "./move";
+import { Move } from "./live-migration";
 import type { Store } from "./store";
 import type { Display, Target } from "./target";
 

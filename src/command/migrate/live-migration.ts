@@ -1,6 +1,6 @@
 /** A live migration between two clusters: copies the data, follows new writes, cuts over and compares hashes. */
 import { wasRefused } from "../../client/grpc-client";
-import { isSecure } from "../../client/place";
+import { isSecure } from "../../client/server-address";
 import { messageOf } from "../../base/errors";
 import type { LeaseId, Revision } from "../../base/ids";
 import type { AuthContents } from "../../state/auth/auth-table";

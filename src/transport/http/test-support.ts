@@ -4,7 +4,7 @@ import { CapturingLogger } from "../../base/log";
 import { createMetrics, type Metrics } from "../../metrics/metrics";
 import { createGateway, type Gateway, type GatewayOptions } from "../gateway/gateway";
 import { bindMethods, type Services } from "../../api/methods";
-import { createHttpDoor, type HttpDoorOptions } from "./door";
+import { createHttpDoor, type HttpDoorOptions } from "./client-server";
 import type { Alarm, HealthSource } from "./health-source";
 
 /** A health source whose answers a test can change. */

@@ -12,7 +12,7 @@ import {
   type BeginningOptions,
   decideBeginning,
   warnOfOtherCluster,
-} from "./beginning";
+} from "./choose-bootstrap";
 import type { KnownMember, PeerAnswer } from "./peer-pages";
 
 let directory: string;

@@ -3,21 +3,21 @@
  * requests.
  */
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
-import { assert } from "../base/assert";
-import { concatBytes, fromBinaryString } from "../base/bytes";
-import { refuse } from "../base/errors";
-import type { Revision } from "../base/ids";
-import { KeyValueSchema } from "../proto/gen/etcd/kv_pb";
-import type { WatchCreateRequest, WatchResponse } from "../proto/gen/etcd/rpc_pb";
+import { assert } from "../../base/assert";
+import { concatBytes, fromBinaryString } from "../../base/bytes";
+import { refuse } from "../../base/errors";
+import type { Revision } from "../../base/ids";
+import { KeyValueSchema } from "../../proto/gen/etcd/kv_pb";
+import type { WatchCreateRequest, WatchResponse } from "../../proto/gen/etcd/rpc_pb";
 import {
   ResponseHeaderSchema,
   WatchCreateRequestSchema,
   WatchResponseSchema,
-} from "../proto/gen/etcd/rpc_pb";
-import type { Change, RevisionChanges } from "../state/mvcc/changes";
-import type { History } from "../state/mvcc/history";
-import type { EncodedMessage } from "../proto/encoded-message";
-import type { WatchSink } from "./stream";
+} from "../../proto/gen/etcd/rpc_pb";
+import type { Change, RevisionChanges } from "../../state/mvcc/changes";
+import type { History } from "../../state/mvcc/history";
+import type { EncodedMessage } from "../../proto/encoded-message";
+import type { WatchSink } from "../stream";
 
 /** The encoded header that test hubs answer with. */
 export function testHeader(revision: Revision): Uint8Array {

@@ -4,13 +4,13 @@
  * bug in the hub is not repeated in its check.
  */
 import { toBinary } from "@bufbuild/protobuf";
-import { assert } from "../base/assert";
-import { toBinaryString } from "../base/bytes";
-import type { Revision } from "../base/ids";
-import { Event_EventType, type KeyValue, KeyValueSchema } from "../proto/gen/etcd/kv_pb";
-import type { WatchCreateRequest } from "../proto/gen/etcd/rpc_pb";
-import { WatchCreateRequest_FilterType } from "../proto/gen/etcd/rpc_pb";
-import type { Change, RevisionChanges } from "../state/mvcc/changes";
+import { assert } from "../../base/assert";
+import { toBinaryString } from "../../base/bytes";
+import type { Revision } from "../../base/ids";
+import { Event_EventType, type KeyValue, KeyValueSchema } from "../../proto/gen/etcd/kv_pb";
+import type { WatchCreateRequest } from "../../proto/gen/etcd/rpc_pb";
+import { WatchCreateRequest_FilterType } from "../../proto/gen/etcd/rpc_pb";
+import type { Change, RevisionChanges } from "../../state/mvcc/changes";
 
 /** The complete history of a store, which the checker compares with. */
 export interface Truth {

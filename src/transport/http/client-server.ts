@@ -9,7 +9,7 @@ import type { Metrics } from "../../metrics/metrics";
 import { refuse } from "../../base/errors";
 import { writeError } from "../gateway/call";
 import type { Gateway } from "../gateway/gateway";
-import { BrowserAccess, type Denial } from "./access";
+import { BrowserAccess, type Denial } from "./browser-access";
 import { KeyLane, type LaneHandler } from "../http1/key-lane";
 import { webSockets } from "../gateway/web-socket";
 import { textReply, type Reply } from "./health-checks";
@@ -43,7 +43,7 @@ export interface HttpDoorOptions {
   readonly cors?: readonly string[] | undefined;
   /**
    * etcd's --host-whitelist: Host names accepted over plain HTTP; "*" allows all. For the default, see
-   * `transport/http/access.ts`.
+   * `transport/http/browser-access.ts`.
    */
   readonly hostWhitelist?: readonly string[] | undefined;
   /** The names of this server. They are accepted as Host names unless `hostWhitelist` is given. */

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { ConnectionRoom, openFilesMax, type RoomPort } from "./connection-room";
+import { ConnectionRoom, openFilesMax, type RoomPort } from "./connection-limit";
 
 /** A port whose number of connections the test sets. */
 function portOf(reserved: number): RoomPort & { connections: number; idle: number; looks: number } {

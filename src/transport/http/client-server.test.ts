@@ -3,10 +3,10 @@ import { Duplex } from "node:stream";
 import { gunzipSync } from "node:zlib";
 import { create } from "@bufbuild/protobuf";
 import { LeaseKeepAliveResponseSchema } from "../../proto/gen/etcd/rpc_pb";
-import { hostName } from "./access";
+import { hostName } from "./browser-access";
 import { shownCommandLine } from "./debug-vars";
-import { createHttpDoor } from "./door";
-import { FakeHealth, runDoor, type RunningDoor } from "./door-fixture";
+import { createHttpDoor } from "./client-server";
+import { FakeHealth, runDoor, type RunningDoor } from "./test-support";
 import { splitTarget } from "./target";
 import { withinDeadline } from "../../../test/tools/deadline";
 

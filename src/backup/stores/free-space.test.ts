@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { StatsFs } from "node:fs";
-import { requireRoom } from "./room";
+import { requireRoom } from "./free-space";
 
 function check(blocks: number, bavail: number): () => void {
   return () => requireRoom("/backups", { blocks, bavail, frsize: 4_096, bsize: 1024 ** 2 } as StatsFs);

@@ -2,7 +2,7 @@
 import { fromBinaryString } from "../../../base/bytes";
 import type { MomentInfo } from "../../../service/safeguards/moments";
 import { address, escapeBytes } from "../../query";
-import { parameter } from "../keys/place";
+import { parameter } from "../keys/list-url";
 import { timeOfText } from "../keys/when";
 
 export function momentHref(

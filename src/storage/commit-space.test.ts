@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { SmallDisk } from "../../test/faults/disks";
-import { hasCommitRoom } from "./commit-room";
+import { hasCommitRoom } from "./commit-space";
 import { openStateDatabase } from "./sqlite";
 
 const root = mkdtempSync(join(tmpdir(), "keelson-commit-room-"));
