@@ -252,7 +252,7 @@ export interface Ports {
    * Called after a database commit failed on a full disk. `waitingBytes` is the size of the uncommitted rows. Returns
    * whether the disk now has space for them, and reserves that space if possible.
    */
-  hasCommitRoom(database: Database, waitingBytes: number): boolean;
+  hasCommitSpace(database: Database, waitingBytes: number): boolean;
   /** Creates the object that makes checkpoints and copies of the database outside the event loop. */
   startDatabaseJobs(path: string, state: StateMachine): DatabaseJobs;
 }

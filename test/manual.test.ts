@@ -85,7 +85,7 @@ test("every command of the manual is understood", () => {
       command.kind === "refused"
         ? command.line
         : command.kind === "server" || command.kind === "check"
-          ? [...command.warnings, command.options.beginningProblem ?? ""].join("")
+          ? [...command.warnings, command.options.bootstrapProblem ?? ""].join("")
           : "";
     return problem === "" ? [] : [`${page}: ${words.join(" ")}: ${problem}`];
   });

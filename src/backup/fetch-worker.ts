@@ -9,7 +9,7 @@ import { restoreWithFallback } from "./fallback";
 import { fetchSnapshot } from "./fetch";
 import type { RestorePlan } from "./restore-plan";
 import { openStore } from "./stores/open-store";
-import { requireRoom } from "./stores/free-space";
+import { requireFreeSpace } from "./stores/free-space";
 import { verifyPlan } from "./verify";
 
 export interface Fetched {
@@ -32,7 +32,7 @@ answerJobs<FetchJob>(async ({ kind, destination, s3, plan, path, checkpointBytes
   const store = openStore(destination, s3);
   const progress: ReportProgress = (done, total) => {
     if (Atomics.load(unwanted, 0) === 1) throw new Error("given up");
-    requireRoom(dirname(path), statfsSync(dirname(path)), checkpointBytes);
+    requireFreeSpace(dirname(path), statfsSync(dirname(path)), checkpointBytes);
     tell(done, total);
   };
   try {

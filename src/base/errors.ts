@@ -244,6 +244,7 @@ export const refusals = {
   deadlineExceeded: { code: GrpcCode.deadlineExceeded, text: "etcdserver: context deadline exceeded" },
 } as const satisfies Record<string, RefusalText>;
 
+/** Members send these names to each other, also between releases, so a name must not change. */
 export type RefusalName = keyof typeof refusals;
 
 /**

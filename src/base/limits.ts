@@ -70,16 +70,16 @@ export const snapshotRetryMsMax = 60_000;
 export const retiredStateMs = 60_000;
 
 /** How long the result of an idempotent write is kept, by the leader's clock as recorded in log entries. */
-export const idempotencyKeptMs = 15 * 60_000;
+export const idempotencyRetentionMs = 15 * 60_000;
 /** When the stored results of idempotent writes total this many bytes, writes with a new idempotency key are refused. */
-export const keptResultsBytesMax = 256 * 1024 ** 2;
+export const storedResultsBytesMax = 256 * 1024 ** 2;
 /**
  * Limits for one transaction or range delete (`state/txn/txn-cost.ts`): the size of its response, the same if all members
  * store it under an idempotency key, and the data that it scans. They decide how commands are applied, so they can only
  * be changed with a new feature level.
  */
 export const txnResponseBytesMax = 256 * 1024 ** 2;
-export const keptResponseBytesMax = 16 * 1024 ** 2;
+export const storedResponseBytesMax = 16 * 1024 ** 2;
 export const txnScanBytesMax = 2 * 1024 ** 3;
 /** The largest response of a single range, if no other large range is being read: half of the memory. */
 export const loneRangeBytesMax = Math.floor(process.constrainedMemory() / 2);

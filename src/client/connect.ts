@@ -4,20 +4,20 @@
  */
 import { connect, isIP, type Socket } from "node:net";
 import { connect as connectTls, type TLSSocket } from "node:tls";
-import type { Place } from "./server-address";
+import type { ServerAddress } from "./server-address";
 import { lookup } from "./names";
 import type { TlsOptions } from "./tls";
 import { handshakeOptions, serverProblem } from "./x509/handshake";
 import { coverProtocol } from "./x509/key-usage";
 
-export { isSecure, type Place, placeOf } from "./server-address";
+export { isSecure, type ServerAddress, serverAddressOf } from "./server-address";
 export type { Target } from "./fast-socket";
 
 /**
  * Opens a socket without TLS. `localAddress` is the source address. It is ignored if it is IPv4 and the server's
  * address is IPv6, or the reverse.
  */
-export function openSocket(place: Place, localAddress?: string): Socket {
+export function openSocket(place: ServerAddress, localAddress?: string): Socket {
   return connect(
     "path" in place ? place : { ...place, ...leavingFrom(localAddress, place.host), lookup, noDelay: true },
   );
@@ -44,7 +44,7 @@ interface SecureSocketOptions {
  * socket emits "error". Nothing may be written before `verified` is called.
  */
 export function openSecureSocket(
-  place: Place,
+  place: ServerAddress,
   tls: TlsOptions,
   verified: () => void,
   { localAddress, tunnel, rejected, protocol = "h2" }: SecureSocketOptions = {},

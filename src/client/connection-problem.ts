@@ -1,7 +1,7 @@
 /** Turns connection errors into messages for users of `keelson` commands: what is wrong, and which flag fixes it. */
 import { isSecure } from "./server-address";
 
-const authorityUnknown: ReadonlySet<string> = new Set([
+const unknownCaCodes: ReadonlySet<string> = new Set([
   "UNABLE_TO_VERIFY_LEAF_SIGNATURE",
   "SELF_SIGNED_CERT_IN_CHAIN",
   "DEPTH_ZERO_SELF_SIGNED_CERT",
@@ -24,7 +24,7 @@ export function connectionProblem(error: unknown, url: string): string {
       : `${message}; if the server wants TLS, write https://`;
   }
   if (!isSecure(url)) return message;
-  if (authorityUnknown.has(code)) {
+  if (unknownCaCodes.has(code)) {
     return "the server's certificate is from an unknown authority; name the authority's file with --cacert";
   }
   if (code === "CERT_HAS_EXPIRED")

@@ -1,7 +1,7 @@
 /** Finds a server that answers among several endpoints. */
 import { GrpcCode, messageOf, StoreError } from "../base/errors";
 import { Connection } from "./http2/connection";
-import { isSecure, placeOf } from "./server-address";
+import { isSecure, serverAddressOf } from "./server-address";
 import type { ClientTls } from "./tls";
 
 /** If an endpoint has not answered within this time, the next one is dialed in parallel. */
@@ -38,7 +38,7 @@ async function open(
 ) {
   const secure = isSecure(endpoint);
   const secured = secure ? { tls: (await import("./tls")).readClientTls(tls ?? {}) } : {};
-  const target = { host: "localhost", port: 0, ...placeOf(endpoint), secure, ...secured };
+  const target = { host: "localhost", port: 0, ...serverAddressOf(endpoint), secure, ...secured };
   return Connection.open(target, {
     timeoutMs: dialTimeoutMs || dialTimeoutDefaultMs,
     streamWindowBytes,

@@ -5,7 +5,7 @@
 import { isIP } from "node:net";
 
 import { socketPathOf } from "../base/socket-url";
-import { isSecure, placeOf } from "./server-address";
+import { isSecure, serverAddressOf } from "./server-address";
 import type { ClientTls } from "./tls";
 
 /**
@@ -39,7 +39,7 @@ async function fetchSecurely(
   const base = socketPathOf(endpoint) === undefined ? endpoint.replace(/\/$/, "") : "https://localhost";
   const url = new URL(base + path);
   const proxy = mayUseProxy ? httpsProxyFor(url) : undefined;
-  return secureFetch(url, placeOf(endpoint), init, readClientTls(tls), proxy);
+  return secureFetch(url, serverAddressOf(endpoint), init, readClientTls(tls), proxy);
 }
 
 /**

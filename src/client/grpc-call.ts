@@ -3,7 +3,7 @@ import { type ClientHttp2Session, connect, constants } from "node:http2";
 import type { Socket } from "node:net";
 import { fromBinary, toBinary, type DescMethodUnary, type MessageShape } from "@bufbuild/protobuf";
 import { GrpcCode, StoreError } from "../base/errors";
-import { isSecure, openSecureSocket, openSocket, placeOf } from "./connect";
+import { isSecure, openSecureSocket, openSocket, serverAddressOf } from "./connect";
 import { connectionProblem } from "./connection-problem";
 import { type ClientTls, readClientTls } from "./tls";
 import { socketPathOf } from "../base/socket-url";
@@ -93,8 +93,8 @@ export function callMember<Method extends DescMethodUnary>(
   attempt(() => {
     // The request carries a token or a password, so it waits until the server is verified.
     socket = isSecure(url)
-      ? openSecureSocket(placeOf(url), readClientTls(tls), () => attempt(send))
-      : openSocket(placeOf(url));
+      ? openSecureSocket(serverAddressOf(url), readClientTls(tls), () => attempt(send))
+      : openSocket(serverAddressOf(url));
     socket.on("error", failed);
     if (!isSecure(url)) send();
   });

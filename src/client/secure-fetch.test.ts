@@ -2,12 +2,12 @@ import { afterAll, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { scratchDir } from "../../test/tools/server";
-import { TestAuthority } from "../transport/tls/test-support";
+import { TestCa } from "../transport/tls/test-support";
 import { fetchMember } from "./direct-fetch";
 import { httpsProxyFor, secureFetch } from "./secure-fetch";
 import { readClientTls } from "./tls";
 
-const authority = new TestAuthority(scratchDir("secure-fetch"));
+const authority = new TestCa(scratchDir("secure-fetch"));
 const { certFile, keyFile } = authority.issue("server");
 const tls = { caFile: authority.caFile };
 const server = Bun.serve({

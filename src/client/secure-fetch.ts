@@ -2,7 +2,7 @@
 import { type IncomingMessage, request, type RequestOptions } from "node:http";
 import type { Socket } from "node:net";
 import { Readable } from "node:stream";
-import { isSecure, openSecureSocket, openSocket, type Place, placeOf } from "./connect";
+import { isSecure, openSecureSocket, openSocket, type ServerAddress, serverAddressOf } from "./connect";
 import { readClientTls, type TlsOptions } from "./tls";
 
 const statusesWithoutBody: ReadonlySet<number> = new Set([204, 205, 304]);
@@ -15,7 +15,7 @@ const idleTimeoutMs = 300_000;
  */
 export async function secureFetch(
   url: URL,
-  place: Place,
+  place: ServerAddress,
   init: RequestInit,
   tls: TlsOptions,
   proxy?: URL,
@@ -38,7 +38,7 @@ export async function secureFetch(
 
 /** Connects, with TLS if `tls` is given. `signal` destroys the socket at any later time. */
 function connect(
-  place: Place,
+  place: ServerAddress,
   tls: TlsOptions | undefined,
   signal: AbortSignal | null | undefined,
   tunnel?: Socket,
@@ -73,7 +73,7 @@ function exchange(socket: Socket, options: RequestOptions, body?: Buffer): Promi
 
 async function openTunnel(proxy: URL, authority: string, signal: RequestInit["signal"]): Promise<Socket> {
   const tls = isSecure(proxy.href) ? readClientTls({}) : undefined;
-  const socket = await connect(placeOf(proxy.href), tls, signal);
+  const socket = await connect(serverAddressOf(proxy.href), tls, signal);
   const login = Buffer.from(decodeURIComponent(`${proxy.username}:${proxy.password}`)).toString("base64");
   const headers = { host: authority, ...(proxy.username && { "proxy-authorization": `Basic ${login}` }) };
   const { statusCode } = await exchange(socket, { method: "CONNECT", path: authority, headers });

@@ -2,10 +2,10 @@
 import { socketPathOf } from "../base/socket-url";
 
 /** Where a server listens: host and port, or the path of a Unix socket. */
-export type Place = { readonly host: string; readonly port: number } | { readonly path: string };
+export type ServerAddress = { readonly host: string; readonly port: number } | { readonly path: string };
 
 /** The host and port, or the socket path, of a URL. Throws if the URL is invalid. */
-export function placeOf(url: string): Place {
+export function serverAddressOf(url: string): ServerAddress {
   const path = socketPathOf(url);
   if (path !== undefined) return { path };
   const { protocol, hostname, port } = new URL(url);

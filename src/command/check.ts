@@ -38,7 +38,7 @@ export function showSettings(check: Check, output: CheckOutput = processOutput):
     from: options.settingOrigins[name] ?? "default",
   }));
   // A member with data ignores the flags for a first start, so errors in them do not matter.
-  const problem = (hasData(options) ? undefined : options.beginningProblem) ?? files.problem;
+  const problem = (hasData(options) ? undefined : options.bootstrapProblem) ?? files.problem;
   if (json) output.out(`${JSON.stringify({ settings, warnings, ...(problem && { problem }) })}\n`);
   else {
     const width = (texts: readonly string[]): number => Math.max(...texts.map((text) => text.length));

@@ -163,5 +163,5 @@ const deployments: Readonly<Record<string, Deployment>> = {
 test.each(Object.keys(deployments))("%s", (name) => {
   const { argv = "", environment = {}, expected } = deployments[name]!;
   const command = parseCommandLine(argv.split(/\s+/).filter(Boolean), environment);
-  expect(command).toMatchObject({ kind: "server", options: { ...expected, beginningProblem: undefined } });
+  expect(command).toMatchObject({ kind: "server", options: { ...expected, bootstrapProblem: undefined } });
 });

@@ -59,7 +59,7 @@ test("without anything said, a member serves etcd's ports with etcd's defaults f
     clientTls: undefined,
     peerTls: undefined,
     peerLocalAddress: undefined,
-    beginningProblem: undefined,
+    bootstrapProblem: undefined,
     initialClusterToken: "etcd-cluster",
     initialClusterState: "new",
     joinEndpoints: [],
@@ -163,7 +163,7 @@ describe("a flag is understood", () => {
       "--feature-gates=InitialCorruptCheck=false --feature-gates=CompactHashCheck=false",
       { initialCorruptCheck: false, compactHashCheckIntervalMs: 0, leaseCheckpoint: true },
     ],
-    ["--initial-cluster default=http://localhost:2380,", { beginningProblem: undefined }],
+    ["--initial-cluster default=http://localhost:2380,", { bootstrapProblem: undefined }],
     ["--data-dir /d --wal-dir /w", { dataDirectory: "/d", walDirectory: "/w" }],
     ["--pre-vote=false", { preVote: false }],
     ["--pre-vote --name one", { preVote: true, name: "one" }],
@@ -591,7 +591,7 @@ describe("what only a member without data heeds", () => {
   ];
   test.each(cases)("%s is wrong for that one alone", (line, expected) => {
     const { options } = serve(line);
-    expect(options.beginningProblem).toContain(expected);
+    expect(options.bootstrapProblem).toContain(expected);
     expect(options.initialCluster.map(({ name }) => name)).toContain(options.name);
   });
 });
@@ -601,7 +601,7 @@ test("no password is printed", () => {
     `keelson: --listen-client-urls: "http://***@127.0.0.1:1": a URL here carries no user name`,
   );
   const { options, warnings } = serve("--discovery-password s3cret --discovery-password s3cret2");
-  expect([options.beginningProblem, ...warnings].join()).not.toContain("s3cret");
+  expect([options.bootstrapProblem, ...warnings].join()).not.toContain("s3cret");
 });
 
 describe("what means nothing here is accepted, and the warning says so", () => {

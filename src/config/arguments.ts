@@ -1,6 +1,6 @@
 /** Reads the flags on the command line by the rules of Go's flag package. */
 import { boolean } from "./flag-types";
-import { flagNames, flagOf, isForBeginning } from "./flags";
+import { flagNames, flagOf, isBootstrapFlag } from "./flags";
 import { nearestName } from "./nearest";
 import { goneNames, oldNames } from "./old-names";
 import {
@@ -97,7 +97,7 @@ function hintBehind(previous: string | undefined, argument: string): string {
 function take(gatherer: Gatherer, name: string, setting: Setting): void {
   const flag = flagBehind(name);
   // Like Go's flag package, validate each value of a repeated flag, not just the last one.
-  if (flag !== undefined && !isForBeginning(flag) && !isAbsent(flag, setting)) parseSetting(flag, setting);
+  if (flag !== undefined && !isBootstrapFlag(flag) && !isAbsent(flag, setting)) parseSetting(flag, setting);
   const before = flag === name ? gatherer.byFlag.get(flag) : undefined;
   if (flag === "feature-gates" && before !== undefined) {
     gatherer.take(name, { ...setting, text: `${before.text},${setting.text}` });

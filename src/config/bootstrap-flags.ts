@@ -12,7 +12,7 @@ import type { FlagName, FlagValues } from "./flags";
 import { BadUsage, type Settings } from "./settings";
 
 /** Remembers the first error in the bootstrap flags, such as --initial-cluster and --join. */
-export class BeginningProblems {
+export class BootstrapProblems {
   first: string | undefined;
 
   /** Returns the result of `read`, or `otherwise` if it throws {@link BadUsage}. */
@@ -38,12 +38,12 @@ type Beginning = Pick<
  * Reads the bootstrap flags. An invalid flag is recorded in `problems` and replaced by a default. For example, an
  * invalid --initial-cluster gives a cluster of only this member.
  */
-export function readBeginning(
+export function readBootstrapFlags(
   settings: Settings,
   values: FlagValues,
   listenPeer: readonly Endpoint[],
   refuse: Refuse,
-  problems: BeginningProblems,
+  problems: BootstrapProblems,
 ): Beginning {
   const advertised = problems.attempt(
     () => advertisedPeerUrls(settings, values, listenPeer, refuse),

@@ -2,7 +2,7 @@
 import { isIP } from "node:net";
 import { quotaBytesDefault } from "../base/limits";
 import { readBackupSettings } from "./backup-settings";
-import { BeginningProblems, readBeginning, readJoinLogin, readJoinTls } from "./bootstrap-flags";
+import { BootstrapProblems, readBootstrapFlags, readJoinLogin, readJoinTls } from "./bootstrap-flags";
 import { formatDurationMs } from "../base/duration";
 import { withoutRepetition } from "./endpoint";
 import { isUnspecified } from "./server-options";
@@ -12,7 +12,7 @@ import {
   flagOf,
   type FlagName,
   type FlagValues,
-  isForBeginning,
+  isBootstrapFlag,
   logStreams,
 } from "./flags";
 import type { Endpoint, ServerOptions } from "./server-options";
@@ -31,7 +31,7 @@ function missingFeature(name: FlagName, setting: Setting): string[] {
 
 /** Throws if one of the settings asks for an unsupported feature. */
 export function refuseMissingFeatures(settings: Settings): void {
-  for (const [name, setting] of settings.byFlag) if (!isForBeginning(name)) missingFeature(name, setting);
+  for (const [name, setting] of settings.byFlag) if (!isBootstrapFlag(name)) missingFeature(name, setting);
 }
 
 /** Removes the empty settings of those flags for which an empty value means "not set". */
@@ -40,7 +40,7 @@ function withoutAbsent({ byFlag, warnings }: Settings): Settings {
 }
 
 /** The parsed value of each flag: its setting, or else the default. */
-function typedValues(settings: Settings, problems: BeginningProblems, warnings: string[]): FlagValues {
+function typedValues(settings: Settings, problems: BootstrapProblems, warnings: string[]): FlagValues {
   const values: Partial<Record<FlagName, unknown>> = {};
   for (const name of flagNames) {
     const setting = settings.byFlag.get(name);
@@ -48,7 +48,7 @@ function typedValues(settings: Settings, problems: BeginningProblems, warnings: 
     const ofDefault = fallback === undefined ? undefined : type.parse(fallback);
     const read = (one: Setting): unknown => parseSetting(name, one, warnings);
     if (setting === undefined) values[name] = ofDefault;
-    else if (isForBeginning(name)) values[name] = problems.attempt(() => read(setting), ofDefault);
+    else if (isBootstrapFlag(name)) values[name] = problems.attempt(() => read(setting), ofDefault);
     else values[name] = read(setting);
   }
   return values as FlagValues;
@@ -64,10 +64,10 @@ export function buildOptions(
   environment: Readonly<Record<string, string | undefined>>,
 ): ServerOptions {
   const settings = withoutAbsent(given);
-  const problems = new BeginningProblems();
+  const problems = new BootstrapProblems();
   for (const [name, setting] of settings.byFlag) {
     const look = (): string[] => missingFeature(name, setting);
-    warnings.push(...(isForBeginning(name) ? problems.attempt(look, []) : look()));
+    warnings.push(...(isBootstrapFlag(name) ? problems.attempt(look, []) : look()));
   }
   const values = typedValues(settings, problems, warnings);
   const shown = (name: FlagName): string => settings.byFlag.get(name)?.shownAs ?? `--${name}`;
@@ -103,7 +103,7 @@ export function buildOptions(
     shown("listen-peer-urls"),
     "another listener",
   );
-  const beginning = readBeginning(settings, values, listenPeer, refuse, problems);
+  const beginning = readBootstrapFlags(settings, values, listenPeer, refuse, problems);
   const joinTls = problems.attempt(() => readJoinTls(values, environment, warnings), {});
 
   const retentionSetting = settings.byFlag.get("auto-compaction-retention");
@@ -154,7 +154,7 @@ export function buildOptions(
     ...beginning,
     joinTls,
     joinLogin: readJoinLogin(values, environment, refuse),
-    beginningProblem: problems.first,
+    bootstrapProblem: problems.first,
     initialClusterToken: values["initial-cluster-token"],
     initialClusterState: values["initial-cluster-state"],
     forceNewCluster: values["force-new-cluster"],

@@ -105,7 +105,7 @@ test("etcd's sample file of any version starts a member, and each key without ef
     autoCompaction: { mode: "periodic", periodMs: 3_600_000 },
     logLevel: "debug",
     logOutputs: ["stderr"],
-    beginningProblem: undefined,
+    bootstrapProblem: undefined,
   });
   expect(warnings).toContain("enable-v2 in F:25 has no effect: there is no v2 API");
   expect(warnings.filter((one) => /data-dir|cors|cert-file/.test(one))).toEqual([]);
@@ -276,6 +276,6 @@ test("discovery that is not there stops only a first start", () => {
     "{endpoints: [a, b], dial-timeout: 2000000000, secure: {insecure-transport: true}, auth: {username: u}}";
   for (const inner of ["endpoints: [a, b]", `client: ${client}`]) {
     const { options } = served(`discovery-config: {token: t, ${inner}}`);
-    expect(options.beginningProblem).toContain("F:1: discovery is not part");
+    expect(options.bootstrapProblem).toContain("F:1: discovery is not part");
   }
 });

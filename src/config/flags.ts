@@ -696,10 +696,10 @@ export function flagOf(name: FlagName): Flag<unknown> {
   return flags[name];
 }
 
-const beginningFlags =
+const bootstrapFlags =
   /^(?:initial-(?:advertise|cluster)|discovery|join|(?:cacert|cert|key|insecure-skip-tls-verify)$)/;
 
 /** Whether this is a bootstrap flag, which only matters to a member without data. See `config/bootstrap-flags.ts`. */
-export function isForBeginning(name: FlagName): boolean {
-  return beginningFlags.test(name);
+export function isBootstrapFlag(name: FlagName): boolean {
+  return bootstrapFlags.test(name);
 }

@@ -164,7 +164,7 @@ export interface ServerOptions {
    * The first error in the bootstrap flags, such as --initial-cluster. The error is fatal only if the member has no
    * data yet. {@link initialCluster} still lists the members that could be parsed, and always includes this member.
    */
-  readonly beginningProblem: string | undefined;
+  readonly bootstrapProblem: string | undefined;
   readonly initialClusterToken: string;
   readonly initialClusterState: "new" | "existing";
   /**

@@ -108,7 +108,7 @@ export function listenUrls(urls: string): string {
 }
 
 /** The URLs of a new member, as far as they are known. */
-export interface NewPlace {
+export interface NewMemberAddress {
   readonly dataDirectory?: string;
   readonly clientUrl: string;
   readonly peerUrl: string;
@@ -120,7 +120,7 @@ export function joinCommand(
   name: string,
   fallback: string,
   model: Model,
-  place?: NewPlace,
+  place?: NewMemberAddress,
 ): string {
   const ownUrl = clientUrlOf(view, fallback);
   // A new member on another machine cannot reach this one at a loopback address, so a placeholder is shown.

@@ -20,7 +20,7 @@ function stage() {
     }),
     isDiskShort: () => false,
     loggedBytes: () => state.flushedIndex * mebibyte,
-    cutLog: async (index) => void seen.cuts.push(index),
+    truncateLog: async (index) => void seen.cuts.push(index),
     wake() {},
     warn() {},
     fatal: (error) => expect.unreachable(String(error)),

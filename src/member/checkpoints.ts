@@ -14,7 +14,7 @@ interface CheckpointsParts {
   /** Bytes written to the Raft log since startup. Used as an estimate of the bytes written to SQLite's WAL. */
   readonly loggedBytes: () => number;
   /** Removes old Raft log entries. Those up to `coveredIndex` may go: their effects are in the synced database file. */
-  readonly cutLog: (coveredIndex: LogIndex) => Promise<void>;
+  readonly truncateLog: (coveredIndex: LogIndex) => Promise<void>;
   /** Called after each checkpoint, so that the member resumes applying entries if the checkpoint had paused that. */
   readonly wake: () => void;
   readonly warn: (message: string, fields: Record<string, unknown>) => void;
@@ -34,22 +34,22 @@ const checkpointRewrittenBytes = 2 * 1024 ** 2;
  */
 const cutBytes = 64 * 1024 ** 2;
 /** While there are new entries, the log is cut at least this often. */
-const cutIntervalMs = 60_000;
-const shortDiskCutIntervalMs = 3_000;
+const truncateIntervalMs = 60_000;
+const shortDiskTruncateIntervalMs = 3_000;
 /** The option `checkpointEntries` triggers a cut only if the previous cut was at least this long ago. */
-const cutPauseMs = 30_000;
+const truncatePauseMs = 30_000;
 
 export class Checkpoints {
   readonly #parts: CheckpointsParts;
   #running: Promise<void> | undefined;
   /** True if the last checkpoint found no disk space. */
   #wasRefused = false;
-  #isCutDue = false;
+  #isTruncationDue = false;
   #rewrittenBytes = 0;
   #checkpointedAtBytes = 0;
   #cutAtBytes = 0;
   #cutAtMs: number;
-  #coveredIndexAtCut: LogIndex = 0;
+  #coveredIndexAtTruncation: LogIndex = 0;
 
   constructor(parts: CheckpointsParts) {
     this.#parts = parts;
@@ -69,7 +69,7 @@ export class Checkpoints {
   /** Call this after a commit of the database. */
   committed(): void {
     const loggedBytes = this.#parts.loggedBytes();
-    this.#isCutDue ||= loggedBytes - this.#cutAtBytes >= cutBytes;
+    this.#isTruncationDue ||= loggedBytes - this.#cutAtBytes >= cutBytes;
     const isDue =
       loggedBytes - this.#checkpointedAtBytes >= checkpointLoggedBytes ||
       this.#rewrittenBytes >= checkpointRewrittenBytes;
@@ -80,26 +80,26 @@ export class Checkpoints {
   tick(): void {
     const { state, options, clock, isDiskShort } = this.#parts;
     const ageMs = clock.monotonicMs() - this.#cutAtMs;
-    const entries = state.flushedIndex - this.#coveredIndexAtCut;
-    const pauseMs = options.bounds?.checkpointPauseMs ?? cutPauseMs;
-    const intervalMs = isDiskShort() ? shortDiskCutIntervalMs : cutIntervalMs;
+    const entries = state.flushedIndex - this.#coveredIndexAtTruncation;
+    const pauseMs = options.bounds?.checkpointPauseMs ?? truncatePauseMs;
+    const intervalMs = isDiskShort() ? shortDiskTruncateIntervalMs : truncateIntervalMs;
     // If SQLite could not commit because the disk is full, a checkpoint helps: afterwards SQLite can overwrite its WAL
     // instead of growing it.
     const isWanted = entries > 0 || state.commitRefused;
-    this.#isCutDue ||=
+    this.#isTruncationDue ||=
       (entries >= options.checkpointEntries && ageMs >= pauseMs) || (isWanted && ageMs >= intervalMs);
-    if (this.#isCutDue) this.#start();
+    if (this.#isTruncationDue) this.#start();
   }
 
   #start(): void {
-    this.#running ??= this.#run(this.#isCutDue).finally(() => {
+    this.#running ??= this.#run(this.#isTruncationDue).finally(() => {
       this.#running = undefined;
       this.#parts.wake();
     });
   }
 
   async #run(cuts: boolean): Promise<void> {
-    const { options, clock, jobs, loggedBytes, cutLog, warn, fatal } = this.#parts;
+    const { options, clock, jobs, loggedBytes, truncateLog, warn, fatal } = this.#parts;
     const startedAtMs = clock.monotonicMs();
     this.#rewrittenBytes = 0;
     this.#checkpointedAtBytes = loggedBytes();
@@ -109,8 +109,8 @@ export class Checkpoints {
       options.observer?.checkpointEnded(clock.monotonicMs() - startedAtMs);
       this.#wasRefused = false;
       if (!cuts) return;
-      this.#coveredIndexAtCut = coveredIndex;
-      await cutLog(coveredIndex);
+      this.#coveredIndexAtTruncation = coveredIndex;
+      await truncateLog(coveredIndex);
     } catch (error) {
       if (!(error instanceof DatabaseFullError)) return fatal(error);
       // Nothing is lost: the log keeps the entries, and the next checkpoint tries again.
@@ -118,7 +118,7 @@ export class Checkpoints {
       this.#wasRefused = true;
     } finally {
       if (cuts) {
-        this.#isCutDue = false;
+        this.#isTruncationDue = false;
         this.#cutAtMs = clock.monotonicMs();
       }
     }

@@ -8,7 +8,7 @@ import { emptyBytes } from "../base/bytes";
 import type { BriefStatus } from "../consensus/raft";
 import { recordsLevel } from "../base/feature-level";
 import { type MemberId, noMember, type Term } from "../base/ids";
-import { idempotencyKeptMs } from "../base/limits";
+import { idempotencyRetentionMs } from "../base/limits";
 import type { Clock } from "../ports";
 import { type Command, RecordChangeSchema } from "../proto/gen/keelson/command_pb";
 import { type ClockJump, clockJumpsRecord, storedClockJumps } from "../state/history/clock-jumps";
@@ -23,8 +23,8 @@ const askIntervalMs = 5_000;
 /** The interval while no majority agrees on any time. Lookups by time are refused meanwhile. */
 const retryIntervalMs = 1_000;
 /** How long a jump must last before log time follows it. Members on one host share a clock, so a majority waits too. */
-const majorityPatienceMs = 60_000;
-const soloPatienceMs = 10 * 60_000;
+const majorityTimeoutMs = 60_000;
+const soloTimeoutMs = 10 * 60_000;
 /** A step up to this size shortens the life of stored idempotent results too little to wait for them. */
 const smallStepMs = 10_000;
 /** A jump this soon after log time was taken from a single clock may correct that clock, so the doubt reaches back. */
@@ -180,8 +180,8 @@ export class ClockSync {
     const lastedMs = clock.monotonicMs() - open.sinceMs;
     const isDue =
       majorityMs === undefined
-        ? lastedMs >= soloPatienceMs && (Math.abs(offsetMs) <= smallStepMs || !this.#hasLiveResults())
-        : lastedMs >= majorityPatienceMs || (!this.confirmed && ownMs === 0);
+        ? lastedMs >= soloTimeoutMs && (Math.abs(offsetMs) <= smallStepMs || !this.#hasLiveResults())
+        : lastedMs >= majorityTimeoutMs || (!this.confirmed && ownMs === 0);
     if (!isDue) return;
     this.#step(open.jump, offsetMs);
     if (majorityMs === undefined) this.#unconfirmedSinceMs = logClock.nowMs();
@@ -219,7 +219,7 @@ export class ClockSync {
 
   #hasLiveResults(): boolean {
     const { member, logClock } = this.#parts;
-    return member.state.newestKeptMs + idempotencyKeptMs >= logClock.nowMs();
+    return member.state.newestKeptMs + idempotencyRetentionMs >= logClock.nowMs();
   }
 
   #jumpBy(offsetMs: number): ClockJump {

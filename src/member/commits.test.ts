@@ -77,7 +77,7 @@ test("on a full disk no turn writes more than a slice, however much waits, and t
 test("a crash while a refused commit is written again loses nothing", () => {
   const { world, member } = fullDisk();
   world.clock.settle(member.write(deletion));
-  while (!member.state.writesAgain) expect(world.clock.step(Number.POSITIVE_INFINITY)).toBe(true);
+  while (!member.state.isRedoingWrites) expect(world.clock.step(Number.POSITIVE_INFINITY)).toBe(true);
   world.crash();
   const next = world.start();
   expect(next.state.range(everything).count).toBe(0);

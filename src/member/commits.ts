@@ -9,7 +9,7 @@ import type { Clock, Ports } from "../ports";
 
 interface CommitsParts {
   readonly state: StateMachine;
-  readonly ports: Pick<Ports, "clock" | "hasCommitRoom">;
+  readonly ports: Pick<Ports, "clock" | "hasCommitSpace">;
   /** Returns true if writing a small file to the data directory fails for lack of space. */
   readonly diskIsFull: () => boolean;
   /** The index of the last entry that the synced database file contains. */
@@ -76,7 +76,7 @@ export class Commits {
     if (this.#refused) this.#anywayMs = Math.min(2 * this.#anywayMs, retryAnywayMsMax);
     else this.#parts.changed(true);
     this.#refused = true;
-    this.#writeAgain();
+    this.#redoWrites();
     return true;
   }
 
@@ -84,11 +84,11 @@ export class Commits {
    * Writes the rows of the failed commit into a new transaction, in slices, so that
    * other work can run in between.
    */
-  #writeAgain(): void {
+  #redoWrites(): void {
     const { state, defer, wake } = this.#parts;
     defer(() => {
-      if (state.writeAgain()) wake();
-      else this.#writeAgain();
+      if (state.redoWrites()) wake();
+      else this.#redoWrites();
     });
   }
 
@@ -102,7 +102,7 @@ export class Commits {
     if (nowMs - this.#lookedAtMs < retryMs) return false;
     this.#lookedAtMs = nowMs;
     const waitingBytes = Math.max(1, state.unflushedBytes);
-    this.#seemedRoomy = !this.#isDeceived && ports.hasCommitRoom(state.database, waitingBytes);
+    this.#seemedRoomy = !this.#isDeceived && ports.hasCommitSpace(state.database, waitingBytes);
     return (
       this.#seemedRoomy || nowMs - this.#triedAtMs >= this.#anywayMs || coveredIndex() > this.#coveredIndex
     );
@@ -124,6 +124,6 @@ export class Commits {
 
   /** True while no entry may be applied. */
   get holding(): boolean {
-    return this.#parts.state.writesAgain || this.areFull;
+    return this.#parts.state.isRedoingWrites || this.areFull;
   }
 }

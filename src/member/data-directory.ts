@@ -178,7 +178,7 @@ export function removedMemberError(
   );
 }
 
-/** Returns the directories that get a placeholder file, and the size of that file. See {@link keepRoomForStart}. */
+/** Returns the directories that get a placeholder file, and the size of that file. See {@link reserveStartSpace}. */
 function reservesOf({ dataDirectory, logDirectory, bounds }: MemberOptions): [Set<string>, number] {
   return [
     new Set([dataDirectory, logDirectory ?? dataDirectory]),
@@ -187,7 +187,7 @@ function reservesOf({ dataDirectory, logDirectory, bounds }: MemberOptions): [Se
 }
 
 /** Reserves disk space with placeholder files. If the disk is full at the next start, they are deleted to make room. */
-export function keepRoomForStart(options: MemberOptions, disk: Disk): void {
+export function reserveStartSpace(options: MemberOptions, disk: Disk): void {
   keepStartReserve(...reservesOf(options), disk);
 }
 
@@ -215,7 +215,7 @@ export async function openMemberData(
     },
     ports,
   );
-  keepRoomForStart(options, ports.disk);
+  reserveStartSpace(options, ports.disk);
   return { opened, loggedBytes: () => loggedBytes };
 }
 

@@ -50,7 +50,7 @@ interface HousekeepingParts {
   readonly keepFrom: () => LogIndex | undefined;
   /** Called when entries may be applied again. */
   readonly wake: () => void;
-  readonly logCut: (index: LogIndex, term: Term | undefined) => void;
+  readonly logTruncated: (index: LogIndex, term: Term | undefined) => void;
   readonly report: (level: "info" | "warn", message: string, fields?: Record<string, unknown>) => void;
   readonly fatal: (error: unknown) => void;
 }
@@ -68,7 +68,7 @@ const compactionStepRows = 100;
 /** How long physical compaction pauses while an open read still needs the rows that it would remove. */
 const pinnedPauseMs = 200;
 /** How long compaction and defragmentation pause when the disk is too full to commit the database. */
-const noRoomPauseMs = 1_000;
+const noSpacePauseMs = 1_000;
 /**
  * How often the database commits while nothing is written. This is needed because reads also open a SQLite transaction,
  * and only a commit ends it.
@@ -148,7 +148,7 @@ export class Housekeeping {
       jobs: () => this.#jobs,
       isDiskShort: () => parts.member.space.isShort,
       loggedBytes: parts.loggedBytes,
-      cutLog: (coveredIndex) => this.#cutLog(coveredIndex),
+      truncateLog: (coveredIndex) => this.#truncateLog(coveredIndex),
       wake: parts.wake,
       warn: (message, fields) => parts.report("warn", message, fields),
       fatal: parts.fatal,
@@ -186,7 +186,7 @@ export class Housekeeping {
   }
 
   /** True while applying entries is paused because the disk is too full to commit the database. */
-  get waitsForRoom(): boolean {
+  get waitsForSpace(): boolean {
     return this.#commits.areFull;
   }
 
@@ -247,14 +247,14 @@ export class Housekeeping {
     });
   }
 
-  async #cutLog(coveredIndex: LogIndex): Promise<void> {
-    const { log, member, keepFrom, logCut } = this.#parts;
+  async #truncateLog(coveredIndex: LogIndex): Promise<void> {
+    const { log, member, keepFrom, logTruncated } = this.#parts;
     const behind = coveredIndex - member.options.catchupEntries;
-    const cutIndex = Math.min(behind, keepFrom() ?? behind, this.keepForArchive ?? behind);
-    if (cutIndex <= log.firstIndex || this.#stopped) return;
-    const term = log.term(cutIndex);
-    await log.cut(cutIndex);
-    logCut(cutIndex, term);
+    const truncateIndex = Math.min(behind, keepFrom() ?? behind, this.keepForArchive ?? behind);
+    if (truncateIndex <= log.firstIndex || this.#stopped) return;
+    const term = log.term(truncateIndex);
+    await log.cut(truncateIndex);
+    logTruncated(truncateIndex, term);
   }
 
   /** Starts physical compaction, which deletes the database rows of compacted revisions. It pauses between batches. */
@@ -279,7 +279,7 @@ export class Housekeeping {
     this.#clock.after(pauseMs, () => {
       this.#runOrFail(() => {
         if (this.#stopped) return;
-        if (member.state.commitRefused) return this.#compactionStep(noRoomPauseMs);
+        if (member.state.commitRefused) return this.#compactionStep(noSpacePauseMs);
         if (this.#jobs.holding || member.state.pending) return this.#compactionStep(nextPauseMs);
         const { observer } = member.options;
         const startedAtMs = this.#clock.monotonicMs();
@@ -360,7 +360,7 @@ export class Housekeeping {
     this.#clock.after(pauseMs, () => {
       this.#runOrFail(() => {
         if (this.#stopped) return;
-        if (member.state.commitRefused) return this.#vacuumStep(noRoomPauseMs);
+        if (member.state.commitRefused) return this.#vacuumStep(noSpacePauseMs);
         if (this.#jobs.holding || member.state.pending) return this.#vacuumStep();
         reportProgress(this.#vacuumWaiters, this.#vacuumedBytes, this.#vacuumedBytes + this.#freeBytes());
         if (this.#vacuumWaiters.length === 0 && !this.#vacuumAfterCompaction) {

@@ -20,7 +20,7 @@ import { ClockSync } from "./clock-sync";
 import { ClusterChanges } from "./membership/cluster-changes";
 import { connect } from "./connect";
 import { consensusOf } from "./consensus-of";
-import { keepRoomForStart, type OpenedData, openMemberData } from "./data-directory";
+import { reserveStartSpace, type OpenedData, openMemberData } from "./data-directory";
 import { DamageWatch } from "./damage-watch";
 import { Deadlines } from "./deadlines";
 import { Consistency } from "./consistency";
@@ -57,7 +57,7 @@ import { watchHubOf } from "./watch-feed";
 import { Writes } from "./requests/writes";
 
 /** How long `reachesLevel` waits for the cluster to reach a feature level, and how often it checks. */
-const levelPatienceMs = 3_000;
+const levelTimeoutMs = 3_000;
 const levelPollMs = 20;
 
 export type { MemberEvents, MemberOptions } from "./options";
@@ -213,7 +213,7 @@ export class Member {
     this.hub = watchHubOf(this, ports, (error) => this.#fatal(error));
     this.leases = lessorOf(options, clock, (operation, term) => {
       // During a migration into this cluster, only the source cluster expires leases.
-      if (!state.isMoving) void this.#proposeQuietly(operation, term);
+      if (!state.isMigrating) void this.#proposeQuietly(operation, term);
     });
     this.#renewals = new LeaseRenewals({
       lessor: this.leases,
@@ -255,7 +255,7 @@ export class Member {
       jobs: ports.startDatabaseJobs(databasePath, state),
       keepFrom: () => this.snapshots.keepFrom,
       wake: () => this.#loop.wake(),
-      logCut: (index, term) => this.#raft.compactTo(index, term),
+      logTruncated: (index, term) => this.#raft.compactTo(index, term),
       report: (level, message, fields) => events.log(level, message, fields),
       fatal: (error) => this.#fatal(error),
     });
@@ -467,7 +467,7 @@ export class Member {
 
   /** True if this member cannot apply entries because a disk is full. */
   get isStuck(): boolean {
-    return this.#loop.logIsFull || this.housekeeping.waitsForRoom || this.snapshots.restoreNeedsSpace;
+    return this.#loop.logIsFull || this.housekeeping.waitsForSpace || this.snapshots.restoreNeedsSpace;
   }
   /**
    * False if there is no leader, or if this member is a follower that is stuck on a full disk. Clients with open
@@ -621,10 +621,10 @@ export class Member {
 
   /**
    * Resolves with true once the cluster has reached this feature level. Resolves with false if a member's release is
-   * too old for the level, or if `levelPatienceMs` passes first.
+   * too old for the level, or if `levelTimeoutMs` passes first.
    */
   async reachesLevel(level: number): Promise<boolean> {
-    const untilMs = this.monotonicMs() + levelPatienceMs;
+    const untilMs = this.monotonicMs() + levelTimeoutMs;
     while (this.state.featureLevel < level) {
       if (this.#stopping) throw refuse("stopped");
       if (this.#featureLevel.isTooNew(level) || this.monotonicMs() >= untilMs) return false;
@@ -822,6 +822,6 @@ export class Member {
     await this.#log.close();
     this.state.close();
     this.state.database.close();
-    keepRoomForStart(this.options, this.#ports.disk);
+    reserveStartSpace(this.options, this.#ports.disk);
   }
 }

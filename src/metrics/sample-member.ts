@@ -159,7 +159,7 @@ function sampleWritability({ catalogue }: Metrics, member: Member): void {
     return Object.entries({
       corrupt: corrupt.some(({ memberID }) => memberID !== freezeMemberId),
       frozen: corrupt.some(({ memberID }) => memberID === freezeMemberId),
-      migration: member.state.isMoving,
+      migration: member.state.isMigrating,
       nospace: alarms.some(({ alarm }) => alarm === AlarmType.NOSPACE),
     }).map(([reason, holds]) => ({ labels: { reason }, value: Number(holds) }));
   });

@@ -82,7 +82,7 @@ export function sortBackups(
 
 const compressPieceBytes = 4 * 1024 ** 2;
 
-/** The file operations of {@link tidyBackups}. */
+/** The file operations of {@link pruneLogBackups}. */
 interface Files {
   list(folder: string): Promise<string[]> | string[];
   remove(path: string): Promise<void> | void;
@@ -141,7 +141,7 @@ let last: Promise<void> = Promise.resolve();
  * Deletes and compresses rotated files in the background, for one log at a time. A failure is retried at the
  * next rotation.
  */
-export function tidyBackups(log: string, rotation: LogRotation, wallMs: number): Promise<void> {
+export function pruneLogBackups(log: string, rotation: LogRotation, wallMs: number): Promise<void> {
   const tidy = async (): Promise<void> => {
     const folder = dirname(log);
     const { remove, compress: uncompressed } = sortBackups(

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
 import type { LogRotation } from "../config/server-options";
-import { backupName, backupsAmong, sortBackups, tidyBackups } from "./log-backups";
+import { backupName, backupsAmong, sortBackups, pruneLogBackups } from "./log-backups";
 import { LogFile } from "./log-file";
 
 let folder: string;
@@ -95,7 +95,7 @@ test("the newest backups stay, whether compressed or not, and none beyond its ag
 test("backups are compressed", async () => {
   const backup = backupName(path, start, false);
   writeFileSync(backup, line.repeat(1000));
-  await tidyBackups(path, { ...plain, compress: true }, start);
+  await pruneLogBackups(path, { ...plain, compress: true }, start);
   expect(readdirSync(folder)).toEqual(["etcd-2026-01-02T03-04-05.678.log.gz"]);
   expect(gunzipSync(readFileSync(`${backup}.gz`)).toString()).toBe(line.repeat(1000));
 });

@@ -13,7 +13,7 @@ import { dirname } from "node:path";
 import type { LogRotation } from "../config/server-options";
 import { Losses, type LogOutput } from "../base/log";
 import { LineWriter } from "./line-writer";
-import { backupName, tidyBackups } from "./log-backups";
+import { backupName, pruneLogBackups } from "./log-backups";
 
 /** Permissions of a new log file. After a rotation, the new file gets those of the renamed one. */
 const fileMode = 0o600;
@@ -52,7 +52,7 @@ export class LogFile implements LogOutput {
     } catch (error) {
       if (!temporaryErrors.has((error as NodeJS.ErrnoException).code)) throw error;
     }
-    if (rotation !== undefined) void tidyBackups(path, rotation, wallMs());
+    if (rotation !== undefined) void pruneLogBackups(path, rotation, wallMs());
   }
 
   #open(): LineWriter {
@@ -95,6 +95,6 @@ export class LogFile implements LogOutput {
     }
     if (this.#writer !== undefined) closeSync(this.#writer.descriptor);
     this.#writer = undefined;
-    void tidyBackups(this.path, rotation, nowMs);
+    void pruneLogBackups(this.path, rotation, nowMs);
   }
 }

@@ -2,7 +2,7 @@
 import type { ServerOptions } from "../config/server-options";
 import { loggerOver, type LogOutput, OncePerMinute, type ProcessLogger } from "../base/log";
 import { startServer } from "../server/server";
-import { BadBeginning } from "../start/choose-bootstrap";
+import { BootstrapError } from "../start/choose-bootstrap";
 import { whyNoLibc } from "../storage/libc";
 import { etcdLevel, keelsonVersion } from "../base/version";
 import { exitReasonOf, isFatal } from "./exit-reason";
@@ -134,7 +134,7 @@ export async function serve(
       error: describe(error, false),
       ...exitReasonOf(error, options),
     });
-    if (!(error instanceof BadBeginning)) end(1);
+    if (!(error instanceof BootstrapError)) end(1);
     process.stderr.write(`keelson: ${describe(error, false)}\n`);
     end(2);
   }

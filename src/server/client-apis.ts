@@ -15,7 +15,7 @@ import { Admission } from "../api/admission";
 import { createGateway } from "../transport/gateway/gateway";
 import { clientNameOf } from "../transport/tls/client-check";
 import { GrpcServer } from "../transport/grpc/server";
-import { createHttpDoor } from "../transport/http/client-server";
+import { createClientHttpServer } from "../transport/http/client-server";
 import { RestApi } from "../rest/rest";
 import { hex16 } from "../base/ids";
 import { hostOf, Sampler } from "../service/status/activity/sampler";
@@ -53,7 +53,7 @@ export interface Server {
 
 /** Opens the metrics port as soon as the member exists, as etcd does. The client APIs open later. */
 export function openMetricsPort(parts: HttpApiBasics, ports: ServerPorts): void {
-  ports.metrics?.open({ http: createHttpDoor({ ...httpApiBasics(parts), metricsOnly: true }) });
+  ports.metrics?.open({ http: createClientHttpServer({ ...httpApiBasics(parts), metricsOnly: true }) });
 }
 
 export async function openClientApis(

@@ -17,7 +17,7 @@ export function healthSource(member: Member): HealthSource {
         type: AlarmType[alarm] ?? String(alarm),
         memberId: memberID,
       })),
-    isMigrationTarget: () => member.state.isMoving,
+    isMigrationTarget: () => member.state.isMigrating,
     writeStall() {
       // The other stalls fail the linearizable read, or raise NOSPACE.
       const cause = member.stalls.current?.cause;

@@ -25,7 +25,7 @@ import { Restores } from "../service/restore/restores";
 import { Snapshots } from "../service/snapshots/stored-snapshots";
 import { Console } from "../console/console";
 import { explorerPage } from "../console/explorer/explorer";
-import { createHttpDoor } from "../transport/http/client-server";
+import { createClientHttpServer } from "../transport/http/client-server";
 import { WaitingAnswers } from "../transport/http/waiting-answers";
 import { AdminAccess } from "../transport/http/admin-access";
 import { KeyRequestHandler, HttpRestHandler } from "../rest/handlers";
@@ -148,7 +148,7 @@ export function createHttpApis(parts: HttpApiParts) {
     answered: consoleMeter(meter),
     onFatal: fatal,
   });
-  const http = createHttpDoor({
+  const http = createClientHttpServer({
     ...httpApiBasics(parts),
     rest,
     keys: new KeyRequestHandler(rest.api, access, rate, waiting),

@@ -11,7 +11,7 @@ import type { Disk } from "../ports";
 import { systemClock, systemRng } from "../member/system";
 import { names, serviceRecords } from "../client/names";
 import { type Metrics } from "../metrics/metrics";
-import { askPeers, type BeginningIo } from "../start/choose-bootstrap";
+import { askPeers, type BootstrapIo } from "../start/choose-bootstrap";
 import { callsAs } from "../start/join-login";
 import { discoverMembers } from "../start/discovery";
 import type { PeerPages, PeerTransport } from "../transport/peer/options";
@@ -85,10 +85,10 @@ function joinTlsOf({ joinTls, clientTls }: ServerOptions): ClientTls {
 }
 
 /**
- * The disk, DNS and network functions that `decideBeginning` uses to decide whether to found or join a
+ * The disk, DNS and network functions that `chooseBootstrap` uses to decide whether to found or join a
  * cluster.
  */
-export function beginningIo(options: ServerOptions, log: Logger, disk: Disk): BeginningIo {
+export function bootstrapIo(options: ServerOptions, log: Logger, disk: Disk): BootstrapIo {
   const throttled = new OncePerMinute();
   const report = (message: string, fields: Readonly<Record<string, unknown>>) => log.info(message, fields);
   const addresses = async (host: string) => (await names.addresses(host)).map(({ address }) => address);

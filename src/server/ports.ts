@@ -10,7 +10,7 @@ import { type BoundPorts, bindPorts } from "../transport/listener";
 import { formatRemote, type RemoteEnd } from "../transport/remote-address";
 import { tokenOf } from "../transport/http/admin-access";
 import { listenerTls } from "../transport/tls/security";
-import type { TlsDoorOptions } from "../transport/tls/tls-acceptor";
+import type { TlsAcceptorOptions } from "../transport/tls/tls-acceptor";
 import type { ServerTls } from "./tls";
 import { messageOf } from "../base/errors";
 
@@ -48,7 +48,7 @@ export async function bindServerPorts(
   };
   const bind = async (
     endpoints: ServerOptions["listenClientEndpoints"],
-    protocols: TlsDoorOptions["protocols"],
+    protocols: TlsAcceptorOptions["protocols"],
     reserved = 0,
   ): Promise<BoundPorts> => {
     const tell = (cause: Parameters<RejectionListener>[0], connection: RemoteEnd): void => {

@@ -13,14 +13,14 @@ import { consoleMeasures } from "../metrics/measures";
 import { createMetrics } from "../metrics/metrics";
 import { sampleMember } from "../metrics/sample-member";
 import { keepAddress } from "../start/address";
-import { decideBeginning, warnOfOtherCluster } from "../start/choose-bootstrap";
+import { chooseBootstrap, warnOfOtherCluster } from "../start/choose-bootstrap";
 import { becomeVoter } from "../start/promotion";
 import { systemDisk } from "../storage/disk";
 import { wrapSyncs } from "../storage/disk-wrap";
 import { fence } from "../storage/etcd-files/fence";
 import { type DirectoryLock, lockDirectory } from "../storage/lock";
 import { openClientApis, openMetricsPort, type Server } from "./client-apis";
-import { beginningIo, dialableUrls, openPeers } from "./peer-port";
+import { bootstrapIo, dialableUrls, openPeers } from "./peer-port";
 import { bindServerPorts, type ServerPorts } from "./ports";
 import { latencyHistogram } from "./request-meter";
 import { type ServerEnds, startMember } from "./start-member";
@@ -90,7 +90,7 @@ async function startLocked(
   const { fatal } = ends;
   const peers = openPeers(options, log, fatal, metrics, () => opened.member, tls);
   const progressed = () => ends.progressed?.();
-  const io = { ...beginningIo(options, log, disk), progressed };
+  const io = { ...bootstrapIo(options, log, disk), progressed };
   let wasReady = false;
   const removed = () => {
     if (wasReady || opened.member === undefined || ends.removedEarlier === undefined) return ends.removed();
@@ -98,7 +98,7 @@ async function startLocked(
   };
   try {
     await peers.listen();
-    const joining = await decideBeginning(options, io);
+    const joining = await chooseBootstrap(options, io);
     await fence(options.dataDirectory, disk).catch((error: unknown) =>
       // A member must be able to start on a full disk. The next start tries again.
       log.warn("could not create the file that keeps etcd out of the data directory", {

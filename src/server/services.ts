@@ -14,7 +14,7 @@ import { KvService } from "../service/kv/kv";
 import { LeaseService } from "../service/rpc/lease";
 import { LockService } from "../service/locks/lock";
 import { MaintenanceService } from "../service/rpc/maintenance";
-import { MoveService } from "../service/rpc/migration";
+import { MigrationService } from "../service/rpc/migration";
 import { WatchService } from "../service/watch/watch";
 import { HealthService } from "../service/rpc/grpc-health";
 import { bindMethods } from "../api/methods";
@@ -62,7 +62,7 @@ export function createServices(
   const methods = bindMethods({
     ...services,
     auth,
-    move: new MoveService(member, audit),
+    move: new MigrationService(member, audit),
     election: new ElectionService(programs, watching),
     health,
     reflection: new ReflectionService(),

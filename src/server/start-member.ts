@@ -9,7 +9,7 @@ import { systemClock, systemRng } from "../member/system";
 import { type Metrics } from "../metrics/metrics";
 import { workObserver } from "../metrics/observe-work";
 import { applyObserver, logObserver } from "../metrics/sample-member";
-import { hasCommitRoom } from "../storage/commit-space";
+import { hasCommitSpace } from "../storage/commit-space";
 import { startDatabaseJobs } from "../storage/jobs/jobs";
 import { openStateDatabase } from "../storage/sqlite";
 
@@ -80,7 +80,7 @@ export function startMember(
       disk,
       peers,
       openDatabase: openStateDatabase,
-      hasCommitRoom: ({ filename }, waitingBytes) => hasCommitRoom(filename, waitingBytes),
+      hasCommitSpace: ({ filename }, waitingBytes) => hasCommitSpace(filename, waitingBytes),
       startDatabaseJobs,
     },
     {

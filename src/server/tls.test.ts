@@ -8,7 +8,7 @@ import { parseCommandLine } from "../command/parse";
 import { CapturingLogger } from "../base/log";
 import { createMetrics } from "../metrics/metrics";
 import type { ServerOptions } from "../config/server-options";
-import { TestAuthority } from "../transport/tls/test-support";
+import { TestCa } from "../transport/tls/test-support";
 import { openTls } from "./tls";
 
 const directory = mkdtempSync(join(tmpdir(), "keelson-server-tls-"));
@@ -22,7 +22,7 @@ function optionsOf(...flags: string[]): ServerOptions {
 }
 
 test("a certificate that ends within 30 days is named once, and its days are a metric", async () => {
-  const authority = new TestAuthority(directory);
+  const authority = new TestCa(directory);
   const until = (days: number) => ({ until: new Date(Date.now() + days * dayMs + 60_000) });
   const soon = authority.issue("soon", until(7));
   const later = authority.issue("later", until(31));

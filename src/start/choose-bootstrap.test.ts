@@ -7,10 +7,10 @@ import { foundCluster } from "../member/membership/bootstrap";
 import { writeJoinPlan } from "../member/membership/join-plan";
 import { systemDisk } from "../storage/disk";
 import {
-  BadBeginning,
-  type BeginningIo,
-  type BeginningOptions,
-  decideBeginning,
+  BootstrapError,
+  type BootstrapIo,
+  type BootstrapOptions,
+  chooseBootstrap,
   warnOfOtherCluster,
 } from "./choose-bootstrap";
 import type { KnownMember, PeerAnswer } from "./peer-pages";
@@ -26,7 +26,7 @@ const initialCluster = ["a", "b", "c"].map((name) => ({ name, peerUrls: peerUrls
 const old = foundCluster("a", initialCluster, "old").identity.clusterId;
 const founded = foundCluster("a", initialCluster, "new");
 
-function optionsOf(changes: Partial<BeginningOptions> = {}): BeginningOptions {
+function optionsOf(changes: Partial<BootstrapOptions> = {}): BootstrapOptions {
   return {
     name: "a",
     dataDirectory: directory,
@@ -44,7 +44,7 @@ function optionsOf(changes: Partial<BeginningOptions> = {}): BeginningOptions {
 }
 
 /** Fake peers. Each element is what they answer to one request; the last one is repeated. */
-class FakePeers implements BeginningIo {
+class FakePeers implements BootstrapIo {
   readonly disk = systemDisk();
   readonly waits: { reason: string; fields: Readonly<Record<string, unknown>> }[] = [];
   pauses = 0;
@@ -82,14 +82,14 @@ const known = (clientUrls: readonly string[]): KnownMember[] => [
 describe("a founder", () => {
   test("begins when nobody answers", async () => {
     const io = new FakePeers([[]]);
-    expect(await decideBeginning(optionsOf(), io)).toBeUndefined();
+    expect(await chooseBootstrap(optionsOf(), io)).toBeUndefined();
     expect(io.pauses).toBe(0);
   });
 
   test("waits while most of the others still run the cluster before, and writes nothing", async () => {
     const both = [answer("b", old), answer("c", old)];
     const io = new FakePeers([both, both, [answer("c", old)]]);
-    expect(await decideBeginning(optionsOf(), io)).toBeUndefined();
+    expect(await chooseBootstrap(optionsOf(), io)).toBeUndefined();
     expect(io.pauses).toBe(2);
     expect(io.waits.map(({ fields }) => fields["error"])).toEqual([
       "cluster ID mismatch",
@@ -105,24 +105,24 @@ describe("a founder", () => {
       isEtcd: true,
     }));
     const io = new FakePeers([both, [both[0]!]]);
-    expect(await decideBeginning(optionsOf(), io)).toBeUndefined();
+    expect(await chooseBootstrap(optionsOf(), io)).toBeUndefined();
     expect(io.pauses).toBe(1);
   });
 
   test("is refused when the others know it as one that has lived, or was removed", async () => {
     const { clusterId } = founded.identity;
     const lived = new FakePeers([[answer("b", clusterId, known(["http://a:2379"])), answer("c", old)]]);
-    expect(await decideBeginning(optionsOf(), lived).catch(String)).toContain(
+    expect(await chooseBootstrap(optionsOf(), lived).catch(String)).toContain(
       "has already been bootstrapped",
     );
     const removed = new FakePeers([[answer("b", clusterId)]]);
-    expect(await decideBeginning(optionsOf(), removed).catch(String)).toContain("has been removed");
+    expect(await chooseBootstrap(optionsOf(), removed).catch(String)).toContain("has been removed");
   });
 
   test("is refused with what is wrong with its flags", async () => {
-    const options = optionsOf({ beginningProblem: "--initial-cluster: no" });
-    const refused = await decideBeginning(options, new FakePeers([[]])).catch((error: unknown) => error);
-    expect(refused).toBeInstanceOf(BadBeginning);
+    const options = optionsOf({ bootstrapProblem: "--initial-cluster: no" });
+    const refused = await chooseBootstrap(options, new FakePeers([[]])).catch((error: unknown) => error);
+    expect(refused).toBeInstanceOf(BootstrapError);
   });
 });
 
@@ -137,15 +137,15 @@ const others = ["b", "c"].map((name, at) => ({
 test("one that was added finds itself, whether by its name or its address", async () => {
   const options = optionsOf({ initialClusterState: "existing" });
   const added = { id: 9n, name: "", peerUrls: ["http://10.0.0.1:2380"], clientUrls: [], isLearner: false };
-  const plan = await decideBeginning(options, new FakePeers([[answer("b", old, [...others, added])]]));
+  const plan = await chooseBootstrap(options, new FakePeers([[answer("b", old, [...others, added])]]));
   expect(plan).toMatchObject({ clusterId: old, memberId: 9n, members: others });
   // A second member was added with a mistyped URL. The only problem with it is
   // that the list does not have it.
   const mistyped = { ...added, id: 10n, peerUrls: ["http://10.0.0.256:2380"] };
-  const beside = decideBeginning(options, new FakePeers([[answer("b", old, [...others, added, mistyped])]]));
+  const beside = chooseBootstrap(options, new FakePeers([[answer("b", old, [...others, added, mistyped])]]));
   expect(await beside.catch(String)).toContain("--initial-cluster has no member at http://10.0.0.256:2380");
   const stranger = { ...added, peerUrls: ["http://10.0.0.2:2380"] };
-  const refused = decideBeginning(options, new FakePeers([[answer("b", old, [...others, stranger])]]));
+  const refused = chooseBootstrap(options, new FakePeers([[answer("b", old, [...others, stranger])]]));
   expect(await refused.catch(String)).toContain("--initial-cluster has no member at http://10.0.0.2:2380");
 });
 
@@ -154,17 +154,17 @@ test("one that was added is found by whoever knows of it, unless one of them saw
   const added = { id: 9n, name: "", peerUrls: peerUrls("a"), clientUrls: [], isLearner: false };
   const late = answer("b", old, others);
   const fresh = answer("c", old, [...others, added]);
-  expect(await decideBeginning(options, new FakePeers([[late, fresh]]))).toMatchObject({ memberId: 9n });
+  expect(await chooseBootstrap(options, new FakePeers([[late, fresh]]))).toMatchObject({ memberId: 9n });
   const lived = answer("b", old, [...others, { ...added, clientUrls: ["http://a:2379"] }]);
   for (const answers of [
     [lived, fresh],
     [fresh, { ...lived, peerUrl: "http://b:2380" }],
   ]) {
-    const refused = decideBeginning(options, new FakePeers([answers]));
+    const refused = chooseBootstrap(options, new FakePeers([answers]));
     expect(await refused.catch(String)).toContain("has been started before");
   }
   const etcd = new FakePeers([[{ ...fresh, isEtcd: true }]]);
-  expect(await decideBeginning(options, etcd).catch(String)).toContain("cannot mix");
+  expect(await chooseBootstrap(options, etcd).catch(String)).toContain("cannot mix");
 });
 
 test("a member that joined once does not begin anew beside its database when its log lies elsewhere", async () => {
@@ -172,10 +172,10 @@ test("a member that joined once does not begin anew beside its database when its
   await writeJoinPlan(directory, systemDisk(), plan);
   const io = new FakePeers([[]]);
   // A start that was interrupted while joining has left only a plan.
-  expect(await decideBeginning(optionsOf(), io)).toBeUndefined();
+  expect(await chooseBootstrap(optionsOf(), io)).toBeUndefined();
   mkdirSync(join(directory, "state-1"));
   writeFileSync(join(directory, "state-1/state.db"), "");
-  expect(await decideBeginning(optionsOf(), io).catch(String)).toContain("start it with the --wal-dir");
+  expect(await chooseBootstrap(optionsOf(), io).catch(String)).toContain("start it with the --wal-dir");
 });
 
 test("one that wants to join asks everybody but itself, and somebody at least", async () => {
@@ -190,12 +190,12 @@ test("one that wants to join asks everybody but itself, and somebody at least", 
   const others = [{ url: "http://b:2379" }, { url: "http://a:12379" }, { url: "http://all:2379" }];
   for (const other of others) {
     const options = optionsOf({ joinEndpoints: [own, other] });
-    expect(await decideBeginning(options, io).catch(String)).toContain("permission denied");
+    expect(await chooseBootstrap(options, io).catch(String)).toContain("permission denied");
     expect(asked.splice(0)).toEqual([other.url]);
   }
   const alone = optionsOf({ joinEndpoints: [own] });
-  const refused = await decideBeginning(alone, io).catch((error: unknown) => error);
-  expect(refused).toBeInstanceOf(BadBeginning);
+  const refused = await chooseBootstrap(alone, io).catch((error: unknown) => error);
+  expect(refused).toBeInstanceOf(BootstrapError);
   expect(String(refused)).toContain("--join names nobody but this member itself");
   expect(asked).toEqual([]);
 });
@@ -218,10 +218,10 @@ test("one that wants to join asks nobody while its disk is full", async () => {
     return Promise.reject(refuse("permissionDenied"));
   };
   const options = optionsOf({ joinEndpoints: [{ url: "http://b:2379" }] });
-  const refused = decideBeginning(options, Object.assign(Object.create(io), { disk: full }));
+  const refused = chooseBootstrap(options, Object.assign(Object.create(io), { disk: full }));
   expect(await refused.catch(String)).toContain("has no room for a member");
   expect(asked).toEqual([]);
-  expect(await decideBeginning(options, io).catch(String)).toContain("permission denied");
+  expect(await chooseBootstrap(options, io).catch(String)).toContain("permission denied");
   expect(asked).toEqual(["http://b:2379"]);
   expect(readdirSync(directory)).toEqual([]);
 });

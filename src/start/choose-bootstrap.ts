@@ -9,14 +9,14 @@ import { foundCluster, type InitialMember } from "../member/membership/bootstrap
 import { hasMember, scratchName } from "../member/data-directory";
 import { type JoinPlan, readJoinPlan, removeJoinPlan } from "../member/membership/join-plan";
 import type { Disk } from "../ports";
-import { placesOf } from "./discovery";
+import { addressesOf } from "./discovery";
 import { cannotMix, joinCluster, type JoinIo, listMembers } from "./join";
 import { refuseOtherData, takeOverEtcd } from "./other-data";
 import { askPeers, type PeerAnswer } from "./peer-pages";
 import { messageOf } from "../base/errors";
 
 /** The settings that matter for the first start of a member. */
-export interface BeginningOptions {
+export interface BootstrapOptions {
   readonly name: string;
   readonly dataDirectory: string;
   readonly walDirectory: string | undefined;
@@ -29,7 +29,7 @@ export interface BeginningOptions {
   readonly joinAsLearner: boolean;
   readonly forceNewCluster?: boolean;
   /** The error message if the bootstrap flags are invalid. A member that already has data ignores this error. */
-  readonly beginningProblem?: string | undefined;
+  readonly bootstrapProblem?: string | undefined;
   /**
    * Where each setting came from, such as a flag or an environment variable. Keyed by flag name. Settings left at their
    * default are absent.
@@ -37,7 +37,7 @@ export interface BeginningOptions {
   readonly settingOrigins: Readonly<Record<string, string>>;
 }
 
-export interface BeginningIo extends JoinIo {
+export interface BootstrapIo extends JoinIo {
   readonly disk: Disk;
   /** Called whenever a long step of the start advances. */
   readonly progressed?: () => void;
@@ -50,7 +50,7 @@ export interface BeginningIo extends JoinIo {
 export { askPeers };
 
 /** Thrown for wrong flags of a first start. The exit code then says that the command line is wrong. */
-export class BadBeginning extends Error {}
+export class BootstrapError extends Error {}
 
 /**
  * How long to wait for an answer from the other initial members. They start at the same time, so it is normal
@@ -67,9 +67,9 @@ const checkTimeoutMs = 2_000;
  * Returns the plan with which this member joins a running cluster. Returns undefined if the member bootstraps a new
  * cluster, already has data, or resumes a saved plan. Rejects with an explanation if the flags are wrong.
  */
-export async function decideBeginning(
-  options: BeginningOptions,
-  io: BeginningIo,
+export async function chooseBootstrap(
+  options: BootstrapOptions,
+  io: BootstrapIo,
 ): Promise<JoinPlan | undefined> {
   const { dataDirectory, walDirectory, joinEndpoints } = options;
   const directories = {
@@ -87,8 +87,8 @@ export async function decideBeginning(
   // Check for existing data even if there is a saved join plan (`before`). The plan file is kept after a join, so this
   // may be an old member that was started with a wrong --wal-dir.
   refuseOtherData({ dataDirectory, walDirectory, etcdDefaultDirectory }, io.disk);
-  if (before === undefined && options.beginningProblem !== undefined)
-    throw new BadBeginning(options.beginningProblem);
+  if (before === undefined && options.bootstrapProblem !== undefined)
+    throw new BootstrapError(options.bootstrapProblem);
   if (before !== undefined) {
     if (joinEndpoints.length === 0 || (await stillWanted(before, options, io))) {
       io.report("goes on with a join that was cut short", { memberId: hexId(before.memberId) });
@@ -125,23 +125,23 @@ export async function decideBeginning(
  * are common, because all machines often get the same flags.
  */
 async function urlsOfOthers(
-  { joinEndpoints, listenClientEndpoints }: BeginningOptions,
-  io: BeginningIo,
+  { joinEndpoints, listenClientEndpoints }: BootstrapOptions,
+  io: BootstrapIo,
 ): Promise<string[]> {
   const listens = listenClientEndpoints.map(({ url }) =>
-    placesOf(url.replace(/\/\/(?:0\.0\.0\.0|\[::\]):/, "//localhost:"), io),
+    addressesOf(url.replace(/\/\/(?:0\.0\.0\.0|\[::\]):/, "//localhost:"), io),
   );
   const own = new Set((await Promise.all(listens)).flat());
   const others: string[] = [];
   for (const { url } of joinEndpoints) {
-    const [named, ...found] = await placesOf(url, io);
+    const [named, ...found] = await addressesOf(url, io);
     // One host name may resolve to several members, including this one. So a URL is left out only if all its
     // addresses belong to this member.
     const places = found.length > 0 ? found : [named!];
     if (!places.every((place) => own.has(place))) others.push(url);
   }
   if (others.length > 0) return others;
-  throw new BadBeginning(
+  throw new BootstrapError(
     `--join names nobody but this member itself, which listens at ${joinEndpoints.map(({ url }) => url).join(", ")}; name ` +
       "a member of the cluster, or take --join away to begin a new one",
   );
@@ -180,8 +180,8 @@ function requireSpace(directory: string, disk: Disk): void {
  */
 export async function warnOfOtherCluster(
   clusterId: ClusterId,
-  options: BeginningOptions,
-  io: BeginningIo,
+  options: BootstrapOptions,
+  io: BootstrapIo,
 ): Promise<void> {
   const others = options.initialCluster.filter(({ name }) => name !== options.name);
   const [joined, answers] = await Promise.all([
@@ -212,8 +212,8 @@ export async function warnOfOtherCluster(
 /** Whether the cluster still lists the member id in the saved join plan. Also true if no --join URL answers. */
 async function stillWanted(
   plan: JoinPlan,
-  { joinEndpoints }: BeginningOptions,
-  io: BeginningIo,
+  { joinEndpoints }: BootstrapOptions,
+  io: BootstrapIo,
 ): Promise<boolean> {
   for (const { url } of joinEndpoints) {
     try {
@@ -230,7 +230,7 @@ async function stillWanted(
  * For --initial-cluster-state=existing: an operator has already added this member to the running cluster.
  * --initial-cluster must match that cluster's member list.
  */
-async function joinAsAdded(options: BeginningOptions, io: BeginningIo): Promise<JoinPlan> {
+async function joinAsAdded(options: BootstrapOptions, io: BootstrapIo): Promise<JoinPlan> {
   const self = options.initialCluster.find(({ name }) => name === options.name)!;
   const others = options.initialCluster.filter((entry) => entry !== self).flatMap(({ peerUrls }) => peerUrls);
   if (others.length === 0) {
@@ -279,7 +279,7 @@ function planFrom(
   answer: PeerAnswer,
   answers: readonly PeerAnswer[],
   self: InitialMember,
-  { name, initialCluster, dataDirectory }: BeginningOptions,
+  { name, initialCluster, dataDirectory }: BootstrapOptions,
   isSame: SameUrls,
 ): JoinPlan {
   refuseDifferentMembers(initialCluster, answer, isSame);
@@ -335,11 +335,11 @@ type SameUrls = (some: readonly string[], others: readonly string[]) => boolean;
  */
 async function comparisonOf(
   members: readonly { readonly peerUrls: readonly string[] }[],
-  io: BeginningIo,
+  io: BootstrapIo,
 ): Promise<SameUrls> {
   const urls = members.flatMap(({ peerUrls }) => peerUrls);
   const places = new Map(
-    await Promise.all(urls.map(async (url) => [url, new Set(await placesOf(url, io))] as const)),
+    await Promise.all(urls.map(async (url) => [url, new Set(await addressesOf(url, io))] as const)),
   );
   const leadsToOneOf = (url: string, others: readonly string[]) =>
     others.some((other) => !places.get(url)!.isDisjointFrom(places.get(other)!));
@@ -353,7 +353,7 @@ async function comparisonOf(
  * If at least half of the initial members belong to another cluster, this function waits until that changes. The cause
  * may be wrong flags, or an old cluster that is being replaced machine by machine.
  */
-async function awaitFounders(options: BeginningOptions, io: BeginningIo): Promise<void> {
+async function awaitFounders(options: BootstrapOptions, io: BootstrapIo): Promise<void> {
   const { name, initialCluster, initialClusterToken, dataDirectory } = options;
   const others = initialCluster.filter((member) => member.name !== name);
   if (others.length === 0) return;

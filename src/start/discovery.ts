@@ -48,11 +48,11 @@ export async function discoverMembers(
   if (records.length === 0) {
     throw new Error(`--discovery-srv: error querying DNS SRV records for ${service}: ${problem}`);
   }
-  const own = new Set((await Promise.all(peerUrls.map((url) => placesOf(url, io)))).flat());
+  const own = new Set((await Promise.all(peerUrls.map((url) => addressesOf(url, io)))).flat());
   const found = await Promise.all(
     records.map(async ({ name: target, port }) => {
       const url = new URL(`${scheme}://${target.replace(/\.$/, "")}:${port}`);
-      const isOwn = (await placesOf(url.href, io)).some((place) => own.has(place));
+      const isOwn = (await addressesOf(url.href, io)).some((place) => own.has(place));
       return { url: `${url.protocol}//${url.hostname}:${port}`, isOwn };
     }),
   );
@@ -87,7 +87,7 @@ async function recordsOf(
  * Returns "host port" strings for the URL's host name and each of its IP addresses. Two URLs that share such a
  * string reach the same endpoint.
  */
-export async function placesOf(url: string, io: Pick<DiscoveryIo, "addresses">): Promise<string[]> {
+export async function addressesOf(url: string, io: Pick<DiscoveryIo, "addresses">): Promise<string[]> {
   const path = socketPathOf(url);
   if (path !== undefined) return [path];
   // The cluster may have recorded an invalid URL for a member, such as http://10.0.0.256:2380.

@@ -21,9 +21,9 @@ import { applyDeleteRange, applyTxn } from "./txn/apply-txn";
 import type { AuthTable } from "./auth/auth-table";
 import { refusalOfOperation } from "./auth/authorize";
 import type { ClusterTable } from "./cluster-table";
-import type { KeptResults } from "./idempotency/stored-results";
+import type { StoredResults } from "./idempotency/stored-results";
 import type { LeaseTable } from "./lease/lease-table";
-import { isMoving, moveIn } from "./migration";
+import { isMigrating, moveIn } from "./migration";
 import { SortedRuns } from "./mvcc/sorted-runs";
 import type { MvccStore } from "./mvcc/store";
 import type { Moments } from "./safeguards/moments";
@@ -44,7 +44,7 @@ export interface ApplyContext {
   readonly records: RecordTable;
   readonly moments: Moments;
   readonly rollbacks: Rollbacks;
-  readonly kept: KeptResults;
+  readonly kept: StoredResults;
   readonly times: TimeMarks;
   readonly slice: Slice;
   /** Whether a client waits on this member for the result of the command that is being applied. */
@@ -200,18 +200,18 @@ function forbiddenBy(cluster: ClusterTable, operation: Command["operation"]): Re
     case "put":
     case "putWithRollback":
     case "leaseGrant":
-      if (isMoving(cluster.settings)) return "movingIn";
+      if (isMigrating(cluster.settings)) return "movingIn";
       if (cluster.isRaised(AlarmType.CORRUPT)) return "corrupt";
       return cluster.isRaised(AlarmType.NOSPACE) ? "noSpace" : undefined;
     case "txn":
-      if (isMoving(cluster.settings)) return "movingIn";
+      if (isMigrating(cluster.settings)) return "movingIn";
       if (cluster.isRaised(AlarmType.CORRUPT)) return "corrupt";
       return cluster.isRaised(AlarmType.NOSPACE) && puts(operation.value) ? "noSpace" : undefined;
     case "deleteRange":
     case "compaction":
     case "endRollback":
     case "leaseRevoke":
-      if (isMoving(cluster.settings)) return "movingIn";
+      if (isMigrating(cluster.settings)) return "movingIn";
       return cluster.isRaised(AlarmType.CORRUPT) ? "corrupt" : undefined;
     case "moveIn":
       return cluster.isRaised(AlarmType.CORRUPT) ? "corrupt" : undefined;

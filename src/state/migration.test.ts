@@ -66,7 +66,7 @@ test("the last step may come twice; others, and those of another source, are ref
     expect(send(state, empty, wrong)).toBe("moveOutOfStep");
   send(state, empty);
   send(state, encoded({ fromRevision: 4n, revision: 4n, isLast: true }));
-  expect([send(state, empty, { step: 1n }), state.isMoving]).toEqual(["moveOutOfStep", false]);
+  expect([send(state, empty, { step: 1n }), state.isMigrating]).toEqual(["moveOutOfStep", false]);
 });
 
 test("readers see nothing of a batch until all of it is there", () => {
@@ -104,7 +104,7 @@ test("an altered batch is refused, or leaves a store that opens again", () => {
     const state = open();
     const outcome = send(state, whole.with(at, byte));
     outcomes.add(outcome);
-    if (outcome !== "taken") expect([state.revision, state.isMoving]).toEqual([1, false]);
+    if (outcome !== "taken") expect([state.revision, state.isMigrating]).toEqual([1, false]);
     while (!state.compactionStep(100).done);
     expect(hashOf(state)).toEqual(hashOf(restarted(state)));
     state.database.close(true);

@@ -17,7 +17,7 @@ import type { ApplyResult } from "./results";
 import type { SettingsTable } from "./database/settings-table";
 import { type Slice, spend, type Steps } from "./slices";
 
-interface MoveContext {
+interface MigrationContext {
   readonly store: MvccStore;
   readonly cluster: ClusterTable;
   readonly auth: AuthTable;
@@ -38,26 +38,26 @@ const partSetting = (part: number) => `move part ${part}`;
 const batchBytesMax = 256 * 1024 ** 2;
 const revisionMax = 2n ** 52n;
 
-export function isMoving(settings: SettingsTable): boolean {
+export function isMigrating(settings: SettingsTable): boolean {
   return settings.get(sourceSetting) !== undefined;
 }
 
 /** Reads the progress of a migration from the settings. `source` is 0 when none is running. */
-export function moveOf(settings: SettingsTable) {
+export function migrationOf(settings: SettingsTable) {
   const [step = 0, checksum = 0, parts = 0, bytes = 0] =
     settings.get(stepsSetting)?.split(" ").map(Number) ?? [];
   const source: ClusterId = BigInt(settings.get(sourceSetting) ?? 0);
   return { source, step, checksum, parts, bytes };
 }
 
-export function* moveIn(context: MoveContext, request: MoveInRequest): Steps<ApplyResult> {
+export function* moveIn(context: MigrationContext, request: MoveInRequest): Steps<ApplyResult> {
   const {
     store,
     cluster: { settings },
   } = context;
   const { data, part, hasMore } = request;
   const refused = (name: RefusalName): ApplyResult => ({ kind: "refused", name, revision: store.revision });
-  const move = moveOf(settings);
+  const move = migrationOf(settings);
   const checksum = Bun.hash.crc32(data, Bun.hash.crc32(`${request.source} ${part}`));
   const step = Number(request.step) + 1;
   if (step === move.step && checksum === move.checksum)
@@ -124,7 +124,7 @@ function* isValid(batch: MoveBatch, slice: Slice): Steps<boolean> {
   return lastMain <= revision;
 }
 
-function* take({ store, auth, cluster, slice }: MoveContext, batch: MoveBatch): Steps<void> {
+function* take({ store, auth, cluster, slice }: MigrationContext, batch: MoveBatch): Steps<void> {
   const { leases } = store;
   for (const { id, ttlSeconds } of batch.leases) {
     const lease = leases.get(id);

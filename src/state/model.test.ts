@@ -243,7 +243,7 @@ class Twins {
 
   /** Repeats the writes of a failed commit in steps. Reads work meanwhile, writes wait. */
   restore(): void {
-    while (!this.state.writeAgain());
+    while (!this.state.redoWrites());
   }
 
   #step(command: Command) {

@@ -36,7 +36,7 @@ import type { Moments } from "./safeguards/moments";
 import type { KeyIndex } from "./mvcc/key-index";
 import type { Rollbacks } from "./safeguards/rollbacks";
 import type { Writer } from "./history/writers";
-import { isMoving, moveOf } from "./migration";
+import { isMigrating, migrationOf } from "./migration";
 import { bumpsOf, bumpsSetting } from "./mvcc/bumps";
 import { HashRun, type SlicedHash } from "./mvcc/hash-kv";
 import { keyRange } from "./mvcc/key-range";
@@ -44,7 +44,7 @@ import { type ListingQuery, ListingRun, type SlicedListing } from "./mvcc/listin
 import { type RangeAnswer, RangeRun, readRevision, type SlicedRange } from "./mvcc/range";
 import type { SweepStep } from "./mvcc/sweep";
 import { type KeyVersions, versionsOf } from "./mvcc/versions";
-import { Journal, type JudgeCommitError } from "./database/position";
+import { Journal, type IsDiskFullError } from "./database/position";
 import type { RecordTable } from "./database/record-table";
 import type { Applied, ApplyResult } from "./results";
 import { txnLimits } from "./txn/response-limits";
@@ -73,7 +73,7 @@ interface StateSizes {
 /** Knows whether the disk has space for commits. */
 interface CommitGuard {
   /** Whether the error of a commit means that the disk has no space now. */
-  readonly isRefusal: JudgeCommitError;
+  readonly isRefusal: IsDiskFullError;
   /** Whether a commit that found no disk space may be tried again. */
   mayTry(): boolean;
   /** Called after each successful SQLite commit that wrote data. */
@@ -274,13 +274,13 @@ export class StateMachine {
    * Commits the open SQLite transaction, which saves the data and the applied index atomically.
    *
    * If the disk is full, the changes stay uncommitted: {@link commitRefused} becomes true and `flushedIndex` does not
-   * advance. Reads still work. Further entries can be applied once {@link writeAgain} has returned true.
+   * advance. Reads still work. Further entries can be applied once {@link redoWrites} has returned true.
    */
   flush(): void {
     assert(this.#pending === undefined, "no commit may fall inside an entry");
     const { journal } = this.#now;
     const guard = this.#guard;
-    if (this.writesAgain || (journal.refused && !guard.mayTry())) return;
+    if (this.isRedoingWrites || (journal.refused && !guard.mayTry())) return;
     this.#now.writers.save();
     this.#now.moments.save();
     if (this.featureLevel >= hardeningLevel) journal.raiseFormat(hardeningFormat);
@@ -288,8 +288,8 @@ export class StateMachine {
     if (this.#aroundCommit === undefined) journal.commit(guard.isRefusal);
     else this.#aroundCommit(() => journal.commit(guard.isRefusal));
     // If the disk was full, SQLite has rolled the transaction back. Start to redo the lost writes now. One call of
-    // `writeAgain` usually redoes them all.
-    if (journal.refused) this.writeAgain();
+    // `redoWrites` usually redoes them all.
+    if (journal.refused) this.redoWrites();
     else guard.committed();
   }
 
@@ -297,15 +297,15 @@ export class StateMachine {
    * True while the writes of a failed SQLite commit are being redone. Applying entries and physical compaction must
    * pause meanwhile.
    */
-  get writesAgain(): boolean {
+  get isRedoingWrites(): boolean {
     return this.#now.journal.lost !== undefined;
   }
   /**
    * Redoes the next slice of the writes that a failed SQLite commit lost. Returns true when all are redone. Reads can
    * run between calls.
    */
-  writeAgain(): boolean {
-    return this.#now.journal.writeAgain(this.#sliceKeys);
+  redoWrites(): boolean {
+    return this.#now.journal.redoWrites(this.#sliceKeys);
   }
 
   /** Sets the guard that decides whether a failed commit is repeated later. */
@@ -333,7 +333,7 @@ export class StateMachine {
    * second, even if nothing was applied.
    */
   holdTransactions(on: boolean): void {
-    this.#now.journal.readsAlone = on;
+    this.#now.journal.endsTransactionAfterRead = on;
   }
   /** True if `flush` has changes to commit or a read transaction to end. */
   get flushable(): boolean {
@@ -473,7 +473,8 @@ export class StateMachine {
 
   /** Runs one step of physical compaction. It visits about `rowsMax` stored key versions, at about 5 µs each. */
   compactionStep(rowsMax: number): SweepStep {
-    if (this.#pending !== undefined || this.writesAgain) return { done: false, waiting: true, removed: 0 };
+    if (this.#pending !== undefined || this.isRedoingWrites)
+      return { done: false, waiting: true, removed: 0 };
     const { sweep, moments, writers } = this.#now;
     // Compaction keeps copies of the key versions that named moments need (`state/safeguards/moments.ts`). First delete the copies
     // for moments that no longer exist, to free space for new copies.
@@ -487,7 +488,7 @@ export class StateMachine {
 
   /** Releases up to `pagesMax` free SQLite pages to the file system. Returns true if no free pages remain. */
   vacuumStep(pagesMax: number): boolean {
-    if (this.#pending !== undefined || this.writesAgain) return false;
+    if (this.#pending !== undefined || this.isRedoingWrites) return false;
     this.#now.journal.write(0);
     this.#now.database.run(`PRAGMA incremental_vacuum(${Math.max(1, Math.floor(pagesMax))})`);
     return this.#now.pragma("freelist_count") === 0;
@@ -572,11 +573,11 @@ export class StateMachine {
     return this.#now.cluster.isRaised(alarm);
   }
   /** True while a migration is importing another cluster's history; see `state/migration.ts`. */
-  get isMoving(): boolean {
-    return isMoving(this.#now.cluster.settings);
+  get isMigrating(): boolean {
+    return isMigrating(this.#now.cluster.settings);
   }
   get move(): { readonly source: bigint; readonly step: number } {
-    return moveOf(this.#now.cluster.settings);
+    return migrationOf(this.#now.cluster.settings);
   }
   /** Users, roles and permissions. Do not cache the result: a snapshot may replace the state. */
   get auth(): AuthTable {
@@ -604,7 +605,7 @@ export class StateMachine {
     const { cluster, auth, records } = this.#now;
     // A restore resets the stored feature level, so the data may use features above that level. In that case, return
     // the level that the data needs. This locks out older releases, which would ignore users or named records.
-    if (this.isMoving || cluster.settings.get(bumpsSetting) !== undefined || records.version > 0)
+    if (this.isMigrating || cluster.settings.get(bumpsSetting) !== undefined || records.version > 0)
       return Math.max(cluster.featureLevel, recordsLevel);
     return auth.isEmpty ? cluster.featureLevel : Math.max(cluster.featureLevel, usersLevel);
   }

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { SmallDisk } from "../../test/faults/disks";
-import { hasCommitRoom } from "./commit-space";
+import { hasCommitSpace } from "./commit-space";
 import { openStateDatabase } from "./sqlite";
 
 const root = mkdtempSync(join(tmpdir(), "keelson-commit-room-"));
@@ -16,10 +16,10 @@ test("rows that wait have room once the disk holds all of them, also a small one
     const database = openStateDatabase(path);
     const wal = () => statSync(`${path}-wal`);
     disk.fill(8 * 1024 ** 2);
-    expect(hasCommitRoom(path, 4 * 1024 ** 2)).toBe(false);
+    expect(hasCommitSpace(path, 4 * 1024 ** 2)).toBe(false);
     const { size, blocks } = wal();
     disk.free();
-    expect(hasCommitRoom(path, 4 * 1024 ** 2)).toBe(true);
+    expect(hasCommitSpace(path, 4 * 1024 ** 2)).toBe(true);
     expect(wal().size).toBe(size);
     expect(wal().blocks).toBeGreaterThan(blocks + (8 * 1024 ** 2) / 512);
     database.run("INSERT INTO settings VALUES ('a', 'b', 1)");

@@ -49,7 +49,7 @@ function reserveBehind(path: string, size: number, bytes: number): number {
 }
 
 /** Tries to reserve disk space for committing `waitingBytes` of rows. Returns whether the commit should fit now. */
-export function hasCommitRoom(path: string, waitingBytes: number): boolean {
+export function hasCommitSpace(path: string, waitingBytes: number): boolean {
   try {
     const bytes = 2 * waitingBytes + spareBytes;
     const { size, blocks } = statSync(`${path}-wal`);

@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
-import { ConnectionRoom, openFilesMax, type RoomPort } from "./connection-limit";
+import { ConnectionLimit, openFilesMax, type LimitedPort } from "./connection-limit";
 
 /** A port whose number of connections the test sets. */
-function portOf(reserved: number): RoomPort & { connections: number; idle: number; looks: number } {
+function portOf(reserved: number): LimitedPort & { connections: number; idle: number; looks: number } {
   return {
     connections: 0,
     reserved,
@@ -18,14 +18,14 @@ function portOf(reserved: number): RoomPort & { connections: number; idle: numbe
 }
 
 /** Opens connections until there is no room left. Returns how many were opened. */
-function fill(room: ConnectionRoom, port: { connections: number } & RoomPort): number {
+function fill(room: ConnectionLimit, port: { connections: number } & LimitedPort): number {
   const before = port.connections;
   while (room.enter(port)) port.connections++;
   return port.connections - before;
 }
 
 test("clients leave 150 descriptors to the member, and other ports get their share of these", () => {
-  const room = new ConnectionRoom(1_024);
+  const room = new ConnectionLimit(1_024);
   const [clients, peers, metrics] = [portOf(0), portOf(64), portOf(32)];
   for (const port of [clients, peers, metrics]) room.open(port);
   expect(fill(room, clients)).toBe(874);
@@ -39,14 +39,14 @@ test("clients leave 150 descriptors to the member, and other ports get their sha
 });
 
 test("of a limit as low as the reserve, clients get half", () => {
-  const room = new ConnectionRoom(128);
+  const room = new ConnectionLimit(128);
   const [clients, metrics] = [portOf(0), portOf(32)];
   expect(fill(room, clients)).toBe(64);
   expect(fill(room, metrics)).toBe(14);
 });
 
 test("when all places are taken, idle connections of any port give way, one for one", () => {
-  const room = new ConnectionRoom(300);
+  const room = new ConnectionLimit(300);
   const [clients, others] = [portOf(0), portOf(0)];
   for (const port of [clients, others]) room.open(port);
   others.idle = 3;

@@ -13,7 +13,7 @@ const idleMs = 60_000;
 const searchPauseMs = 1_000;
 
 /** A listening port. All ports share one connection limit. */
-export interface RoomPort {
+export interface LimitedPort {
   /** How many connections are open. */
   readonly connections: number;
   /** How many connections this port may have even when the shared limit is reached. */
@@ -23,10 +23,10 @@ export interface RoomPort {
 }
 
 /** Shares the limit of connections among all ports. */
-export class ConnectionRoom {
+export class ConnectionLimit {
   readonly connectionsMax: number;
   readonly #reservedShare: number;
-  readonly #ports = new Set<RoomPort>();
+  readonly #ports = new Set<LimitedPort>();
   #taken = 0;
   #nextSearchMs = 0;
 
@@ -37,11 +37,11 @@ export class ConnectionRoom {
     this.connectionsMax = openFilesMax - reserved;
   }
 
-  open(port: RoomPort): void {
+  open(port: LimitedPort): void {
     this.#ports.add(port);
   }
 
-  close(port: RoomPort): void {
+  close(port: LimitedPort): void {
     this.#ports.delete(port);
   }
 
@@ -49,7 +49,7 @@ export class ConnectionRoom {
    * Admits a new connection on `port`. At the limit, tries to close an idle connection to make room. Returns false if
    * the new connection must be refused. The caller must call `leave` when an admitted connection closes.
    */
-  enter(port: RoomPort): boolean {
+  enter(port: LimitedPort): boolean {
     const free = this.#taken < this.connectionsMax || port.connections < port.reserved * this.#reservedShare;
     if (!free && !this.#closeOneIdle()) return false;
     this.#taken++;
@@ -76,9 +76,9 @@ export function openFilesMax(): number {
   return typeof soft === "number" ? soft : Infinity;
 }
 
-let room: ConnectionRoom | undefined;
+let room: ConnectionLimit | undefined;
 
-/** The process-wide `ConnectionRoom`. All ports use it, because they share the limit of file descriptors. */
-export function processRoom(): ConnectionRoom {
-  return (room ??= new ConnectionRoom(openFilesMax()));
+/** The process-wide `ConnectionLimit`. All ports use it, because they share the limit of file descriptors. */
+export function processConnectionLimit(): ConnectionLimit {
+  return (room ??= new ConnectionLimit(openFilesMax()));
 }

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { create } from "@bufbuild/protobuf";
 import fc from "fast-check";
 import { RangeResponseSchema } from "../proto/gen/etcd/rpc_pb";
-import { ConnectionRoom } from "./connection-limit";
+import { ConnectionLimit } from "./connection-limit";
 import { GrpcServer } from "./grpc/server";
 import { grpcHeaders, message, raw, session, tcp } from "./grpc/test-support";
 import type { Listener } from "./listener";
@@ -116,7 +116,7 @@ describe("one port", () => {
     const asked: number[] = [];
     const listener = await listen({
       urls: ["http://127.0.0.1:0"],
-      room: new ConnectionRoom(4),
+      room: new ConnectionLimit(4),
       grpc,
       http: {
         emit: (_event, socket) => socket.write("HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n"),

@@ -11,7 +11,7 @@ import { assert } from "../base/assert";
 import { isSecure } from "../client/connect";
 import { OncePerMinute } from "../base/log";
 import { bind } from "./bind";
-import { type ConnectionRoom, processRoom, type RoomPort } from "./connection-limit";
+import { type ConnectionLimit, processConnectionLimit, type LimitedPort } from "./connection-limit";
 import { notTls, type Rejections, tlsToPlain } from "./tls/rejections";
 
 /** A server that can close idle connections to make room for new ones. */
@@ -67,8 +67,8 @@ interface PortOptions extends SecurityOptions {
   readonly connectionsMax?: number;
   /** How many connections this port may have even when the process-wide limit is reached. Default 0. */
   readonly reserved?: number;
-  /** Counts the connections of all ports together. Default: `processRoom`, which the whole process shares. */
-  readonly room?: ConnectionRoom;
+  /** Counts the connections of all ports together. Default: `processConnectionLimit`, which the whole process shares. */
+  readonly room?: ConnectionLimit;
   /** Called for each connection that is closed because a limit of connections is reached. */
   readonly onLimit?: (socket: Socket) => void;
   readonly log?: (message: string, fields: Readonly<Record<string, unknown>>) => void;
@@ -156,10 +156,10 @@ export async function listen(options: PortOptions & Handlers): Promise<Listener>
   return (await bindPorts(options)).open(options);
 }
 
-class ClientPorts implements BoundPorts, Listener, RoomPort {
+class ClientPorts implements BoundPorts, Listener, LimitedPort {
   readonly urls: string[] = [];
   readonly reserved: number;
-  readonly #room: ConnectionRoom;
+  readonly #room: ConnectionLimit;
   readonly #options: PortOptions;
   readonly #servers: Server[] = [];
   readonly #tls: { accept(socket: Socket): void } | undefined;
@@ -178,7 +178,7 @@ class ClientPorts implements BoundPorts, Listener, RoomPort {
   constructor(options: PortOptions) {
     this.#options = options;
     this.reserved = options.reserved ?? 0;
-    this.#room = options.room ?? processRoom();
+    this.#room = options.room ?? processConnectionLimit();
     this.#room.open(this);
     this.#tls = options.tls?.((socket) => this.#awaitFirstBytes(socket));
   }

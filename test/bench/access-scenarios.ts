@@ -5,7 +5,7 @@ import { startProbe } from "../../src/command/bench/probe";
 import { methodPaths } from "../../src/command/bench/requests";
 import { Permission_Type as Type } from "../../src/proto/gen/etcd/auth_pb";
 import { Auth, KV, PutRequestSchema } from "../../src/proto/gen/etcd/rpc_pb";
-import { TestAuthority } from "../../src/transport/tls/test-support";
+import { TestCa } from "../../src/transport/tls/test-support";
 import { guessPasswords, halfHandshakes, idleConnections } from "../faults/strangers";
 import { frame, GrpcClient } from "../tools/grpc-client";
 import { ensureH2load } from "../tools/install";
@@ -23,7 +23,7 @@ const requests = {
 };
 
 /** Both sides get the same certificate, with a key of ECDSA P-256. */
-let certificate: ReturnType<TestAuthority["issue"]> | undefined;
+let certificate: ReturnType<TestCa["issue"]> | undefined;
 
 /** A server with a second port, for TLS. The checks use the plain one. */
 class Subject {
@@ -43,7 +43,7 @@ class Subject {
     bench: Bench,
     work: (subject: Subject) => Promise<Outcome["measures"]>,
   ): Promise<Outcome> {
-    certificate ??= new TestAuthority(scratchDir("bench")).issue("server");
+    certificate ??= new TestCa(scratchDir("bench")).issue("server");
     const [port = 0, tlsPort = 0] = await freePorts(2);
     const flags = [
       `--listen-client-urls=http://127.0.0.1:${port},https://127.0.0.1:${tlsPort}`,

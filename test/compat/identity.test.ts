@@ -16,7 +16,7 @@ import { Permission_Type as Type } from "../../src/proto/gen/etcd/auth_pb";
 import { Lock } from "../../src/proto/gen/etcd/lock_pb";
 import { Auth, KV, Lease, Maintenance, Watch } from "../../src/proto/gen/etcd/rpc_pb";
 import { operations } from "../../src/rest/operations/all";
-import { TestAuthority } from "../../src/transport/tls/test-support";
+import { TestCa } from "../../src/transport/tls/test-support";
 import { signedIn } from "../console/signing-in";
 import { Etcdctl } from "../tools/etcdctl";
 import { frame, GrpcClient, methodPath } from "../tools/grpc-client";
@@ -300,7 +300,7 @@ describe("with several users", () => {
 });
 
 test("without users, a client certificate names its holder in the history, the activity and the audit log", async () => {
-  const authority = new TestAuthority(scratchDir("identity"));
+  const authority = new TestCa(scratchDir("identity"));
   const { certFile, keyFile } = authority.issue("server");
   const [port] = await freePorts(1);
   const url = `https://127.0.0.1:${port}`;

@@ -7,7 +7,7 @@ import { frame, refusal, statusOfReply } from "../tools/grpc-client";
 
 import { type Probe, base64, utf8 } from "./probe-context";
 
-export const doorProbes: readonly Probe[] = [
+export const apiProbes: readonly Probe[] = [
   {
     number: 36,
     title: "the member list has no revision",

@@ -4,7 +4,7 @@
  * the auth store.
  */
 import type { Probe } from "./probe-context";
-import { doorProbes } from "./probes-apis";
+import { apiProbes } from "./probes-apis";
 import { kvProbes } from "./probes-kv";
 import { watchProbes } from "./probes-watch";
 
@@ -12,4 +12,4 @@ export { Context } from "./probe-context";
 export { survivalProbes } from "./probes-apis";
 
 /** All probes, in the order in which one server can take them. */
-export const probes: readonly Probe[] = [...kvProbes, ...watchProbes, ...doorProbes];
+export const probes: readonly Probe[] = [...kvProbes, ...watchProbes, ...apiProbes];

@@ -6,7 +6,7 @@ import { connect, type ConnectionOptions } from "node:tls";
 import { readClientTls } from "../../src/client/tls";
 import { refusals } from "../../src/base/errors";
 import { Auth, KV } from "../../src/proto/gen/etcd/rpc_pb";
-import { type PairFiles, revocationList, TestAuthority } from "../../src/transport/tls/test-support";
+import { type PairFiles, revocationList, TestCa } from "../../src/transport/tls/test-support";
 import { Cluster, type ClusterMember } from "../tools/cluster";
 import { GrpcClient } from "../tools/grpc-client";
 import { scratchDir } from "../tools/server";
@@ -15,7 +15,7 @@ import { enableUsers, loggedIn } from "../tools/users";
 
 setDefaultTimeout(120_000);
 
-const authority = new TestAuthority(scratchDir("security-flags"));
+const authority = new TestCa(scratchDir("security-flags"));
 const { caFile } = authority;
 const serving = authority.issue("serving", { uses: ["server"] });
 const good = authority.issue("good", { hosts: ["127.0.0.1", "good.test"] });

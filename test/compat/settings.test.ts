@@ -37,7 +37,7 @@ async function etcdTakes(argv: readonly string[]): Promise<boolean> {
 
 function keelsonTakes(argv: readonly string[]): boolean {
   const command = parseCommandLine(argv, {});
-  return command.kind === "server" && command.options.beginningProblem === undefined;
+  return command.kind === "server" && command.options.bootstrapProblem === undefined;
 }
 
 /** Answers those that only one of both takes. */

@@ -1,7 +1,7 @@
 /** A store goes from three members with certificates to a real etcd and back, by `etcdctl snapshot save`. */
 import { afterAll, expect, test } from "bun:test";
 import { join } from "node:path";
-import { TestAuthority } from "../../src/transport/tls/test-support";
+import { TestCa } from "../../src/transport/tls/test-support";
 import { Cluster } from "../tools/cluster";
 import { ensureEtcd } from "../tools/etcd";
 import { Etcdctl } from "../tools/etcdctl";
@@ -10,7 +10,7 @@ import { RestoreClient } from "../tools/restores";
 import { freePorts, keelsonCommand, scratchDir, type ServerKind } from "../tools/server";
 
 const folder = scratchDir("both-ways");
-const authority = new TestAuthority(folder);
+const authority = new TestCa(folder);
 const [own, client] = [authority.issue("member"), authority.issue("root")];
 const clusters: Cluster[] = [];
 afterAll(() => Promise.all(clusters.map((cluster) => cluster.kill())));

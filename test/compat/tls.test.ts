@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { create } from "@bufbuild/protobuf";
 import { callMember } from "../../src/client/grpc-call";
 import { KV, PutRequestSchema, RangeRequestSchema } from "../../src/proto/gen/etcd/rpc_pb";
-import { TestAuthority } from "../../src/transport/tls/test-support";
+import { TestCa } from "../../src/transport/tls/test-support";
 import { Cluster, type ClusterMember } from "../tools/cluster";
 import { scratchDir } from "../tools/server";
 
@@ -24,7 +24,7 @@ class Volume {
 
   constructor(
     readonly name: string,
-    issuer: TestAuthority,
+    issuer: TestCa,
   ) {
     this.#path = join(directory, name);
     mkdirSync(this.#path);
@@ -36,7 +36,7 @@ class Volume {
     return { caFile: file("ca.crt"), certFile: file("tls.crt"), keyFile: file("tls.key") };
   }
 
-  fill(issuer: TestAuthority, trusted: readonly TestAuthority[]): void {
+  fill(issuer: TestCa, trusted: readonly TestCa[]): void {
     const version = join(this.#path, String(++this.#versions));
     mkdirSync(version);
     const { certFile, keyFile } = issuer.issue(`${this.name}-${this.#versions}`);
@@ -119,8 +119,8 @@ class SecureLoad {
 }
 
 test("three members with mutual TLS renew all certificates and the authority under load", async () => {
-  const old = new TestAuthority(directory, "old");
-  const fresh = new TestAuthority(directory, "fresh");
+  const old = new TestCa(directory, "old");
+  const fresh = new TestCa(directory, "fresh");
   const volumes = ["m1", "m2", "m3"].map((name) => new Volume(name, old));
   const client = new Volume("client", old);
   cluster = await newMembers(3, { advertisePeerUrl: (_, url) => secure(url) });
@@ -165,7 +165,7 @@ test("three members with mutual TLS renew all certificates and the authority und
 }, 90_000);
 
 test("a plain cluster moves to TLS member by member", async () => {
-  const authority = new TestAuthority(directory, "first");
+  const authority = new TestCa(directory, "first");
   const volumes = ["a", "b", "c"].map((name) => new Volume(name, authority));
   cluster = await newMembers(3);
   await Promise.all(cluster.members.map((member) => member.launch()));
@@ -206,7 +206,7 @@ test("a plain cluster moves to TLS member by member", async () => {
 }, 90_000);
 
 test("a member joins by itself over TLS", async () => {
-  const authority = new TestAuthority(directory, "joined");
+  const authority = new TestCa(directory, "joined");
   const volumes = ["founder", "joiner"].map((name) => new Volume(name, authority));
   cluster = await newMembers(2, { advertisePeerUrl: (_, url) => secure(url) });
   const [founder, joiner] = cluster.members;

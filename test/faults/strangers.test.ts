@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { refusals } from "../../src/base/errors";
 import { Permission_Type as Type } from "../../src/proto/gen/etcd/auth_pb";
 import { Auth, KV } from "../../src/proto/gen/etcd/rpc_pb";
-import { TestAuthority } from "../../src/transport/tls/test-support";
+import { TestCa } from "../../src/transport/tls/test-support";
 import { Cluster, type ClusterMember } from "../tools/cluster";
 import { GrpcClient } from "../tools/grpc-client";
 import { ensureDebianProgram } from "../tools/install";
@@ -35,7 +35,7 @@ async function put(): Promise<void> {
 }
 
 beforeAll(async () => {
-  const { certFile, keyFile } = new TestAuthority(scratchDir("strangers")).issue("server");
+  const { certFile, keyFile } = new TestCa(scratchDir("strangers")).issue("server");
   cluster.founders = [await cluster.newMember(), await cluster.newMember(), await cluster.newMember()];
   for (const member of cluster.members) {
     const urls = `${member.clientUrl},https://127.0.0.1:${member.clientPort}`;

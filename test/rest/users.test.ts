@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { refusals } from "../../src/base/errors";
 import { Permission_Type as Type } from "../../src/proto/gen/etcd/auth_pb";
 import { Auth, KV, Watch } from "../../src/proto/gen/etcd/rpc_pb";
-import { TestAuthority } from "../../src/transport/tls/test-support";
+import { TestCa } from "../../src/transport/tls/test-support";
 import { GrpcClient } from "../tools/grpc-client";
 import { Etcdctl } from "../tools/etcdctl";
 import { freePorts, keelsonCommand, scratchDir } from "../tools/server";
@@ -217,7 +217,7 @@ test("[E17] a token of one member is good on all others at once, and so is each 
 }, 60_000);
 
 test("[E17] the name in a client certificate is a user, over gRPC, unless another one logs in", async () => {
-  const authority = new TestAuthority(scratchDir("users"));
+  const authority = new TestCa(scratchDir("users"));
   const { certFile, keyFile } = authority.issue("server");
   const [port] = await freePorts(1);
   const url = `https://127.0.0.1:${port}`;

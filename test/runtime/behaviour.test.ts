@@ -10,7 +10,7 @@ import { connect as connectTls, createServer as createTlsServer } from "node:tls
 import type { SentCertificate } from "../../src/client/x509/handshake";
 import { backgroundNames, servingName } from "../../src/storage/background-threads";
 import { paceBody } from "../../src/transport/http/paced-reading";
-import { TestAuthority } from "../../src/transport/tls/test-support";
+import { TestCa } from "../../src/transport/tls/test-support";
 import { scratchDir } from "../tools/server";
 import { until } from "../tools/until";
 
@@ -72,11 +72,11 @@ test("a request body that nobody reads pauses its socket", async () => {
 
 test("an unverified chain is reported as it was sent", async () => {
   const directory = scratchDir("runtime");
-  const issuer = new TestAuthority(directory);
+  const issuer = new TestCa(directory);
   const { certFile, keyFile } = issuer.issue("server");
   const sent = [
     readFileSync(certFile, "utf8"),
-    new TestAuthority(directory, "other").certificate,
+    new TestCa(directory, "other").certificate,
     issuer.certificate,
   ];
   const server = createTlsServer({ cert: sent.join(""), key: readFileSync(keyFile) }, (socket) =>

@@ -54,8 +54,8 @@ export class SimulatedDatabases {
     this.#rng = rng;
   }
 
-  /** Implements `hasCommitRoom` of the member's ports. */
-  hasCommitRoom(): boolean {
+  /** Implements `hasCommitSpace` of the member's ports. */
+  hasCommitSpace(): boolean {
     this.#promised = !this.full;
     return this.#promised;
   }

@@ -211,7 +211,7 @@ export class SimulatedHost {
         },
       },
       openDatabase: (path) => this.databases.openDatabase(path),
-      hasCommitRoom: () => this.databases.hasCommitRoom(),
+      hasCommitSpace: () => this.databases.hasCommitSpace(),
       startDatabaseJobs: (path, state) =>
         this.databases.startDatabaseJobs(path, state, {
           pause: () => new Promise((resolve) => memberClock.after(1 + this.#rng.below(20), resolve)),

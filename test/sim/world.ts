@@ -105,7 +105,7 @@ export class World {
       disk: this.#diskThatHolds(),
       peers: this.#surroundings.peers?.() ?? noPeers,
       openDatabase: (path) => this.#databases.openDatabase(path),
-      hasCommitRoom: () => this.#databases.hasCommitRoom(),
+      hasCommitSpace: () => this.#databases.hasCommitSpace(),
       startDatabaseJobs: (path, state) =>
         this.#databases.startDatabaseJobs(path, state, {
           holding: () => this.#applyHeld,

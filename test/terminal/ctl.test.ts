@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { join } from "node:path";
 import { GrpcClient } from "../../src/client/grpc-client";
-import { TestAuthority } from "../../src/transport/tls/test-support";
+import { TestCa } from "../../src/transport/tls/test-support";
 import { startCluster } from "../tools/cluster";
 import { freePorts, scratchDir, type Server, startEtcd, startKeelson } from "../tools/server";
 import { programFolder, shell, waitingFunctions } from "./programs";
@@ -116,8 +116,8 @@ describe.each(["keelson", "etcd"])("on %s", (kind) => {
 
 test("each failure is one line with endpoint and cause", async () => {
   const [port = 0, secure, closed] = await freePorts(3);
-  const authority = new TestAuthority(scratchDir("tls"));
-  const strangers = new TestAuthority(scratchDir("tls"));
+  const authority = new TestCa(scratchDir("tls"));
+  const strangers = new TestCa(scratchDir("tls"));
   const own = authority.issue("server", { hosts: ["127.0.0.1"] });
   const pair = ({ certFile, keyFile } = own) => `--cert ${certFile} --key ${keyFile}`;
   const stranger = strangers.issue("stranger");

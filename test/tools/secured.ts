@@ -1,12 +1,12 @@
 /** A reference etcd and a Keelson with the same certificates and users. */
-import { TestAuthority } from "../../src/transport/tls/test-support";
+import { TestCa } from "../../src/transport/tls/test-support";
 import { GrpcClient } from "./grpc-client";
 import { freePorts, scratchDir, type Server, startEtcd, startKeelson } from "./server";
 import { enableUsers, loggedIn } from "./users";
 
 /** Each port serves https with client certificates, and http for the checks of the test tools. */
 export async function startSecuredPair() {
-  const authority = new TestAuthority(scratchDir("secured"));
+  const authority = new TestCa(scratchDir("secured"));
   const files = { ...authority.issue("own"), caFile: authority.caFile };
   const start = async (
     starter: typeof startKeelson,

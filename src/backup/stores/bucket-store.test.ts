@@ -5,7 +5,7 @@ import { writeFile } from "node:fs/promises";
 import { startS3 } from "../../../test/tools/s3";
 import { s3Error, startS3Mock } from "../../../test/tools/s3-mock";
 import { keelsonCommand, scratchDir } from "../../../test/tools/server";
-import { TestAuthority } from "../../transport/tls/test-support";
+import { TestCa } from "../../transport/tls/test-support";
 import { BucketStore } from "./bucket-store";
 import { readWhole } from "./checked";
 import { type S3Access, s3AccessProvider } from "./s3-access";
@@ -71,7 +71,7 @@ test("a store that refuses bucket names in the path is addressed by host name", 
 });
 
 test("AWS_CA_BUNDLE names the CA of the server", async () => {
-  const authority = new TestAuthority(scratchDir("s3-ca"), "ca");
+  const authority = new TestCa(scratchDir("s3-ca"), "ca");
   const { certFile, keyFile } = authority.issue("s3");
   using s3 = startS3Mock({
     tls: { cert: readFileSync(certFile, "utf8"), key: readFileSync(keyFile, "utf8") },

@@ -14,7 +14,7 @@ import {
 import { dirname, join } from "node:path";
 import { BackupError } from "../backup-error";
 import type { FolderOperations } from "./folder-port";
-import { requireRoom } from "./free-space";
+import { requireFreeSpace } from "./free-space";
 
 const chunkBytes = 512 * 1024;
 /** Bytes written between syncs. Syncing a whole snapshot at once would stall a Raft log on the same disk. */
@@ -88,7 +88,7 @@ export class FolderFiles implements FolderOperations {
     for (let at = 0; at < chunk.length;)
       at += (await opened.handle.write(chunk, at, chunk.length - at)).bytesWritten;
     const folder = dirname(opened.target!);
-    requireRoom(folder, await statfs(folder));
+    requireFreeSpace(folder, await statfs(folder));
     opened.unsyncedBytes += chunk.length;
     if (opened.unsyncedBytes < syncBytes) return;
     await opened.handle.datasync();

@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
 import type { StatsFs } from "node:fs";
-import { requireRoom } from "./free-space";
+import { requireFreeSpace } from "./free-space";
 
 function check(blocks: number, bavail: number): () => void {
-  return () => requireRoom("/backups", { blocks, bavail, frsize: 4_096, bsize: 1024 ** 2 } as StatsFs);
+  return () => requireFreeSpace("/backups", { blocks, bavail, frsize: 4_096, bsize: 1024 ** 2 } as StatsFs);
 }
 
 test("free blocks are counted in their own size, not in the best size for reads", () => {

@@ -5,7 +5,7 @@ import { freeBytesOf, sizeBytesOf } from "../../storage/disk";
 import { BackupError } from "../backup-error";
 
 /** Throws unless `extraBytes` plus a safety margin are free. A file system that reports no size always passes. */
-export function requireRoom(folder: string, system: StatsFs, extraBytes = 0): void {
+export function requireFreeSpace(folder: string, system: StatsFs, extraBytes = 0): void {
   if (freeBytesOf(system) < extraBytes + Math.min(2 * diskReserveBytes, sizeBytesOf(system) / 4))
     throw new BackupError("unavailable", `${folder}: the disk has no room; free some space`);
 }

@@ -116,7 +116,7 @@ test("an expired authority signs nothing until it is renewed, and what it signed
   new CertificateFolder(folder, Date.parse("2026-01-01")).create(wishes);
   const later = new CertificateFolder(folder, Date.parse("2036-06-01"));
   expect(() => later.renew(wishes)).toThrow("expired on 2035-12-30; renew it first, with --renew ca");
-  later.renewAuthorities(1);
+  later.renewCas(1);
   const authority = read(folder, "m1/ca.crt");
   expect(read(folder, "ca.crt").fingerprint256).toBe(authority.fingerprint256);
   expect(read(folder, "m1/peer-ca.crt").validTo).toBe(authority.validTo);
@@ -136,7 +136,7 @@ test("other authorities that were added to a file stay in it", () => {
   for (const file of files) appendFileSync(file, added);
   new CertificateFolder(folder).renew(wishes);
   for (const file of files) expect(readFileSync(file, "utf8")).toBe(before + added);
-  new CertificateFolder(folder).renewAuthorities(1);
+  new CertificateFolder(folder).renewCas(1);
   for (const file of files) {
     const text = readFileSync(file, "utf8");
     expect(text).toEndWith(`-----END CERTIFICATE-----\n${added}`);

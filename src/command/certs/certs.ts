@@ -2,7 +2,7 @@
 import { Command, CommanderError, InvalidArgumentError, Option } from "commander";
 import { BadValue } from "../../config/flag-types";
 import { BadFolder, CertificateFolder, type Made, type Wishes } from "./folder";
-import { authorityName, type MemberHosts, ownerName, parseMembers, peerAuthorityName } from "./owners";
+import { caName, type MemberHosts, ownerName, parseMembers, peerCaName } from "./owners";
 
 const clientDefault = "client";
 /** Limit for --days. X.509 years have four digits, so a certificate must expire before the year 10000. */
@@ -36,7 +36,7 @@ Examples:
   keelson certs --client alice         one more client
   keelson certs --renew m1             for another year; the key stays the same
   keelson certs --renew                all members and clients
-  keelson certs --renew ${authorityName}             both CAs; what they signed stays valid
+  keelson certs --renew ${caName}             both CAs; what they signed stays valid
 `;
 
 function command(): Command {
@@ -68,8 +68,7 @@ function folderPath(text: string): string {
 function addClient(text: string, others: readonly string[] = []): readonly string[] {
   try {
     const name = ownerName(text);
-    if (name === authorityName || name === peerAuthorityName)
-      throw new BadValue(`"${name}" is the name of a CA`);
+    if (name === caName || name === peerCaName) throw new BadValue(`"${name}" is the name of a CA`);
     return [...others, name];
   } catch (error) {
     if (error instanceof BadValue) throw new InvalidArgumentError(error.message);
@@ -105,21 +104,21 @@ export function runCerts(argv: readonly string[]): number {
 }
 
 function create(members: readonly MemberHosts[], { dir, client, days }: Flags): Made[] {
-  if (members.some(({ name }) => name === authorityName)) {
-    throw new BadValue(`"${authorityName}" is the authority; give the member another name`);
+  if (members.some(({ name }) => name === caName)) {
+    throw new BadValue(`"${caName}" is the authority; give the member another name`);
   }
   if (members.length === 0 && client === undefined) {
     throw new BadValue("name the members and their addresses, such as m1=10.0.0.1; --help says more");
   }
   const folder = new CertificateFolder(dir);
-  const clients = client ?? (folder.hasAuthority ? [] : [clientDefault]);
+  const clients = client ?? (folder.hasCa ? [] : [clientDefault]);
   return folder.create({ members, clients, days });
 }
 
 function addPeerCa(members: readonly MemberHosts[], { dir, days }: Flags): Made[] {
   if (members.length > 0)
     throw new BadValue("--add-peer-ca takes no members; it applies to the whole folder");
-  return [new CertificateFolder(dir).addPeerAuthority(days)];
+  return [new CertificateFolder(dir).addPeerCa(days)];
 }
 
 function adviceFor({ dir, addPeerCa: isAdded }: Flags): string {
@@ -130,14 +129,14 @@ function adviceFor({ dir, addPeerCa: isAdded }: Flags): string {
   3. Replace the member's peer-ca.crt with ${dir}/peer-ca.crt, which lacks the old CA, and restart it.
 `;
   }
-  if (new CertificateFolder(dir).hasPeerAuthority) return "";
+  if (new CertificateFolder(dir).hasPeerCa) return "";
   return `warning: ${dir} has one CA for clients and members; separate them with "keelson certs --add-peer-ca"\n`;
 }
 
 function renew(named: readonly MemberHosts[], { dir, client = [], days }: Flags): Made[] {
   const folder = new CertificateFolder(dir);
-  const members = named.filter(({ name }) => name !== authorityName);
-  const made = members.length < named.length ? folder.renewAuthorities(days) : [];
+  const members = named.filter(({ name }) => name !== caName);
+  const made = members.length < named.length ? folder.renewCas(days) : [];
   let wishes: Wishes = { members, clients: client, days };
   if (named.length === 0 && client.length === 0) {
     const all = folder.owners();

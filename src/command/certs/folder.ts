@@ -22,12 +22,12 @@ import {
   signCertificate,
 } from "../../base/certificate";
 import { parseCertificate } from "../../client/x509/parse";
-import { authorityName, type MemberHosts, parseHost, peerAuthorityName } from "./owners";
+import { caName, type MemberHosts, parseHost, peerCaName } from "./owners";
 
 const dayMs = 24 * 60 * 60 * 1000;
 /** Certificates are backdated by this time, because the clocks of other machines may be behind. */
 const clockSkewMs = 60 * 60 * 1000;
-const authorityDays = 3650;
+const caDays = 3650;
 const keyMode = 0o600;
 const firstCertificate = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/;
 /** The addresses that local programs use to reach a member. They are added to every member's certificates. */
@@ -37,8 +37,8 @@ function withLocalHosts(hosts: readonly string[]): string[] {
   return [...new Set([...hosts, ...localHosts])];
 }
 
-type AuthorityName = typeof authorityName | typeof peerAuthorityName;
-const commonNameOf = (name: AuthorityName): string => `keelson-${name}`;
+type CaName = typeof caName | typeof peerCaName;
+const commonNameOf = (name: CaName): string => `keelson-${name}`;
 
 interface Authorities {
   readonly ca: CertificatePair;
@@ -98,12 +98,12 @@ export class CertificateFolder {
   }
 
   /** Whether the CA's certificate or its key exists in the folder. */
-  get hasAuthority(): boolean {
+  get hasCa(): boolean {
     return existsSync(this.#path("ca.crt")) || existsSync(this.#path("ca.key"));
   }
 
   /** Whether peer certificates have a CA of their own. */
-  get hasPeerAuthority(): boolean {
+  get hasPeerCa(): boolean {
     return existsSync(this.#path("peer-ca.crt")) || existsSync(this.#path("peer-ca.key"));
   }
 
@@ -111,15 +111,13 @@ export class CertificateFolder {
   create(wishes: Wishes): Made[] {
     const made: Made[] = [];
     const outputs: Output[] = [];
-    const newAuthority = (name: AuthorityName): CertificatePair => {
-      const created = this.#newAuthority(name, wishes.days);
+    const newCa = (name: CaName): CertificatePair => {
+      const created = this.#newCa(name, wishes.days);
       made.push(created.made);
       outputs.push(...created.outputs);
       return created.pair;
     };
-    const authorities = this.hasAuthority
-      ? this.#readAuthorities(wishes)
-      : { ca: newAuthority(authorityName), peerCa: newAuthority(peerAuthorityName) };
+    const authorities = this.hasCa ? this.#readCas(wishes) : { ca: newCa(caName), peerCa: newCa(peerCaName) };
     for (const item of this.#items(wishes)) {
       const files = { certificate: `${item.path}.crt`, key: `${item.path}.key` };
       const present = Object.values(files).find((path) => existsSync(path));
@@ -142,7 +140,7 @@ export class CertificateFolder {
    * key. Only the CAs' private keys are needed. Each certificate keeps its hosts unless `wishes` lists new ones.
    */
   renew(wishes: Wishes): Made[] {
-    const authorities = this.#readAuthorities(wishes);
+    const authorities = this.#readCas(wishes);
     const made: Made[] = [];
     const outputs: Output[] = [];
     for (const item of this.#items(wishes)) {
@@ -165,14 +163,14 @@ export class CertificateFolder {
    * Adds the peer CA to a folder that has only one CA. Each member's `peer-ca.crt` gets both CAs, so that members keep
    * accepting each other until all have a new peer certificate.
    */
-  addPeerAuthority(days: number): Made {
-    if (this.hasPeerAuthority) {
+  addPeerCa(days: number): Made {
+    if (this.hasPeerCa) {
       throw new BadFolder(
         `${this.#path("peer-ca.crt")} exists already; --renew signs the peer certificates with it`,
       );
     }
-    const old = this.#readAuthority(authorityName);
-    const { pair, made, outputs } = this.#newAuthority(peerAuthorityName, days);
+    const old = this.#readCa(caName);
+    const { pair, made, outputs } = this.#newCa(peerCaName, days);
     const text = pair.certificate + old.certificate;
     write([
       ...outputs,
@@ -185,14 +183,12 @@ export class CertificateFolder {
    * Renews the CA certificates. Their keys stay the same, so all issued certificates stay valid. Members trust each
    * other whether they have the old or the new files.
    */
-  renewAuthorities(days: number): Made[] {
-    const names: AuthorityName[] = this.hasPeerAuthority
-      ? [authorityName, peerAuthorityName]
-      : [authorityName];
-    const until = this.#after(Math.max(days, authorityDays));
+  renewCas(days: number): Made[] {
+    const names: CaName[] = this.hasPeerCa ? [caName, peerCaName] : [caName];
+    const until = this.#after(Math.max(days, caDays));
     const replacements = names.map((name) => {
-      const { key, certificate } = this.#readAuthority(name, true);
-      if (!isOwnAuthority(name, certificate)) {
+      const { key, certificate } = this.#readCa(name, true);
+      if (!isOwnCa(name, certificate)) {
         throw new BadFolder(
           `${this.#path(`${name}.crt`)} was not made by this command; renew it where it was made`,
         );
@@ -240,17 +236,17 @@ export class CertificateFolder {
     return join(this.#folder, ...names);
   }
 
-  #authority(name: AuthorityName) {
+  #authority(name: CaName) {
     return { commonName: commonNameOf(name), uses: ["authority"], from: this.#from } as const;
   }
 
-  #newAuthority(name: AuthorityName, days: number) {
-    const until = this.#after(Math.max(days, authorityDays));
+  #newCa(name: CaName, days: number) {
+    const until = this.#after(Math.max(days, caDays));
     // `ca` also signs the peer CA; see `#signing`.
     const pair = makeCertificate({
       ...this.#authority(name),
       until,
-      pathLength: name === authorityName ? 1 : 0,
+      pathLength: name === caName ? 1 : 0,
     });
     const files = { certificate: this.#path(`${name}.crt`), key: this.#path(`${name}.key`) };
     const outputs: Output[] = [
@@ -267,9 +263,8 @@ export class CertificateFolder {
   #signing({ isPeer = false }: Item, { ca, peerCa }: Authorities, days: number) {
     if (!isPeer || peerCa === undefined) return { issuer: ca, until: this.#untilOf(ca, days), chain: "" };
     const until = this.#untilOf(peerCa, days);
-    const canCrossSign =
-      pathLengthOf(ca.certificate) !== 0 && isOwnAuthority(peerAuthorityName, peerCa.certificate);
-    const request = { ...this.#authority(peerAuthorityName), until };
+    const canCrossSign = pathLengthOf(ca.certificate) !== 0 && isOwnCa(peerCaName, peerCa.certificate);
+    const request = { ...this.#authority(peerCaName), until };
     const chain = canCrossSign ? signCertificate(request, createPublicKey(peerCa.key), ca) : "";
     return { issuer: peerCa, until, chain };
   }
@@ -315,13 +310,13 @@ export class CertificateFolder {
   }
 
   /** The peer CA is read only if it has to sign, so whoever issues client certificates does not need its key. */
-  #readAuthorities({ members }: Wishes): Authorities {
-    const ca = this.#readAuthority(authorityName);
-    const needsPeerCa = members.length > 0 && this.hasPeerAuthority;
-    return { ca, peerCa: needsPeerCa ? this.#readAuthority(peerAuthorityName) : undefined };
+  #readCas({ members }: Wishes): Authorities {
+    const ca = this.#readCa(caName);
+    const needsPeerCa = members.length > 0 && this.hasPeerCa;
+    return { ca, peerCa: needsPeerCa ? this.#readCa(peerCaName) : undefined };
   }
 
-  #readAuthority(name: AuthorityName, expiredAllowed = false): CertificatePair {
+  #readCa(name: CaName, expiredAllowed = false): CertificatePair {
     const [path, keyPath] = [this.#path(`${name}.crt`), this.#path(`${name}.key`)];
     const certificate = readCertificate(path, "bring it back, or name another folder with --dir");
     if (!existsSync(keyPath)) {
@@ -347,14 +342,14 @@ export class CertificateFolder {
     const end = new Date(certificate.validTo);
     if (end.getTime() <= this.#nowMs && !expiredAllowed) {
       throw new BadFolder(
-        `${path} expired on ${end.toISOString().slice(0, 10)}; renew it first, with --renew ${authorityName}`,
+        `${path} expired on ${end.toISOString().slice(0, 10)}; renew it first, with --renew ${caName}`,
       );
     }
     return { certificate: readFileSync(path, "utf8"), key };
   }
 }
 
-function isOwnAuthority(name: AuthorityName, certificate: string): boolean {
+function isOwnCa(name: CaName, certificate: string): boolean {
   return new X509Certificate(certificate).subject === `CN=${commonNameOf(name)}`;
 }
 

@@ -10,9 +10,9 @@ export interface MemberHosts {
 }
 
 /** The name reserved for the certificate authority. */
-export const authorityName = "ca";
+export const caName = "ca";
 /** The name reserved for the CA of the members' peer certificates. */
-export const peerAuthorityName = "peer-ca";
+export const peerCaName = "peer-ca";
 
 /**
  * Parses arguments such as "m1=10.0.0.1,m1.example" and "m2". The syntax of `--initial-cluster` works too: addresses

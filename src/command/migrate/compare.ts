@@ -1,6 +1,6 @@
 /** Compares source and target by hashes. */
 import type { Revision } from "../../base/ids";
-import { allKeys, callTimeoutMs, hashTimeoutMs, isPassing, type Store } from "./store";
+import { allKeys, callTimeoutMs, hashTimeoutMs, isTransient, type Store } from "./store";
 import type { Display, Target } from "./target";
 
 export interface Comparison {
@@ -80,7 +80,7 @@ async function hashesOfMembers(store: Store, display: Display) {
       await member.call("range", { key: allKeys.key, countOnly: true }, { signal, timeoutMs: callTimeoutMs });
       return [{ endpoint, ...(await member.call("hashKV", {}, { signal, timeoutMs: hashTimeoutMs })) }];
     } catch (error) {
-      if (!isPassing(error)) throw store.failure(error);
+      if (!isTransient(error)) throw store.failure(error);
       display.say(`${endpoint} does not answer, and is not compared`);
       return [];
     }

@@ -4,7 +4,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Revision } from "../../base/ids";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
-import { allKeys, callTimeoutMs, isPassing, type Store } from "./store";
+import { allKeys, callTimeoutMs, isTransient, type Store } from "./store";
 
 /** The changes of one revision. A delete has version 0. */
 export type Changes = readonly KeyValue[];
@@ -74,7 +74,7 @@ export class Follower {
         refusals = this.#received > before ? 0 : refusals + 1;
         if (refusals === refusalsMax) throw new Error(`it ends the watch: ${reason}`);
       } catch (error) {
-        if (!isPassing(error)) throw error;
+        if (!isTransient(error)) throw error;
       }
     }
   }

@@ -81,7 +81,7 @@ function votersOf(state: StateMachine, self: MemberId): EtcdMember[] {
     throw new Error(
       `member ${hexId(self)} has a CORRUPT alarm; convert the other members, or restore a snapshot`,
     );
-  if (state.isMoving)
+  if (state.isMigrating)
     throw new Error("the member is the target of an unfinished migration; finish that first");
   return voters
     .map(({ ID, name, peerURLs }) => ({ id: ID, name, peerUrls: peerURLs }))

@@ -11,7 +11,7 @@ import { compactionAfter, hasSameAuth, takeSnapshot, ttlsOf } from "./source";
 import { answerOf, callTimeoutMs, type Store } from "./store";
 import type { Display, Target } from "./target";
 
-export interface MoveOptions {
+export interface LiveMigrationOptions {
   readonly workDirectory: string;
   readonly freezesSource: boolean;
   readonly display: Display;
@@ -55,7 +55,7 @@ export class Move {
     readonly source: Store,
     readonly store: Store,
     readonly target: Target,
-    readonly options: MoveOptions,
+    readonly options: LiveMigrationOptions,
   ) {}
 
   async run(): Promise<Moved> {

@@ -12,7 +12,7 @@ import {
   callTimeoutMs,
   hashTimeoutMs,
   inParallel,
-  isPassing,
+  isTransient,
   patienceMs,
   type Store,
 } from "./store";
@@ -50,7 +50,7 @@ export async function takeSnapshot(
           cause: error,
         });
       }
-      if (attempt === downloadsMax || !isPassing(error)) throw source.failure(error);
+      if (attempt === downloadsMax || !isTransient(error)) throw source.failure(error);
     }
   }
   if (checkDigest(path, () => {}).layout === "etcd") return new EtcdDatabase(path);

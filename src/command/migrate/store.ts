@@ -39,7 +39,7 @@ export function answerOf(error: unknown): StoreError | undefined {
 }
 
 /** Whether an error is transient, so that a retry may succeed. */
-export function isPassing(error: unknown): boolean {
+export function isTransient(error: unknown): boolean {
   const answer = answerOf(error);
   return (
     answer?.code === GrpcCode.unavailable ||
@@ -91,7 +91,7 @@ export class Store {
         return response;
       } catch (error) {
         if (wasRefused(error, "authFailed") && this.#logins.length > 1) this.#logins.shift();
-        else if (!this.#hasAnswered || !isPassing(error) || performance.now() > untilMs)
+        else if (!this.#hasAnswered || !isTransient(error) || performance.now() > untilMs)
           throw this.failure(error);
       }
     }

@@ -4,7 +4,7 @@ import type { ClusterView } from "../../service/status/cluster-status";
 import type { Html } from "../html";
 import { certificateAdvice, joinLogin, modelOf } from "../member-flags";
 import type { PageRequest } from "../page";
-import { clientUrlOf, isLocalUrl, joinCommand, localPeerUrl, type NewPlace } from "../words";
+import { clientUrlOf, isLocalUrl, joinCommand, localPeerUrl, type NewMemberAddress } from "../words";
 import { NoticeBox } from "./boxes";
 import { Commands } from "./values";
 
@@ -17,7 +17,7 @@ export function JoinCommands({
   readonly view: ClusterView;
   readonly request: PageRequest;
   readonly names: readonly string[];
-  readonly place?: NewPlace | undefined;
+  readonly place?: NewMemberAddress | undefined;
 }): Html {
   const ownUrl = clientUrlOf(view, request.origin);
   const local =

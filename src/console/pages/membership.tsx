@@ -138,7 +138,7 @@ export function placeOf(
 }
 
 /** Checks name and client URL. Both may be empty. */
-export function placeProblems(
+export function newMemberProblems(
   view: Pick<ClusterView, "members">,
   name: string,
   clientUrl: string,
@@ -167,7 +167,7 @@ async function addContent(request: PageRequest): Promise<PageContent> {
   const [name = "", clientUrl = ""] = [query.text("name")?.trim(), query.text("client")?.trim()];
   const checked = text === undefined ? undefined : peerUrlsOf(text);
   const wrong = checked?.problem;
-  const wrongPlace = placeProblems(view, name, clientUrl);
+  const wrongPlace = newMemberProblems(view, name, clientUrl);
   const fits = wrong === undefined && wrongPlace.name === undefined && wrongPlace.clientUrl === undefined;
   const ready = checked !== undefined && fits;
   const urls = checked?.urls ?? [];
@@ -310,7 +310,7 @@ const doAddMember: Action = {
     const { urls, problem } = peerUrlsOf(form.text("url") ?? "");
     const learner = form.text("kind") !== "voter";
     const [name = "", clientUrl = ""] = [form.text("name"), form.text("client")];
-    const wrongPlace = placeProblems(services.status.view(request.call), name, clientUrl);
+    const wrongPlace = newMemberProblems(services.status.view(request.call), name, clientUrl);
     const wrong = problem ?? wrongPlace.name ?? wrongPlace.clientUrl;
     if (wrong !== undefined) throw new Problem("bad-parameter", wrong);
     const { member } = await services.cluster.memberAdd(

@@ -23,7 +23,7 @@ import { plural } from "../text";
 import { isFresh, lagOf, nameOf, plainText } from "../words";
 import { memberOf } from "./member";
 import { Feed, MemberStateWords } from "./members";
-import { idOf, memberCommand, peerUrlsOf, placeOf, placeProblems } from "./membership";
+import { idOf, memberCommand, peerUrlsOf, placeOf, newMemberProblems } from "./membership";
 
 const route = { path: "/members/:id/replace", section: "members", permission: "root" } as const;
 const trail = [{ text: "Members", href: "/ui/members" }];
@@ -41,7 +41,7 @@ function successorOf(given: Pick<Query, "text">): Successor {
 function problemsOf({ name, peer, client }: Successor, others: readonly MemberView[]): Problems {
   const owner = memberAt(peer, others);
   return {
-    name: name === "" ? "Give a name." : placeProblems({ members: others }, name, "").name,
+    name: name === "" ? "Give a name." : newMemberProblems({ members: others }, name, "").name,
     peer: owner === undefined ? peerUrlsOf(peer).problem : `${nameOf(owner)} has this URL.`,
     client: client === "" ? "Give the URL at which clients will reach it." : peerUrlsOf(client).problem,
   };

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import fc from "fast-check";
 import { CommandSchema } from "../../proto/gen/keelson/command_pb";
-import { decodeCommand, encodeCommand, stampedAgain } from "./command-codec";
+import { decodeCommand, encodeCommand, replaceTimestamp } from "./command-codec";
 
 const int64 = fc.oneof(fc.constant(0n), fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }));
 const uint64 = fc.oneof(fc.constant(0n), fc.bigInt({ min: 0n, max: 2n ** 64n - 1n }));
@@ -83,10 +83,10 @@ test("the leader's time replaces one that is far from it, and nothing else chang
       // A command without a time stays as it is, because members always set one.
       const stays = near || command.proposedAtMs === 0n;
       const expected = stays ? command : { ...command, proposedAtMs: BigInt(leaderMs) };
-      expect(decodeCommand(stampedAgain(encoded, leaderMs))).toEqual(expected);
+      expect(decodeCommand(replaceTimestamp(encoded, leaderMs))).toEqual(expected);
     }),
     { numRuns: 500 },
   );
-  expect(stampedAgain(new Uint8Array([1]), leaderMs)).toEqual(new Uint8Array([1]));
-  expect(stampedAgain(new Uint8Array([0x12, 0xff]), leaderMs)).toEqual(new Uint8Array([0x12, 0xff]));
+  expect(replaceTimestamp(new Uint8Array([1]), leaderMs)).toEqual(new Uint8Array([1]));
+  expect(replaceTimestamp(new Uint8Array([0x12, 0xff]), leaderMs)).toEqual(new Uint8Array([0x12, 0xff]));
 });

@@ -28,7 +28,7 @@ const timeTag = 0x30;
  * Sets `proposed_at_ms` in a follower's encoded command to `leaderMs`, if it is later than that or more than
  * `behindMsMax` earlier. With a later timestamp, a point-in-time restore would omit an acknowledged write. A malformed command is returned unchanged, and fails when it is applied.
  */
-export function stampedAgain(bytes: Uint8Array, leaderMs: number): Uint8Array {
+export function replaceTimestamp(bytes: Uint8Array, leaderMs: number): Uint8Array {
   let at = 0;
   while (at < bytes.length && bytes[at] !== timeTag) {
     const wireType = bytes[at]! & 7;

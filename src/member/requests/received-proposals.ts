@@ -5,7 +5,7 @@
 import type { Raft } from "../../consensus/raft";
 import { type MemberId, noMember, type Term } from "../../base/ids";
 import { uncommittedBytesMax } from "../../base/limits";
-import { stampedAgain } from "./command-codec";
+import { replaceTimestamp } from "./command-codec";
 import type { LogClock } from "../log-clock";
 import type { MemberMessage } from "./peer-message";
 import type { Clock } from "../../ports";
@@ -88,7 +88,7 @@ export class ReceivedProposals {
     this.#heldBytes = 0;
     const nowMs = logClock.nowMs();
     for (const batch of held) {
-      const payloads = batch.payloads.map((payload) => stampedAgain(payload, nowMs));
+      const payloads = batch.payloads.map((payload) => replaceTimestamp(payload, nowMs));
       if (overloaded() || !raft.propose(payloads).ok) this.#refuse(batch, "overloaded");
     }
   }

@@ -11,7 +11,7 @@ import type { Command } from "../../proto/gen/keelson/command_pb";
 import { decodeResult, encodeResult } from "../../state/idempotency/result-codec";
 import type { ApplyResult } from "../../state/results";
 import type { StateMachine } from "../../state/state-machine";
-import { decodeCommand, encodeCommand, stampedAgain } from "./command-codec";
+import { decodeCommand, encodeCommand, replaceTimestamp } from "./command-codec";
 import type { Author, Envelopes } from "./envelopes";
 import type { LogClock } from "../log-clock";
 import { PeerCallError, type PeerCalls } from "./peer-calls";
@@ -54,10 +54,10 @@ export class Writes {
 
   constructor(parts: WritesParts) {
     this.#parts = parts;
-    // `stampedAgain` replaces the command's timestamp if it is far from the leader's clock. Otherwise a follower's
+    // `replaceTimestamp` replaces the command's timestamp if it is far from the leader's clock. Otherwise a follower's
     // wrong clock would shift the expiry times that all members compute from the log.
     parts.member.calls.answer(method, (_from, body) =>
-      this.#writeForFollower(decodeCommand(stampedAgain(body, parts.logClock.nowMs()))),
+      this.#writeForFollower(decodeCommand(replaceTimestamp(body, parts.logClock.nowMs()))),
     );
   }
 

@@ -7,7 +7,7 @@ import { until } from "../../../test/tools/until";
 import { StateMachine } from "../../state/state-machine";
 import { apply, compact, hashOf, put, remove } from "../../state/test-support";
 import { DatabaseFullError } from "../../storage/jobs/job-thread";
-import { refuseWithoutRoom } from "../../storage/jobs/free-space";
+import { refuseWithoutSpace } from "../../storage/jobs/free-space";
 import { snapshotToDatabase } from "../../storage/snapshot-file";
 import { openStateDatabase } from "../../storage/sqlite";
 import { systemClock } from "../system";
@@ -100,7 +100,7 @@ test("a file that exists is left alone, and one that fills its disk or meets dam
   const small = SmallDisk.mount(join(directory, "small"), 2);
   try {
     // One byte would fit, but not beside the disk's reserve.
-    expect(() => refuseWithoutRoom(small.path, 1)).toThrow(DatabaseFullError);
+    expect(() => refuseWithoutSpace(small.path, 1)).toThrow(DatabaseFullError);
     expect(await failureOf(snapshot.writeFile(join(small.path, "a")))).toBeInstanceOf(DatabaseFullError);
     state.database.run("UPDATE revisions SET sub = 1 WHERE sequence = 1");
     expect(String(await failureOf(snapshot.writeFile(join(small.path, "a"))))).toContain("damaged");

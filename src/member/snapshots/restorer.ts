@@ -107,7 +107,7 @@ export class Restorer {
     await checkpoint();
     await discardGeneration(dataDirectory, next, disk);
     signal.throwIfAborted();
-    files.checkRoom(entry.restore);
+    files.checkFreeSpace(entry.restore);
     const staged = files.pathOf(entry.restore.id, "db");
     const to = incomingPathOf(dataDirectory, next);
     disk.makeDirectory(dirname(to));

@@ -64,7 +64,7 @@ export class StagedFiles {
   }
 
   /** Throws unless there is room for the staged file, and for the copy that becomes the database. */
-  checkRoom({ id, bytes }: Restore): void {
+  checkFreeSpace({ id, bytes }: Restore): void {
     const { disk } = this.#ports;
     disk.makeDirectory(this.folder);
     const neededBytes = (this.has(id, "db") ? 1 : 2) * bytes + diskReserveBytes;
@@ -91,7 +91,7 @@ export class StagedFiles {
     const { id } = restore;
     const removePart = async () => this.has(id, "part") && disk.removeLater(this.pathOf(id, "part"));
     await removePart();
-    this.checkRoom(restore);
+    this.checkFreeSpace(restore);
     const failures = new Set<string>();
     for (const from of this.#others()) {
       try {
@@ -101,7 +101,7 @@ export class StagedFiles {
       } catch (error) {
         failures.add(String(error));
         await removePart();
-        this.checkRoom(restore);
+        this.checkFreeSpace(restore);
       }
     }
     throw new Error([`no member sent ${this.pathOf(id, "db")}`, ...failures].join("; "));

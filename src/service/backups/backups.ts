@@ -34,9 +34,9 @@ export const verifyJobKind = "verify backups";
 const flagsRetryMs = 2_000;
 const progressIntervalMs = 250;
 /** How long a stopping server waits for the remaining Raft log to be archived. */
-const stopPatienceMs = 1_500;
+const stopTimeoutMs = 1_500;
 /** How long `check` waits. `keelson doctor` gives the whole request 5 s. */
-const checkPatienceMs = 2_500;
+const checkTimeoutMs = 2_500;
 
 const codes: Readonly<Record<BackupError["kind"], GrpcCode>> = {
   invalid: GrpcCode.invalidArgument,
@@ -123,7 +123,7 @@ export class Backups {
       () => true,
       () => false,
     );
-    return Promise.race([finished, member.pause(checkPatienceMs).then(() => false)]);
+    return Promise.race([finished, member.pause(checkTimeoutMs).then(() => false)]);
   }
 
   /** Reads the schedule with a linearizable read. */
@@ -304,7 +304,7 @@ export class Backups {
   /** Archives the rest of the log before the member stops. */
   async stop(): Promise<void> {
     if (this.#scheduler === undefined) return;
-    await Promise.race([this.#scheduler.answer("archive"), this.parts.member.pause(stopPatienceMs)]);
+    await Promise.race([this.#scheduler.answer("archive"), this.parts.member.pause(stopTimeoutMs)]);
   }
 
   get #stored(): StoredSchedule | undefined {

@@ -73,7 +73,7 @@ export class KeyBrowser {
   }
 
   /** Throws if a transaction is malformed, or the caller may not run it. */
-  judgeTxn(request: TxnRequest, operationsMax: number, call: Call): void {
+  authorizeTxn(request: TxnRequest, operationsMax: number, call: Call): void {
     checkTxn(request, operationsMax);
     checkReadTxn(this.#member, call, request);
   }

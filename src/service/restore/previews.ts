@@ -16,7 +16,7 @@ import { protectedIn } from "../../state/safeguards/protected-prefixes";
 import type { Counts, Level, LevelQuery, LevelRow } from "../../storage/jobs/comparison";
 import { DatabaseFullError, DatabaseJobError } from "../../storage/jobs/job-thread";
 import { OpenedSnapshot } from "../../storage/jobs/opened-snapshot";
-import { refuseWithoutRoom } from "../../storage/jobs/free-space";
+import { refuseWithoutSpace } from "../../storage/jobs/free-space";
 import type { SnapshotFacts } from "../../storage/snapshot-file";
 import type { JobContext, Jobs, JobView } from "../jobs";
 import type { KvService } from "../kv/kv";
@@ -176,7 +176,7 @@ export class Previews {
       if (roomBytes < piece.length) {
         await file.datasync();
         roomBytes = Math.max(receivedStepBytes, piece.length);
-        refuseWithoutRoom(dirname(path), roomBytes + this.#parts.member.housekeeping.checkpointBytes);
+        refuseWithoutSpace(dirname(path), roomBytes + this.#parts.member.housekeeping.checkpointBytes);
       }
       roomBytes -= piece.length;
       await file.appendFile(piece);

@@ -15,7 +15,7 @@ const timeoutMs = 3_000;
 const stageWaitMs = 250;
 
 const QuestionShape = Type.Object({ id: Type.String({ pattern: "^[0-9a-f]{16}$" }), stage: Type.Boolean() });
-const StandingShape = Type.Object({
+const ProgressShape = Type.Object({
   stagedBytes: Type.Number(),
   isStaged: Type.Boolean(),
   /** Why the member could not fetch or store the snapshot file. */
@@ -24,7 +24,7 @@ const StandingShape = Type.Object({
   keepsAside: Type.Boolean(),
   firstLoggedIndex: Type.Number(),
 });
-export type Standing = Static<typeof StandingShape>;
+export type Standing = Static<typeof ProgressShape>;
 
 export class Standings {
   /** The id of the restore that this member is coordinating. */
@@ -46,7 +46,7 @@ export class Standings {
   ask(to: MemberId, id: string, stage = false): Promise<Standing | undefined> {
     return this.#member
       .call(to, method, encodeJson({ id, stage }), timeoutMs)
-      .then((answer) => decodeJson(StandingShape, answer))
+      .then((answer) => decodeJson(ProgressShape, answer))
       .catch(() => undefined);
   }
 
@@ -59,7 +59,7 @@ export class Standings {
     if (stage && restore !== undefined && this.#failed?.id !== id) {
       const fetched = staged
         .fetch(restore)
-        .then(() => staged.checkRoom(restore))
+        .then(() => staged.checkFreeSpace(restore))
         .catch((error: unknown) => (this.#failed = { id, problem: messageOf(error) }));
       await Promise.race([fetched, member.pause(stageWaitMs)]);
     }

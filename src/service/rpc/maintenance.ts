@@ -106,7 +106,7 @@ export class MaintenanceService {
     for (const { memberID, alarm } of this.#member.alarms()) {
       errors.push(`memberID:${memberID} alarm:${AlarmType[alarm] ?? alarm} `);
     }
-    if (state.isMoving) errors.push(refuse("movingIn").message);
+    if (state.isMigrating) errors.push(refuse("movingIn").message);
     return create(StatusResponseSchema, {
       header: headers.message(revision),
       version: etcdLevel,

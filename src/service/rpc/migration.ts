@@ -12,7 +12,7 @@ import {
   MoveInResponseSchema,
 } from "../../proto/gen/keelson/move_pb";
 
-export class MoveService {
+export class MigrationService {
   readonly #member: Member;
   readonly #audit: Audit;
 
@@ -35,7 +35,7 @@ export class MoveService {
    */
   async #step(request: MoveInRequest, call: Call): Promise<void> {
     const who = { caller: call.caller, remote: call.remote };
-    const begins = !this.#member.state.isMoving;
+    const begins = !this.#member.state.isMigrating;
     const { batch, revision } = await this.#member.write({ case: "moveIn", value: request }, "move", call);
     const what = [begins && "begins", batch?.auth && "replaces users and roles", batch?.isLast && "ends"]
       .filter(Boolean)

@@ -18,7 +18,7 @@ import { checkRead } from "../auth/permissions";
 import { RecordService } from "../records";
 import { overlaps, RightsService } from "../auth/rights";
 
-export const momentKeptMsDefault = 7 * 86_400_000;
+export const momentRetentionMsDefault = 7 * 86_400_000;
 /** Soft size limit of a response. The response ends with the key that takes its size over the limit. */
 const answerBytesMax = 4 * 1024 ** 2;
 
@@ -31,7 +31,7 @@ export interface MomentInfo extends Moment {
 
 interface NewMoment {
   readonly name: string;
-  /** Defaults to `momentKeptMsDefault` from now. */
+  /** Defaults to `momentRetentionMsDefault` from now. */
   readonly untilMs?: number | undefined;
   /** Defaults to the current revision. */
   readonly revision?: bigint | undefined;
@@ -105,7 +105,7 @@ export class MomentService {
   async name(
     {
       name,
-      untilMs = this.#member.logTimeMs() + momentKeptMsDefault,
+      untilMs = this.#member.logTimeMs() + momentRetentionMsDefault,
       revision = 0n,
       prefix = emptyBytes,
     }: NewMoment,

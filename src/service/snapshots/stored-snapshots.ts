@@ -13,12 +13,12 @@ import type { Member } from "../../member/member";
 import { decodeJson, encodeJson, HexId, oneOf } from "../../member/requests/peer-json";
 import { DatabaseFullError } from "../../storage/jobs/job-thread";
 import type { PinnedSnapshot } from "../../storage/jobs/pinned-snapshot";
-import { refuseWithoutRoom } from "../../storage/jobs/free-space";
+import { refuseWithoutSpace } from "../../storage/jobs/free-space";
 import type { JobContext } from "../jobs";
 import type { Call } from "../../api/call";
 import { thisMember } from "../../api/caller";
 import { PlainCall } from "../../api/plain-call";
-import { PassingSnapshots } from "./temporary-snapshots";
+import { TemporarySnapshots } from "./temporary-snapshots";
 import { noteDownload } from "../status/last-backup";
 import { answerOf } from "../status/other-member";
 
@@ -97,7 +97,7 @@ function orNull<Shape extends TSchema>(shape: Shape) {
   return Type.Union([shape, Type.Null()]);
 }
 
-const noRoomCodes: ReadonlySet<string> = new Set(["ENOSPC", "EDQUOT"]);
+const noSpaceCodes: ReadonlySet<string> = new Set(["ENOSPC", "EDQUOT"]);
 const method = "snapshots";
 /** Interval between two requests for another member's progress. */
 const progressEveryMs = 100;
@@ -129,7 +129,7 @@ export class Snapshots {
   readonly #member: Member;
   readonly #directory: string;
   readonly #wallMs: () => number;
-  readonly #passing: PassingSnapshots;
+  readonly #passing: TemporarySnapshots;
   /** The running "take" and "verify" requests of other members, by their `work` id. */
   readonly #asked = new Map<string, AskedWork>();
   /** The total size of the snapshots being written, for the check of free disk space. */
@@ -139,7 +139,7 @@ export class Snapshots {
     this.#member = member;
     this.#directory = join(member.options.dataDirectory, folderName);
     this.#wallMs = wallMs;
-    this.#passing = new PassingSnapshots(member);
+    this.#passing = new TemporarySnapshots(member);
     this.#removeUnfinished();
     member.calls.answer(method, async (_from, body) => {
       const question = decodeJson(QuestionShape, body);
@@ -385,7 +385,7 @@ export class Snapshots {
       for (const path of written) await rm(path, { force: true });
       if (this.#member.stopping) throw refuse("stopped");
       const { code } = error as { code?: unknown };
-      if (!(error instanceof DatabaseFullError) && !noRoomCodes.has(String(code))) throw error;
+      if (!(error instanceof DatabaseFullError) && !noSpaceCodes.has(String(code))) throw error;
       throw new StoreError(GrpcCode.resourceExhausted, `no room for a snapshot: ${messageOf(error)}`);
     }
   }
@@ -399,7 +399,7 @@ export class Snapshots {
     try {
       // Leave room for the next database checkpoint too. Without that room the member would refuse client
       // writes.
-      refuseWithoutRoom(this.#directory, this.#writingBytes + this.#member.housekeeping.checkpointBytes);
+      refuseWithoutSpace(this.#directory, this.#writingBytes + this.#member.housekeeping.checkpointBytes);
       const digest = await snapshot.writeFile(path, (done, total) => context.progress(done, total));
       return { digest, fileSha256: await snapshot.fileSha256() };
     } finally {

@@ -10,7 +10,7 @@ import type { SnapshotInfo } from "./stored-snapshots";
 import type { PinnedSnapshot } from "../../storage/jobs/pinned-snapshot";
 
 /** The maximum number of temporary snapshots. Physical compaction is paused while any of them exists. */
-const passingMax = 4;
+const temporaryMax = 4;
 /**
  * A snapshot is removed if it is not read for this long. A client whose connection
  * broke can resume within this time.
@@ -24,7 +24,7 @@ interface Passing {
   readAtMs: number;
 }
 
-export class PassingSnapshots {
+export class TemporarySnapshots {
   readonly #member: Member;
   readonly #passing = new Map<string, Passing>();
   #taking = 0;
@@ -39,10 +39,10 @@ export class PassingSnapshots {
     describe: (snapshot: PinnedSnapshot, digest: Uint8Array) => SnapshotInfo,
     context: JobContext,
   ): Promise<SnapshotInfo> {
-    if (this.#passing.size + this.#taking >= passingMax) {
+    if (this.#passing.size + this.#taking >= temporaryMax) {
       throw new StoreError(
         GrpcCode.resourceExhausted,
-        `${passingMax} snapshots are being downloaded from this member`,
+        `${temporaryMax} snapshots are being downloaded from this member`,
       );
     }
     this.#taking++;

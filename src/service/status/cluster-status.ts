@@ -23,7 +23,7 @@ import {
 import { type ClusterEvent, mergedEvents, withNames } from "./recent-events";
 import { type RingName, Series, SeriesPieceShape } from "./series";
 import type { ActivitySources } from "./activity/own-report";
-import { sightOf } from "./activity/visibility";
+import { visibilityOf } from "./activity/visibility";
 import { type LastBackup, lastSnapshotIn, newest, placed, scheduledBackups } from "./last-backup";
 import { judge, type Verdict } from "./verdict";
 
@@ -204,7 +204,7 @@ export class ClusterStatus {
         alarms,
         backupOverdue,
         backupProblem: schedule?.problem,
-        isMigrationTarget: state.isMoving,
+        isMigrationTarget: state.isMigrating,
         members: members.map(({ status, ...member }) => ({
           ...member,
           leader: status?.leader,
@@ -219,7 +219,7 @@ export class ClusterStatus {
           isDamaged: status?.isDamaged,
         })),
       },
-      sightOf(state.auth, call.caller),
+      visibilityOf(state.auth, call.caller),
     );
     const nameOf = (unnamed: string): string =>
       members.find((member) => member.id === unnamed)?.name || "A new member";

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { ErrorCause } from "./activity/error-causes";
 import { Outcomes } from "./activity/outcomes";
-import { fullSight, type Sight } from "./activity/visibility";
+import { fullVisibility, type Visibility } from "./activity/visibility";
 import { failingRequests } from "./failing-requests";
 
 const app = { client: "10.0.0.1", user: "", agent: "app/1" };
@@ -30,7 +30,7 @@ class Traffic {
     return { id: name, name, learner: false, ageMs: 0, silentMs: undefined, recent: this.outcomes.recent() };
   }
 
-  judged(sight: Sight = fullSight) {
+  judged(sight: Visibility = fullVisibility) {
     return failingRequests([this.member()], sight);
   }
 }
@@ -80,7 +80,9 @@ test.each<ErrorCause>(["no-credentials", "bad-credentials", "rate-limited", "tls
 test("unknown clients count only if no member serves anybody; bad logins need five minutes of that", () => {
   const rejected = new Traffic().run(5, 0, [10, "no-credentials", stranger]);
   expect(rejected.judged().obstacle?.cause).toBe("clients-rejected");
-  expect(failingRequests([rejected.member(), working().member("m2")], fullSight).obstacle).toBeUndefined();
+  expect(
+    failingRequests([rejected.member(), working().member("m2")], fullVisibility).obstacle,
+  ).toBeUndefined();
   const guessed = working().run(290, 0, [10, "bad-credentials", stranger]);
   expect(guessed.judged().obstacle).toBeUndefined();
   expect(guessed.run(10, 0, [10, "bad-credentials", stranger]).judged().obstacle?.cause).toBe(

@@ -4,7 +4,7 @@
  */
 import { factsOf } from "./activity/error-causes";
 import { type Failure, type RecentOutcomes, requestsMin } from "./activity/outcomes";
-import type { Sight } from "./activity/visibility";
+import type { Visibility } from "./activity/visibility";
 import { type JudgedMember, named, type Obstacle } from "./verdict-types";
 
 /** How long the cluster must have served nobody before the rejections of unknown clients count. */
@@ -24,7 +24,7 @@ function counts({ cause, user = "", isLockedOut }: Failure, idleSeconds: number)
 }
 
 /** Names the most frequent cause, and its most frequent client if the reader may see that. */
-function mainCause(failures: readonly Failure[], sight: Sight) {
+function mainCause(failures: readonly Failure[], sight: Visibility) {
   const [rows] = [...Map.groupBy(failures, ({ cause }) => cause).values()].sort(
     (a, b) => total(b) - total(a),
   );
@@ -41,7 +41,7 @@ function obstacleOn(
   member: JudgedMember,
   recent: RecentOutcomes,
   idleSeconds: number,
-  sight: Sight,
+  sight: Visibility,
 ): Obstacle | undefined {
   const counted = recent.failures.filter((failure) => counts(failure, idleSeconds));
   // At the connection limit no new client can work, however many requests the connected ones send.
@@ -66,7 +66,7 @@ function obstacleOn(
  */
 export function failingRequests(
   members: readonly JudgedMember[],
-  sight: Sight,
+  sight: Visibility,
 ): { readonly obstacle?: Obstacle; readonly note?: string } {
   // A member of an older release does not report outcomes, and may well be serving.
   const idleSeconds = Math.min(

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import type { Sight } from "./activity/visibility";
+import type { Visibility } from "./activity/visibility";
 import { emptyRow } from "./activity/tally";
 import type { Pace } from "./slowness";
 import { judge } from "./verdict";
@@ -18,7 +18,7 @@ const heaviest = {
   coveredMs: 10_000,
 };
 
-function verdictOf(paces: readonly (Partial<Pace> | "silent")[], sight?: Sight, backupOverdue = false) {
+function verdictOf(paces: readonly (Partial<Pace> | "silent")[], sight?: Visibility, backupOverdue = false) {
   const members = paces.map((pace, at) => ({
     id: String(at + 1),
     name: `n${at + 1}`,

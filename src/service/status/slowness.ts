@@ -2,7 +2,7 @@
 import { type Static, Type } from "@sinclair/typebox";
 import { fromBinaryString } from "../../base/bytes";
 import { type Row, RowShape } from "./activity/report";
-import type { Sight } from "./activity/visibility";
+import type { Visibility } from "./activity/visibility";
 
 /**
  * A member's performance in the last 15 seconds. Each figure is the median of three measurements, so that one
@@ -65,7 +65,7 @@ function often(perSecond: number): string {
 const isList = ({ found, requests, writes }: Row): boolean => writes === 0 && found >= 2 * requests;
 
 /** Describes a client's load, omitting the address or keys if the caller may not see them. */
-function loadWords({ load, coveredMs }: NonNullable<Pace["heaviest"]>, sight: Sight): string {
+function loadWords({ load, coveredMs }: NonNullable<Pace["heaviest"]>, sight: Visibility): string {
   const { method, client = "", user = "", key } = load.of;
   const address = client === "@" ? "a Unix socket" : client;
   const who = sight.sees({ client, user }) ? ` (${user === "" ? "" : `${user} at `}${address})` : "";
@@ -77,7 +77,12 @@ function loadWords({ load, coveredMs }: NonNullable<Pace["heaviest"]>, sight: Si
   return `One client${who} ${does} ${often((1_000 * load.requests) / coveredMs)}.`;
 }
 
-function findingsOf(name: string, pace: Pace, othersWait: boolean, sight: Sight): Omit<Slowness, "member">[] {
+function findingsOf(
+  name: string,
+  pace: Pace,
+  othersWait: boolean,
+  sight: Visibility,
+): Omit<Slowness, "member">[] {
   const found: Omit<Slowness, "member">[] = [];
   const { heaviest, requestP99Ms } = pace;
   const waits = requestP99Ms >= slowRequestMs;
@@ -134,7 +139,7 @@ function findingsOf(name: string, pace: Pace, othersWait: boolean, sight: Sight)
 /** What makes these members slow, the likeliest cause first. Empty if none is slow. */
 export function slownessOf(
   members: readonly { readonly id: string; readonly name: string; readonly pace?: Pace | undefined }[],
-  sight: Sight,
+  sight: Visibility,
 ): Slowness[] {
   // Look at the latency of every member. When a client overloads the leader, the slow requests may all be on followers.
   const anyWaits = members.some(({ pace }) => (pace?.requestP99Ms ?? 0) >= slowRequestMs);

@@ -4,7 +4,7 @@
  */
 import { type BackupProblem, backupProblemTexts } from "../../backup/health";
 import { isFreezeAlarm } from "../../base/migration-freeze";
-import { fullSight, type Sight } from "./activity/visibility";
+import { fullVisibility, type Visibility } from "./activity/visibility";
 import { blockedWrites, stallOf } from "./blocked-writes";
 import { failingRequests } from "./failing-requests";
 import {
@@ -94,7 +94,7 @@ function counted(count: number, noun: string): string {
  * Returns the cluster's health. A learner that has never started is listed in `reasons`, but does not affect
  * `kind`.
  */
-export function judge({ members, ...cluster }: Judged, sight: Sight = fullSight): Verdict {
+export function judge({ members, ...cluster }: Judged, sight: Visibility = fullVisibility): Verdict {
   const awaited = members.filter(({ learner, name }) => learner && name === "");
   const started = members.filter((member) => !awaited.includes(member));
   const found = withSpeed(
@@ -110,7 +110,7 @@ export function judge({ members, ...cluster }: Judged, sight: Sight = fullSight)
 }
 
 /** If most requests fail although the cluster accepts writes, the verdict becomes "degraded". */
-function withFailures(found: Verdict, members: readonly JudgedMember[], sight: Sight): Verdict {
+function withFailures(found: Verdict, members: readonly JudgedMember[], sight: Visibility): Verdict {
   if (!["healthy", "at-risk", "degraded"].includes(found.kind) || found.cause !== undefined) return found;
   const { obstacle, note } = failingRequests(members, sight);
   if (obstacle !== undefined)

@@ -9,7 +9,7 @@ import { keyRange } from "../mvcc/key-range";
 import type { Rollbacks } from "../safeguards/rollbacks";
 import type { AuthTable, Identity } from "./auth-table";
 
-interface JudgeContext {
+interface AuthorizeContext {
   readonly auth: AuthTable;
   readonly leases: LeaseTable;
   readonly rollbacks: Pick<Rollbacks, "get">;
@@ -30,7 +30,7 @@ interface Proposer extends Identity {
  * is enabled. A new kind of operation does not compile until it has a rule here.
  */
 export function refusalOfOperation(
-  context: JudgeContext,
+  context: AuthorizeContext,
   caller: Proposer,
   operation: Command["operation"],
 ): RefusalName | undefined {
@@ -98,7 +98,7 @@ function predatesPassword(auth: AuthTable, { user, authRevision = 0n }: Identity
 
 /** Checks permissions for a lease. The caller needs `access` to every key attached to the lease. */
 export function refusalOfLease(
-  { auth, leases }: JudgeContext,
+  { auth, leases }: AuthorizeContext,
   caller: Identity,
   id: LeaseId,
   access: "read" | "write",
@@ -114,7 +114,7 @@ export function refusalOfLease(
 
 /** Checks permissions for every comparison and operation in both branches, including nested transactions. */
 export function refusalOfTxn(
-  context: JudgeContext,
+  context: AuthorizeContext,
   caller: Identity,
   { compare, success, failure }: TxnRequest,
   checkedLeases?: Set<LeaseId>,
@@ -135,7 +135,7 @@ export function refusalOfTxn(
 }
 
 function refusalOfOp(
-  context: JudgeContext,
+  context: AuthorizeContext,
   caller: Identity,
   op: RequestOp["request"],
   checkedLeases?: Set<LeaseId>,
@@ -166,7 +166,7 @@ function refusalOfOp(
 
 /** Checks permissions for a put. If the put names a lease, the caller also needs write access to that lease's keys. */
 function refusalOfPut(
-  context: JudgeContext,
+  context: AuthorizeContext,
   caller: Identity,
   { key, lease, prevKv }: PutRequest,
 ): RefusalName | undefined {

@@ -6,7 +6,7 @@ import type { Database } from "bun:sqlite";
 import { AuthTable } from "../auth/auth-table";
 import { ClusterTable } from "../cluster-table";
 import { DamagedStateError } from "./damage";
-import { KeptResults } from "../idempotency/stored-results";
+import { StoredResults } from "../idempotency/stored-results";
 import { LeaseTable } from "../lease/lease-table";
 import { Moments } from "../safeguards/moments";
 import { type History, MvccHistory } from "../mvcc/history";
@@ -28,7 +28,7 @@ export class Generation {
   readonly cluster: ClusterTable;
   readonly auth: AuthTable;
   readonly records: RecordTable;
-  readonly kept: KeptResults;
+  readonly kept: StoredResults;
   readonly times: TimeMarks;
   readonly store: MvccStore;
   readonly writers: Writers;
@@ -44,7 +44,7 @@ export class Generation {
     this.cluster = new ClusterTable(this.journal);
     this.auth = new AuthTable(this.cluster.settings);
     this.records = new RecordTable(this.cluster.settings);
-    this.kept = new KeptResults(this.journal);
+    this.kept = new StoredResults(this.journal);
     this.times = new TimeMarks(this.journal);
     this.store = new MvccStore(this.journal, this.leases);
     const { settings } = this.cluster;

@@ -5,7 +5,7 @@ import { emptyBytes } from "../../base/bytes";
 import { refuse } from "../../base/errors";
 import type { LogIndex, Revision, Term } from "../../base/ids";
 import { DamagedStateError } from "./damage";
-import { KeptWrites } from "./uncommitted-writes";
+import { UncommittedWrites } from "./uncommitted-writes";
 import { RowSum, rowChecksum } from "../../base/row-sum";
 
 /** How far the state machine has got with applying and compacting. Stored as the only row of the `position` table. */
@@ -44,7 +44,7 @@ class Position {
 type PositionRow = [number, number, number, number, number, number, number, number, number, number, number];
 
 /** Whether the error of a commit means that the disk has no space now. */
-export type JudgeCommitError = (error: unknown) => boolean;
+export type IsDiskFullError = (error: unknown) => boolean;
 
 /**
  * Keeps one SQLite transaction open, from the first read or write until `commit`. Each commit also saves `position`.
@@ -52,7 +52,7 @@ export type JudgeCommitError = (error: unknown) => boolean;
  * takes 0.6 µs, compared with 4 µs in a separate transaction.
  *
  * If a commit fails on a full disk, SQLite rolls back the whole transaction. To recover from this, the journal keeps a
- * copy of the writes in memory while `careful` is set. `writeAgain` then redoes them in a new transaction.
+ * copy of the writes in memory while `careful` is set. `redoWrites` then redoes them in a new transaction.
  */
 export class Journal {
   readonly position = new Position();
@@ -61,16 +61,16 @@ export class Journal {
   /** The last applied entry that is committed to the database. */
   committedIndex: LogIndex = 0;
   /** While true, reads leave no transaction open, so that a checkpoint can restart SQLite's WAL. */
-  readsAlone = false;
+  endsTransactionAfterRead = false;
   /** Whether transactions keep a copy of their writes in memory, to redo them if the commit fails on a full disk. */
   careful = false;
   /** Set when a commit fails on a full disk. Cleared by the next successful commit. */
   refused = false;
   /** The in-memory copy of the open transaction's writes. Undefined unless `careful` is set. */
-  #kept: KeptWrites | undefined;
+  #kept: UncommittedWrites | undefined;
   /**
    * `#changedBefore` is SQLite's `total_changes()` at the start of the transaction. `#lostRows` counts the row changes
-   * that a failed commit rolled back. `writeAgain` uses both to verify that it has redone every write.
+   * that a failed commit rolled back. `redoWrites` uses both to verify that it has redone every write.
    */
   #changedBefore = 0;
   #lostRows = 0;
@@ -150,7 +150,7 @@ export class Journal {
   /** Call this before reading rows. */
   read(): void {
     if (this.#retired) throw refuse("timeout");
-    if (this.#state !== "closed" || this.readsAlone) return;
+    if (this.#state !== "closed" || this.endsTransactionAfterRead) return;
     this.#beginRead.run();
     this.#state = "reading";
   }
@@ -196,7 +196,7 @@ export class Journal {
     if (this.#state === "closed") this.#beginWrite.run();
     else assert(database.inTransaction, "SQLite gave up the open transaction of reads");
     this.#state = "writing";
-    this.#kept = careful ? new KeptWrites() : undefined;
+    this.#kept = careful ? new UncommittedWrites() : undefined;
     if (careful) this.#changedBefore = this.#changedRows();
   }
 
@@ -212,12 +212,12 @@ export class Journal {
    * The in-memory copy of the transaction's writes, from which they are redone after a failed commit. Callers must add
    * each of their writes to it, except those made with {@link append}. Undefined unless `careful` is set.
    */
-  get kept(): Pick<KeptWrites, "wrote" | "removed"> | undefined {
+  get kept(): Pick<UncommittedWrites, "wrote" | "removed"> | undefined {
     return this.#kept;
   }
 
-  /** The writes that a failed commit has rolled back. Undefined once {@link writeAgain} has redone them all. */
-  get lost(): KeptWrites | undefined {
+  /** The writes that a failed commit has rolled back. Undefined once {@link redoWrites} has redone them all. */
+  get lost(): UncommittedWrites | undefined {
     return this.#state === "writing again" ? this.#kept : undefined;
   }
 
@@ -228,9 +228,9 @@ export class Journal {
   /**
    * Commits the open transaction, even if only `position` has changed. `isRefusal` must tell whether an error means a
    * full disk. If the disk is full and `careful` is set, this method does not throw. It sets `refused` and begins a new
-   * transaction, in which the caller must redo the writes with {@link writeAgain}.
+   * transaction, in which the caller must redo the writes with {@link redoWrites}.
    */
-  commit(isRefusal: JudgeCommitError = () => false): void {
+  commit(isRefusal: IsDiskFullError = () => false): void {
     const at = this.position;
     if (!this.writes) {
       if (this.#state === "reading") this.#endRead.run();
@@ -268,8 +268,8 @@ export class Journal {
     this.committedIndex = at.appliedIndex;
   }
 
-  #beginAgain(kept: KeptWrites): void {
-    // Do not count the update of the `position` table. The next commit redoes that update, not `writeAgain`.
+  #beginAgain(kept: UncommittedWrites): void {
+    // Do not count the update of the `position` table. The next commit redoes that update, not `redoWrites`.
     this.#lostRows = this.#changedRows() - this.#changedBefore - 1;
     if (this.database.inTransaction) this.database.run("ROLLBACK");
     this.#beginWrite.run();
@@ -279,11 +279,11 @@ export class Journal {
   }
 
   /** Redoes up to `statementsMax` writes that a failed commit rolled back. Returns true once all are redone. */
-  writeAgain(statementsMax: number): boolean {
+  redoWrites(statementsMax: number): boolean {
     const { lost } = this;
     if (lost === undefined) return true;
     assert(this.database.inTransaction, "SQLite gave up the open transaction; the log has to replay it");
-    if (!lost.writeAgain(statementsMax, (row) => this.#append.run(...row))) return false;
+    if (!lost.redoWrites(statementsMax, (row) => this.#append.run(...row))) return false;
     const again = this.#changedRows() - this.#changedBefore;
     assert(
       again === this.#lostRows,

@@ -74,7 +74,7 @@ test("what a refused commit lost is written again in bounded steps, and can be r
   disk.isFull = false;
   step(() => state.flush());
   expect(state.flushedIndex).toBe(flushed);
-  while (state.writesAgain) step(() => state.writeAgain());
+  while (state.isRedoingWrites) step(() => state.redoWrites());
   expect(steps).toBeGreaterThan(keys / sliceKeys);
 
   state.flush();
@@ -107,11 +107,11 @@ test("large rows end a step before there are many of them", () => {
   disk.isFull = true;
   for (let i = 0; i < 6; i++) {
     put(state, keyOf(i), "x".repeat(600_000));
-    while (state.writesAgain) state.writeAgain();
+    while (state.isRedoingWrites) state.redoWrites();
   }
   expect(disk.rowsOf(() => state.flush())).toBeLessThanOrEqual(3);
-  expect(state.writesAgain).toBe(true);
-  while (state.writesAgain) expect(disk.rowsOf(() => state.writeAgain())).toBeLessThanOrEqual(2);
+  expect(state.isRedoingWrites).toBe(true);
+  while (state.isRedoingWrites) expect(disk.rowsOf(() => state.redoWrites())).toBeLessThanOrEqual(2);
   expect(state.range(all).count).toBe(6);
   disk.database.close();
 });
@@ -129,7 +129,7 @@ test("times are refused while their table is not whole, and never answered from 
   expect(timeOf()).toBe(sliceKeys * 1_000);
   state.flush();
   expect(timeOf).toThrow("timed out");
-  while (!state.writeAgain());
+  while (!state.redoWrites());
   expect(timeOf()).toBe(sliceKeys * 1_000);
   disk.database.close();
 });

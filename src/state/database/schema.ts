@@ -74,7 +74,7 @@ export const settings = sqliteTable("settings", {
 });
 
 /** Results of writes with an idempotency key. */
-export const keptResults = sqliteTable("kept_results", {
+export const storedResults = sqliteTable("kept_results", {
   key: blob("key", { mode: "buffer" }).primaryKey(),
   /** Log time at which the write was applied. */
   timeMs: integer("time_ms").notNull(),

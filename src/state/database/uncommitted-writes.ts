@@ -8,14 +8,14 @@ import type { Revision } from "../../base/ids";
 /** One row of the table `revisions`. */
 export type RowValues = [sequence: number, main: Revision, sub: number, checksum: number, sealed: Uint8Array];
 
-/** One call of `writeAgain` stops after writing this many bytes of rows. */
+/** One call of `redoWrites` stops after writing this many bytes of rows. */
 const stepBytesMax = 1024 ** 2;
 
 /**
  * Redoes writes in three groups: writes to tables other than `revisions`, inserts into `revisions`, and deletes from
  * `revisions`. Each group keeps its order. Reordering across tables is safe, because their writes are independent.
  */
-export class KeptWrites {
+export class UncommittedWrites {
   readonly #others: (() => void)[] = [];
   /** Sorted by sequence number, and so by revision. */
   readonly #rows: RowValues[] = [];
@@ -51,7 +51,7 @@ export class KeptWrites {
   }
 
   /** Repeats up to `statementsMax` writes. Returns true when all are done. */
-  writeAgain(statementsMax: number, append: (row: RowValues) => void): boolean {
+  redoWrites(statementsMax: number, append: (row: RowValues) => void): boolean {
     let left = statementsMax;
     for (; left > 0 && !this.othersAreBack; left--) this.#others[this.#othersBack++]!();
     for (let bytes = 0; left > 0 && bytes < stepBytesMax && this.#rowsBack < this.#rows.length; left--) {

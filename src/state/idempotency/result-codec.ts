@@ -17,7 +17,7 @@ const oversizedTag = (6 << 3) | 2;
  * nothing.
  */
 export function encodeResult(result: ApplyResult): Uint8Array | undefined {
-  const message = keptResultOf(result);
+  const message = storedResultOf(result);
   return message === undefined ? undefined : toBinary(KeptResultSchema, message);
 }
 
@@ -36,7 +36,7 @@ export function encodedResultBytes(revision: Revision, contentBytes: number): nu
   return fieldBytes(1 + varintSize(revision) + contentBytes);
 }
 
-function keptResultOf(result: ApplyResult): KeptResult | undefined {
+function storedResultOf(result: ApplyResult): KeptResult | undefined {
   const revision = BigInt(result.revision);
   switch (result.kind) {
     case "put": {

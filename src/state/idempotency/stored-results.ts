@@ -7,7 +7,7 @@ import type { Statement } from "bun:sqlite";
 import { toBinaryString } from "../../base/bytes";
 import type { RefusalName } from "../../base/errors";
 import { hardeningLevel } from "../../base/feature-level";
-import { idempotencyKeptMs as keptMs, keptResultsBytesMax } from "../../base/limits";
+import { idempotencyRetentionMs as keptMs, storedResultsBytesMax } from "../../base/limits";
 import type { Command } from "../../proto/gen/keelson/command_pb";
 import { openMessage, sealMessage } from "../../base/seal";
 import { DamagedStateError } from "../database/damage";
@@ -31,7 +31,7 @@ interface Kept {
 
 type Row = [key: Uint8Array, timeMs: number, requestHash: Uint8Array, result: Uint8Array, checksum: number];
 
-export class KeptResults {
+export class StoredResults {
   readonly #journal: Journal;
   /** The results by idempotency key, oldest first. */
   readonly #kept = new Map<string, Kept>();
@@ -136,7 +136,7 @@ export class KeptResults {
     if (earlier !== undefined) return this.#resultOf(earlier);
     // An expired result that was not removed yet is replaced by the new one with the same key.
     if (kept !== undefined) this.#forget(kept);
-    return this.#kept.size >= resultsMax || this.#bytes >= keptResultsBytesMax
+    return this.#kept.size >= resultsMax || this.#bytes >= storedResultsBytesMax
       ? "tooManyIdempotencyKeys"
       : undefined;
   }

@@ -23,7 +23,7 @@ test("a restore ends a move: the store takes writes, and no further step", () =>
   const [snapshot, running] = [open(), open()];
   put(snapshot, "a");
   movePart(running, 0n);
-  expect(running.isMoving).toBe(true);
+  expect(running.isMigrating).toBe(true);
   for (const state of [snapshot, running]) state.close();
   graftState(snapshot.database, running.database, { restore, index: 2, term: 1, atMs: 1_000 });
   const restored = StateMachine.open(snapshot.database);

@@ -1,5 +1,5 @@
 /** Applies transactions and range deletes, whose responses can be far larger than the request. */
-import { keptResultsBytesMax } from "../../base/limits";
+import { storedResultsBytesMax } from "../../base/limits";
 import type { DeleteRangeRequest, TxnRequest } from "../../proto/gen/etcd/rpc_pb";
 import type { Command } from "../../proto/gen/keelson/command_pb";
 import { varintSize } from "../../proto/wire";
@@ -71,6 +71,6 @@ function* txnInSlices({ store, isAwaited }: Context, command: Command, run: TxnR
  * refuse the same commands, the dropped response counts with its exact size. All sizes above the limit have one effect.
  */
 function oversized({ writingRevision: revision }: MvccStore, contentBytes: number): ApplyResult {
-  const keptBytes = Math.min(keptResultsBytesMax, encodedResultBytes(revision, contentBytes));
+  const keptBytes = Math.min(storedResultsBytesMax, encodedResultBytes(revision, contentBytes));
   return { kind: "oversized", revision, keptBytes };
 }

@@ -1,8 +1,8 @@
 /** Decides how much of a write's response is built, and which limits apply before the write. */
 import { hardeningLevel } from "../../base/feature-level";
 import {
-  keptResponseBytesMax,
-  keptResultsBytesMax,
+  storedResponseBytesMax,
+  storedResultsBytesMax,
   txnResponseBytesMax,
   txnScanBytesMax,
 } from "../../base/limits";
@@ -11,16 +11,16 @@ import { ResponseRecords } from "./response-records";
 import type { TxnLimits } from "./txn-cost";
 
 export const txnLimits: TxnLimits = { responseBytes: txnResponseBytesMax, scanBytes: txnScanBytesMax };
-const keptTxnLimits: TxnLimits = { ...txnLimits, responseBytes: keptResponseBytesMax };
+const idempotentTxnLimits: TxnLimits = { ...txnLimits, responseBytes: storedResponseBytesMax };
 
 /** Undefined for a command of an older feature level, which must keep its original effect. */
 export function limitsOf({ version, idempotencyKey }: Command): TxnLimits | undefined {
   if (version < hardeningLevel) return undefined;
-  return idempotencyKey.length > 0 ? keptTxnLimits : txnLimits;
+  return idempotencyKey.length > 0 ? idempotentTxnLimits : txnLimits;
 }
 
 /** `isAwaited` is true if a client waits for the response on this member. All members store an idempotent result. */
 export function recordsFor({ idempotencyKey }: Command, isAwaited: boolean): ResponseRecords {
-  if (idempotencyKey.length > 0) return new ResponseRecords(txnResponseBytesMax, keptResultsBytesMax);
+  if (idempotencyKey.length > 0) return new ResponseRecords(txnResponseBytesMax, storedResultsBytesMax);
   return new ResponseRecords(isAwaited ? txnResponseBytesMax : 0);
 }

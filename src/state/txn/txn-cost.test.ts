@@ -1,7 +1,7 @@
 import { describe, expect, spyOn, test } from "bun:test";
 import { create, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import { hardeningLevel } from "../../base/feature-level";
-import { keptResultsBytesMax } from "../../base/limits";
+import { storedResultsBytesMax } from "../../base/limits";
 import { KeyValueSchema } from "../../proto/gen/etcd/kv_pb";
 import {
   type RangeRequestSchema,
@@ -135,7 +135,7 @@ describe("an entry of an older level", () => {
   test("with an idempotency key is applied once, and fills the stored results as it did originally", () => {
     let state = filled(3);
     const operation = txnOf(mark, ...times(127, get()));
-    const dropped = { kind: "oversized", revision: 5, keptBytes: keptResultsBytesMax } as const;
+    const dropped = { kind: "oversized", revision: 5, keptBytes: storedResultsBytesMax } as const;
     expect(apply(state, operation, 1, { ...older, ...idempotent("one") }).result).toEqual(dropped);
     state = reopened(state);
     expect(apply(state, operation, 1, { ...older, ...idempotent("one") }).result).toEqual(dropped);

@@ -51,7 +51,7 @@ export function planExport(
 ): { readonly facts: ExportFacts; readonly parts: readonly FilePart[] } {
   const { journal, leases, settings, results, members, alarms, sums } =
     database.transaction(copyChangingRows)(database);
-  journal.readsAlone = true;
+  journal.endsTransactionAfterRead = true;
   const { appliedIndex, appliedTerm, revision, compactedRevision, sweptRevision, rows } = journal.position;
   const facts = { appliedIndex, appliedTerm, revision, compactedRevision, members };
   const named = new Map(settings.map(checkedSetting));

@@ -7,7 +7,7 @@ import { closeSync, fstatSync, openSync, readSync, unlinkSync, writeSync } from 
 import type { DatabaseFacts } from "../../ports";
 import { systemDisk } from "../disk";
 import { isDiskFull } from "../disk-full";
-import { answerJobs, NoRoomError } from "./job-thread";
+import { answerJobs, NoSpaceError } from "./job-thread";
 
 /** The jobs of this Worker. */
 export type CheckpointJob =
@@ -122,7 +122,7 @@ function checkpoint({
     // SQLite does not say why a write failed, so check whether the disk is full. If it is, the checkpoint can safely be
     // retried: SQLite marks pages as checkpointed only after a sync.
     if (/^SQLITE_IOERR_(?:WRITE|FSYNC|TRUNCATE)$/.test(code) && isDiskFull(systemDisk(), scratchPath()))
-      throw new NoRoomError(String(error));
+      throw new NoSpaceError(String(error));
     throw error;
   } finally {
     if (reader?.inTransaction === true) reader.run("COMMIT");

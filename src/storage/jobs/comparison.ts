@@ -102,7 +102,7 @@ export class Comparison {
     using database = new Database(path, { create: false, readwrite: true });
     database.run("PRAGMA busy_timeout = 5000; PRAGMA query_only = ON");
     const journal = new Journal(database);
-    journal.readsAlone = true;
+    journal.endsTransactionAfterRead = true;
     const { revision, compactedRevision, nextSequence } = journal.position;
     // Starts over if the database was replaced, or if compaction may have removed tombstones that were not read yet.
     const goesOn = path === this.#seen.path && compactedRevision <= this.#seen.revision;

@@ -177,7 +177,7 @@ function registerJobsContract(name: string, make: () => Place): void {
       expect(await failureOf(jobs.holdImage())).toBeInstanceOf(DatabaseFullError);
       expect(state.commitRefused).toBe(true);
       place.fill(false);
-      while (!state.writeAgain());
+      while (!state.redoWrites());
       const image = await jobs.holdImage();
       expect(image.appliedIndex).toBe(1_001);
       image.close();

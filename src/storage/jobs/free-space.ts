@@ -4,7 +4,7 @@ import { systemDisk } from "../disk";
 import { DatabaseFullError } from "./job-thread";
 
 /** @throws {DatabaseFullError} if writing `bytes` to the folder would leave less than `diskReserveBytes` free. */
-export function refuseWithoutRoom(folder: string, bytes: number): void {
+export function refuseWithoutSpace(folder: string, bytes: number): void {
   const neededBytes = bytes + diskReserveBytes;
   const freeBytes = systemDisk().freeBytes(folder);
   if (freeBytes >= neededBytes) return;

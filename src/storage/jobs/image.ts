@@ -2,12 +2,12 @@
 import type { DatabaseImage, ReportProgress } from "../../ports";
 import type { HeldFile } from "./checkpoint-worker";
 import { DatabaseJobError, type JobThread } from "./job-thread";
-import type { PatientJob } from "./low-priority-worker";
+import type { LowPriorityJob } from "./low-priority-worker";
 
 interface HeldImageParts {
   readonly held: HeldFile;
   /** A Worker for this image alone, so that a long read does not delay the readers of other images. */
-  readonly worker: JobThread<PatientJob>;
+  readonly worker: JobThread<LowPriorityJob>;
   readonly checkRows: () => Promise<void>;
   /** Stops the image's Workers and frees its view of the database file. Called once, when the image is closed. */
   readonly release: (reason: string) => void;

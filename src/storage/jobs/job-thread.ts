@@ -17,8 +17,8 @@ export class DatabaseFullError extends DatabaseJobError {}
 export class DatabaseDamagedError extends DatabaseJobError {}
 
 /** Thrown inside a Worker when there is no disk space. The caller gets a {@link DatabaseFullError}. */
-export class NoRoomError extends Error {
-  override readonly name = "NoRoomError";
+export class NoSpaceError extends Error {
+  override readonly name = "NoSpaceError";
 }
 
 interface JobRequest<Job> {
@@ -36,7 +36,7 @@ type JobAnswer =
       readonly sequence: number;
       readonly ok: false;
       readonly message: string;
-      readonly noRoom: boolean;
+      readonly noSpace: boolean;
       readonly damaged: boolean;
     };
 
@@ -115,7 +115,7 @@ export class JobThread<Job> {
       const error = new DatabaseDamagedError(answer.message);
       this.onDamage?.(error);
       waiting.reject(error);
-    } else waiting?.reject(new (answer.noRoom ? DatabaseFullError : DatabaseJobError)(answer.message));
+    } else waiting?.reject(new (answer.noSpace ? DatabaseFullError : DatabaseJobError)(answer.message));
   }
 
   #rejectAll(error: Error): void {
@@ -127,7 +127,7 @@ export class JobThread<Job> {
 declare const self: Worker;
 
 /** Runtime and SQLite error codes for a full disk or too many open files. */
-const noRoomCodes = /^(?:ENOSPC|EDQUOT|EMFILE|ENFILE|SQLITE_FULL|SQLITE_CANTOPEN.*|SQLITE_IOERR_SHM.*)$/;
+const noSpaceCodes = /^(?:ENOSPC|EDQUOT|EMFILE|ENFILE|SQLITE_FULL|SQLITE_CANTOPEN.*|SQLITE_IOERR_SHM.*)$/;
 
 /** Wraps a job's result so that its buffer is transferred, not copied. The Worker then loses access to the buffer. */
 export class Moved {
@@ -161,7 +161,7 @@ export function answerJobs<Job>(
         sequence,
         ok: false,
         message,
-        noRoom: error instanceof NoRoomError || noRoomCodes.test(code),
+        noSpace: error instanceof NoSpaceError || noSpaceCodes.test(code),
         damaged: isDamage(error),
       });
     }

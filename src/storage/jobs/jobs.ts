@@ -13,7 +13,7 @@ import { systemDisk } from "../disk";
 import type { CheckpointJob, CheckpointOutcome, HeldFile } from "./checkpoint-worker";
 import { HeldImage } from "./image";
 import { DatabaseDamagedError, DatabaseFullError, DatabaseJobError, JobThread } from "./job-thread";
-import type { ExaminedFile, PatientJob } from "./low-priority-worker";
+import type { ExaminedFile, LowPriorityJob } from "./low-priority-worker";
 
 export { DatabaseFullError, DatabaseJobError };
 
@@ -48,7 +48,7 @@ class WorkerJobs implements DatabaseJobs {
   readonly #disk = systemDisk();
   readonly #images = new Set<HeldImage>();
   /** The running low-priority Workers (`low-priority-worker.ts`), which read images and check databases. */
-  readonly #patient = new Set<JobThread<PatientJob>>();
+  readonly #patient = new Set<JobThread<LowPriorityJob>>();
   #imageId = 0;
   #covered: LogIndex = 0;
   #holding = false;
@@ -111,7 +111,7 @@ class WorkerJobs implements DatabaseJobs {
       const id = ++this.#imageId;
       const held = await this.#worker.run<HeldFile>({ kind: "hold", id, after });
       this.#check();
-      const worker = this.#startPatient();
+      const worker = this.#startLowPriorityWorker();
       const workers = new Set([worker]);
       const image: HeldImage = new HeldImage({
         held,
@@ -153,7 +153,7 @@ class WorkerJobs implements DatabaseJobs {
     return this.#patiently<ExaminedFile>({ kind: "examine", file: path }).then((file) => ({ path, ...file }));
   }
 
-  async #checkRows(workers: Set<JobThread<PatientJob>>): Promise<void> {
+  async #checkRows(workers: Set<JobThread<LowPriorityJob>>): Promise<void> {
     const damage = await this.#patiently<string[]>({ kind: "check-rows", path: this.path }, workers);
     if (damage.length > 0) throw new DatabaseDamagedError(`the database is damaged: ${damage.join("; ")}`);
   }
@@ -162,9 +162,12 @@ class WorkerJobs implements DatabaseJobs {
    * Runs one job in a new low-priority Worker, which is listed in `workers` while it runs. Such jobs are rare, so the
    * Worker ends afterwards to free its memory.
    */
-  async #patiently<Outcome>(job: PatientJob, workers = new Set<JobThread<PatientJob>>()): Promise<Outcome> {
+  async #patiently<Outcome>(
+    job: LowPriorityJob,
+    workers = new Set<JobThread<LowPriorityJob>>(),
+  ): Promise<Outcome> {
     this.#check();
-    const worker = this.#startPatient();
+    const worker = this.#startLowPriorityWorker();
     workers.add(worker);
     try {
       return await worker.run<Outcome>(job);
@@ -174,13 +177,13 @@ class WorkerJobs implements DatabaseJobs {
     }
   }
 
-  #end(worker: JobThread<PatientJob>, reason: string): void {
+  #end(worker: JobThread<LowPriorityJob>, reason: string): void {
     this.#patient.delete(worker);
     worker.close(reason);
   }
 
-  #startPatient(): JobThread<PatientJob> {
-    const worker = new JobThread<PatientJob>(
+  #startLowPriorityWorker(): JobThread<LowPriorityJob> {
+    const worker = new JobThread<LowPriorityJob>(
       new Worker(new URL("./low-priority-worker.ts", import.meta.url)),
     );
     this.#patient.add(worker);

@@ -9,11 +9,11 @@ import { rowChecksum, RowSum } from "../../base/row-sum";
 import { libc } from "../libc";
 import type { HeldFile } from "./checkpoint-worker";
 import { hashFile } from "./hash-file";
-import { answerJobs, NoRoomError } from "./job-thread";
+import { answerJobs, NoSpaceError } from "./job-thread";
 import { lowerPriority, Pace } from "./pace";
 
 /** The jobs of this Worker. */
-export type PatientJob =
+export type LowPriorityJob =
   /**
    * Gives the Worker the database image for `read` and `digest`. It is sent only once, because the runtime counts
    * `held.places` as a new allocation in every message. Sending it with each read triggers dozens of GCs per second.
@@ -63,7 +63,7 @@ function readPages({ source, aside, places }: HeldFile, offset: number, target: 
     if (place > 0) readSync(aside, target, at, pageBytes, (place - 1) * pageBytes);
   }
   if (Atomics.load(places, 0) !== 0) {
-    throw new NoRoomError("the disk has no room for what changes in the database while it is read");
+    throw new NoSpaceError("the disk has no room for what changes in the database while it is read");
   }
   // The image has no WAL beside it, so its header must not say that there is one.
   if (offset === 0) for (const at of journalOffsets) target[at] = 1;
@@ -234,7 +234,7 @@ interface Row {
   readonly record: Uint8Array;
 }
 
-function perform(job: PatientJob, tell: ReportProgress): unknown {
+function perform(job: LowPriorityJob, tell: ReportProgress): unknown {
   switch (job.kind) {
     case "open-image":
       return openImage(job.held);
@@ -250,7 +250,7 @@ function perform(job: PatientJob, tell: ReportProgress): unknown {
 }
 
 lowerPriority();
-answerJobs((job: PatientJob, tell, until) => {
+answerJobs((job: LowPriorityJob, tell, until) => {
   unwanted = until;
   return perform(job, tell);
 });

@@ -10,7 +10,7 @@ import { type Bounds, Comparison, type LevelQuery } from "./comparison";
 import { hashFile } from "./hash-file";
 import { answerJobs } from "./job-thread";
 import { endIfUnwanted, lowerPriority } from "./pace";
-import { refuseWithoutRoom } from "./free-space";
+import { refuseWithoutSpace } from "./free-space";
 
 /** The jobs of this Worker. The first is "open", the last "close". */
 export type PreviewJob =
@@ -41,7 +41,7 @@ let comparison: Comparison | undefined;
 const step = () => endIfUnwanted(unwanted);
 
 function open(file: string, to: string, checkpointBytes: number, tell: ReportProgress): SnapshotFacts {
-  refuseWithoutRoom(dirname(to), statSync(file).size + checkpointBytes);
+  refuseWithoutSpace(dirname(to), statSync(file).size + checkpointBytes);
   const facts = snapshotToDatabase(file, to, (done, total) => {
     step();
     half(tell, 0)(done, total);

@@ -4,7 +4,7 @@ import type { Disk, DiskFile } from "../../ports";
 import { isFull } from "./errors";
 import { FrameBuilder, frameHeaderBytes, FrameType, sealFrame, viewOf } from "./format";
 import { type Boundary, type Scan, scanLog } from "./recovery";
-import { segmentName, startRoomBytes } from "./segment";
+import { segmentName, startReserveBytes } from "./segment";
 import type { LogBatch } from "./types";
 
 /** `clearFrom` writes zeros in chunks of this size. */
@@ -50,7 +50,7 @@ export async function moveUncertain(
   const old = scan.index.segments.at(-1)!;
   const { certain, identity } = scan;
   const batches = scan.uncertain.flatMap(({ frame }) => (frame?.type === FrameType.batch ? [frame] : []));
-  const bytes = batches.reduce((sum, frame) => sum + frame.bytes, segmentStartRoomBytes(certain.snapshot));
+  const bytes = batches.reduce((sum, frame) => sum + frame.bytes, segmentStartSpaceBytes(certain.snapshot));
   // Normally the new segment follows the old one. But if none of the old segment is known to be synced, the new segment
   // is a full copy. It then takes the old segment's sequence number and replaces its file.
   const sequence = certain.position === old.position ? old.sequence : old.sequence + 1;
@@ -61,7 +61,7 @@ export async function moveUncertain(
     // Falls back to smaller sizes, so that a member on a nearly full disk can still start and serve reads and deletes.
     const allocatedBytes = allocateMost(file, [
       Math.max(segmentBytes, bytes),
-      bytes + startRoomBytes(segmentBytes),
+      bytes + startReserveBytes(segmentBytes),
       bytes,
     ]);
     const fields = { openings: scan.openings + 1, synced: certain.position };
@@ -118,7 +118,7 @@ function allocateMost(file: DiskFile, sizes: readonly number[]): number {
 }
 
 /** An upper bound for the size of what precedes the first batch in a segment. */
-function segmentStartRoomBytes(snapshot: LogBatch["snapshot"]): number {
+function segmentStartSpaceBytes(snapshot: LogBatch["snapshot"]): number {
   const ids =
     snapshot === undefined
       ? 0

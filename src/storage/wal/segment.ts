@@ -28,14 +28,14 @@ export interface Segment {
 }
 
 const extension = ".wal";
-const startRoomBytesMax = 512 * 1024;
+const startReserveBytesMax = 512 * 1024;
 
 /**
  * Bytes at the end of a segment that are reserved for the first writes after a restart. A member must write its vote
  * and a term's first entries before it can serve anything, even if the disk is full.
  */
-export function startRoomBytes(segmentBytes: number): number {
-  return Math.min(startRoomBytesMax, segmentBytes >> 5);
+export function startReserveBytes(segmentBytes: number): number {
+  return Math.min(startReserveBytesMax, segmentBytes >> 5);
 }
 
 /** The name of a segment file. Names sort like their sequence numbers. */

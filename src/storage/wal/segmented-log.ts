@@ -26,22 +26,22 @@ import {
 } from "./format";
 import { newPendingFrame, type PendingFrame } from "./pending-frame";
 import { removeInOrder } from "./repair";
-import { type Segment, segmentName, startRoomBytes } from "./segment";
+import { type Segment, segmentName, startReserveBytes } from "./segment";
 import type { DurableLog, LogBatch, LogIdentity, LogObserver } from "./types";
 import { messageOf } from "../../base/errors";
 
 /** Bytes that are read from disk at a time. */
 const readChunkBytes = 256 * 1024;
 /** Bytes kept free at a segment's end for two sync markers: one after its last batch, and one after a restart. */
-const markerRoomBytes = 2 * frameHeaderBytes;
+const markerSpaceBytes = 2 * frameHeaderBytes;
 
 /**
- * How many bytes of a segment's restart reserve (`startRoomBytes`) one restart may use. The reserve lets a member
+ * How many bytes of a segment's restart reserve (`startReserveBytes`) one restart may use. The reserve lets a member
  * restart on a full disk. With the default segment size, it lasts for over 100 restarts.
  */
 const bytesPerStartMax = 4096;
 /** The restart reserve must last for at least this many restarts. This limit matters only for small segments. */
-const startsWithRoom = 8;
+const reservedStarts = 8;
 
 /** What the log needs from its owner. */
 interface LogOptions {
@@ -71,10 +71,10 @@ export class SegmentedLog implements DurableLog {
   readonly #disk: Disk;
   readonly #directory: string;
   readonly #segmentBytes: number;
-  readonly #startRoomBytes: number;
+  readonly #startReserveBytes: number;
   /**
    * Writes that end at or before this log offset count as part of the restart. Only they may use the restart reserve
-   * (`startRoomBytes`).
+   * (`startReserveBytes`).
    */
   readonly #startEnd: number;
   readonly #observer: LogObserver;
@@ -115,8 +115,8 @@ export class SegmentedLog implements DurableLog {
     this.#directory = options.directory;
     this.#observer = options.observer ?? {};
     this.#segmentBytes = segmentBytes;
-    this.#startRoomBytes = startRoomBytes(segmentBytes);
-    this.#startEnd = state.end + Math.min(bytesPerStartMax, this.#startRoomBytes / startsWithRoom);
+    this.#startReserveBytes = startReserveBytes(segmentBytes);
+    this.#startEnd = state.end + Math.min(bytesPerStartMax, this.#startReserveBytes / reservedStarts);
     this.#identity = state.identity;
     this.#index = state.index;
     this.#hardState = state.hardState;
@@ -260,8 +260,10 @@ export class SegmentedLog implements DurableLog {
     const { used, allocated, slotAt } = this.#active;
     if (this.#spoiled) return true;
     if (used === slotAt + frameHeaderBytes) return false;
-    const keptBytes = this.#end + frameBytes <= this.#startEnd ? 0 : this.#startRoomBytes;
-    return roundUp(used + frameBytes) + markerRoomBytes + keptBytes > Math.max(this.#segmentBytes, allocated);
+    const keptBytes = this.#end + frameBytes <= this.#startEnd ? 0 : this.#startReserveBytes;
+    return (
+      roundUp(used + frameBytes) + markerSpaceBytes + keptBytes > Math.max(this.#segmentBytes, allocated)
+    );
   }
 
   #fields(type: FrameFields["type"], position: number): FrameFields {
@@ -273,7 +275,7 @@ export class SegmentedLog implements DurableLog {
     const pending = this.#pending!;
     const segment = this.#active;
     const { frame, chain } = this.#builder.finish(this.#fields(FrameType.batch, this.#end));
-    this.#makeRoom(segment, segment.used + frame.length + markerRoomBytes);
+    this.#makeRoom(segment, segment.used + frame.length + markerSpaceBytes);
     const startedAtMs = this.#observer.monotonicMs?.() ?? 0;
     segment.file.write(segment.used, frame);
     this.#observer.written?.((this.#observer.monotonicMs?.() ?? 0) - startedAtMs);

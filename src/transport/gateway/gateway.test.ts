@@ -15,7 +15,7 @@ import {
 } from "../../proto/gen/etcd/rpc_pb";
 import { GrpcCode, refuse, StoreError, type GrpcCode as Code } from "../../base/errors";
 import { InvariantError } from "../../base/assert";
-import { runDoor, type RunningDoor } from "../http/test-support";
+import { runHttpServer, type RunningHttpServer } from "../http/test-support";
 import { EncodedMessage } from "../../proto/encoded-message";
 import { Admission } from "../../api/admission";
 import { nobody } from "../../api/caller";
@@ -133,13 +133,13 @@ const services: Services = {
   },
 };
 
-let door: RunningDoor;
+let door: RunningHttpServer;
 let learner = false;
 let leader = true;
 const fatal: Error[] = [];
 
 beforeAll(async () => {
-  door = await runDoor(
+  door = await runHttpServer(
     services,
     { timeouts: { bodyMs: 300 } },
     {
@@ -274,7 +274,7 @@ describe("calls with one answer", () => {
 
   test("a request larger than gRPC would let in is refused, also unread", async () => {
     // This server has the default timeouts, because a busy machine needs seconds for these large bodies.
-    const patient = await runDoor(services);
+    const patient = await runHttpServer(services);
     const put = (body: unknown): Promise<Answered> => post("/v3/kv/put", body, {}, patient.url);
     const value = (bytes: number): { key: string; value: string } => ({
       key: "YQ==",
@@ -295,7 +295,7 @@ describe("calls with one answer", () => {
 
   test("the log hears of a call what it would over gRPC", async () => {
     const calls: (HandledCall | undefined)[] = [];
-    const watched = await runDoor(
+    const watched = await runHttpServer(
       services,
       {},
       { observer: { handled: (_method, _code, _durationMs, call) => void calls.push(call) } },
@@ -318,7 +318,7 @@ describe("calls with one answer", () => {
   });
 
   test("large ranges that nobody takes leave room for everything else, and further ones are refused", async () => {
-    const bounded = await runDoor(services, {}, { answerBytesMax: 60_000_000 });
+    const bounded = await runHttpServer(services, {}, { answerBytesMax: 60_000_000 });
     try {
       const body = JSON.stringify({ key: Buffer.from("huge").toString("base64") });
       const ask = (): Promise<Response> => fetch(`${bounded.url}/v3/kv/range`, { method: "POST", body });
@@ -368,7 +368,7 @@ describe("calls with one answer", () => {
   test("a large answer may be read for longer than the call's deadline", async () => {
     const durations: number[] = [];
     const observer = { handled: (_method: unknown, _code: unknown, ms: number) => void durations.push(ms) };
-    const own = await runDoor(services, {}, { observer });
+    const own = await runHttpServer(services, {}, { observer });
     const socket = await own.connect();
     const beganMs = performance.now();
     let text = "";
@@ -583,7 +583,7 @@ describe("calls with a stream of answers", () => {
   });
 
   test("a failure behind a large answer is told behind it", async () => {
-    const own = await runDoor({
+    const own = await runHttpServer({
       maintenance: {
         async snapshot(stream) {
           const message = create(SnapshotResponseSchema, { blob: new Uint8Array(3_000_000) });
@@ -631,7 +631,11 @@ describe("calls with a stream of answers", () => {
         for await (const _ of stream.requests) seen.served++;
       },
     };
-    const own = await runDoor({ watch: busy }, {}, { observer: { received: () => void seen.received++ } });
+    const own = await runHttpServer(
+      { watch: busy },
+      {},
+      { observer: { received: () => void seen.received++ } },
+    );
     const request = JSON.stringify({ create_request: { key: "A".repeat(1_000_000) } });
     const count = 60;
     const socket = await own.connect();
@@ -653,7 +657,7 @@ describe("calls with a stream of answers", () => {
   }, 20_000);
 
   test("stopping ends streams as unavailable and lets no call begin", async () => {
-    const stopped = await runDoor(services);
+    const stopped = await runHttpServer(services);
     const request = fetch(`${stopped.url}/v3/watch`, { method: "POST", body: `{"create_request":{}}` });
     const response = await request;
     await stopped.gateway.stop();

@@ -5,15 +5,15 @@ import { create } from "@bufbuild/protobuf";
 import { LeaseKeepAliveResponseSchema } from "../../proto/gen/etcd/rpc_pb";
 import { hostName } from "./browser-access";
 import { shownCommandLine } from "./debug-vars";
-import { createHttpDoor } from "./client-server";
-import { FakeHealth, runDoor, type RunningDoor } from "./test-support";
+import { createClientHttpServer } from "./client-server";
+import { FakeHealth, runHttpServer, type RunningHttpServer } from "./test-support";
 import { splitTarget } from "./target";
 import { withinDeadline } from "../../../test/tools/deadline";
 
-let door: RunningDoor;
+let door: RunningHttpServer;
 
 beforeAll(async () => {
-  door = await runDoor();
+  door = await runHttpServer();
 });
 afterAll(() => door.close());
 afterEach(() => {
@@ -91,7 +91,7 @@ describe("/livez and /readyz", () => {
   });
 
   test("a read that hangs is a failure, not a hanging probe", async () => {
-    const slow = await runDoor({}, { healthTimeoutMs: 50 });
+    const slow = await runHttpServer({}, { healthTimeoutMs: 50 });
     slow.health.read = () => new Promise(() => {});
     const response = await fetch(`${slow.url}/readyz/linearizable_read`);
     expect(response.status).toBe(503);
@@ -177,7 +177,7 @@ describe("the rest of the door", () => {
   });
 
   test("with --cors=* browsers of every origin are let in, as etcd does by default", async () => {
-    const open = await runDoor({}, { cors: ["*"] });
+    const open = await runHttpServer({}, { cors: ["*"] });
     const answer = await fetch(`${open.url}/version`, { headers: { origin: "https://a.example" } });
     expect(answer.status).toBe(200);
     expect(answer.headers.get("access-control-allow-origin")).toBe("*");
@@ -191,7 +191,7 @@ describe("the rest of the door", () => {
   });
 
   test("with a list of origins only those are let in", async () => {
-    const strict = await runDoor({}, { cors: ["https://a.example"] });
+    const strict = await runHttpServer({}, { cors: ["https://a.example"] });
     const asked = async (origin: string): Promise<unknown> => {
       const answer = await fetch(`${strict.url}/version`, { headers: { origin } });
       return [answer.status, answer.headers.get("access-control-allow-origin")];
@@ -202,7 +202,7 @@ describe("the rest of the door", () => {
   });
 
   test("by default a Host that another site could own is turned away: DNS rebinding", async () => {
-    const known = await runDoor({}, { ownNames: ["store.example.com"] });
+    const known = await runHttpServer({}, { ownNames: ["store.example.com"] });
     const ask = (host: string, path = "/debug/vars"): Promise<string> =>
       known.raw(`GET ${path} HTTP/1.1\r\nHost: ${host}\r\nConnection: close\r\n\r\n`);
     for (const host of [
@@ -256,7 +256,7 @@ describe("the rest of the door", () => {
   });
 
   test("a small answer leaves in one write, so that who reads once has it all", async () => {
-    const http = createHttpDoor({
+    const http = createClientHttpServer({
       health: door.health,
       metrics: door.metrics,
       log: door.log,
@@ -280,7 +280,7 @@ describe("the rest of the door", () => {
   });
 
   test("so does each line of a watch", async () => {
-    const own = await runDoor({
+    const own = await runHttpServer({
       lease: {
         async leaseKeepAlive(stream) {
           for await (const { ID } of stream.requests)
@@ -294,7 +294,7 @@ describe("the rest of the door", () => {
       write: (chunk, _encoding, done) => done(void writes.push(String(chunk))),
       writev: (chunks, done) => done(void writes.push(chunks.map(({ chunk }) => String(chunk)).join(""))),
     });
-    const http = createHttpDoor(own);
+    const http = createClientHttpServer(own);
     http.emit("connection", socket);
     const body = `{"ID":"7"}`;
     socket.push(
@@ -308,7 +308,7 @@ describe("the rest of the door", () => {
   });
 
   test("a client that sends to the end before it reads learns why it was refused", async () => {
-    const own = await runDoor(
+    const own = await runHttpServer(
       {},
       {
         rest: {
@@ -409,7 +409,7 @@ describe("the rest of the door", () => {
   });
 
   test("with a list of hosts others are misdirected", async () => {
-    const strict = await runDoor({}, { hostWhitelist: ["good.example"] });
+    const strict = await runHttpServer({}, { hostWhitelist: ["good.example"] });
     const ask = (host: string): Promise<string> =>
       strict.raw(`GET /version HTTP/1.1\r\nHost: ${host}\r\nConnection: close\r\n\r\n`);
     expect(await ask("good.example:2379")).toStartWith("HTTP/1.1 200 ");
@@ -428,7 +428,7 @@ describe("the rest of the door", () => {
   });
 
   test("a listener for metrics serves nothing else", async () => {
-    const only = await runDoor({}, { metricsOnly: true });
+    const only = await runHttpServer({}, { metricsOnly: true });
     expect((await fetch(`${only.url}/metrics`)).status).toBe(200);
     expect((await fetch(`${only.url}/readyz`)).status).toBe(200);
     expect((await fetch(`${only.url}/version`)).status).toBe(404);
@@ -463,7 +463,7 @@ describe("clients that misbehave", () => {
   });
 
   test("a request whose headers never end, and a silent connection, are cut", async () => {
-    const strict = await runDoor({}, { timeouts: { headersMs: 100, idleMs: 150, bodyMs: 200 } });
+    const strict = await runHttpServer({}, { timeouts: { headersMs: 100, idleMs: 150, bodyMs: 200 } });
     const [slow, idle, body] = await withinDeadline(2_000, () =>
       Promise.all([
         strict.raw("GET /health HTTP/1.1\r\nHost:"),
@@ -501,7 +501,7 @@ describe("what comes behind a request", () => {
 
   test("is left undone behind one that was said to be the last", async () => {
     let asked = 0;
-    const counting = await runDoor(
+    const counting = await runHttpServer(
       {},
       {
         rest: {
@@ -542,7 +542,7 @@ describe("requests to switch protocols", () => {
 
 test("a client that leaves is noticed, though it asked for a WebSocket behind the answer under way", async () => {
   const watches = { open: 0, canceled: 0 };
-  const own = await runDoor({
+  const own = await runHttpServer({
     watch: {
       async watch(_stream, call) {
         watches.open++;
@@ -566,7 +566,7 @@ test("a client that leaves is noticed, though it asked for a WebSocket behind th
 });
 
 test("an answer may take longer than a body, a body that does not come may not", async () => {
-  const door = await runDoor(
+  const door = await runHttpServer(
     {},
     {
       timeouts: { headersMs: 250, idleMs: 250, bodyMs: 250 },

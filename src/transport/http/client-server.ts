@@ -22,7 +22,7 @@ import { createPages } from "./pages";
 import { splitTarget } from "./target";
 import { tooManyWaiting, WaitingAnswers } from "./waiting-answers";
 
-export interface HttpDoorOptions {
+export interface ClientHttpServerOptions {
   readonly health: HealthSource;
   readonly metrics: Metrics;
   readonly log: Logger;
@@ -101,14 +101,14 @@ const notFound = textReply(404, "404 page not found");
 const methodNotAllowed = textReply(405, "Method Not Allowed", { allow: "GET" });
 
 /** Receives connections from a listener. */
-interface HttpDoor {
+interface ClientHttpServer {
   emit(event: "connection", socket: Duplex): boolean;
   /** Closes one connection that has been idle for at least this long. Returns false when there is none. */
   closeIdle(idleMs: number): boolean;
 }
 
 /** Creates the HTTP/1.1 server. It does not listen itself: a listener passes connections to it. */
-export function createHttpDoor(options: HttpDoorOptions): HttpDoor {
+export function createClientHttpServer(options: ClientHttpServerOptions): ClientHttpServer {
   const { gateway, health, metrics, log, rest, metricsOnly = false, healthTimeoutMs = 7_000 } = options;
   const { waiting = new WaitingAnswers() } = options;
   const pages = createPages({ health, metrics, log, healthTimeoutMs, metricsOnly });

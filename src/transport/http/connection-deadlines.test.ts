@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { ServerResponse } from "node:http";
 import { Duplex } from "node:stream";
-import { runDoor } from "./test-support";
+import { runHttpServer } from "./test-support";
 import { ConnectionDeadlines, timeoutsDefault } from "./connection-deadlines";
 
 test("only a connection that asked nothing for long enough gives way, whoever came before it", () => {
@@ -18,7 +18,7 @@ test("only a connection that asked nothing for long enough gives way, whoever ca
 
 test("a door spares connections between requests, not one that waits for its answer", async () => {
   const asked: ServerResponse[] = [];
-  const door = await runDoor(
+  const door = await runHttpServer(
     {},
     { rest: { owns: () => true, handle: async (_request, response) => void asked.push(response) } },
   );

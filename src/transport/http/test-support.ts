@@ -4,7 +4,7 @@ import { CapturingLogger } from "../../base/log";
 import { createMetrics, type Metrics } from "../../metrics/metrics";
 import { createGateway, type Gateway, type GatewayOptions } from "../gateway/gateway";
 import { bindMethods, type Services } from "../../api/methods";
-import { createHttpDoor, type HttpDoorOptions } from "./client-server";
+import { createClientHttpServer, type ClientHttpServerOptions } from "./client-server";
 import type { Alarm, HealthSource } from "./health-source";
 
 /** A health source whose answers a test can change. */
@@ -39,7 +39,7 @@ export class FakeHealth implements HealthSource {
   }
 }
 
-export interface RunningDoor {
+export interface RunningHttpServer {
   readonly port: number;
   readonly url: string;
   readonly health: FakeHealth;
@@ -58,11 +58,11 @@ export interface RunningDoor {
   close(): Promise<void>;
 }
 
-export async function runDoor(
+export async function runHttpServer(
   services: Services = {},
-  door: Partial<HttpDoorOptions> = {},
+  door: Partial<ClientHttpServerOptions> = {},
   gatewayOptions: Partial<GatewayOptions> = {},
-): Promise<RunningDoor> {
+): Promise<RunningHttpServer> {
   const health = new FakeHealth();
   const log = new CapturingLogger();
   const metrics = createMetrics();
@@ -72,7 +72,7 @@ export async function runDoor(
     observer: metrics.grpc,
     ...gatewayOptions,
   });
-  const http = createHttpDoor({ health, metrics, log, gateway, ...door });
+  const http = createClientHttpServer({ health, metrics, log, gateway, ...door });
   const sockets = new Set<Socket>();
   const listener = createServer((socket) => {
     sockets.add(socket);

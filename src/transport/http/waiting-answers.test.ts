@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { Duplex } from "node:stream";
-import { runDoor } from "./test-support";
+import { runHttpServer } from "./test-support";
 import { WaitingAnswers } from "./waiting-answers";
 
 /** A socket whose client reads nothing until `takeAll` is called. */
@@ -51,7 +51,7 @@ test("the small end of a long answer is not counted: nobody tells when it was ta
 
 test("with too many of them reads are refused at once, probes are not, and all is well when they have gone", async () => {
   const value = Buffer.alloc(12 * 1024 ** 2);
-  const door = await runDoor(
+  const door = await runHttpServer(
     {},
     {
       waiting: new WaitingAnswers(8 * 1024 ** 2),

@@ -1,13 +1,13 @@
 /** Tests of large answers to clients that do not read them. */
 import { expect, test } from "bun:test";
 import type { Socket } from "node:net";
-import { runDoor } from "./test-support";
+import { runHttpServer } from "./test-support";
 import { writePieces } from "./write";
 
 test("a client that takes nothing of a large answer is cut off; a slow one is not", async () => {
   const piece = "x".repeat(100_000);
   const ends: boolean[] = [];
-  const door = await runDoor(
+  const door = await runHttpServer(
     {},
     {
       rest: {

@@ -3,9 +3,9 @@ import { connect } from "node:net";
 import { Duplex } from "node:stream";
 import { admin } from "../../api/caller";
 import { SeededRng } from "../../base/rng";
-import { runDoor, type RunningDoor } from "../http/test-support";
+import { runHttpServer, type RunningHttpServer } from "../http/test-support";
 import { ConnectionDeadlines } from "../http/connection-deadlines";
-import type { HttpDoorOptions, RestHandler } from "../http/client-server";
+import type { ClientHttpServerOptions, RestHandler } from "../http/client-server";
 import { WaitingAnswers } from "../http/waiting-answers";
 import { answerBytes } from "./answer-bytes";
 import { KeyLane, type LaneHandler } from "./key-lane";
@@ -65,12 +65,12 @@ const full: RestHandler = {
 };
 
 const timeouts = { headersMs: 250, idleMs: 250, bodyMs: 250 };
-const run = (more: Partial<HttpDoorOptions> = {}): Promise<RunningDoor> =>
-  runDoor({}, { rest: full, timeouts, ...more });
+const run = (more: Partial<ClientHttpServerOptions> = {}): Promise<RunningHttpServer> =>
+  runHttpServer({}, { rest: full, timeouts, ...more });
 
 let lane: Lane;
-let short: RunningDoor;
-let long: RunningDoor;
+let short: RunningHttpServer;
+let long: RunningHttpServer;
 beforeAll(async () => {
   lane = new Lane();
   short = await run({ keys: lane });

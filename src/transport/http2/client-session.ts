@@ -255,7 +255,7 @@ export class Http2ClientSession extends Http2Connection<ClientStream> {
 }
 
 /** Indexes in HPACK's static table. */
-const authorityName = 1;
+const caName = 1;
 const methodIndex = { GET: 0x82, POST: 0x83 } as const;
 const pathName = 4;
 const schemeHttp = 0x86;
@@ -273,7 +273,7 @@ function requestBlock(method: "GET" | "POST", path: string, authority: string, h
     Buffer.of(methodIndex[method], schemeHttp),
     integerBytes(0, 4, pathName),
     ...text(path),
-    integerBytes(0, 4, authorityName),
+    integerBytes(0, 4, caName),
     ...text(authority),
     ...headers.flatMap(([name, value]) => [Buffer.of(0), ...text(name), ...text(value)]),
   ]);

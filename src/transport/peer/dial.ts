@@ -2,7 +2,13 @@
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 import type { Clock } from "../../ports";
-import { isSecure, openSecureSocket, openSocket, type Place, placeOf } from "../../client/connect";
+import {
+  isSecure,
+  openSecureSocket,
+  openSocket,
+  type ServerAddress,
+  serverAddressOf,
+} from "../../client/connect";
 import type { TlsOptions } from "../../client/tls";
 import { socketPathOf, socketProblemOf } from "../../base/socket-url";
 import { badCertificateNotice, handshakeProblem } from "../tls/rejections";
@@ -19,7 +25,7 @@ const systemTls: OutgoingTls = { options: () => ({ rejectUnauthorized: true }), 
 
 /** A parsed peer URL. */
 interface PeerTarget {
-  readonly place: Place;
+  readonly place: ServerAddress;
   readonly isSecure: boolean;
   /** Host and port, for the header `:authority` and for log lines. */
   readonly authority: string;
@@ -31,7 +37,7 @@ export function targetOf(peerUrl: string): PeerTarget | string {
   if (problem !== undefined) return problem;
   const secure = isSecure(peerUrl);
   if (socketPathOf(peerUrl) !== undefined) {
-    return { place: placeOf(peerUrl), isSecure: secure, authority: "localhost" };
+    return { place: serverAddressOf(peerUrl), isSecure: secure, authority: "localhost" };
   }
   let url: URL;
   try {
@@ -43,7 +49,7 @@ export function targetOf(peerUrl: string): PeerTarget | string {
     return `the scheme must be http or https, not ${url.protocol.slice(0, -1)}`;
   }
   if (url.hostname === "") return "the host is empty";
-  return { place: placeOf(peerUrl), isSecure: secure, authority: url.host };
+  return { place: serverAddressOf(peerUrl), isSecure: secure, authority: url.host };
 }
 
 /** Error codes which mean that nothing listens at the peer's address, or that its host name does not exist. */

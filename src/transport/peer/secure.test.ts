@@ -4,17 +4,17 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TlsSettings } from "../../config/server-options";
-import { TestAuthority, tlsSettings } from "../tls/test-support";
+import { TestCa, tlsSettings } from "../tls/test-support";
 import { until } from "../../../test/tools/until";
 import { TestMember, type TestMemberOptions } from "./test-support";
 
 let directory: string;
-let authority: TestAuthority;
+let authority: TestCa;
 const members: TestMember[] = [];
 
 beforeAll(() => {
   directory = mkdtempSync(join(tmpdir(), "keelson-peer-tls-"));
-  authority = new TestAuthority(directory);
+  authority = new TestCa(directory);
 });
 afterAll(() => rmSync(directory, { recursive: true }));
 afterEach(async () => {
@@ -45,7 +45,7 @@ test("messages and pieces of files pass between members that know each other's a
 });
 
 test("a member of another authority is refused, and both sides say why", async () => {
-  const other = new TestAuthority(directory, "other");
+  const other = new TestCa(directory, "other");
   const one = await open(1n, settings("mine"));
   const two = await open(2n, settings("theirs", { trustedCaFile: other.caFile }, other));
   one.start(two);
@@ -113,7 +113,7 @@ test("a member that is rejected by those who dial it logs etcd's words, also if 
 });
 
 test("a member that rejects its own certificate knows that its URL is not the cause", async () => {
-  const stranger = await open(1n, settings("stranger", {}, new TestAuthority(directory, "unknown")));
+  const stranger = await open(1n, settings("stranger", {}, new TestCa(directory, "unknown")));
   const outgoing = authority.issue("elsewhere", { hosts: ["10.0.0.1"] });
   const misplaced = await open(2n, settings("misplaced", { outgoing }));
   stranger.start(misplaced);

@@ -4,10 +4,10 @@ import { scratchDir } from "../../../test/tools/server";
 import { until } from "../../../test/tools/until";
 import * as pem from "../../client/x509/pem";
 import { outgoingTls } from "./security";
-import { TestAuthority, tlsSettings } from "./test-support";
+import { TestCa, tlsSettings } from "./test-support";
 
 test("peer connections do not read TLS files on another file system, but use renewed ones", async () => {
-  const authority = new TestAuthority(scratchDir("outgoing-tls"), "ca");
+  const authority = new TestCa(scratchDir("outgoing-tls"), "ca");
   const [own, renewed] = [authority.issue("own"), authority.issue("renewed")];
   const outgoing = outgoingTls(tlsSettings(own), "/proc");
   using reads = spyOn(pem, "readCertificates");

@@ -9,14 +9,14 @@ import type { SecurityOptions } from "../listener";
 import type { OutgoingTls } from "../peer/dial";
 import { nameProblem } from "./client-check";
 import { type EndpointKind, type RefusedConnection, Rejections } from "./rejections";
-import { TlsDoor, type TlsDoorOptions } from "./tls-acceptor";
+import { TlsAcceptor, type TlsAcceptorOptions } from "./tls-acceptor";
 import type { TlsFiles } from "./tls-files";
 
 /** Creates the TLS acceptor for a client or peer listener, and a logger for the connections that it rejects. */
 export function listenerTls(
   files: TlsFiles | undefined,
   kind: EndpointKind,
-  protocols: TlsDoorOptions["protocols"],
+  protocols: TlsAcceptorOptions["protocols"],
   log: Logger,
   onRejected?: (connection: RefusedConnection) => void,
 ): SecurityOptions {
@@ -24,7 +24,7 @@ export function listenerTls(
   return {
     rejections,
     ...(files !== undefined && {
-      tls: (secured) => new TlsDoor({ files, protocols, rejections }, secured),
+      tls: (secured) => new TlsAcceptor({ files, protocols, rejections }, secured),
     }),
   };
 }

@@ -13,7 +13,7 @@ export interface PairFiles {
   readonly keyFile: string;
 }
 
-export class TestAuthority {
+export class TestCa {
   readonly caFile: string;
   readonly #pair: CertificatePair;
 

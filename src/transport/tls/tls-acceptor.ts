@@ -35,7 +35,7 @@ const noticeTimeoutMs = 200;
 /** The error logged when a client's certificate cannot be parsed. */
 const unreadable = "tls: the client's certificate cannot be read";
 
-export interface TlsDoorOptions {
+export interface TlsAcceptorOptions {
   readonly files: TlsFiles;
   /**
    * The ALPN protocols, in the server's order of preference. Browsers and curl offer both and get the first one listed.
@@ -47,8 +47,8 @@ export interface TlsDoorOptions {
 }
 
 /** Terminates TLS. It does not listen itself: a listener passes connections to it. */
-export class TlsDoor {
-  readonly #options: TlsDoorOptions;
+export class TlsAcceptor {
+  readonly #options: TlsAcceptorOptions;
   readonly #server: Server;
   readonly #secured: (socket: Socket) => void;
   #content: ReturnType<TlsFiles["current"]>;
@@ -60,7 +60,7 @@ export class TlsDoor {
   readonly #clients = new WeakMap<object, RefusedConnection>();
 
   /** `secured` gets each connection whose handshake succeeded. */
-  constructor(options: TlsDoorOptions, secured: (socket: Socket) => void) {
+  constructor(options: TlsAcceptorOptions, secured: (socket: Socket) => void) {
     const { files, protocols } = options;
     const { needsClientCertificate } = files.settings;
     this.#options = options;

@@ -21,17 +21,17 @@ import { type Listener, listen } from "../listener";
 import { clientNameOf } from "./client-check";
 import { namesOfAddress } from "./hosts-file";
 import { Rejections } from "./rejections";
-import { revocationList, TestAuthority, tlsSettings } from "./test-support";
-import { TlsDoor } from "./tls-acceptor";
+import { revocationList, TestCa, tlsSettings } from "./test-support";
+import { TlsAcceptor } from "./tls-acceptor";
 import { TlsFiles } from "./tls-files";
 
 let directory: string;
-let authority: TestAuthority;
+let authority: TestCa;
 const closers: (() => Promise<void> | void)[] = [];
 
 beforeAll(() => {
   directory = mkdtempSync(join(tmpdir(), "keelson-tls-port-"));
-  authority = new TestAuthority(directory);
+  authority = new TestCa(directory);
 });
 afterAll(() => rmSync(directory, { recursive: true }));
 afterEach(async () => {
@@ -60,7 +60,7 @@ async function open(more: Partial<TlsSettings> = {}, urls = ["https://127.0.0.1:
     grpc,
     http,
     rejections,
-    tls: (secured) => new TlsDoor(door, secured),
+    tls: (secured) => new TlsAcceptor(door, secured),
   });
   closers.push(
     () => grpc.stop(0),
@@ -70,7 +70,7 @@ async function open(more: Partial<TlsSettings> = {}, urls = ["https://127.0.0.1:
 }
 
 /** The options of a client with a certificate of its own. */
-function client(name: string, issuer = authority, request: Parameters<TestAuthority["issue"]>[1] = {}) {
+function client(name: string, issuer = authority, request: Parameters<TestCa["issue"]>[1] = {}) {
   const { certFile, keyFile } = issuer.issue(name, request);
   return { ca: authority.certificate, cert: readFileSync(certFile), key: readFileSync(keyFile) };
 }
@@ -155,7 +155,7 @@ describe("client certificates", () => {
     expect(await range(port.port, client("good"))).toBe(0);
     expect(errors(port)).toEqual([]);
 
-    const other = new TestAuthority(directory, "other");
+    const other = new TestCa(directory, "other");
     const expired = { from: new Date("2020-01-01"), until: new Date("2021-01-01T00:00:00Z") };
     for (const options of [{}, client("stranger", other), client("old", authority, expired)]) {
       expect(await ask(port.port, options)).toBe("");
@@ -279,9 +279,9 @@ describe("changed files", () => {
   test("count for new connections, and open ones go on", async () => {
     // A volume of Kubernetes: the files are reached by a link to a folder, which is switched.
     const volume = mkdtempSync(join(directory, "volume-"));
-    const fill = (name: string): TestAuthority => {
+    const fill = (name: string): TestCa => {
       const folder = mkdtempSync(join(directory, `${name}-`));
-      const issuer = new TestAuthority(folder);
+      const issuer = new TestCa(folder);
       issuer.issue("tls");
       symlinkSync(folder, join(volume, "next"));
       renameSync(join(volume, "next"), join(volume, "data"));
@@ -292,7 +292,7 @@ describe("changed files", () => {
       join(volume, "data", name),
     );
     const port = await open({ certFile: certFile!, keyFile: keyFile!, trustedCaFile: caFile });
-    const optionsOf = (issuer: TestAuthority) => ({ ...client("c", issuer), ca: issuer.certificate });
+    const optionsOf = (issuer: TestCa) => ({ ...client("c", issuer), ca: issuer.certificate });
     const before = connect({ port: port.port, host: "127.0.0.1", ...optionsOf(first) });
     await new Promise((resolve) => before.once("secureConnect", resolve));
 
@@ -347,8 +347,8 @@ describe("changed files", () => {
 
 test("certificates with odd names and dates are refused like others, and the port goes on", async () => {
   const port = await open({ trustedCaFile: authority.caFile, checksClientAddress: true });
-  const stranger = new TestAuthority(directory, "odd");
-  const odd: Parameters<TestAuthority["issue"]>[1][] = [
+  const stranger = new TestCa(directory, "odd");
+  const odd: Parameters<TestCa["issue"]>[1][] = [
     { hosts: ["a\0b", "x, DNS:localhost", "\u00ff\u0001", ""] },
     { commonName: "" },
     { commonName: "\n\0".repeat(30_000) },
@@ -397,7 +397,7 @@ test("when many come at once, other work goes on between their handshakes", asyn
       };
     },
   });
-  const door = new TlsDoor(
+  const door = new TlsAcceptor(
     { files: counting, protocols: ["h2"], rejections: new Rejections(log, "client") },
     () => {},
   );

@@ -13,7 +13,7 @@ import { bytesOf, countOf } from "../../text";
 import { plainLine } from "../../values/visible";
 import { Marked } from "./hits";
 import { LeaseLink } from "./links";
-import { keyHref, keysHref, type KeysPlace, linkedKey, listedBytes, openMax } from "./list-url";
+import { keyHref, keysHref, type KeyListUrl, linkedKey, listedBytes, openMax } from "./list-url";
 
 /** How many children of an expanded prefix are shown. A link leads to the rest. */
 const openRowsMax = 50;
@@ -45,7 +45,7 @@ export function KeyTable({
   isWhole,
 }: {
   readonly request: PageRequest;
-  readonly place: KeysPlace;
+  readonly place: KeyListUrl;
   readonly lines: readonly Line[];
   /** Whether this level of the key tree fits on one page. Only then can its prefixes be sorted. */
   readonly isWhole: boolean;
@@ -64,7 +64,7 @@ export function KeyTable({
         // The first click on a numeric column sorts in descending order.
         href: (by) =>
           keysHref(place, {
-            sort: by === "key" ? undefined : (by as KeysPlace["sort"]),
+            sort: by === "key" ? undefined : (by as KeyListUrl["sort"]),
             ascending: by === place.sort && !place.ascending,
           }),
       }}
@@ -75,7 +75,7 @@ export function KeyTable({
 /** Returns the table rows for one page of keys, including the children of expanded prefixes. */
 export async function linesOf(
   request: PageRequest,
-  place: KeysPlace,
+  place: KeyListUrl,
   page: KeyPage,
 ): Promise<readonly Line[]> {
   const open = new Set(place.open.map(toBinaryString));
@@ -116,18 +116,18 @@ function idOf(prefix: Uint8Array): string {
   return `level-${linkedKey(prefix)}`;
 }
 
-function hrefOf(line: Line, place: KeysPlace): string {
+function hrefOf(line: Line, place: KeyListUrl): string {
   if (line.kind === "rest") return keysHref(place, { prefix: line.prefix });
   if (line.kind === "prefix") return keysHref(place, { prefix: listedBytes(line.row.prefix) });
   return keyHref(listedBytes(line.row.key), "", at(place));
 }
 
-const at = ({ revision }: KeysPlace): { readonly rev?: number } =>
+const at = ({ revision }: KeyListUrl): { readonly rev?: number } =>
   revision === undefined ? {} : { rev: revision };
 
 function columnsOf(
   request: PageRequest,
-  place: KeysPlace,
+  place: KeyListUrl,
   lines: readonly Line[],
   isWhole: boolean,
 ): Column<Line>[] {
@@ -220,7 +220,7 @@ function columnsOf(
   return columns.filter((column) => column !== false);
 }
 
-function nameCell(line: Line, place: KeysPlace, patterns: readonly RegExp[]): Html {
+function nameCell(line: Line, place: KeyListUrl, patterns: readonly RegExp[]): Html {
   const depth = `name depth-${line.depth}`;
   if (line.kind === "rest") {
     return (

@@ -25,7 +25,7 @@ import { KeyTable, type Line, linesOf } from "./key-table";
 import {
   base64Url,
   keysHref,
-  type KeysPlace,
+  type KeyListUrl,
   levelsOf,
   parameter,
   placeOf,
@@ -59,7 +59,7 @@ interface List {
 
 interface Shown {
   readonly request: PageRequest;
-  readonly place: KeysPlace;
+  readonly place: KeyListUrl;
   readonly list: List;
   /** The reason why writing is disabled, if it is. */
   readonly off: string | undefined;
@@ -142,7 +142,7 @@ export const selectedKeysPage: Page = {
   },
 };
 
-async function listed(request: PageRequest, place: KeysPlace): Promise<List> {
+async function listed(request: PageRequest, place: KeyListUrl): Promise<List> {
   const {
     services: { browser },
     call,
@@ -166,7 +166,7 @@ async function listed(request: PageRequest, place: KeysPlace): Promise<List> {
   };
 }
 
-async function scanned(request: PageRequest, place: KeysPlace): Promise<List> {
+async function scanned(request: PageRequest, place: KeyListUrl): Promise<List> {
   const { scans } = request.services.browser;
   const { search, from } = place;
   const at = place.revision ?? scanRevision(request);
@@ -192,7 +192,7 @@ async function scanned(request: PageRequest, place: KeysPlace): Promise<List> {
   return { at, lines, next: found.next, count: found.hits, scan: found };
 }
 
-function Actions({ place, off }: { readonly place: KeysPlace; readonly off: string | undefined }): Html {
+function Actions({ place, off }: { readonly place: KeyListUrl; readonly off: string | undefined }): Html {
   return (
     <>
       <LinkButton href="/ui/keys/import" icon="upload" reason={off}>
@@ -498,7 +498,7 @@ function Nothing(shown: Shown): Html {
 /** Shell commands equivalent to the current list. There are none for searching values or sorting by size. */
 function listCommands(
   { origin }: PageRequest,
-  { prefix, search, sort, ascending, revision }: KeysPlace,
+  { prefix, search, sort, ascending, revision }: KeyListUrl,
 ): Command[] {
   if (search?.inValues === true || sort === "size") return [];
   const by = sort === "version" ? "VERSION" : sort === "revision" ? "MODIFY" : undefined;

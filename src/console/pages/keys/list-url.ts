@@ -27,7 +27,7 @@ export const linkedBytesMax = 8 * 1024;
 /** Stands for a longer key. It is not valid base64url, so it cannot be mistaken for another key. */
 const tooLong = "too.long";
 
-export interface KeysPlace {
+export interface KeyListUrl {
   readonly prefix: Uint8Array;
   /** Separates the levels of the tree. Empty for a flat list. */
   readonly delimiter: Uint8Array;
@@ -143,7 +143,7 @@ export function withParameters(href: string, more: Parameters): string {
  * Parses the URL parameters of the key list. `revision` is passed in separately, because the URL may give a time that
  * must first be resolved to a revision.
  */
-export function placeOf(query: Query, revision: number | undefined): KeysPlace {
+export function placeOf(query: Query, revision: number | undefined): KeyListUrl {
   const from = queryBytes(query, "from");
   const delimiter = query.has("delimiter") ? query.bytes("delimiter")! : slash;
   if (delimiter.length > delimiterBytesMax)
@@ -168,7 +168,7 @@ export function placeOf(query: Query, revision: number | undefined): KeysPlace {
  * The URL of the key list at `place`, with `change` applied. It leads to the first page with the tree collapsed, unless
  * `change` sets `from` or `open`.
  */
-export function keysHref(place: KeysPlace, change: Partial<KeysPlace> = {}): string {
+export function keysHref(place: KeyListUrl, change: Partial<KeyListUrl> = {}): string {
   const base = "from" in change || "open" in change ? place : { ...place, from: undefined, open: [] };
   const { prefix, delimiter, search, sort, ascending, from, open, revision } = { ...base, ...change };
   const href = address("/ui/keys", {
@@ -205,7 +205,7 @@ export function keyOf(query: Query): Uint8Array {
 }
 
 /** The breadcrumbs of a prefix: "a/b/c" gives "a/", "a/b/" and "a/b/c". */
-export function levelsOf({ prefix, delimiter }: KeysPlace): Uint8Array[] {
+export function levelsOf({ prefix, delimiter }: KeyListUrl): Uint8Array[] {
   if (delimiter.length === 0) return prefix.length === 0 ? [] : [prefix];
   const text = toBinaryString(prefix);
   const mark = toBinaryString(delimiter);

@@ -9,7 +9,7 @@ import { getKey } from "./store";
 import { pacer } from "../../../api/pacer";
 import type { Html } from "../../html";
 
-const keptPlansMax = 256;
+const storedPlansMax = 256;
 const shownMax = 10;
 const keptMs = 15 * 60_000;
 const keptBytesMax = 64 * 1024 * 1024;
@@ -130,7 +130,7 @@ export interface About extends Omit<Work, "writes"> {
   readonly guards?: readonly string[];
 }
 
-type KeptPlan = WritePlan & About;
+type StoredPlan = WritePlan & About;
 
 function heldBytesOf({ bytes, writes, first }: WritePlan): number {
   const listedBytes = first.reduce((sum, { key }) => sum + key.length, 0);
@@ -138,7 +138,7 @@ function heldBytesOf({ bytes, writes, first }: WritePlan): number {
 }
 
 interface Kept {
-  readonly plan: KeptPlan;
+  readonly plan: StoredPlan;
   readonly untilMs: number;
 }
 
@@ -153,19 +153,19 @@ class Plans {
   /** Records which user started a job. That user may see its progress without the root role. */
   started(jobId: string, user: string): void {
     this.#starters.set(jobId, user);
-    if (this.#starters.size > keptPlansMax) this.#starters.delete(this.#starters.keys().next().value!);
+    if (this.#starters.size > storedPlansMax) this.#starters.delete(this.#starters.keys().next().value!);
   }
 
   starterOf(jobId: string): string | undefined {
     return this.#starters.get(jobId);
   }
 
-  keep(plan: KeptPlan, nowMs: number): string {
+  keep(plan: StoredPlan, nowMs: number): string {
     const id = randomBytes(18).toString("base64url");
     this.#kept.set(id, { plan, untilMs: nowMs + keptMs });
     let held = [...this.#kept.values()].reduce((sum, kept) => sum + heldBytesOf(kept.plan), 0);
     for (const [other, kept] of this.#kept) {
-      if (kept.untilMs >= nowMs && held <= 2 * keptBytesMax && this.#kept.size <= keptPlansMax) break;
+      if (kept.untilMs >= nowMs && held <= 2 * keptBytesMax && this.#kept.size <= storedPlansMax) break;
       held -= heldBytesOf(kept.plan);
       this.#kept.delete(other);
     }
@@ -176,7 +176,7 @@ class Plans {
    * Removes and returns a plan, so that it is only carried out once. Throws a Problem
    * when it does not exist any more.
    */
-  take(id: string | undefined, nowMs: number): KeptPlan {
+  take(id: string | undefined, nowMs: number): StoredPlan {
     const kept = id === undefined ? undefined : this.#kept.get(id);
     if (id === undefined || kept === undefined || kept.untilMs < nowMs) {
       throw new Problem("not-found", "What was to be written is not held any more.", {

@@ -196,7 +196,7 @@ async function refusalOf(request: PostRequest, rows: readonly Row[]): Promise<Pa
   if (rows.some((row) => problemOf(request, row) !== undefined))
     return refused("Nothing was run: see the marked fields");
   try {
-    services.browser.judgeTxn(requestOf(rows), services.kv.txnOpsMax, call);
+    services.browser.authorizeTxn(requestOf(rows), services.kv.txnOpsMax, call);
     return undefined;
   } catch (error) {
     if (isRefusal(error, "duplicateKey"))

@@ -2,7 +2,7 @@
 /** Lists the moments (named revisions that survive compaction), with a form to create one. */
 import { fromBinaryString } from "../../../base/bytes";
 import { isRefusal } from "../../../base/errors";
-import { faultOfName, momentKeptMsDefault } from "../../../service/safeguards/moments";
+import { faultOfName, momentRetentionMsDefault } from "../../../service/safeguards/moments";
 import { Problem } from "../../../transport/http/problem";
 import { Empty, Section } from "../../components/boxes";
 import { Button } from "../../components/button";
@@ -26,7 +26,7 @@ function fieldsOf(source: { text(name: string): string | undefined }, nowMs: num
     name: source.text("name")?.trim() ?? "",
     at: source.text("at") ?? "now",
     prefix: source.text("prefix") ?? "",
-    until: source.text("until") ?? dateText(nowMs + momentKeptMsDefault),
+    until: source.text("until") ?? dateText(nowMs + momentRetentionMsDefault),
   };
 }
 

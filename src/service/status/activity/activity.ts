@@ -7,7 +7,7 @@ import type { Member } from "../../../member/member";
 import { decodeJson, encodeJson } from "../../../member/requests/peer-json";
 import { type ActivitySources, ownReport } from "./own-report";
 import { type Report, reportRowsMax, ReportShape, type Row, type Subject, type TableName } from "./report";
-import { type Sight, sightOf } from "./visibility";
+import { type Visibility, visibilityOf } from "./visibility";
 import { addRow, byBusyTime, emptyRow, leading, slowest } from "./tally";
 import { type WindowName, windowsMs } from "./windows";
 
@@ -62,7 +62,7 @@ export class Activity {
       .sort((a, b) => (a.name < b.name ? -1 : 1));
     if (members.length === 0) throw refuse("memberNotFound");
     const reports = await Promise.all(members.map(({ ID }) => this.#reportOf(ID, windowsMs[window])));
-    const sight = sightOf(this.#member.state.auth, call.caller);
+    const sight = visibilityOf(this.#member.state.auth, call.caller);
     // Return the same view object until a report changes, so that pages need not be rendered again.
     const first = sight.seesAll && only === undefined ? reports[0] : undefined;
     const known = first && this.#views.get(first);
@@ -120,7 +120,7 @@ export class Activity {
  * Merges the members' reports, omitting rows that the caller may not see. Reports cover different lengths of
  * time, so rates are computed per report and then summed.
  */
-export function merged(reports: readonly Report[], sight: Sight) {
+export function merged(reports: readonly Report[], sight: Visibility) {
   const seen = <Item extends { readonly of: Subject }>(items: readonly Item[]): Item[] =>
     items.filter(({ of }) => sight.sees(of));
   const rated = (rowsOf: (report: Report) => readonly Row[]): ActivityRow[] => {

@@ -5,7 +5,7 @@ import type { AuthTable } from "../../../state/auth/auth-table";
 import { keyRange } from "../../../state/mvcc/key-range";
 import type { Subject } from "./report";
 
-export interface Sight {
+export interface Visibility {
   /** True for root, and for everybody while authentication is off. */
   readonly seesAll: boolean;
   /**
@@ -15,10 +15,10 @@ export interface Sight {
   sees(subject: Subject): boolean;
 }
 
-export const fullSight: Sight = { seesAll: true, sees: () => true };
+export const fullVisibility: Visibility = { seesAll: true, sees: () => true };
 
-export function sightOf(auth: AuthTable, caller: Caller): Sight {
-  if (!auth.enabled || auth.refusalOfRoot(caller) === undefined) return fullSight;
+export function visibilityOf(auth: AuthTable, caller: Caller): Visibility {
+  if (!auth.enabled || auth.refusalOfRoot(caller) === undefined) return fullVisibility;
   return {
     seesAll: false,
     sees({ client, user, key, isPrefix }) {
