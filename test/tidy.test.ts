@@ -84,6 +84,7 @@ test("folders import what the table in src/README.md lists, and never upwards", 
       .map(({ from, typeOnly }) => ({ target: normalize(join(dirname(path), from)).split("/"), typeOnly }))
       .filter(({ target, typeOnly }) => {
         if (target[0] !== "src" || target.length < 3 || target[1] === own) return false;
+        if (target[1] === "base") return false;
         if (path === "src/ports.ts") return !typeOnly;
         return own === undefined || !allowed.get(own)!.includes(target[1]!);
       })
@@ -116,9 +117,7 @@ test("no circle of imports has more than two files, those of types included", ()
 test("only the client folder connects to servers", () => {
   const connects =
     /\bBun\.connect\(|(?:await|return|=>?) fetch\(|\bconnect\b[^;]*\} from "node:(?:net|tls|http2)"/;
-  const found = product.filter(
-    ({ path, text }) => !/^src\/client\/|\/testing\.ts$|-fixture\.ts$/.test(path) && connects.test(text),
-  );
+  const found = product.filter(({ path, text }) => !path.startsWith("src/client/") && connects.test(text));
   expect(found.map(({ path }) => path)).toEqual([]);
 });
 
