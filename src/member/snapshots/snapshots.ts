@@ -25,9 +25,9 @@ import type { SpaceGuard } from "../space/space-guard";
 import { databaseName, generationOf, removeOpenGeneration } from "./generations";
 import { PinnedSnapshots } from "./pinned";
 import { type ReceivedState, type ReceivingStatus, SnapshotReceiver } from "./receiver";
-import { Restorer } from "./restorer";
+import { Restorer } from "../restore/restorer";
 import { type SendingStatus, SnapshotSender } from "./sender";
-import { StagedFiles } from "./staged-files";
+import { StagedFiles } from "../restore/staged-files";
 
 /** The parts of a member that snapshots use. */
 interface SnapshotsHost {

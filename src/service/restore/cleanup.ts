@@ -5,7 +5,7 @@ import { ownCall } from "../../api/plain-call";
 import type { Member } from "../../member/member";
 import { restoreKind, type StoredRestore, storedRestore, storedRestores } from "../../state/restore/restores";
 import { RecordService } from "../records";
-import type { Standings } from "./progress";
+import type { Standings } from "../../member/restore/progress";
 
 const lookMs = 5_000;
 

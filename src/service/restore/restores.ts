@@ -9,7 +9,7 @@ import { type Restore, restoreKind, storedRestore, storedRestores } from "../../
 import { systemDisk } from "../../storage/disk";
 import type { JobContext, Jobs, JobView } from "../jobs";
 import { RecordService } from "../records";
-import { Standings } from "./progress";
+import { Standings } from "../../member/restore/progress";
 import { Tidy } from "./cleanup";
 
 export type DoneRestore = Restore & Required<Pick<Restore, "done">>;

@@ -10,7 +10,13 @@ import type { LoadingState } from "../../state/database/generation";
 import type { RestoreEntry } from "../../state/restore/graft";
 import { graft } from "../../storage/jobs/graft";
 import { DatabaseFullError } from "../../storage/jobs/job-thread";
-import { databasePathOf, discardGeneration, generationOf, incomingPathOf, loadInSlices } from "./generations";
+import {
+  databasePathOf,
+  discardGeneration,
+  generationOf,
+  incomingPathOf,
+  loadInSlices,
+} from "../snapshots/generations";
 import type { StagedFiles } from "./staged-files";
 
 interface RestorerParts {

@@ -2,8 +2,8 @@
 import { type Static, Type } from "@sinclair/typebox";
 import { messageOf } from "../../base/errors";
 import type { MemberId } from "../../base/ids";
-import type { Member } from "../../member/member";
-import { decodeJson, encodeJson } from "../../member/requests/peer-json";
+import type { Member } from "../member";
+import { decodeJson, encodeJson } from "../requests/peer-json";
 import { storedRestore } from "../../state/restore/restores";
 
 const method = "restore";
