@@ -1,6 +1,6 @@
 /** The `history` command. It lists the versions of a key that have not been compacted yet. */
-import { fetchMember } from "../../client/direct-fetch";
 import type { GrpcClient } from "../../client/grpc-client";
+import { RestClient } from "../../client/rest-client";
 import { cancelReasonOf, eventType, Watcher } from "../../client/watcher";
 import { basicAuthorization } from "../connection-flags";
 import { bytesOf } from "../terminal/byte-text";
@@ -38,21 +38,13 @@ async function askRest(
   timeoutMs: number,
 ): Promise<Version[]> {
   const authorization = basicAuthorization(options.login);
+  const rest = new RestClient(endpoint!, { authorization, tls: options.tls, timeoutMs, bypassesProxy: true });
   const versions: Version[] = [];
   let before: string | undefined;
   do {
-    const path = `/api/v1/history64/${key.toString("base64url")}?limit=${Math.min(limit - versions.length, pageVersions)}${before === undefined ? "" : `&before=${before}`}`;
-    const answer = await fetchMember(
-      endpoint!,
-      path,
-      {
-        headers: authorization === undefined ? {} : { authorization },
-        signal: AbortSignal.timeout(timeoutMs),
-      },
-      options.tls,
-    );
-    if (!answer.ok) throw new Error(`HTTP status ${answer.status}`);
-    const page = (await answer.json()) as RestPage;
+    const path = `/history64/${key.toString("base64url")}?limit=${Math.min(limit - versions.length, pageVersions)}${before === undefined ? "" : `&before=${before}`}`;
+    const { status, body: page } = await rest.request<RestPage>("GET", path);
+    if (page === undefined) throw new Error(`HTTP status ${status}`);
     for (const { modRevision, type, time, writer, value = "", value64 } of page.versions) {
       const bytes = value64 === undefined ? Buffer.from(value) : Buffer.from(value64, "base64url");
       versions.push({

@@ -1,7 +1,6 @@
 /** Asks the REST API of a cluster, at whichever endpoint answers. */
-import { connectionProblem } from "../../client/connection-problem";
-import { fetchServer } from "../../client/direct-fetch";
 import type { ClientOptions } from "../../client/grpc-client";
+import { RestClient, type RestResponse, type RestUnreachable } from "../../client/rest-client";
 import { messageOf } from "../../base/errors";
 import type { OverviewJson } from "../../rest/operations/overview";
 import { BadUsage } from "../../config/bad-usage";
@@ -102,27 +101,21 @@ export class Remote {
 
   async #ask<Answer>(endpoint: string, path: string): Promise<Answer> {
     const { authorization, timeoutMs } = this;
-    const signal = AbortSignal.any([AbortSignal.timeout(timeoutMs), this.#closed.signal]);
-    let response: Response;
-    let text: string;
-    try {
-      const headers = authorization === undefined ? {} : { authorization };
-      response = await fetchServer(
-        endpoint,
-        `/api/v1${path}`,
-        { headers, signal, redirect: "manual" },
-        this.options.tls,
-      );
-      text = await response.text();
-    } catch (error) {
-      const problem = signal.aborted
-        ? `no answer within ${milliseconds(timeoutMs)}`
-        : connectionProblem(error, endpoint);
-      throw new Failure(`${endpoint}: ${problem}`, exitCodes.down);
-    }
-    const body = objectIn(text);
-    if (response.ok && Array.isArray(body["members"])) return body as Answer;
-    throw new Failure(`${endpoint}: ${refusalOf(response.status, body, text)}`, exitCodes.attention);
+    const rest = new RestClient(endpoint, {
+      authorization,
+      tls: this.options.tls,
+      timeoutMs,
+      signal: this.#closed.signal,
+      redirect: "manual",
+    });
+    const response = await rest
+      .request<{ members?: unknown }>("GET", path)
+      .catch((error: RestUnreachable) => {
+        const reason = error.wasAborted ? `no answer within ${milliseconds(timeoutMs)}` : error.reason;
+        throw new Failure(`${endpoint}: ${reason}`, exitCodes.down);
+      });
+    if (Array.isArray(response.body?.members)) return response.body as Answer;
+    throw new Failure(`${endpoint}: ${refusalOf(response)}`, exitCodes.attention);
   }
 }
 
@@ -133,19 +126,8 @@ function together(failures: readonly Failure[]): Failure {
   );
 }
 
-function objectIn(text: string): Readonly<Record<string, unknown>> {
-  try {
-    return Object(JSON.parse(text)) as Record<string, unknown>;
-  } catch {
-    return {};
-  }
-}
-
-function refusalOf(
-  status: number,
-  { detail, type }: Readonly<Record<string, unknown>>,
-  text: string,
-): string {
+function refusalOf({ status, text, problem }: RestResponse<unknown>): string {
+  const { detail, type } = problem ?? {};
   if (text.startsWith("Client sent an HTTP request to an HTTPS"))
     return "the server wants TLS; write https:// and give --cacert";
   if (typeof detail !== "string")

@@ -2,8 +2,7 @@
 import { closeSync, existsSync, fsyncSync, openSync, renameSync, rmSync, writeSync } from "node:fs";
 import { constants } from "node:os";
 import { dirname } from "node:path";
-import { connectionProblem } from "../../client/connection-problem";
-import { fetchServer } from "../../client/direct-fetch";
+import { RestClient, RestUnreachable } from "../../client/rest-client";
 import type { ClientTls } from "../../client/tls";
 import { systemDisk } from "../../storage/disk";
 import { BadSnapshot, checkSnapshot, type Progress, type SnapshotFacts } from "./file";
@@ -88,52 +87,49 @@ export async function save(options: SaveOptions, progress: Progress): Promise<Sa
   } finally {
     for (const signal of endingSignals) process.off(signal, interrupted);
     rmSync(partial, { force: true });
-    if (!options.keep) await rest.ask("DELETE", `/snapshots/${name}`).catch(() => undefined);
+    if (!options.keep) await ask(rest, "DELETE", `/snapshots/${name}`).catch(() => undefined);
   }
 }
 
 /** Asks for the state of the job. Retries when the connection breaks. */
-async function pollJob(rest: Rest, id: string): Promise<Job> {
+async function pollJob(rest: RestClient, id: string): Promise<Job> {
   for (let failures = 0; ; failures++) {
     try {
-      return await rest.ask<Job>("GET", `/jobs/${id}`);
+      return await ask<Job>(rest, "GET", `/jobs/${id}`);
     } catch (error) {
-      if (!(error instanceof Unreachable) || failures === retriesMax) throw error;
+      if (!(error instanceof RestUnreachable) || failures === retriesMax) throw error;
       await Bun.sleep(retryMs);
     }
   }
 }
 
-async function beginAtFirst(options: SaveOptions): Promise<{ readonly rest: Rest; readonly job: Job }> {
+async function beginAtFirst(options: SaveOptions): Promise<{ readonly rest: RestClient; readonly job: Job }> {
+  const { authorization, tls, answerTimeoutMs: timeoutMs = answerTimeoutDefaultMs } = options;
   const failures: string[] = [];
   for (const endpoint of options.endpoints) {
-    const rest = new Rest(endpoint, options);
+    const rest = new RestClient(endpoint, { authorization, tls, timeoutMs });
     try {
       return { rest, job: await begin(rest, options) };
     } catch (error) {
-      if (!(error instanceof Unreachable)) throw error;
+      if (!(error instanceof RestUnreachable)) throw error;
       failures.push(error.message);
     }
   }
-  throw new Unreachable(failures.join("; "));
-}
-
-class Unreachable extends Error {
-  override readonly name = "Unreachable";
+  throw new Error(failures.join("; "));
 }
 
 /**
  * Starts a snapshot job. A server of release 0.1.0 always keeps a copy and rejects the field `keep`. In that case the
  * request is repeated without the field.
  */
-async function begin(rest: Rest, { member, keep }: SaveOptions): Promise<Job> {
+async function begin(rest: RestClient, { member, keep }: SaveOptions): Promise<Job> {
   const wanted = member === undefined ? {} : { member };
-  if (keep) return rest.ask<Job>("POST", "/snapshots", wanted);
+  if (keep) return ask<Job>(rest, "POST", "/snapshots", wanted);
   try {
-    return await rest.ask<Job>("POST", "/snapshots", { ...wanted, keep });
+    return await ask<Job>(rest, "POST", "/snapshots", { ...wanted, keep });
   } catch (error) {
     if (!(error instanceof Refused) || error.status !== badRequest) throw error;
-    return rest.ask<Job>("POST", "/snapshots", wanted);
+    return ask<Job>(rest, "POST", "/snapshots", wanted);
   }
 }
 
@@ -151,54 +147,21 @@ class Refused extends Error {
   }
 }
 
-/** The REST API of one member. */
-class Rest {
-  readonly #headers: Readonly<Record<string, string>>;
-  readonly #answerTimeoutMs: number;
-  readonly #tls: ClientTls | undefined;
-
-  constructor(
-    readonly endpoint: string,
-    { authorization, tls, answerTimeoutMs = answerTimeoutDefaultMs }: SaveOptions,
-  ) {
-    this.#headers = authorization === undefined ? {} : { authorization };
-    this.#answerTimeoutMs = answerTimeoutMs;
-    this.#tls = tls;
+/** Returns the body of a successful response, and throws for any other. */
+async function ask<Body>(rest: RestClient, method: string, path: string, json?: unknown): Promise<Body> {
+  const { status, text, body, problem } = await rest.request<Body>(method, path, json);
+  if (body !== undefined) return body;
+  const summary = `${method} ${path} at ${rest.endpoint} answered ${status}`;
+  if (problem !== undefined) {
+    throw new Refused(status, `${summary}: ${problem.detail ?? ""} ${problem.fix ?? ""}`.trimEnd());
   }
-
-  fetch(path: string, { headers, ...init }: RequestInit & { headers: Record<string, string> }) {
-    const request = { ...init, headers: { ...this.#headers, ...headers } };
-    return fetchServer(this.endpoint, `/api/v1${path}`, request, this.#tls);
-  }
-
-  async ask<Shape>(method: string, path: string, json?: unknown): Promise<Shape> {
-    const body = json === undefined ? {} : { body: JSON.stringify(json) };
-    const headers = { "content-type": "application/json" };
-    const unreachable = (error: unknown): never => {
-      const problem = connectionProblem(error, this.endpoint);
-      throw new Unreachable(`${this.endpoint} cannot be reached: ${problem}`, { cause: error });
-    };
-    const signal = AbortSignal.timeout(this.#answerTimeoutMs);
-    const answer = await this.fetch(path, { method, headers, signal, ...body }).catch(unreachable);
-    const said = `${method} ${path} at ${this.endpoint} answered ${answer.status}`;
-    const text = await answer.text().catch(unreachable);
-    let found: Shape & { detail?: string; fix?: string };
-    try {
-      found = JSON.parse(text) as typeof found;
-    } catch (error) {
-      const begin = JSON.stringify(text.slice(0, 100).trim());
-      throw new Error(`${said} ${begin}: is a Keelson member there, and not etcd or a proxy?`, {
-        cause: error,
-      });
-    }
-    if (answer.ok) return found;
-    throw new Refused(answer.status, `${said}: ${found.detail ?? ""} ${found.fix ?? ""}`.trimEnd());
-  }
+  const start = JSON.stringify(text.slice(0, 100).trim());
+  throw new Error(`${summary} ${start}: is a Keelson member there, and not etcd or a proxy?`);
 }
 
 /** Downloads a file, and resumes after a broken connection. Gives up after `retriesMax` retries without progress. */
 async function download(
-  rest: Rest,
+  rest: RestClient,
   path: string,
   to: string,
   bytes: number,
@@ -212,7 +175,7 @@ async function download(
     while (offset < bytes) {
       const before = offset;
       try {
-        const answer = await rest.fetch(path, { headers: { range: `bytes=${offset}-` } });
+        const answer = await rest.download(path, offset);
         if (answer.status !== 206 || answer.body === null) {
           throw new Error(`the download answered ${answer.status}: ${await answer.text()}`);
         }

@@ -1,0 +1,96 @@
+/** A client of Keelson's REST API, used by the command-line tools. */
+import { connectionProblem } from "./connection-problem";
+import { fetchMember, fetchServer } from "./direct-fetch";
+import type { ClientTls } from "./tls";
+
+export interface RestOptions {
+  /** The value of the Authorization header. */
+  readonly authorization: string | undefined;
+  readonly tls: ClientTls | undefined;
+  /** Timeout for one {@link RestClient.request}, including its response body. */
+  readonly timeoutMs: number;
+  /** Aborts all requests. */
+  readonly signal?: AbortSignal;
+  /** Ignores `http_proxy` and `https_proxy`, as gRPC connections do. */
+  readonly bypassesProxy?: boolean;
+  readonly redirect?: "follow" | "manual";
+}
+
+export interface RestResponse<Body> {
+  readonly status: number;
+  readonly text: string;
+  /** The body of a successful response. Undefined if the request failed or the body is not a JSON object. */
+  readonly body: Body | undefined;
+  /** The body of an error response. Undefined if the request succeeded or the body is not a JSON object. */
+  readonly problem: Problem | undefined;
+}
+
+/** Problem details (RFC 9457). The fields are not validated, because the server may not be Keelson. */
+export interface Problem {
+  readonly type?: unknown;
+  readonly detail?: unknown;
+  readonly fix?: unknown;
+}
+
+/** No complete response arrived. The request may still take effect. */
+export class RestUnreachable extends Error {
+  override readonly name = "RestUnreachable";
+  readonly reason: string;
+
+  constructor(
+    endpoint: string,
+    cause: unknown,
+    /** Whether the request timed out or `RestOptions.signal` ended it. */
+    readonly wasAborted: boolean,
+  ) {
+    const reason = connectionProblem(cause, endpoint);
+    super(`${endpoint} cannot be reached: ${reason}`, { cause });
+    this.reason = reason;
+  }
+}
+
+/** Sends requests to one member. Paths are relative to `/api/v1`. */
+export class RestClient {
+  constructor(
+    readonly endpoint: string,
+    private readonly options: RestOptions,
+  ) {}
+
+  /** Resolves with any response, also with an error status. Rejects with {@link RestUnreachable}. */
+  async request<Body>(method: string, path: string, json?: unknown): Promise<RestResponse<Body>> {
+    const timeout = AbortSignal.timeout(this.options.timeoutMs);
+    const signal = this.options.signal ? AbortSignal.any([timeout, this.options.signal]) : timeout;
+    const headers = method === "GET" ? {} : { "content-type": "application/json" };
+    const body = json === undefined ? {} : { body: JSON.stringify(json) };
+    try {
+      const response = await this.#fetch(path, headers, { method, signal, ...body });
+      const { ok, status } = response;
+      const text = await response.text();
+      const parsed = parseObject(text);
+      return { status, text, body: ok ? (parsed as Body) : undefined, problem: ok ? undefined : parsed };
+    } catch (error) {
+      throw new RestUnreachable(this.endpoint, error, signal.aborted);
+    }
+  }
+
+  /** Requests a file from `offset` to its end. There is no timeout, because a download may take hours. */
+  download(path: string, offset: number): Promise<Response> {
+    return this.#fetch(path, { range: `bytes=${offset}-` }, { signal: this.options.signal ?? null });
+  }
+
+  #fetch(path: string, ownHeaders: Readonly<Record<string, string>>, init: RequestInit): Promise<Response> {
+    const { authorization, tls, bypassesProxy = false, redirect = "follow" } = this.options;
+    const headers = { ...ownHeaders, ...(authorization !== undefined && { authorization }) };
+    const send = bypassesProxy ? fetchMember : fetchServer;
+    return send(this.endpoint, `/api/v1${path}`, { ...init, headers, redirect }, tls);
+  }
+}
+
+function parseObject(text: string): object | undefined {
+  try {
+    const parsed: unknown = JSON.parse(text);
+    return typeof parsed === "object" && parsed !== null ? parsed : undefined;
+  } catch {
+    return undefined;
+  }
+}
