@@ -30,7 +30,7 @@ import { FeatureLevel } from "./membership/feature-level";
 import { LeaderTransfer } from "./membership/leader-transfer";
 import { ReplicationCheck } from "./membership/replication-check";
 import { Headers } from "./headers";
-import { Housekeeping } from "./housekeeping";
+import { Housekeeping } from "./housekeeping/housekeeping";
 import type { Lessor } from "./leases/lessor";
 import { LeaseRenewals, type LeaseTimeToLive } from "./leases/lease-renewals";
 import { LogClock } from "./log-clock";

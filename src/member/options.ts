@@ -1,7 +1,7 @@
 /** The options and events of a member. */
 import type { LogObserver } from "../storage/wal/types";
 import type { ApplyObserver } from "./applier";
-import type { AutoCompaction } from "./auto-compaction";
+import type { AutoCompaction } from "./housekeeping/auto-compaction";
 import type { InitialMember } from "./membership/bootstrap";
 import type { JoinPlan } from "./membership/join-plan";
 import type { WorkObserver } from "./work-observer";

@@ -13,7 +13,7 @@ import type { DurableLog } from "../../storage/wal/types";
 import type { WatchHub } from "../../watch/hub";
 import type { Applier } from "../applier";
 import type { DamageWatch } from "../damage-watch";
-import type { Housekeeping } from "../housekeeping";
+import type { Housekeeping } from "../housekeeping/housekeeping";
 import type { Lessor } from "../leases/lessor";
 import type { ConsensusLoop } from "../loop";
 import type { MemberOptions } from "../options";

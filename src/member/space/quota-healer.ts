@@ -14,7 +14,7 @@ import {
 } from "../../proto/gen/etcd/rpc_pb";
 import type { Command } from "../../proto/gen/keelson/command_pb";
 import type { StateMachine } from "../../state/state-machine";
-import type { Housekeeping } from "../housekeeping";
+import type { Housekeeping } from "../housekeeping/housekeeping";
 import type { LogClock } from "../log-clock";
 import type { MemberEvents, MemberOptions } from "../options";
 import type { SpaceGuard } from "./space-guard";

@@ -2,7 +2,7 @@
 import type { Call } from "../../api/call";
 import { refuse } from "../../base/errors";
 import type { Revision } from "../../base/ids";
-import type { AutoCompaction } from "../../member/auto-compaction";
+import type { AutoCompaction } from "../../member/housekeeping/auto-compaction";
 import type { Member } from "../../member/member";
 import { prefixEndOf } from "../../state/mvcc/listing";
 import { type Findings, Survey } from "../../state/mvcc/survey";

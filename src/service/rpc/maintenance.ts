@@ -3,7 +3,7 @@ import { create } from "@bufbuild/protobuf";
 import { GrpcCode, refuse, StoreError } from "../../base/errors";
 import { toCounter } from "../../base/ids";
 import { waitingRangesMax } from "../../base/limits";
-import type { WorkContext } from "../../member/housekeeping";
+import type { WorkContext } from "../../member/housekeeping/housekeeping";
 import type { Member } from "../../member/member";
 import {
   type AlarmMember,

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { VirtualClock } from "../../test/sim/clock";
+import { VirtualClock } from "../../../test/sim/clock";
 import { Checkpoints } from "./checkpoints";
 
 const mebibyte = 1024 ** 2;

@@ -1,9 +1,9 @@
 /** Decides when to checkpoint the SQLite database, and when to truncate ("cut") the Raft log after a checkpoint. */
-import type { LogIndex } from "../base/ids";
-import type { Clock, DatabaseJobs } from "../ports";
-import type { StateMachine } from "../state/state-machine";
-import { DatabaseFullError } from "../storage/jobs/job-thread";
-import type { MemberOptions } from "./options";
+import type { LogIndex } from "../../base/ids";
+import type { Clock, DatabaseJobs } from "../../ports";
+import type { StateMachine } from "../../state/state-machine";
+import { DatabaseFullError } from "../../storage/jobs/job-thread";
+import type { MemberOptions } from "../options";
 
 interface CheckpointsParts {
   readonly state: Pick<StateMachine, "flushedIndex" | "commitRefused">;

@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
-import { World } from "../../test/sim/world";
-import { CompactionRequestSchema, PutRequestSchema } from "../proto/gen/etcd/rpc_pb";
-import type { WorkObserver } from "./work-observer";
-import type { ApplyObserver } from "./applier";
+import { World } from "../../../test/sim/world";
+import { CompactionRequestSchema, PutRequestSchema } from "../../proto/gen/etcd/rpc_pb";
+import type { WorkObserver } from "../work-observer";
+import type { ApplyObserver } from "../applier";
 
 test("the database is checkpointed while a long compaction runs", () => {
   const events: (string | symbol)[] = [];

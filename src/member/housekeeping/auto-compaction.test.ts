@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { VirtualClock } from "../../test/sim/clock";
-import { refuse as refusal } from "../base/errors";
+import { VirtualClock } from "../../../test/sim/clock";
+import { refuse as refusal } from "../../base/errors";
 import { type AutoCompaction, startAutoCompaction } from "./auto-compaction";
 
 const minuteMs = 60_000;

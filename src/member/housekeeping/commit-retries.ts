@@ -3,9 +3,9 @@
  * transaction, which stays open. So the member can still apply entries and serve reads, up to a memory limit. Nothing
  * is lost, because the Raft log keeps the entries until a commit succeeds.
  */
-import { waitingCommitBytesMax } from "../base/limits";
-import type { StateMachine } from "../state/state-machine";
-import type { Clock, Ports } from "../ports";
+import { waitingCommitBytesMax } from "../../base/limits";
+import type { StateMachine } from "../../state/state-machine";
+import type { Clock, Ports } from "../../ports";
 
 interface CommitsParts {
   readonly state: StateMachine;

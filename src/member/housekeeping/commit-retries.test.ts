@@ -1,9 +1,9 @@
 import type { Database } from "bun:sqlite";
 import { expect, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
-import { World } from "../../test/sim/world";
-import { DeleteRangeRequestSchema, PutRequestSchema, RangeRequestSchema } from "../proto/gen/etcd/rpc_pb";
-import type { Member } from "./member";
+import { World } from "../../../test/sim/world";
+import { DeleteRangeRequestSchema, PutRequestSchema, RangeRequestSchema } from "../../proto/gen/etcd/rpc_pb";
+import type { Member } from "../member";
 
 const keys = 3_000;
 /** The most rows in one slice, with some allowance for rows of other tables. */

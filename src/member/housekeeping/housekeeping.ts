@@ -3,20 +3,20 @@
  * rows, defragments, and runs automatic compaction.
  */
 import { join } from "node:path";
-import { GrpcCode, refuse, StoreError } from "../base/errors";
-import type { LogIndex, Revision, Term } from "../base/ids";
-import type { Command } from "../proto/gen/keelson/command_pb";
-import type { StateMachine } from "../state/state-machine";
-import { DatabaseFullError, DatabaseJobError } from "../storage/jobs/jobs";
-import { isDiskFull } from "../storage/disk-full";
-import type { DurableLog } from "../storage/wal/types";
+import { GrpcCode, refuse, StoreError } from "../../base/errors";
+import type { LogIndex, Revision, Term } from "../../base/ids";
+import type { Command } from "../../proto/gen/keelson/command_pb";
+import type { StateMachine } from "../../state/state-machine";
+import { DatabaseFullError, DatabaseJobError } from "../../storage/jobs/jobs";
+import { isDiskFull } from "../../storage/disk-full";
+import type { DurableLog } from "../../storage/wal/types";
 import { startAutoCompaction } from "./auto-compaction";
 import { Checkpoints } from "./checkpoints";
-import { Commits } from "./commits";
-import { scratchName } from "./data-directory";
-import type { MemberOptions } from "./options";
-import type { SpaceGuard } from "./space/space-guard";
-import type { CancelTimer, Clock, DatabaseImage, DatabaseJobs, Ports, SnapshotFile } from "../ports";
+import { Commits } from "./commit-retries";
+import { scratchName } from "../data-directory";
+import type { MemberOptions } from "../options";
+import type { SpaceGuard } from "../space/space-guard";
+import type { CancelTimer, Clock, DatabaseImage, DatabaseJobs, Ports, SnapshotFile } from "../../ports";
 
 /** What housekeeping needs from its member. */
 interface HousekeepingHost {
