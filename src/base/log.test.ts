@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { formatForTerminal, loggerOver, OncePerMinute, type LogOutput } from "./log";
+import { loggerOver, OncePerMinute, type LogOutput } from "./log";
 
 class Collecting implements LogOutput {
   text = "";
@@ -69,8 +69,9 @@ test("a terminal gets text, a file JSON, and both at once", () => {
 });
 
 test("text without colours is plain", () => {
-  const line = '{"level":"warn","ts":"2026-01-02T03:04:05.678Z","path":"/a","msg":"slow"}\n';
-  expect(formatForTerminal(line, false)).toBe("2026-01-02T03:04:05.678Z warn  slow path=/a\n");
+  const output = new Collecting();
+  loggerOver([output], { format: "console" }).warn("slow", { path: "/a", absent: undefined, ids: [1n] });
+  expect(output.text).toMatch(/^\d{4}-[\d-]+T[\d:.]+Z warn {2}slow path=\/a ids=\["1"\]\n$/);
 });
 
 test("a cause is logged once a minute, with the number held back", () => {

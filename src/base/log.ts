@@ -41,7 +41,7 @@ interface LogOptions {
 /** pino's numbers for etcd's log levels. */
 const levelNumbers = { debug: 20, info: 30, warn: 40, error: 50, panic: 55, fatal: 60 } as const;
 
-const levelColours: Readonly<Record<string, string>> = {
+const levelColours: Readonly<Record<LogLevel, string>> = {
   debug: "\u001b[90m",
   info: "\u001b[32m",
   warn: "\u001b[33m",
@@ -135,66 +135,89 @@ function presentableFields(fields: LogFields): Record<string, unknown> {
   return shown;
 }
 
-/**
- * Formats a JSON log line for a terminal: time, level, message, then the fields as name=value. A stack trace
- * gets lines of its own.
- */
-export function formatForTerminal(line: string, coloured: boolean): string {
-  const { level, ts, msg, ...fields } = JSON.parse(line) as Record<string, unknown>;
+/** Like pino, this never throws: a log call must not fail because of a nested bigint or a circular value. */
+function jsonOf(value: unknown): string {
+  try {
+    return JSON.stringify(value, (_, inner: unknown) => (typeof inner === "bigint" ? String(inner) : inner));
+  } catch {
+    return "(not printable)";
+  }
+}
+
+interface LogEntry {
+  readonly level: LogLevel;
+  readonly time: string;
+  readonly message: string;
+  readonly fields: LogFields;
+}
+
+/** Formats an entry for a terminal: time, level, message, then the fields as name=value. A stack trace gets lines of its own. */
+function formatForTerminal({ level, time, message, fields }: LogEntry, coloured: boolean): string {
   const paint = (colour: string, text: string): string => (coloured ? `${colour}${text}${plain}` : text);
-  const levelText = String(level);
-  let text = `${paint(grey, String(ts))} ${paint(levelColours[levelText] ?? "", levelText.padEnd(5))} ${String(msg)}`;
+  let text = `${paint(grey, time)} ${paint(levelColours[level], level.padEnd(5))} ${message}`;
   let stacks = "";
   for (const [name, value] of Object.entries(fields)) {
     // Skip the `flags` field, which lists all settings and would fill the screen. `--check` shows them as a table.
-    if (coloured && name === "flags") continue;
+    if (value === undefined || (coloured && name === "flags")) continue;
     if (name.endsWith("_stack")) {
       stacks += `\n${String(value).replace(/^/gm, "    ")}`;
       continue;
     }
-    const shown = typeof value === "string" && /^[^\s"=]+$/.test(value) ? value : JSON.stringify(value);
+    const shown = typeof value === "string" && /^[^\s"=]+$/.test(value) ? value : jsonOf(value);
     text += ` ${paint(grey, `${name}=`)}${shown}`;
   }
   return `${text}${stacks}\n`;
 }
 
-/** Creates a logger that writes to these outputs. */
-export function loggerOver(outputs: readonly LogOutput[], options: LogOptions = {}): ProcessLogger {
-  const format = options.format ?? "auto";
-  const put = (output: LogOutput, line: string): void => {
-    const asText = format === "console" || (format === "auto" && output.isTerminal);
-    // Fields may hold what clients sent, such as user names.
-    output.write(printable(asText ? formatForTerminal(line, output.isTerminal) : line));
-  };
-  const sink = {
-    write(line: string): void {
-      for (const output of outputs) {
-        put(output, line);
-        const lost = output.losses?.take();
-        if (lost !== undefined) put(output, lostLine(lost));
-      }
-    },
-  };
+/** Returns a function that formats an entry as a JSON line. */
+function jsonFormatter(): (entry: LogEntry) => string {
+  let time = "";
+  let line = "";
   const logger = pino(
     {
-      level: options.level ?? "info",
+      level: "debug",
       customLevels: { ...levelNumbers },
       useOnlyCustomLevels: true,
       base: null,
       messageKey: "msg",
-      timestamp: () => `,"ts":"${new Date().toISOString()}"`,
+      timestamp: () => `,"ts":"${time}"`,
       formatters: { level: (label) => ({ level: label }) },
     },
-    sink,
+    { write: (text: string) => void (line = text) },
   );
-  const write = (
-    level: "debug" | "info" | "warn" | "error" | "fatal",
-    message: string,
-    fields: LogFields | undefined,
-  ): void => {
-    if (levelNumbers[level] < logger.levelVal) return;
-    if (fields === undefined) logger[level](message);
-    else logger[level](presentableFields(fields), message);
+  return (entry) => {
+    time = entry.time;
+    logger[entry.level](entry.fields, entry.message);
+    return line;
+  };
+}
+
+function entryOf(level: LogLevel, message: string, fields: LogFields = {}): LogEntry {
+  return { level, time: new Date().toISOString(), message, fields: presentableFields(fields) };
+}
+
+/** Creates a logger that writes to these outputs. */
+export function loggerOver(outputs: readonly LogOutput[], options: LogOptions = {}): ProcessLogger {
+  const { format = "auto", level: lowestLevel = "info" } = options;
+  const formatJson = jsonFormatter();
+  const put = (output: LogOutput, entry: LogEntry): void => {
+    const asText = format === "console" || (format === "auto" && output.isTerminal);
+    // Fields may hold what clients sent, such as user names.
+    output.write(printable(asText ? formatForTerminal(entry, output.isTerminal) : formatJson(entry)));
+  };
+  /** Returns whether the output had lost lines. */
+  const reportLosses = (output: LogOutput): boolean => {
+    const lost = output.losses?.take();
+    if (lost !== undefined) put(output, entryOf("warn", "log lines were lost", { ...lost }));
+    return lost !== undefined;
+  };
+  const write = (level: LogLevel, message: string, fields: LogFields | undefined): void => {
+    if (levelNumbers[level] < levelNumbers[lowestLevel]) return;
+    const entry = entryOf(level, message, fields);
+    for (const output of outputs) {
+      put(output, entry);
+      reportLosses(output);
+    }
   };
   return {
     debug: (message, fields) => write("debug", message, fields),
@@ -209,50 +232,14 @@ export function loggerOver(outputs: readonly LogOutput[], options: LogOptions = 
     finish() {
       for (const output of outputs) {
         output.finish?.();
-        const lost = output.losses?.take();
-        if (lost === undefined) continue;
-        put(output, lostLine(lost));
-        output.finish?.();
+        if (reportLosses(output)) output.finish?.();
       }
     },
   };
 }
 
-/** The log line that reports lost lines. */
-function lostLine(lost: LostLines): string {
-  const line = { level: "warn", ts: new Date().toISOString(), ...lost, msg: "log lines were lost" };
-  return `${JSON.stringify(line)}\n`;
-}
-
 /** A logger that drops everything. */
 export const silentLogger: Logger = { debug() {}, info() {}, warn() {}, error() {} };
-
-interface CapturedLine {
-  readonly level: "debug" | "info" | "warn" | "error";
-  readonly message: string;
-  readonly fields: LogFields;
-}
-
-/** Keeps log lines in memory, for tests. */
-export class CapturingLogger implements Logger {
-  readonly lines: CapturedLine[] = [];
-
-  debug(message: string, fields: LogFields = {}): void {
-    this.lines.push({ level: "debug", message, fields });
-  }
-
-  info(message: string, fields: LogFields = {}): void {
-    this.lines.push({ level: "info", message, fields });
-  }
-
-  warn(message: string, fields: LogFields = {}): void {
-    this.lines.push({ level: "warn", message, fields });
-  }
-
-  error(message: string, fields: LogFields = {}): void {
-    this.lines.push({ level: "error", message, fields });
-  }
-}
 
 /** The most causes that `OncePerMinute` remembers. This bounds its memory use. */
 const causesMax = 1024;

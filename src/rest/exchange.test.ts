@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { CapturingLogger } from "../base/log";
+import { CapturingLogger } from "../base/test-support";
 import type { ApiServices } from "../service/services";
 import type { PlainRequest } from "../transport/http/plain-request";
 import { RestApi } from "./rest";

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { Admission } from "../api/admission";
-import { CapturingLogger } from "../base/log";
+import { CapturingLogger } from "../base/test-support";
 import { RestApi } from "./rest";
 import type { ApiServices } from "../service/services";
 

@@ -3,7 +3,7 @@ import { describe, expect, test } from "bun:test";
 import { ownCall } from "../api/plain-call";
 import { InvariantError } from "../base/assert";
 import { refuse } from "../base/errors";
-import { CapturingLogger } from "../base/log";
+import { CapturingLogger } from "../base/test-support";
 import { Jobs } from "../service/jobs";
 import { programError } from "../service/locks/queue";
 import { RestApi } from "./rest";

@@ -5,7 +5,7 @@
 import { expect, test } from "bun:test";
 import { createHash } from "node:crypto";
 import type { Idempotency } from "../base/idempotency";
-import { CapturingLogger } from "../base/log";
+import { CapturingLogger } from "../base/test-support";
 import type { ApiServices } from "../service/services";
 import type { Answer } from "../transport/http/answer";
 import { RestApi } from "./rest";

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { makeCertificate } from "../base/certificate";
 import { parseCommandLine } from "../command/parse";
-import { CapturingLogger } from "../base/log";
+import { CapturingLogger } from "../base/test-support";
 import { createMetrics } from "../metrics/metrics";
 import type { ServerOptions } from "../config/server-options";
 import { TestCa } from "../transport/tls/test-support";

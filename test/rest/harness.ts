@@ -1,7 +1,7 @@
 /** A whole member in this process, asked over REST without a socket, or over HTTP where that is the point. */
 import { join } from "node:path";
 import { parseCommandLine } from "../../src/command/parse";
-import { CapturingLogger } from "../../src/base/log";
+import { CapturingLogger } from "../../src/base/test-support";
 import type { Server } from "../../src/server/client-apis";
 import { startServer } from "../../src/server/server";
 import type { BodyWriter } from "../../src/transport/http/answer";

@@ -1,6 +1,6 @@
 /** For tests: an HTTP/1.1 server whose connections are accepted by a separate listener, as in production. */
 import { connect, createServer, type AddressInfo, type Socket } from "node:net";
-import { CapturingLogger } from "../../base/log";
+import { CapturingLogger } from "../../base/test-support";
 import { createMetrics, type Metrics } from "../../metrics/metrics";
 import { createGateway, type Gateway, type GatewayOptions } from "../gateway/gateway";
 import { bindMethods, type Services } from "../../api/methods";

@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
-import { CapturingLogger, OncePerMinute } from "../../base/log";
+import { OncePerMinute } from "../../base/log";
+import { CapturingLogger } from "../../base/test-support";
 import type { Clock } from "../../ports";
 import { SeededRng } from "../../base/rng";
 import { OutputBudget } from "../http2/output";

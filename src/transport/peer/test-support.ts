@@ -1,7 +1,7 @@
 /** Members that consist only of a peer transport, for tests and measurements. */
 import { createServer } from "node:net";
 import type { FeatureLevels } from "../../base/feature-level";
-import { CapturingLogger } from "../../base/log";
+import { CapturingLogger } from "../../base/test-support";
 import type { PeerMessage } from "../../member/requests/peer-message";
 import type { Clock, PeerAddress, PeerHandler, Peers, Rng } from "../../ports";
 import type { Metrics } from "../../metrics/metrics";

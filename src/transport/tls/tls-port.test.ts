@@ -11,7 +11,7 @@ import { connect, type ConnectionOptions, type TLSSocket } from "node:tls";
 import { create } from "@bufbuild/protobuf";
 import { bindMethods } from "../../api/methods";
 import { pem } from "../../base/certificate";
-import { CapturingLogger } from "../../base/log";
+import { CapturingLogger } from "../../base/test-support";
 import { RangeResponseSchema } from "../../proto/gen/etcd/rpc_pb";
 import type { TlsSettings } from "../../config/server-options";
 import { GrpcServer } from "../grpc/server";
