@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { backupHealth } from "./health";
-import { parseMoment } from "./point-text";
+import { parsePointInTime } from "./point-text";
 import { parseRetention, retained } from "./retention";
 import { checkSchedule, type ScheduleInput } from "./schedule";
 import { parseTiming } from "./cron";
@@ -91,9 +91,9 @@ test("a moment needs a zone and a day that exists", () => {
     "2030-01-02T05:04:00,000000000+02:00",
     "2030-01-02 02:04:00 -0100",
   ])
-    expect(parseMoment(text)).toBe(Date.UTC(2030, 0, 2, 3, 4));
+    expect(parsePointInTime(text)).toBe(Date.UTC(2030, 0, 2, 3, 4));
   for (const text of ["2030-01-02T03:04", "2030-02-30T03:04Z", "2030-13-01T03:04Z", "yesterday"])
-    expect(() => parseMoment(text)).toThrow("is not a time");
+    expect(() => parsePointInTime(text)).toThrow("is not a time");
 });
 
 test("a stored schedule that this release cannot read raises the alarm", () => {

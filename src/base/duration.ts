@@ -1,5 +1,7 @@
 /** Durations in Go's format ("1h30m", "100ms", "1.5s"), which etcd's flags use. */
 
+export const dayMs = 86_400_000;
+
 const nanosecondsPerUnit: ReadonlyMap<string, number> = new Map([
   ["ns", 1],
   ["us", 1e3],
@@ -43,4 +45,18 @@ export function formatDurationMs(durationMs: number): string {
   const minutes = Math.floor((durationMs % 3_600_000) / 60_000);
   const seconds = Number(((durationMs % 60_000) / 1000).toFixed(9));
   return (hours ? `${hours}h` : "") + (minutes ? `${minutes}m` : "") + (seconds ? `${seconds}s` : "");
+}
+
+/**
+ * Formats a duration as Go does, because tools parse it in etcd's log: "606.081µs", "3.387969ms", "1m0.5s".
+ */
+export function formatGoDuration(ms: number): string {
+  const ns = Math.round(ms * 1e6);
+  if (ns < 1_000) return ns === 0 ? "0s" : `${ns}ns`;
+  if (ns < 1e6) return `${ns / 1_000}µs`;
+  if (ns < 1e9) return `${ns / 1e6}ms`;
+  const hours = Math.floor(ns / 3.6e12);
+  const minutes = Math.floor(ns / 6e10) % 60;
+  const seconds = (ns % 6e10) / 1e9;
+  return `${hours > 0 ? `${hours}h` : ""}${hours > 0 || minutes > 0 ? `${minutes}m` : ""}${seconds}s`;
 }

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { timeOfText } from "./when";
+import { parseInformalTimeMs, parseTimeMs } from "./time";
 
 const nowMs = Date.parse("2030-01-02T12:00Z");
 
@@ -14,9 +14,19 @@ test.each([
   ["2030-01-01", "01T00:00"],
   ["2030-01-01 03:04:05", "01T03:04:05"],
 ])("%s", (text, time) => {
-  expect(timeOfText(text, nowMs)).toBe(Date.parse(`2030-01-${time}Z`));
+  expect(parseInformalTimeMs(text, nowMs)).toBe(Date.parse(`2030-01-${time}Z`));
 });
 
 test.each(["soon", "25:00", "5 months ago", "1.5 h ago", "Z"])("%s is no time", (text) => {
-  expect(timeOfText(text, nowMs)).toBeUndefined();
+  expect(parseInformalTimeMs(text, nowMs)).toBeUndefined();
+});
+
+test("a day that does not exist is refused, instead of meaning a day of the next month", () => {
+  expect(parseTimeMs("2030-02-28T03:04:05+01:00")).toBe(Date.UTC(2030, 1, 28, 2, 4, 5));
+  expect(parseTimeMs("2030-02-30T03:04:05Z")).toBeUndefined();
+  expect(parseInformalTimeMs("2030-02-30", nowMs)).toBeUndefined();
+});
+
+test.each(["2030-01-02T03:04", "2030-01-02Z", "03:04Z", "5 min ago"])("%s is not a complete time", (text) => {
+  expect(parseTimeMs(text)).toBeUndefined();
 });

@@ -2,9 +2,9 @@
  * Sends HTTP requests for the command-line tools and for a starting member. Plain `fetch` would use `http_proxy` for
  * every address, even local ones that a proxy cannot reach.
  */
-import { isIP } from "node:net";
 
 import { socketPathOf } from "../base/socket-url";
+import { isLoopbackHost, isUnspecifiedHost } from "../base/loopback";
 import { isSecure, serverAddressOf } from "./server-address";
 import type { ClientTls } from "./tls";
 
@@ -58,11 +58,7 @@ export async function fetchServer(
   return fetch(endpoint.replace(/\/$/, "") + path, init);
 }
 
-/**
- * Whether the host of a URL is this machine. A client that connects to 0.0.0.0 or
- * :: also reaches this machine.
- */
+/** Whether a connection to this host stays on this machine. */
 function isThisMachine(host: string): boolean {
-  if (isIP(host) === 4) return host.startsWith("127.") || host === "0.0.0.0";
-  return /^\[::(?:1|ffff:7f[0-9a-f]{2}:[0-9a-f]+)?\]$/.test(host) || /(?:^|\.)localhost\.?$/.test(host);
+  return isLoopbackHost(host) || isUnspecifiedHost(host) || /\.localhost\.?$/.test(host);
 }

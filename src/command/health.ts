@@ -8,8 +8,8 @@ import { type ClientTlsFlags, ClientTlsSettings } from "../config/client-tls";
 import { clientTlsFlags } from "./connection-flags";
 import { variableOf } from "./connection-flags";
 import { boolean } from "../config/flag-types";
-import { isUnspecified } from "../config/server-options";
-import type { Endpoint, ServerOptions } from "../config/server-options";
+import { isLoopback, isUnspecified } from "../config/server-options";
+import type { ServerOptions } from "../config/server-options";
 import { type Environment, parseCommandLine } from "./parse";
 import { withoutPasswords } from "../config/passwords";
 import { findRunningServer, type RunningServer } from "./running-server";
@@ -172,8 +172,7 @@ function endpointOf(options: ServerOptions): string {
     [forClients, listenMetricsEndpoints]
       .map((endpoints) => endpoints.filter(({ url }) => !isSecure(url)))
       .find(({ length }) => length > 0) ?? forClients;
-  const isHere = ({ host }: Endpoint): boolean => /^(?:127\.|localhost$|::1$)/.test(host);
-  const endpoint = [first!, ...others].find(isHere) ?? first!;
+  const endpoint = [first!, ...others].find(isLoopback) ?? first!;
   if (endpoint.port === 0) {
     throw new BadUsage(`the system picked a port for ${endpoint.url}; name the URL to ask`);
   }

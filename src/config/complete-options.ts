@@ -4,6 +4,7 @@ import { quotaBytesDefault } from "../base/limits";
 import { readBackupSettings } from "./backup-settings";
 import { BootstrapProblems, readBootstrapFlags, readJoinLogin, readJoinTls } from "./bootstrap-flags";
 import { formatDurationMs } from "../base/duration";
+import { isLoopbackHost, isUnspecifiedHost } from "../base/loopback";
 import { withoutRepetition } from "./endpoint";
 import { isUnspecified } from "./server-options";
 import {
@@ -237,7 +238,7 @@ function refuseSharedPorts(
 function memberAddress(peerUrls: readonly string[], warnings: string[]): string | undefined {
   const found = peerUrls
     .map((url) => /^https?:\/\/\[?([^\]/]*?)\]?:\d+$/.exec(url)?.[1] ?? "")
-    .find((host) => isIP(host) !== 0 && !/^(?:127\.|0\.0\.0\.0$|[0:]+1?$)/.test(host));
+    .find((host) => isIP(host) !== 0 && !isLoopbackHost(host) && !isUnspecifiedHost(host));
   if (found === undefined) {
     warnings.push(
       `unable to set a member local address due to lack of suitable local addresses: ${peerUrls.join(", ")}`,

@@ -1,5 +1,6 @@
 /** The types of flag values: how each is parsed, and its name in the help text. */
 import { formatDurationMs, parseDurationMs } from "../base/duration";
+import { parseGoInteger } from "../base/go-integer";
 
 /** Thrown for an invalid value. The message completes the sentence "--flag: ...". */
 export class BadValue extends Error {
@@ -39,20 +40,15 @@ export const boolean: FlagType<boolean> = {
   },
 };
 
-const goInteger = /^[+-]?(?:0x(?:_?[\da-f])+|0b(?:_?[01])+|0o?(?:_?[0-7])+|[1-9](?:_?\d)*|0)$/i;
-
-/** Parses an integer in Go's syntax, such as 1_000, 0x10 or the octal 010. */
-function parseGoInteger(value: string): number | undefined {
-  if (!goInteger.test(value)) return undefined;
-  const digits = value.replace(/^[+-]/, "").replaceAll("_", "").toLowerCase();
-  const number = Number(/^0\d/.test(digits) ? `0o${digits.slice(1)}` : digits);
-  return value.startsWith("-") ? -number : number;
+function parseNumber(value: string): number | undefined {
+  const parsed = parseGoInteger(value);
+  return parsed === undefined ? undefined : Number(parsed);
 }
 
 /** Converts numbers that YAML allows but Go's flags do not, such as 1e3 and 1000.0, to plain integers. */
 function wholeFromFile(value: string): string {
   const isNumber = /^[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?$/i.test(value);
-  return isNumber && !goInteger.test(value) && Number.isSafeInteger(Number(value))
+  return isNumber && parseGoInteger(value) === undefined && Number.isSafeInteger(Number(value))
     ? `${Number(value)}`
     : value;
 }
@@ -74,7 +70,7 @@ export function integer(bounds: Bounds): FlagType<number> {
     placeholder: "number",
     fromFile: wholeFromFile,
     parse(value, remark) {
-      const number = parseGoInteger(value);
+      const number = parseNumber(value);
       if (number === undefined) {
         const hint = /^\d+\s*[a-z]+$/i.test(value) ? "; write the number alone, without a unit" : "";
         throw new BadValue(`"${value}" is not a whole number${hint}`);
@@ -99,7 +95,7 @@ export function duration(minMs: number, nothingIsMs?: number): FlagType<number> 
   return {
     placeholder: "duration",
     fromFile(value, quoted) {
-      const nanoseconds = quoted ? undefined : parseGoInteger(wholeFromFile(value));
+      const nanoseconds = quoted ? undefined : parseNumber(wholeFromFile(value));
       if (nanoseconds === undefined) return value;
       return nanoseconds === 0 ? "0" : `${nanoseconds}ns`;
     },

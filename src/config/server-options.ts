@@ -4,6 +4,7 @@
  */
 import { join } from "node:path";
 import type { BackupSchedule, S3Settings } from "../backup/options";
+import { isLoopbackHost, isUnspecifiedHost } from "../base/loopback";
 
 /** An address where a listener binds, or that a member advertises, already parsed. */
 export interface Endpoint {
@@ -25,7 +26,7 @@ export interface Endpoint {
  * to clients on other machines.
  */
 export function isUnspecified(endpoint: Endpoint): boolean {
-  return endpoint.host === "0.0.0.0" || /^[0:]+$/.test(endpoint.host);
+  return isUnspecifiedHost(endpoint.host);
 }
 
 /** True when an endpoint uses TLS. */
@@ -35,7 +36,7 @@ export function hasTls({ scheme }: Endpoint): boolean {
 
 /** True when only clients on this machine can connect. */
 export function isLoopback({ host }: Endpoint): boolean {
-  return host === "localhost" || host === "::1" || host.startsWith("127.");
+  return isLoopbackHost(host);
 }
 
 export type TlsVersion = "TLSv1.2" | "TLSv1.3";

@@ -6,6 +6,7 @@ import { shellQuoted } from "./components/values";
 import { isSecure, memberFlags, type Model } from "./member-flags";
 import { countOf, shortened, spanOf, written } from "./text";
 import { plainLine } from "./values/visible";
+import { isLoopbackUrl } from "../base/loopback";
 
 /** Makes untrusted text, such as a member's name, safe to show: invisible characters become codes like ⟨U+202E⟩. */
 export function plainText(text: string): string {
@@ -91,7 +92,7 @@ export function localPeerUrl({ peerUrls }: Pick<MemberView, "peerUrls">): string
 }
 
 export function isLocalUrl(url: string): boolean {
-  return /^https?:\/\/(localhost|\[::1\]|127\.[\d.]+)(:|\/|$)/i.test(url);
+  return url.startsWith("http") && isLoopbackUrl(url);
 }
 
 /** A name that no member has. */

@@ -1,5 +1,5 @@
 /** The fields of etcd's log message "apply request took too long", for slow writes and reads. */
-import { goDuration } from "../base/go-duration";
+import { formatGoDuration } from "../base/duration";
 import {
   CompactionRequestSchema,
   DeleteRangeRequestSchema,
@@ -22,8 +22,8 @@ export function slowRange(
 ): SlowApplyFields {
   const refused = found instanceof Error;
   return {
-    took: goDuration(tookMs),
-    "expected-duration": goDuration(expectedMs),
+    took: formatGoDuration(tookMs),
+    "expected-duration": formatGoDuration(expectedMs),
     prefix: "read-only range ",
     request: loggable(RangeRequestSchema, request),
     response: refused ? "" : `range_response_count:${found.keys} size:${found.bytes}`,
@@ -39,8 +39,8 @@ export function slowCommand(
 ): SlowApplyFields {
   const id = command?.requestId?.sequence ?? 0n;
   return {
-    took: goDuration(tookMs),
-    "expected-duration": goDuration(expectedMs),
+    took: formatGoDuration(tookMs),
+    "expected-duration": formatGoDuration(expectedMs),
     prefix: "",
     request: `header:<ID:${id} > ${command === undefined ? "" : operationText(command.operation)}`,
     response: "",

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { create, type DescMessage, type MessageInitShape } from "@bufbuild/protobuf";
-import { goDuration } from "../base/go-duration";
+import { formatGoDuration } from "../base/duration";
 import {
   DeleteRangeRequestSchema,
   PutRequestSchema,
@@ -50,7 +50,7 @@ test("what is long is cut off", () => {
 });
 
 test("durations are those of Go", () => {
-  expect([0, 0.0005, 0.606081, 3.387969, 201.5, 1_500, 60_500, 3_723_000].map(goDuration)).toEqual([
+  expect([0, 0.0005, 0.606081, 3.387969, 201.5, 1_500, 60_500, 3_723_000].map(formatGoDuration)).toEqual([
     "0s",
     "500ns",
     "606.081µs",

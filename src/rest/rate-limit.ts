@@ -2,7 +2,7 @@
  * Limits each client's request rate with a token bucket. The bucket holds two seconds' worth of requests. A client
  * is one IPv4 address or one IPv6 /64 network. A refused client is told when it may try again.
  */
-import { isLoopback } from "../transport/http/admin-access";
+import { isLoopbackClient } from "../base/loopback";
 import { Problem } from "../transport/http/problem";
 
 /** The default limit for clients on other machines. It is far above what a person's script needs. */
@@ -37,7 +37,7 @@ export class RateLimit {
 
   /** Counts a request. Throws a Problem with Retry-After if the client has made too many. */
   count(address: string | undefined): void {
-    if (this.#perSecond === 0 || (!this.#countsLoopback && isLoopback(address))) return;
+    if (this.#perSecond === 0 || (!this.#countsLoopback && isLoopbackClient(address))) return;
     const nowMs = this.#monotonicMs();
     const bucket = this.#bucketOf(clientOf(address), nowMs);
     const most = this.#perSecond * burstSeconds;

@@ -1,6 +1,7 @@
 /** Converts between revisions and their times. */
 import { Type } from "@sinclair/typebox";
 import type { Call } from "../api/call";
+import { parseTimeMs } from "../base/time";
 import type { Parameter } from "./parameters";
 import { Problem } from "../transport/http/problem";
 import type { ApiServices } from "../service/services";
@@ -16,8 +17,8 @@ export const timeParameter: Parameter<number> = {
   read(bytes, name) {
     // The plus sign of a time zone is decoded as a space if the client did not escape it.
     const text = Buffer.from(bytes).toString("latin1").replace(" ", "+");
-    const timeMs = expression.test(text) ? Date.parse(text) : Number.NaN;
-    if (Number.isNaN(timeMs)) {
+    const timeMs = expression.test(text) ? parseTimeMs(text) : undefined;
+    if (timeMs === undefined) {
       throw new Problem(
         "bad-parameter",
         `The parameter ${JSON.stringify(name)} must be a time such as 2030-01-02T03:04:05Z.`,

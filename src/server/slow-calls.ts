@@ -1,7 +1,7 @@
 /** Logs slow unary calls. The message and its fields are the same as in etcd, so that existing log searches work. */
 import { create, type DescMessage, fromBinary, type MessageShape, toBinary } from "@bufbuild/protobuf";
 import { concatBytes, emptyBytes } from "../base/bytes";
-import { goDuration } from "../base/go-duration";
+import { formatGoDuration } from "../base/duration";
 import type { LogFields, Logger } from "../base/log";
 import type { GrpcCode } from "../base/errors";
 import {
@@ -81,7 +81,7 @@ export class SlowCallLog {
 function timesOf(durationMs: number): LogFields {
   return {
     "start time": new Date(Date.now() - durationMs).toISOString(),
-    "time spent": goDuration(durationMs),
+    "time spent": formatGoDuration(durationMs),
   };
 }
 

@@ -3,9 +3,9 @@
  * flags, which may themselves be wrong. So the list is updated only if the new URLs reach this member and the listed
  * ones do not.
  */
-import { isIP } from "node:net";
 import { GrpcCode, messageOf, StoreError } from "../base/errors";
 import { hexId } from "../base/ids";
+import { isLoopbackUrl } from "../base/loopback";
 import type { Member } from "../member/member";
 
 interface AddressIo {
@@ -70,10 +70,10 @@ async function isSettled(
     return true;
   }
   if (!differs && others.length === 0) return true;
-  const everywhereLocal = others.every(({ peerURLs }) => peerURLs.every(isLocal));
+  const everywhereLocal = others.every(({ peerURLs }) => peerURLs.every(isLoopbackUrl));
   const fits =
     differs &&
-    (everywhereLocal || !given.some(isLocal)) &&
+    (everywhereLocal || !given.some(isLoopbackUrl)) &&
     (await check(given)).every((answer) => answer === true);
   const rejection = answers.find((answer) => typeof answer === "object");
   if (!fits && rejection !== undefined) {
@@ -101,12 +101,4 @@ async function isSettled(
     io.report("warn", message, { known, reason, toChange: update(given) });
     return !(error instanceof StoreError && error.code === GrpcCode.unavailable);
   }
-}
-
-/** Whether a URL works only on the local machine: localhost, a loopback address or a Unix socket. */
-function isLocal(url: string): boolean {
-  if (url.startsWith("unix")) return true;
-  if (!URL.canParse(url)) return false;
-  const host = new URL(url).hostname.replace(/^\[|\]$/g, "");
-  return host === "localhost" || host === "::1" || (isIP(host) === 4 && host.startsWith("127."));
 }

@@ -1,6 +1,6 @@
 /** The ctl commands that call each endpoint separately: `endpoint health`, `status`, `hashkv`, and `defrag`. */
 import { type GrpcClient, wasRefused } from "../../client/grpc-client";
-import { goDuration } from "../../base/go-duration";
+import { formatGoDuration } from "../../base/duration";
 import { hexId } from "../../base/ids";
 import type { StatusResponse } from "../../proto/gen/etcd/rpc_pb";
 import { complain, paint } from "../terminal/output";
@@ -56,7 +56,7 @@ async function healthOf(session: Session, { name, client }: Endpoint) {
     () => undefined,
     (refusal: unknown) => (wasRefused(refusal, "permissionDenied") ? undefined : errorText(refusal)),
   );
-  const took = goDuration(performance.now() - startMs);
+  const took = formatGoDuration(performance.now() - startMs);
   error ??= await client.call("alarm", {}, session.limited).then(
     ({ alarms }) =>
       alarms.length === 0
@@ -190,7 +190,7 @@ export async function defrag(session: Session): Promise<void> {
       () => undefined,
       errorText,
     );
-    const took = goDuration(performance.now() - startMs);
+    const took = formatGoDuration(performance.now() - startMs);
     if (error === undefined)
       session.tell([`Finished defragmenting etcd member[${name}]. took ${took}`], { endpoint: name, took });
     else complain(`Failed to defragment etcd member[${name}]. took ${took}. (${error})`);

@@ -1,5 +1,6 @@
 /** Reads and writes strings, numbers and sizes as Go does, because scripts around etcdctl expect those forms. */
 import { bytesOf, hexEscaped, strayText, textOf } from "../terminal/byte-text";
+import { parseGoInteger } from "../../base/go-integer";
 
 const escapeLetters = 'abfnrtv"\\';
 const escapedCharacters = '\x07\b\f\n\r\t\v"\\';
@@ -45,9 +46,7 @@ function unescaped(escape: string): string | undefined {
 function magnitudeOf(digits: string, base: 0 | 10 | 16): bigint | undefined {
   if (base === 10) return /^\d+$/.test(digits) ? BigInt(digits) : undefined;
   if (base === 16) return /^[\da-f]+$/i.test(digits) ? BigInt(`0x${digits}`) : undefined;
-  if (!/^(?:0x(?:_?[\da-f])+|0b(?:_?[01])+|0o?(?:_?[0-7])+|[1-9](?:_?\d)*|0)$/i.test(digits))
-    return undefined;
-  return BigInt(digits.replaceAll("_", "").replace(/^0(?=\d)/, "0o"));
+  return /^\d/.test(digits) ? parseGoInteger(digits) : undefined;
 }
 
 /**

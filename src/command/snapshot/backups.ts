@@ -8,7 +8,7 @@ import { Destinations } from "../../backup/destinations";
 import { restoreWithFallback } from "../../backup/fallback";
 import { fetchSnapshot } from "../../backup/fetch";
 import { listingJson } from "../../backup/json";
-import { parseMoment, parseRevision } from "../../backup/point-text";
+import { parsePointInTime, parseRevision } from "../../backup/point-text";
 import { buildDatabase } from "../../backup/replay";
 import { failedVerification, verifyPlan } from "../../backup/verify";
 import { BadUsage } from "../../config/bad-usage";
@@ -46,7 +46,11 @@ export function addBackupCommands(program: Command, restoring: Command, verifyin
         parsed("--to-revision <number>", "the store at this revision", parseRevision).conflicts("toTime"),
       )
       .addOption(
-        parsed("--to-time <time>", "the store at this moment, such as 2030-01-02T03:04:05Z", parseMoment),
+        parsed(
+          "--to-time <time>",
+          "the store at this moment, such as 2030-01-02T03:04:05Z",
+          parsePointInTime,
+        ),
       );
   }
   verifying.optionsGroup("For a folder of backups or s3://bucket/prefix:");

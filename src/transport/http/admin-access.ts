@@ -12,6 +12,7 @@ import { bearerOf, type HttpLogins } from "../../service/auth/http-logins";
 import { Problem } from "./problem";
 import type { Duplex } from "node:stream";
 import { isRefusal, type StoreError } from "../../base/errors";
+import { isLoopbackClient } from "../../base/loopback";
 import { clientNameOf } from "../tls/client-check";
 import type { NodeRequest } from "./node-request";
 
@@ -83,14 +84,6 @@ const tokenCharactersMin = 16;
 
 function digest(text: string): Buffer {
   return createHash("sha256").update(text).digest();
-}
-
-/** Whether a caller is on this machine. */
-export function isLoopback(address: string | undefined): boolean {
-  // A Unix socket has no address. The permissions of its folder decide who may connect.
-  if (address === undefined || address === "") return true;
-  const bare = address.startsWith("::ffff:") ? address.slice(7) : address;
-  return bare === "::1" || /^127\.\d+\.\d+\.\d+$/.test(bare);
 }
 
 /**
@@ -171,7 +164,7 @@ export class AdminAccess {
     if (this.logins?.enabled === true) return this.#userOf(this.logins, visitor);
     if (this.#tokenDigest === undefined) {
       const passedOn = proxySign(visitor);
-      if (isLoopback(visitor.remoteAddress) && passedOn === undefined)
+      if (isLoopbackClient(visitor.remoteAddress) && passedOn === undefined)
         return unauthenticated(this.logins?.namesUsers === true ? certificateNameOf(visitor) : undefined);
       throw new Problem(
         "forbidden",

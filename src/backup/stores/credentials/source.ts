@@ -1,8 +1,8 @@
 /** Decides where the S3 credentials come from. Flags take precedence over variables. */
-import { isIP } from "node:net";
 import type { S3Settings } from "../../options";
 import { BackupError } from "../../backup-error";
 import { parseEndpoint, regionOf, serviceEndpoint, type Variables } from "../s3-address";
+import { isLoopbackHost } from "../../../base/loopback";
 
 export interface Credentials {
   readonly accessKeyId: string;
@@ -27,13 +27,7 @@ type Source = { readonly kind: "keys"; readonly credentials: Credentials } | Tem
 
 const ecsHost = "169.254.170.2";
 /** Besides loopback, only the agents of ECS and of EKS Pod Identity may be asked without TLS. */
-const containerHosts: ReadonlySet<string> = new Set([
-  ecsHost,
-  "169.254.170.23",
-  "[fd00:ec2::23]",
-  "[::1]",
-  "localhost",
-]);
+const containerHosts: ReadonlySet<string> = new Set([ecsHost, "169.254.170.23", "[fd00:ec2::23]"]);
 
 /** The files in which the profile is looked up. Values in later files override those in earlier ones. */
 export function profileFiles(settings: S3Settings, environment: Variables): string[] {
@@ -100,7 +94,7 @@ function containerUrl(environment: Variables): string | undefined {
   const full = environment["AWS_CONTAINER_CREDENTIALS_FULL_URI"];
   if (!full) return undefined;
   const { protocol, hostname = "", href = "" } = URL.parse(full) ?? {};
-  const isLocal = containerHosts.has(hostname) || (isIP(hostname) === 4 && hostname.startsWith("127."));
+  const isLocal = containerHosts.has(hostname) || isLoopbackHost(hostname);
   if (protocol === "https:" || (protocol === "http:" && isLocal)) return href;
   throw invalid(
     "AWS_CONTAINER_CREDENTIALS_FULL_URI must use https, or name loopback or the agent of ECS or EKS",

@@ -20,6 +20,7 @@ import {
   unknown,
   warn,
 } from "./findings";
+import { hostOfUrl, isLoopbackUrl, isUnspecifiedHost } from "../../../base/loopback";
 
 const skewWarningMs = 500;
 
@@ -71,7 +72,7 @@ function ports(members: readonly Answering[], problems: readonly string[]): Find
       ? []
       : [warn("ports", text, "Open that port, or correct it with keelson ctl member update.")];
   });
-  const isLocal = (url: string): boolean => /^unix|\/\/(?:127\.|localhost|\[::1\]|0\.0\.0\.0)/.test(url);
+  const isLocal = (url: string): boolean => isLoopbackUrl(url) || isUnspecifiedHost(hostOfUrl(url));
   const hidden = members.filter(
     ({ clientUrls, peerUrls }) => members.length > 1 && clientUrls.every(isLocal) && !peerUrls.every(isLocal),
   );

@@ -3,7 +3,7 @@
 import { BackupError } from "../../../backup/backup-error";
 import type { Listing } from "../../../backup/destinations";
 import { timeText } from "../../../backup/json";
-import { parseMoment, parseRevision } from "../../../backup/point-text";
+import { parsePointInTime, parseRevision } from "../../../backup/point-text";
 import type { RestorePoint } from "../../../backup/restore-plan";
 import { StoreError } from "../../../base/errors";
 import { Empty, NoticeBox, Section } from "../../components/boxes";
@@ -208,7 +208,7 @@ function BackupTable({ request, from, listing: { backups, problems } }: Shown): 
 
 function pointOf(text: string): RestorePoint {
   if (text === "") return {};
-  return /^\d+$/.test(text) ? { revision: parseRevision(text) } : { timeMs: parseMoment(text) };
+  return /^\d+$/.test(text) ? { revision: parseRevision(text) } : { timeMs: parsePointInTime(text) };
 }
 
 export const openPoint: Action = {

@@ -1,32 +1,9 @@
 /** Reads what people type for a point in history: a revision, a time, or the name of a moment. */
 import { GrpcCode, StoreError } from "../../../base/errors";
+import { parseInformalTimeMs } from "../../../base/time";
 import type { Bounds } from "../../../service/browse/key-scanner";
 import { Problem } from "../../../transport/http/problem";
 import type { PageRequest } from "../../page";
-
-const dayMs = 86_400_000;
-const unitsMs: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600_000, d: dayMs };
-
-/** Parses "5 min ago", "15:40" or a date with a time. Times are in UTC unless they have a zone. */
-export function timeOfText(text: string, nowMs: number): number | undefined {
-  const span = /(\d{1,6})\s*(seconds?|secs?|s|minutes?|mins?|m|hours?|h|days?|d)(?![a-z])\s*/gi;
-  const spans = [...text.matchAll(span)];
-  if (spans.length > 0 && /^-?(?:ago)?$/i.test(text.replace(span, ""))) {
-    return spans.reduce(
-      (ms, [, count, unit]) => ms - Number(count) * unitsMs[unit![0]!.toLowerCase()]!,
-      nowMs,
-    );
-  }
-  const [, day, hours, zone = "Z"] =
-    /^(\d{4}-\d\d-\d\d)?[T ]?(\d\d?:\d\d(?::\d\d(?:\.\d{1,9})?)?)?\s*(Z|[+-]\d\d:\d\d)?$/.exec(
-      text.toUpperCase().replace("UTC", "Z"),
-    ) ?? [];
-  if (day === undefined && hours === undefined) return undefined;
-  const timeMs = Date.parse(`${day ?? "1970-01-01"}T${hours?.replace(/^\d:/, "0$&") ?? "00:00"}${zone}`);
-  if (Number.isNaN(timeMs)) return undefined;
-  // A time without a date means its most recent occurrence: today, or else yesterday.
-  return day === undefined ? nowMs - ((nowMs - timeMs) % dayMs) : timeMs;
-}
 
 /**
  * Converts user input (a revision, a time or a moment's name) to a revision.
@@ -44,7 +21,7 @@ export async function revisionOfText(
     ? Number(digits)
     : moments.list(call).find(({ name }) => name === text)?.revision;
   if (revision === undefined) {
-    const timeMs = timeOfText(text, nowMs);
+    const timeMs = parseInformalTimeMs(text, nowMs);
     if (timeMs === undefined) {
       return new Problem("bad-parameter", "This is no revision, time or named moment.", {
         fix: "Write 812, 5 min ago, 15:40 or 2030-01-02 03:04:05. Times are in UTC.",

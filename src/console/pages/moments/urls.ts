@@ -1,9 +1,9 @@
 /** The URLs of a named moment, and the form field for its expiry. */
 import { fromBinaryString } from "../../../base/bytes";
+import { parseInformalTimeMs } from "../../../base/time";
 import type { MomentInfo } from "../../../service/safeguards/moments";
 import { address, escapeBytes } from "../../query";
 import { parameter } from "../keys/list-url";
-import { timeOfText } from "../keys/when";
 
 export function momentHref(
   { name }: Pick<MomentInfo, "name">,
@@ -30,6 +30,6 @@ export const untilProblem = "Write a date in the future, such as 2099-01-02 or 2
 
 /** Parses an expiry time into milliseconds since 1970. Undefined if it is invalid or not in the future. */
 export function untilOf(text: string, nowMs: number): number | undefined {
-  const timeMs = timeOfText(text.trim(), nowMs);
+  const timeMs = parseInformalTimeMs(text.trim(), nowMs);
   return timeMs !== undefined && timeMs > nowMs ? timeMs : undefined;
 }
