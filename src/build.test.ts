@@ -65,7 +65,7 @@ test("another folder and another name give the same bytes", async () => {
   expect(await build(checkout, "--outfile", "other")).toMatchObject({ code: 0 });
   expect(sum(join(checkout, "other"))).toBe(sum(executable));
   expect(readFileSync(executable).includes(root)).toBe(false);
-}, 60_000);
+});
 
 test("it starts where its working directory was removed", async () => {
   const gone = join(folder, "gone");
@@ -114,4 +114,4 @@ test("nothing that lies in the working directory is run or read", async () => {
   expect(log()).toContain("ready to serve client requests");
   expect(log()).not.toContain("/from/dot/env");
   expect(await Bun.file(join(folder, "ran")).exists()).toBe(false);
-}, 30_000);
+});

@@ -24,4 +24,4 @@ test("the generated code follows the messages", async () => {
     );
     expect([path, made === kept]).toEqual([path, true]);
   }
-}, 60_000);
+});

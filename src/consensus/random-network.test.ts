@@ -30,7 +30,7 @@ test("[R1–R9, R13–R15] hold at every step under random schedules, and a heal
   // If something rarely happened in these runs, they would test less than they seem to.
   if (count >= seedsRegular)
     for (const value of Object.values(totals)) expect(value).toBeGreaterThan(count / 10);
-}, 3_600_000);
+});
 
 test("a seed repeats exactly", () => {
   expect(run(7)).toEqual(run(7));

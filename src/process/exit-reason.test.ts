@@ -85,4 +85,4 @@ test("a server survives an unhandled error, exits on a broken invariant, and nam
   const database = join(data, "state-1", "state.db");
   for (const suffix of ["", "-wal"]) writeFileSync(database + suffix, "x".repeat(8_192));
   expect(await run()).toMatchObject([{ msg: "could not start", file: database, remedy: expect.any(String) }]);
-}, 180_000);
+});

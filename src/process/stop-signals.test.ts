@@ -13,4 +13,4 @@ test("a signal that comes before anybody can act on it is not lost", async () =>
   const child = Bun.spawn([process.execPath, "-e", program], { stdout: "pipe", stderr: "inherit" });
   expect(await new Response(child.stdout).text()).toBe("SIGTERM");
   expect(await child.exited).toBe(0);
-}, 30_000);
+});

@@ -22,4 +22,4 @@ test("old garbage is freed, and the ballast takes no memory", async () => {
   const { heap, resident } = await Bun.$`${process.execPath} run - < ${Buffer.from(program)}`.json();
   expect(heap).toBeLessThan(availableParallelism() < 2 ? 1.1 : 0.8);
   expect(resident).toBeLessThan(1.3);
-}, 30_000);
+});

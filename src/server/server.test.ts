@@ -146,7 +146,7 @@ test("probes are answered before there is a leader, clients once it is clear tha
     storage: "3.7.0",
   });
   await server.stop();
-}, 20_000);
+});
 
 test("a member joins over Unix sockets, and is a voter once it serves", async () => {
   const startAt = (name: string, ...flags: string[]) =>
@@ -169,7 +169,7 @@ test("a member joins over Unix sockets, and is a voter once it serves", async ()
     await Bun.sleep(20);
   expect(first.member.state.members()).toHaveLength(2);
   await Promise.all([first.stop(), second.stop()]);
-}, 20_000);
+});
 
 test("a member that joined serves on when it cannot write down that it is a voter", async () => {
   const data = join(directory, "m2.keelson");
@@ -196,7 +196,7 @@ test("a member that joined serves on when it cannot write down that it is a vote
   writeFileSync(plan, "");
   await (await start(...flags)).stop();
   await first.stop();
-}, 60_000);
+});
 
 test("founders that DNS names find each other", async () => {
   const ports = await freePorts(2);
@@ -231,4 +231,4 @@ test("founders that DNS names find each other", async () => {
     dns.setServers(before);
     zone.stop();
   }
-}, 20_000);
+});

@@ -119,7 +119,6 @@ test.each([false, true])(
       if (!hasCrashed) return expect(count).toBeGreaterThan(8);
     }
   },
-  120_000,
 );
 
 test("a conversion to etcd survives a crash at every step", async () => {
@@ -137,7 +136,7 @@ test("a conversion to etcd survives a crash at every step", async () => {
     expect(isFenced(options.dataDirectory)).toBe(false);
     if (!hasCrashed) return expect(count).toBeGreaterThan(6);
   }
-}, 120_000);
+});
 
 test("an interrupted restore whose member folder is gone is refused", async () => {
   const options = optionsFor();

@@ -433,4 +433,4 @@ test("every answer is the model's, over random histories, slices, compactions, c
     ),
     { numRuns: runs, includeErrorInReport: true },
   );
-}, 120_000);
+});

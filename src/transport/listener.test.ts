@@ -164,7 +164,7 @@ describe("one port", () => {
     await until("no connection is left", () => listener.counts().open === 0);
     await until("no session is left", () => grpc.counts().connections === 0);
     expect(listener.counts().accepted).toBeGreaterThan(connections * 0.5);
-  }, 60_000);
+  });
 });
 
 describe("listen URLs", () => {

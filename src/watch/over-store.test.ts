@@ -174,7 +174,7 @@ test("W8 W12 W13 W16 W18 W26 random lives over the real store keep P7 to P14", (
   expect(sum.events).toBeGreaterThan(seeds * 50);
   expect(sum.compacted).toBeGreaterThan(seeds / 10);
   expect(sum.resumed).toBeGreaterThan(seeds);
-}, 60_000);
+});
 
 test("a large old revision is read and encoded in steps, and a compaction in between cancels its watcher", () => {
   const state = StateMachine.open(openStateDatabase(":memory:"));

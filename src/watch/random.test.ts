@@ -163,4 +163,4 @@ test("W12 W13 W14 W15 W16 W17 W19 W20 W22 W25 W26 W28 random lives keep P7 to P1
   expect(sum.compacted).toBeGreaterThan(seeds / 4);
   expect(sum.progresses).toBeGreaterThan(seeds);
   expect(sum.resets).toBeGreaterThan(seeds / 2);
-}, 60_000);
+});

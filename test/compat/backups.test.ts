@@ -28,7 +28,7 @@ import { until } from "../tools/until";
 let s3: S3Server;
 beforeAll(async () => {
   s3 = await startS3();
-}, 600_000);
+});
 afterAll(() => s3.stop());
 
 function spawnSnapshot(...words: readonly string[]) {

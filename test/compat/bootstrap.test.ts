@@ -1,11 +1,8 @@
 /** Beginnings that cannot be right are refused with what is wrong and what to do, and change nothing. */
-import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { existsSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { Cluster, type ClusterMember, type StartOptions, startCluster } from "../tools/cluster";
-
-// Each starts processes, and a test that ends too early takes them all along.
-setDefaultTimeout(60_000);
 
 const calibrating = process.env["KEELSON_TEST_SUBJECT"] === "etcd";
 let cluster: Cluster;
@@ -42,7 +39,7 @@ describe.skipIf(calibrating)("a member that begins wrongly beside a running clus
     cluster = await startCluster({ size: 3 });
     [m1, m2, m3] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
     stranger = await cluster.newMember();
-  }, 60_000);
+  });
   afterAll(async () => {
     await cluster.kill();
   });
@@ -120,7 +117,7 @@ describe.skipIf(calibrating)("a member that begins wrongly beside a running clus
       "--initial-cluster-token=another",
     ]);
     await m3.start({ begin: [] });
-  }, 60_000);
+  });
 
   test("as a founder that has lost its data", async () => {
     await m3.stop();
@@ -137,7 +134,7 @@ describe.skipIf(calibrating)("a member that begins wrongly beside a running clus
     const joining = await refusedLine(lost, { begin: [...begin, "--join", m1.clientUrl] });
     expect(joining).toContain("has been started before");
     await m3.start({ begin: [] });
-  }, 30_000);
+  });
 
   test("as a founder that has lost its data and reaches nobody at first: the others tell it when they meet", async () => {
     await m3.stop();
@@ -159,7 +156,7 @@ describe.skipIf(calibrating)("a member that begins wrongly beside a running clus
     expect(server.log()).toContain("has already been bootstrapped");
     await m3.start({ begin: [] });
     expect(await memberList()).toContain("m3");
-  }, 30_000);
+  });
 
   test("--join waits for a cluster that cannot be reached, and says so", async () => {
     await stranger.launch({ begin: [...own(), "--join", "http://127.0.0.1:1"] });
@@ -190,7 +187,7 @@ describe.skipIf(calibrating)("a member that begins wrongly beside a running clus
     await stranger.start({ begin: [...own(), "--join", m2.clientUrl] }, 30_000);
     while ((await memberList()).includes(", true")) await Bun.sleep(50);
     expect((await memberList()).trim().split("\n").length).toBe(4);
-  }, 60_000);
+  });
 
   test("not wrongly: added by hand as a voter, then existing, as etcdctl printed it", async () => {
     const added = await cluster.newMember();
@@ -228,7 +225,7 @@ describe.skipIf(calibrating)("a member that begins wrongly beside a running clus
       await Bun.sleep(200);
     }
     expect(await added.server!.exit()).toEqual({ code: 0, signal: null });
-  }, 60_000);
+  });
 
   test("not wrongly: data of another cluster than the flags name count, and it says so", async () => {
     const other = new Cluster({ size: 0 });
@@ -247,7 +244,7 @@ describe.skipIf(calibrating)("a member that begins wrongly beside a running clus
     }
     await alone.kill();
     expect(await memberList()).not.toContain(alone.peerUrl);
-  }, 30_000);
+  });
 
   test("with the data of a member that was removed", async () => {
     const etcdctl = await cluster.etcdctl([m1]);
@@ -266,45 +263,37 @@ describe.skipIf(calibrating)("a member that begins wrongly beside a running clus
     // It was not there to hear of it; the others tell it.
     const { log } = await stranger.refused({ begin: [] });
     expect(log.split("\n").slice(-4).join("\n")).toContain("removed from the cluster");
-  }, 60_000);
+  });
 });
 
-test.skipIf(calibrating)(
-  "a cluster is replaced in place, one machine after the other",
-  async () => {
-    cluster = await startCluster({ size: 3 });
-    const founders = cluster.members;
-    const before = await cluster.etcdctl();
-    await before.ok(["put", "old", "1"]);
-    for (const member of founders) {
-      await member.kill();
-      rmSync(member.dataDir, { recursive: true });
-      const begin = member.clusterFlags("new", founders);
-      await member.launch({ begin: [...begin.slice(0, -1), "another-token"] });
-    }
-    await cluster.ready();
-    const etcdctl = await cluster.etcdctl();
-    expect((await etcdctl.ok(["member", "list"])).match(/started/g)?.length).toBe(3);
-    expect(await etcdctl.ok(["get", "old"])).toBe("");
-    await cluster.kill();
-  },
-  60_000,
-);
+test.skipIf(calibrating)("a cluster is replaced in place, one machine after the other", async () => {
+  cluster = await startCluster({ size: 3 });
+  const founders = cluster.members;
+  const before = await cluster.etcdctl();
+  await before.ok(["put", "old", "1"]);
+  for (const member of founders) {
+    await member.kill();
+    rmSync(member.dataDir, { recursive: true });
+    const begin = member.clusterFlags("new", founders);
+    await member.launch({ begin: [...begin.slice(0, -1), "another-token"] });
+  }
+  await cluster.ready();
+  const etcdctl = await cluster.etcdctl();
+  expect((await etcdctl.ok(["member", "list"])).match(/started/g)?.length).toBe(3);
+  expect(await etcdctl.ok(["get", "old"])).toBe("");
+  await cluster.kill();
+});
 
-test.skipIf(calibrating)(
-  "a member adds itself to no cluster of etcd",
-  async () => {
-    const etcd = await startCluster({ size: 1, kind: "etcd" });
-    const stranger = await new Cluster({ size: 0 }).newMember();
-    const through = etcd.members[0]!.clientUrl;
-    const { code, log } = await stranger.refused({ begin: ["--name=m2", `--join=${through}`] });
-    expect(code).toBe(1);
-    expect(log).toContain("members of etcd and of Keelson cannot mix");
-    expect((await (await etcd.etcdctl()).ok(["member", "list"])).trim().split("\n").length).toBe(1);
-    await etcd.kill();
-  },
-  60_000,
-);
+test.skipIf(calibrating)("a member adds itself to no cluster of etcd", async () => {
+  const etcd = await startCluster({ size: 1, kind: "etcd" });
+  const stranger = await new Cluster({ size: 0 }).newMember();
+  const through = etcd.members[0]!.clientUrl;
+  const { code, log } = await stranger.refused({ begin: ["--name=m2", `--join=${through}`] });
+  expect(code).toBe(1);
+  expect(log).toContain("members of etcd and of Keelson cannot mix");
+  expect((await (await etcd.etcdctl()).ok(["member", "list"])).trim().split("\n").length).toBe(1);
+  await etcd.kill();
+});
 
 test("--force-new-cluster without data begins a new cluster", async () => {
   cluster = new Cluster({ size: 0 });
@@ -318,7 +307,7 @@ test("--force-new-cluster without data begins a new cluster", async () => {
     expect((await etcdctl.ok(["get", "k", "--prefix", "--keys-only"])).match(/k\d/g)?.length).toBe(count);
     await first.stop();
   }
-}, 60_000);
+});
 
 describe.skipIf(calibrating)("--force-new-cluster", () => {
   test("makes a survivor the only member, once, and keeps its data", async () => {
@@ -357,5 +346,5 @@ describe.skipIf(calibrating)("--force-new-cluster", () => {
     expect(m1.server!.log()).toContain("permanently removed");
     expect(existsSync(join(m2.dataDir, "forced-new-cluster"))).toBe(true);
     await cluster.kill();
-  }, 90_000);
+  });
 });

@@ -65,7 +65,7 @@ test("two members of etcd with mutual TLS serve etcdctl, keelson health and keel
   for (const words of [["health"], ["bench", "put", "--total=20", "--clients=2", "--no-probe"]])
     runToEnd([...keelsonCommand(), ...words, ...endpoint], { cwd: join(folder, "certs") });
   expect(() => ask("--command-timeout=2s", "--dial-timeout=1s", "get", "greeting")).toThrow();
-}, 90_000);
+});
 
 test.skipIf(process.env["KEELSON_TEST_SUBJECT"] === "etcd")(
   "a member without certificates of its own joins with those of --cacert, --cert and --key, or of etcdctl's variables",
@@ -98,5 +98,4 @@ test.skipIf(process.env["KEELSON_TEST_SUBJECT"] === "etcd")(
     expect(third.log()).toContain("was added to the cluster as a learner");
     await Promise.all([first, second, third].map((member) => member.kill()));
   },
-  90_000,
 );

@@ -87,7 +87,7 @@ describe("the npm etcd3 client", () => {
       ),
     );
     expect(await client.get("counter").number()).toBe(5);
-  }, 20_000);
+  });
 
   test("watches see puts and deletes, from now and from the past", async () => {
     const watcher: Watcher = await client.watch().prefix("watched/").withPreviousKV().create();
@@ -103,7 +103,7 @@ describe("the npm etcd3 client", () => {
     const again = once<IKeyValue>(past, "put");
     expect((await again).mod_revision).toBe(header.revision);
     await past.cancel();
-  }, 20_000);
+  });
 
   test("leases hold keys, are kept alive, and take their keys with them", async () => {
     const lease = client.lease(60, { autoKeepAlive: false });
@@ -119,7 +119,7 @@ describe("the npm etcd3 client", () => {
     expect(await client.get("kept").string()).toBe("yes");
     await kept.revoke();
     expect(await client.get("kept").exists()).toBe(false);
-  }, 20_000);
+  });
 
   test("a lost lease is noticed", async () => {
     const lease = client.lease(2);
@@ -128,7 +128,7 @@ describe("the npm etcd3 client", () => {
     await client.leaseClient.leaseRevoke({ ID: id });
     expect(await lost).toBeInstanceOf(Error);
     expect(lease.revoked()).toBe(true);
-  }, 20_000);
+  });
 
   test("a lock has one holder", async () => {
     const first = await client.lock("resource").acquire();
@@ -142,7 +142,7 @@ describe("the npm etcd3 client", () => {
     expect(refusal).toBeInstanceOf(EtcdLockFailedError);
     await first.release();
     expect(await client.lock("resource").do(async () => "inside")).toBe("inside");
-  }, 20_000);
+  });
 
   test("an election has one leader, and the next one follows", async () => {
     const election = client.election("post", 5);
@@ -160,7 +160,7 @@ describe("the npm etcd3 client", () => {
     expect(await election.leader()).toBe("bob");
     await observer.cancel();
     await bob.resign();
-  }, 30_000);
+  });
 
   test("maintenance calls answer", async () => {
     const status = await client.maintenance.status();

@@ -99,7 +99,7 @@ describe.each(["plain text", "TLS"])("over %s, etcdctl says the same of Keelson 
     }
     await same(["get", ""]);
     await same(["get", "", "--prefix", "-w", "json"]);
-  }, 60_000);
+  });
 
   test("del: single, prefix, range, previous values, nothing", async () => {
     for (const key of ["d/1", "d/2", "d/3", "d/4", "d/5"]) await same(["put", key, `v-${key}`]);
@@ -109,7 +109,7 @@ describe.each(["plain text", "TLS"])("over %s, etcdctl says the same of Keelson 
     await same(["del", "d/3", "d/5", "--prev-kv"]);
     await same(["del", "d/", "--prefix"]);
     await same(["get", "d/", "--prefix", "-w", "json"]);
-  }, 30_000);
+  });
 
   test("user, role and auth", async () => {
     const commands = `role add r; role add r; role grant-permission r --prefix read fruit/; role grant-permission r write a c;
@@ -118,7 +118,7 @@ describe.each(["plain text", "TLS"])("over %s, etcdctl says the same of Keelson 
       user passwd u --interactive=false; --user=u:p get fruit/apple; --user=u:q get fruit/apple;
       role revoke-permission r a c; user revoke-role u r; role delete r; user delete u; user delete root; auth status`;
     for (const command of commands.split(/;\s+/)) await same(command.split(" "), "q\n");
-  }, 60_000);
+  });
 
   test("txn: both branches, every compare", async () => {
     await same(["put", "t", "1"]);
@@ -128,7 +128,7 @@ describe.each(["plain text", "TLS"])("over %s, etcdctl says the same of Keelson 
     // etcdctl 3.7.4 crashes when it parses a comparison of leases. The differential test sends those.
     await same(["txn"], 'mod("t") > "1"\n\nget t\n\ndel t\n\n');
     await same(["txn"], "\n\nput t 1\nput t 2\n\n\n");
-  }, 30_000);
+  });
 
   test("compaction: reads and watches below it are refused", async () => {
     for (const value of ["1", "2", "3", "4"]) await same(["put", "c", value]);
@@ -141,7 +141,7 @@ describe.each(["plain text", "TLS"])("over %s, etcdctl says the same of Keelson 
     await same(["get", "c", `--rev=${at}`]);
     await same(["watch", "c", "--rev=2"]);
     await same(["compaction", String(header.revision), "--physical"]);
-  }, 30_000);
+  });
 
   test("watch: prefix, revision, previous values, progress", async () => {
     const watched = await Promise.all(
@@ -166,7 +166,7 @@ describe.each(["plain text", "TLS"])("over %s, etcdctl says the same of Keelson 
       }),
     );
     expect(watched[1]).toEqual(watched[0]);
-  }, 60_000);
+  });
 
   test("lease: grant, put, timetolive with keys, keep-alive, list, revoke", async () => {
     const told = await Promise.all(
@@ -202,7 +202,7 @@ describe.each(["plain text", "TLS"])("over %s, etcdctl says the same of Keelson 
       }),
     );
     expect(told[1]).toEqual(told[0] ?? []);
-  }, 60_000);
+  });
 
   test("a lease that is not kept alive takes its keys along", async () => {
     const granted = await ours.ok(["lease", "grant", "2"]);
@@ -215,7 +215,7 @@ describe.each(["plain text", "TLS"])("over %s, etcdctl says the same of Keelson 
       await Bun.sleep(200);
     }
     expect(await ours.ok(["lease", "timetolive", id])).toContain("already expired");
-  }, 30_000);
+  });
 
   test("alarm, defrag, endpoint health, member list", async () => {
     await same(["alarm", "list"]);
@@ -229,7 +229,7 @@ describe.each(["plain text", "TLS"])("over %s, etcdctl says the same of Keelson 
       }),
     );
     expect(JSON.stringify(b)).toBe(JSON.stringify(a));
-  }, 30_000);
+  });
 
   test("endpoint status has every field", async () => {
     const [a, b] = await Promise.all(
@@ -243,7 +243,7 @@ describe.each(["plain text", "TLS"])("over %s, etcdctl says the same of Keelson 
     expect(Object.keys(b ?? {}).sort()).toEqual(Object.keys(a ?? {}).sort());
     expect(Number(b?.["dbSize"])).toBeGreaterThan(0);
     expect(await ours.ok(["endpoint", "status"])).toContain("true, false");
-  }, 30_000);
+  });
 
   test("hashkv agrees for the same history", async () => {
     const script = async (etcdctl: Etcdctl): Promise<unknown> => {
@@ -267,14 +267,14 @@ describe.each(["plain text", "TLS"])("over %s, etcdctl says the same of Keelson 
     const [a, b] = await Promise.all(both.map(script));
     expect(b).toEqual(a as object);
     await Promise.all(pair.map((server) => server.kill()));
-  }, 30_000);
+  });
 
   test("snapshot save writes a file that etcdctl accepts", async () => {
     const file = join(scratchDir("snapshot"), "backup.db");
     await ours.ok(["snapshot", "save", file]);
     const { size } = statSync(file);
     expect(size).toBeGreaterThan(0);
-  }, 30_000);
+  });
 
   test("lock: one holder, the next one when it goes", async () => {
     const first = ours.start(["lock", "door"]);
@@ -288,7 +288,7 @@ describe.each(["plain text", "TLS"])("over %s, etcdctl says the same of Keelson 
     await second.interrupt();
     expect(await ours.ok(["lock", "door", "echo", "inside"])).toBe("inside\n");
     expect(await ours.ok(["get", "door/", "--prefix", "--keys-only"])).toBe("");
-  }, 60_000);
+  });
 
   test("elect: one leader, observers learn of it, the next one follows", async () => {
     const first = ours.start(["elect", "post", "alice"]);
@@ -302,7 +302,7 @@ describe.each(["plain text", "TLS"])("over %s, etcdctl says the same of Keelson 
     await second.until((output) => output.includes("bob"));
     await observer.until((output) => output.includes("bob"));
     await Promise.all([second.interrupt(), observer.interrupt()]);
-  }, 60_000);
+  });
 
   // Opt-in, because `check perf` fails on a slow machine and takes a minute per load.
   // CI runs the command without checking its speed, in `test/terminal/scripts/loads.txt`.
@@ -312,7 +312,7 @@ describe.each(["plain text", "TLS"])("over %s, etcdctl says the same of Keelson 
       const output = await ours.ok(["check", "perf", `--load=${load}`]);
       expect(output).toContain("PASS\n");
       expect(output).not.toContain("FAIL");
-    }, 150_000);
+    });
   }
 
   test("neither process ended", () => {

@@ -105,7 +105,7 @@ describe.each([
     await client.call(KV.method.put, { key: bytes("a") }, { metadata: { token } });
     expect((await ofAlice.next()).events).toHaveLength(1);
     expect(await overRest.text()).not.toContain("change");
-  }, 60_000);
+  });
 });
 
 test("a new password ends downloads from REST and the console", async () => {
@@ -144,7 +144,7 @@ test("a new password ends downloads from REST and the console", async () => {
       false,
     ]);
   }
-}, 60_000);
+});
 
 test("a JWT is refused with padding, with a future revision, or from before its user was recreated", async () => {
   const { client } = await start(jwtFlag);
@@ -165,7 +165,7 @@ test("a JWT is refused with padding, with a future revision, or from before its 
   await client.call(Auth.method.userAdd, { name: "alice", password: "another" }, root);
   await client.call(Auth.method.userGrantRole, { user: "alice", role: "root" }, root);
   expect(await client.unary(Auth.method.userList, {}, alice)).toMatchObject(invalidToken);
-}, 60_000);
+});
 
 test("after auth enable, a watch with credentials resumes and misses nothing, and one without fails", async () => {
   const { server, client } = await start();
@@ -202,7 +202,7 @@ test("after auth enable, a watch with credentials resumes and misses nothing, an
   const { stdout, stderr } = await failing.done;
   expect(stdout).not.toContain("after");
   expect(stderr).toContain(refusals.userEmpty.text);
-}, 90_000);
+});
 
 describe("with several users", () => {
   const users = { alice: [Type.READWRITE, "a"], bob: [Type.READWRITE, "b"], guest: undefined } as const;
@@ -251,7 +251,7 @@ describe("with several users", () => {
     expect(job.text).toContain("Keys written");
     expect(job.text).not.toContain("/api/v1/jobs/");
     expect((await (await signedIn(server.url, "root")).get(job.url)).text).toContain("/api/v1/jobs/");
-  }, 60_000);
+  });
 
   test("no page tells a user without roles about others' keys or the backup destination", async () => {
     const hidden = "classified";
@@ -296,7 +296,7 @@ describe("with several users", () => {
     expect(await momentsOf("root")).toEqual(["all", "others", "own"]);
     expect(await momentsOf("alice")).toEqual(["all", "own"]);
     expect(await momentsOf("guest")).toEqual(["all"]);
-  }, 60_000);
+  });
 });
 
 test("without users, a client certificate names its holder in the history, the activity and the audit log", async () => {
@@ -338,4 +338,4 @@ test("without users, a client certificate names its holder in the history, the a
   await client.call(KV.method.compact, { revision: 2n });
   const audit = await fetch(`${url}/ui/audit?kind=change`, { tls: tlsOf("operator") });
   expect(await audit.text()).toMatch(/over-grpc[^]*KV\/Compact/);
-}, 60_000);
+});

@@ -97,7 +97,7 @@ beforeAll(async () => {
   );
   await put("app/gone", "x");
   await client.call(KV.method.deleteRange, { key: Buffer.from("app/gone") });
-}, 120_000);
+});
 
 afterAll(async () => {
   client.close();
@@ -148,52 +148,46 @@ test("the activity has the requests of all doors and all members, with their sta
   }
   expect(activity.connections).toMatchObject([{ calls: 14, openCalls: 0 }]);
   expect(second!.server!.log()).toMatch(/127\.0\.0\.1:\d+.*REST getKey.*app\/hot/);
-}, 120_000);
+});
 
-test.each([80, 200])(
-  "status and top on a terminal of %d columns",
-  async (columns) => {
-    using terminal = new Terminal(columns, { KEELSON_ENDPOINTS: cluster.endpoints });
-    const fitting = async (pattern: RegExp): Promise<string> => {
-      const screen = await terminal.shows(pattern);
-      if (process.env["KEELSON_TEST_SHOW"]) console.log(screen.replace(/\n{3,}/g, "\n\n"));
-      expect(screen.split("\n").filter((line) => Bun.stringWidth(line) > columns)).toEqual([]);
-      return screen;
-    };
-    await rest<OverviewJson>("/overview", ({ verdict }) => verdict.kind === "healthy");
-    await terminal.start("keelson status");
-    const status = await fitting(/^exit \d/m);
-    expect(status).toMatch(
-      /^Healthy: Can lose 1 of 3\.\nMEMBER +ROLE +LAG.*\n(?:m\d +(?:leader|follower) .*\n){3}Data +revision 14, 3 keys.*\nAlarms +none\nBackup +none known\nexit 0/,
-    );
-    expect(status.includes("ENDPOINT")).toBe(columns === 200);
-    expect(terminal.tmux("capture-pane", "-p", "-e")).toContain("\x1b[32m");
+test.each([80, 200])("status and top on a terminal of %d columns", async (columns) => {
+  using terminal = new Terminal(columns, { KEELSON_ENDPOINTS: cluster.endpoints });
+  const fitting = async (pattern: RegExp): Promise<string> => {
+    const screen = await terminal.shows(pattern);
+    if (process.env["KEELSON_TEST_SHOW"]) console.log(screen.replace(/\n{3,}/g, "\n\n"));
+    expect(screen.split("\n").filter((line) => Bun.stringWidth(line) > columns)).toEqual([]);
+    return screen;
+  };
+  await rest<OverviewJson>("/overview", ({ verdict }) => verdict.kind === "healthy");
+  await terminal.start("keelson status");
+  const status = await fitting(/^exit \d/m);
+  expect(status).toMatch(
+    /^Healthy: Can lose 1 of 3\.\nMEMBER +ROLE +LAG.*\n(?:m\d +(?:leader|follower) .*\n){3}Data +revision 14, 3 keys.*\nAlarms +none\nBackup +none known\nexit 0/,
+  );
+  expect(status.includes("ENDPOINT")).toBe(columns === 200);
+  expect(terminal.tmux("capture-pane", "-p", "-e")).toContain("\x1b[32m");
 
-    await terminal.start("NO_COLOR=1 keelson top --window 15m");
-    expect(await fitting(/\[1 load\].*8 conns[^]*q quit/)).toMatch(/127\.0\.0\.1 +Put +app\/\*/);
-    expect(terminal.tmux("capture-pane", "-p", "-e")).not.toContain("\x1b[3");
-    terminal.press("5");
-    expect(await fitting(/> app\/hot[^]*odd/)).toContain("odd/\\x1b[2J\\x07\\xff");
-    terminal.press("N");
-    await terminal.shows(/KEY↓.*\n> app\/gone/);
-    terminal.press(":slow", "Enter", "/put", "Enter");
-    const slow = await fitting(/\[6 slow\][^]*\/ put/);
-    expect([slow.includes("Range"), slow.includes("CONSENSUS")]).toEqual([false, columns === 200]);
-    expect(slow).toMatch(/receive .*, consensus .*, queue .*, execute /);
-    terminal.press("j", "Enter");
-    await fitting(/METHOD +Put\n[^]*CONSENSUS +[\d.]+ m?s\n +QUEUE/);
-    terminal.press("Escape", "2", "Escape", "m", "m");
-    await terminal.shows(/METHOD.*\n(?:. REST \w+ .*\n){2}\n[^]*m m2/);
-    terminal.tmux("resize-window", "-x", "9", "-y", "3");
-    await terminal.shows(/q quit +…/);
-    terminal.press(columns === 80 ? "q" : "C-c");
-    await terminal.shows(/^exit 0/m);
-    expect(terminal.tmux("display", "-p", "#{alternate_on} #{cursor_flag} #{wrap_flag}").trim()).toBe(
-      "0 1 1",
-    );
-  },
-  120_000,
-);
+  await terminal.start("NO_COLOR=1 keelson top --window 15m");
+  expect(await fitting(/\[1 load\].*8 conns[^]*q quit/)).toMatch(/127\.0\.0\.1 +Put +app\/\*/);
+  expect(terminal.tmux("capture-pane", "-p", "-e")).not.toContain("\x1b[3");
+  terminal.press("5");
+  expect(await fitting(/> app\/hot[^]*odd/)).toContain("odd/\\x1b[2J\\x07\\xff");
+  terminal.press("N");
+  await terminal.shows(/KEY↓.*\n> app\/gone/);
+  terminal.press(":slow", "Enter", "/put", "Enter");
+  const slow = await fitting(/\[6 slow\][^]*\/ put/);
+  expect([slow.includes("Range"), slow.includes("CONSENSUS")]).toEqual([false, columns === 200]);
+  expect(slow).toMatch(/receive .*, consensus .*, queue .*, execute /);
+  terminal.press("j", "Enter");
+  await fitting(/METHOD +Put\n[^]*CONSENSUS +[\d.]+ m?s\n +QUEUE/);
+  terminal.press("Escape", "2", "Escape", "m", "m");
+  await terminal.shows(/METHOD.*\n(?:. REST \w+ .*\n){2}\n[^]*m m2/);
+  terminal.tmux("resize-window", "-x", "9", "-y", "3");
+  await terminal.shows(/q quit +…/);
+  terminal.press(columns === 80 ? "q" : "C-c");
+  await terminal.shows(/^exit 0/m);
+  expect(terminal.tmux("display", "-p", "#{alternate_on} #{cursor_flag} #{wrap_flag}").trim()).toBe("0 1 1");
+});
 
 test("doctor examines a running cluster, and a saved snapshot counts as a backup", async () => {
   const before = await doctor();
@@ -213,7 +207,7 @@ test("doctor examines a running cluster, and a saved snapshot counts as a backup
     (await keelson("snapshot", "save", snapshot, "--endpoints", cluster.members[1]!.clientUrl)).code,
   ).toBe(0);
   expect((await keelson("status")).out).toMatch(/^Backup +\d+ s ago, revision 14, downloaded from m2$/m);
-}, 120_000);
+});
 
 test("sql reads a snapshot and a running member's directory, and only reads", async () => {
   const query = "SELECT key, value, version, lease FROM keys ORDER BY key";
@@ -250,7 +244,7 @@ test("sql reads a snapshot and a running member's directory, and only reads", as
   await terminal.shows(/^1\nexit 0/);
   await terminal.start(`keelson sql ${snapshot} 'SELECT 1' > /dev/full`);
   await terminal.shows(/ENOSPC.*\nexit 1/);
-}, 120_000);
+});
 
 test("sql reads a snapshot of etcd; status says that etcd is no Keelson", async () => {
   const etcd = await startEtcd();
@@ -267,7 +261,7 @@ test("sql reads a snapshot of etcd; status says that etcd is no Keelson", async 
   } finally {
     await etcd.kill();
   }
-}, 120_000);
+});
 
 test("bad input gets one line and its exit code", async () => {
   const closed = `127.0.0.1:${(await freePorts(1))[0]}`;
@@ -289,7 +283,7 @@ test("bad input gets one line and its exit code", async () => {
       error: [expect.stringContaining(text), ""],
     });
   }
-}, 120_000);
+});
 
 test("with members down: exit codes 1 and 2, and doctor reads their directories without changing them", async () => {
   const [first, second, third] = cluster.members;
@@ -339,7 +333,7 @@ test("with members down: exit codes 1 and 2, and doctor reads their directories 
     code: 2,
     of: { database: expect.stringMatching(/^fail: .*checksum/), log: expect.stringMatching(/^fail/) },
   });
-}, 120_000);
+});
 
 test("a watcher that does not read is named; a user sees only what he may", async () => {
   const server = await startKeelson({ flags: [...allSlow, "--bcrypt-cost=4"] });
@@ -396,7 +390,7 @@ test("a watcher that does not read is named; a user sees only what he may", asyn
     stuck.close();
     await server.kill();
   }
-}, 120_000);
+});
 
 test("over TLS: a wrong certificate is named, and doctor warns of one that ends soon", async () => {
   const certs = join(folder, "certs");
@@ -441,4 +435,4 @@ test("over TLS: a wrong certificate is named, and doctor warns of one that ends 
     certificates: expect.stringContaining("expires in 4 d"),
     compaction: "ok: Automatic compaction is on.",
   });
-}, 120_000);
+});

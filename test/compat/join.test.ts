@@ -84,7 +84,6 @@ test.skipIf(calibrating)(
     const refused = await cluster.members[1]!.refused({ begin: [] });
     expect(refused.log.split("\n").slice(-4).join("\n")).toMatch(/removed/);
   },
-  180_000,
 );
 
 test.skipIf(calibrating)(
@@ -102,7 +101,6 @@ test.skipIf(calibrating)(
     expect(await members(second)).toEqual(before);
     expect(second.server!.log()).toContain("--join has no effect");
   },
-  60_000,
 );
 
 test.skipIf(calibrating)(
@@ -127,7 +125,6 @@ test.skipIf(calibrating)(
     await etcdctl.ok(["member", "promote", id]);
     await until("three voters", async () => (await voters(first)) === 3, 30_000);
   },
-  60_000,
 );
 
 test.skipIf(calibrating)(
@@ -153,7 +150,6 @@ test.skipIf(calibrating)(
     await until("promotion", async () => (await etcdctl.run(["member", "promote", learner!.id])).code === 0);
     await etcdctl.ok(["member", "add", "m4", "--peer-urls=http://127.0.0.1:1"]);
   },
-  60_000,
 );
 
 test.skipIf(calibrating)(
@@ -177,5 +173,4 @@ test.skipIf(calibrating)(
       expect((await members(first)).length).toBe(round + 2);
     }
   },
-  120_000,
 );

@@ -133,4 +133,4 @@ test("kubeadm grows three members and is answered as by etcd; its certificate is
   } finally {
     await Promise.all(servers.map((server) => server.kill()));
   }
-}, 240_000);
+});

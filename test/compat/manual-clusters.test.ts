@@ -66,37 +66,29 @@ async function runOnOneMachine(memberCount: number, ...blocks: readonly string[]
   return output;
 }
 
-test.skipIf(calibrating)(
-  "three members on one machine, and a fourth that joins",
-  async () => {
-    const output = await runOnOneMachine(4, manualBlock("cluster"), manualBlock("join"));
-    const [status, members] = [
-      output.split("\n").filter((line) => /3\.7\.0/.test(line)),
-      output.split("\n").filter((line) => /started/.test(line)),
-    ];
-    expect(status.length).toBe(3);
-    expect(members.map((line) => /\bm\d\b/.exec(line)?.[0]).sort()).toEqual(["m1", "m2", "m3", "m4"]);
-  },
-  90_000,
-);
+test.skipIf(calibrating)("three members on one machine, and a fourth that joins", async () => {
+  const output = await runOnOneMachine(4, manualBlock("cluster"), manualBlock("join"));
+  const [status, members] = [
+    output.split("\n").filter((line) => /3\.7\.0/.test(line)),
+    output.split("\n").filter((line) => /started/.test(line)),
+  ];
+  expect(status.length).toBe(3);
+  expect(members.map((line) => /\bm\d\b/.exec(line)?.[0]).sort()).toEqual(["m1", "m2", "m3", "m4"]);
+});
 
-test.skipIf(calibrating)(
-  "three members with mutual TLS, and a fourth that joins",
-  async () => {
-    const checks = [
-      "keelson health --endpoints $ETCDCTL_ENDPOINTS",
-      "keelson snapshot save one.db --endpoints $ETCDCTL_ENDPOINTS",
-      "echo members: $(keelson ctl member list | grep -c started)",
-      "unset ETCDCTL_CERT ETCDCTL_KEY",
-      "keelson ctl --command-timeout=2s get greeting 2> /dev/null || echo refused",
-    ];
-    const output = await runOnOneMachine(4, manualBlock("tls cluster"), manualBlock("tls join"), ...checks);
-    expect(output.match(/ is healthy$/gm)?.length).toBe(3);
-    expect(output).toContain("members: 4\n");
-    expect(output).toEndWith("refused\n");
-  },
-  90_000,
-);
+test.skipIf(calibrating)("three members with mutual TLS, and a fourth that joins", async () => {
+  const checks = [
+    "keelson health --endpoints $ETCDCTL_ENDPOINTS",
+    "keelson snapshot save one.db --endpoints $ETCDCTL_ENDPOINTS",
+    "echo members: $(keelson ctl member list | grep -c started)",
+    "unset ETCDCTL_CERT ETCDCTL_KEY",
+    "keelson ctl --command-timeout=2s get greeting 2> /dev/null || echo refused",
+  ];
+  const output = await runOnOneMachine(4, manualBlock("tls cluster"), manualBlock("tls join"), ...checks);
+  expect(output.match(/ is healthy$/gm)?.length).toBe(3);
+  expect(output).toContain("members: 4\n");
+  expect(output).toEndWith("refused\n");
+});
 
 /** Options of a command line with the placeholders filled in; throws what the parser would print. */
 function options(argv: readonly string[]) {
@@ -193,21 +185,17 @@ for (const [what, command] of [
   ["units", unitCommand],
   ["pods", podCommand],
 ] as const) {
-  test.skipIf(calibrating)(
-    `three ${what} are a cluster`,
-    async () => {
-      ensureDebianProgram("ip", "iproute2");
-      const folder = scratchDir(`manual-${what}`);
-      const probes = [container.livenessProbe, container.startupProbe].map(
-        ({ httpGet: { host, port, path } }) => `curl -sf http://${host}:${port}${path}`,
-      );
-      const then = ["keelson ctl put greeting hello", ...(what === "pods" ? probes : [])].join(" && ");
-      const script = onThreeMachines([1, 2, 3].map(command), folder, then);
-      const { code, output } = await run(script, folder, 60_000);
-      if (code !== 0) throw new Error(`${output}\n${readFileSync(join(folder, "m1.log"), "utf8")}`);
-      expect(output).toContain("OK\n");
-      if (what === "pods") expect(output).toEndWith("ok\nok\n");
-    },
-    90_000,
-  );
+  test.skipIf(calibrating)(`three ${what} are a cluster`, async () => {
+    ensureDebianProgram("ip", "iproute2");
+    const folder = scratchDir(`manual-${what}`);
+    const probes = [container.livenessProbe, container.startupProbe].map(
+      ({ httpGet: { host, port, path } }) => `curl -sf http://${host}:${port}${path}`,
+    );
+    const then = ["keelson ctl put greeting hello", ...(what === "pods" ? probes : [])].join(" && ");
+    const script = onThreeMachines([1, 2, 3].map(command), folder, then);
+    const { code, output } = await run(script, folder, 60_000);
+    if (code !== 0) throw new Error(`${output}\n${readFileSync(join(folder, "m1.log"), "utf8")}`);
+    expect(output).toContain("OK\n");
+    if (what === "pods") expect(output).toEndWith("ok\nok\n");
+  });
 }

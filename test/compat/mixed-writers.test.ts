@@ -46,4 +46,4 @@ test("the release reads entries and databases with writers, and its own writes a
   } finally {
     await cluster.kill();
   }
-}, 180_000);
+});

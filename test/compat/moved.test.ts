@@ -1,11 +1,10 @@
 /** A member that is restarted at another address goes on in its cluster. */
-import { expect, setDefaultTimeout, test } from "bun:test";
+import { expect, test } from "bun:test";
 import { type Cluster, type ClusterMember, startCluster } from "../tools/cluster";
 import { freePorts } from "../tools/server";
 import { ClusterLoad } from "./cluster-load";
 import { until } from "../tools/until";
 
-setDefaultTimeout(60_000);
 const calibrating = process.env["KEELSON_TEST_SUBJECT"] === "etcd";
 
 async function startedElsewhere(member: ClusterMember, flags: (url: string) => readonly string[]) {

@@ -77,4 +77,4 @@ test("npm pack, npm install, npx keelson: curl and etcdctl get answers", async (
   // Its output closes when the last process that has it is gone: npm's shell does not pass the signal on.
   await closed;
   expect(log).toContain('"msg":"stopped"');
-}, 240_000);
+});

@@ -40,7 +40,7 @@ for (const subject of subjects) {
         if (old) return;
         await probe.run(new Context(server, client, `probe-${probe.number}`));
         expect(server.exited).toBeUndefined();
-      }, 30_000);
+      });
     }
   });
 }

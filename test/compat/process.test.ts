@@ -122,7 +122,7 @@ for (const kind of ["a path", "a name without a file"]) {
     expect(await last()).toBe("STOPPING=1");
     expect(await member.ended).toBe(0);
     systemd.close();
-  }, 30_000);
+  });
 }
 
 test("signals that etcd ignores are ignored, and the first SIGTERM is finished", async () => {
@@ -135,7 +135,7 @@ test("signals that etcd ignores are ignored, and the first SIGTERM is finished",
   member.child.kill("SIGINT");
   expect(await member.ended).toBe(0);
   expect(member.log()).toContain('"msg":"stopped"');
-}, 30_000);
+});
 
 test("SIGTERM ends a member that still waits to join, and it says so", async () => {
   const [nobody = 0] = await freePorts(1);
@@ -148,7 +148,7 @@ test("SIGTERM ends a member that still waits to join, and it says so", async () 
   // By a handler, not by the signal: that would not end the first process of a container.
   expect(await member.ended).toBe(0);
   expect(messages(member).slice(-2)).toEqual(["stopping", "stopped"]);
-}, 30_000);
+});
 
 /** Whether a process has a handler for SIGTERM. */
 function hearsSigterm(pid: number): boolean {
@@ -163,7 +163,7 @@ test("SIGTERM is heard before a server's modules are loaded", async () => {
   expect(await member.ended).toBe(0);
   expect(messages(member).slice(0, 1)).toEqual(["starting keelson"]);
   expect(messages(member).slice(-2)).toEqual(["stopping", "stopped"]);
-}, 30_000);
+});
 
 test("a log disk that is full loses lines, not the member", async () => {
   const disk = SmallDisk.mount(join(scratchDir("log-disk"), "mount"), 1);
@@ -185,13 +185,13 @@ test("a log disk that is full loses lines, not the member", async () => {
   } finally {
     disk.unmount();
   }
-}, 30_000);
+});
 
 test("a log file that cannot be opened is one line", async () => {
   const member = await start({ flags: ["--log-outputs=/no/such/file"] });
   expect(await member.ended).toBe(1);
   expect(member.log()).toMatch(/^keelson: --log-outputs \/no\/such\/file: ENOENT: [^\n]*\n$/);
-}, 30_000);
+});
 
 test("a start that fails is fatal under etcd's name, and one line says why", async () => {
   const first = await start({ flags: ["--log-outputs=stderr"] });
@@ -205,19 +205,19 @@ test("a start that fails is fatal under etcd's name, and one line says why", asy
     expect(await second.ended).toBe(1);
     expect(second.log()).toMatch(new RegExp(`^\\{"level":"${level}",[^\\n]*"could not start"\\}\\n`, "m"));
   }
-}, 30_000);
+});
 
 test("a hardened unit that leaves the runtime without its compiler is named", async () => {
   const member = await start({ env: { BUN_JSC_useJIT: "0" } });
   expect(await member.ended).toBe(1);
   expect(member.log()).toContain("set MemoryDenyWriteExecute=no in the systemd unit");
-}, 30_000);
+});
 
 test("a reader that is gone before the help is printed gets no stack of the runtime", () => {
   const script = `{ ${keelsonCommand().join(" ")} help compatibility 2>&3; echo "ended with $?" >&3; } 3>&2 | :`;
   const { stderr } = spawnSync("bash", ["-c", script], { encoding: "utf8" });
   expect(stderr).toBe("ended with 0\n");
-}, 30_000);
+});
 
 test("at a terminal a member says where it is and who can reach it, once it serves", async () => {
   const [port, peerPort] = await freePorts(2);
@@ -243,4 +243,4 @@ test("at a terminal a member says where it is and who can reach it, once it serv
     await child.exited;
     child.terminal?.close();
   }
-}, 30_000);
+});

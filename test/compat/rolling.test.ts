@@ -38,7 +38,7 @@ test("a rolling restart of three members under load", async () => {
   for (const { clientUrl } of cluster.members) expect(await load.check(clientUrl)).toEqual([]);
   expect(watch.wrong).toEqual([]);
   expect(watch.revision).toBeGreaterThanOrEqual(newest);
-}, 90_000);
+});
 
 test("members move to other peer URLs one after the other: update, then restart there", async () => {
   cluster = await startCluster({ size: 3 });
@@ -64,4 +64,4 @@ test("members move to other peer URLs one after the other: update, then restart 
   const etcdctl = await cluster.etcdctl([cluster.members[0]!]);
   const list = await etcdctl.ok(["member", "list"]);
   for (const port of ports) expect(list).toContain(`http://127.0.0.1:${port}`);
-}, 90_000);
+});

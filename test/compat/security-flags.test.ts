@@ -1,5 +1,5 @@
 /** The rarer security flags on running members: each lets in whom it should, and the log says why others are refused. */
-import { afterEach, expect, setDefaultTimeout, test } from "bun:test";
+import { afterEach, expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect, type ConnectionOptions } from "node:tls";
@@ -12,8 +12,6 @@ import { GrpcClient } from "../tools/grpc-client";
 import { scratchDir } from "../tools/server";
 import { until } from "../tools/until";
 import { enableUsers, loggedIn } from "../tools/users";
-
-setDefaultTimeout(120_000);
 
 const authority = new TestCa(scratchDir("security-flags"));
 const { caFile } = authority;

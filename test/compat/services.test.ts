@@ -48,7 +48,7 @@ for (const { kind, start } of [
       expect(
         (await client.call(KV.method.range, { key: utf8("door/"), rangeEnd: utf8("door0") })).count,
       ).toBe(0n);
-    }, 20_000);
+    });
 
     test("a waiter that gives up leaves no key behind", async () => {
       const [one, two] = [await grant(), await grant()];
@@ -67,7 +67,7 @@ for (const { kind, start } of [
         await Bun.sleep(20);
       }
       await client.call(Lock.method.unlock, { key: first.key });
-    }, 20_000);
+    });
 
     test("unlocking what is not locked is fine", async () => {
       await client.call(Lock.method.unlock, { key: utf8("door/never") });
@@ -113,6 +113,6 @@ for (const { kind, start } of [
       }
       await client.call(Lease.method.leaseRevoke, { ID: one });
       await client.call(Lease.method.leaseRevoke, { ID: two });
-    }, 20_000);
+    });
   });
 }

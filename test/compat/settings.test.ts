@@ -15,7 +15,7 @@ const directory = mkdtempSync(join(tmpdir(), "keelson-settings-"));
 let reference: { readonly etcd: string; readonly version: string };
 beforeAll(async () => {
   reference = await ensureEtcd();
-}, 600_000);
+});
 afterAll(() => rmSync(directory, { recursive: true }));
 
 /** etcd 3.7 removed the experimental flags. Keelson must accept them with the values that their successors accept. */
@@ -156,7 +156,7 @@ test("flags", async () => {
     values.map((value) => [`--data-dir=${noDirectory}`, `--${name}=${value}`]),
   );
   expect(await unlike(cases)).toEqual([]);
-}, 120_000);
+});
 
 const documents = [
   "pre-vote: yes",
@@ -210,4 +210,4 @@ test("configuration files", async () => {
     return ["--config-file", path];
   });
   expect(await unlike(cases)).toEqual([]);
-}, 60_000);
+});

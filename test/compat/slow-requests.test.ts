@@ -30,7 +30,7 @@ beforeAll(async () => {
     for (const [args, input] of commands) await ctl.run(args, input);
   }
   await Bun.sleep(100);
-}, 60_000);
+});
 afterAll(async () => {
   await Promise.all(servers.map((server) => server.kill()));
 });

@@ -117,4 +117,4 @@ test("everything is there in etcd, which can change the file's tree, and everyth
 
   const back = await three("keelson", join(folder, "back.db"));
   expect(await everything(back.ctl)).toEqual(between);
-}, 180_000);
+});

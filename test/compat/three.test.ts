@@ -27,10 +27,10 @@ beforeAll(async () => {
   expect(subject.kind).toBe(process.env["KEELSON_TEST_SUBJECT"] === "etcd" ? "etcd" : "keelson");
   theirs = new Session(reference);
   ours = new Session(subject);
-}, 60_000);
+});
 afterAll(async () => {
   await Promise.all([reference.kill(), subject.kill()]);
-}, 30_000);
+});
 
 /** Plays one part of the session on both clusters; every note has to be equal. */
 async function both(part: (session: Session) => Promise<void>): Promise<void> {
@@ -41,25 +41,15 @@ async function both(part: (session: Session) => Promise<void>): Promise<void> {
 }
 
 describe("an operator sees of three members what etcd's show", () => {
-  test(
-    "member list, endpoint status, health and hashkv in every format; defrag; alarms",
-    () => both(lookAround),
-    90_000,
-  );
-  test("a lease on three members, of which one leads", () => both(leasesEverywhere), 60_000);
-  test(
-    "move-leader: to a follower, from a follower, to itself, to strangers",
-    () => both(moveLeader),
-    60_000,
-  );
-  test("one of three is left: what it serves, and how it refuses", () => both(withoutQuorum), 90_000);
-  test(
-    "member add: learner, limits, duplicate and bad URLs; promotion of what is not ready",
-    () => both(addLearner),
-    60_000,
-  );
-  test("a learner serves what etcd's serves, and refuses the rest", () => both(useLearner), 90_000);
-  test("promotion, and new peer URLs", () => both(promoteAndUpdate), 60_000);
-  test("removal of a follower and of the leader; both processes end", () => both(removeMembers), 60_000);
-  test("strict checks of a cluster of two", () => both(strictChecks), 60_000);
+  test("member list, endpoint status, health and hashkv in every format; defrag; alarms", () =>
+    both(lookAround));
+  test("a lease on three members, of which one leads", () => both(leasesEverywhere));
+  test("move-leader: to a follower, from a follower, to itself, to strangers", () => both(moveLeader));
+  test("one of three is left: what it serves, and how it refuses", () => both(withoutQuorum));
+  test("member add: learner, limits, duplicate and bad URLs; promotion of what is not ready", () =>
+    both(addLearner));
+  test("a learner serves what etcd's serves, and refuses the rest", () => both(useLearner));
+  test("promotion, and new peer URLs", () => both(promoteAndUpdate));
+  test("removal of a follower and of the leader; both processes end", () => both(removeMembers));
+  test("strict checks of a cluster of two", () => both(strictChecks));
 });

@@ -162,7 +162,7 @@ test("three members with mutual TLS renew all certificates and the authority und
   });
   await expect(asked).rejects.toThrow();
   expect(cluster.members[1]!.server!.log()).toContain("certificate signed by unknown authority");
-}, 90_000);
+});
 
 test("a plain cluster moves to TLS member by member", async () => {
   const authority = new TestCa(directory, "first");
@@ -203,7 +203,7 @@ test("a plain cluster moves to TLS member by member", async () => {
   const { count } = await callMember(url, KV.method.range, read, 10_000, { certFile, keyFile, caFile });
   expect(count).toBe(1n);
   await etcdctl.ok(["endpoint", "health"]);
-}, 90_000);
+});
 
 test("a member joins by itself over TLS", async () => {
   const authority = new TestCa(directory, "joined");
@@ -229,7 +229,7 @@ test("a member joins by itself over TLS", async () => {
   // It is a learner at first, which refuses linearizable reads.
   while ((await own.run(["get", "kept", "--print-value-only"])).stdout !== "yes\n") await Bun.sleep(100);
   expect(await own.ok(["member", "list"])).toContain(joiner!.peerUrl);
-}, 60_000);
+});
 
 test("members and clients that check nobody use certificates that the members make", async () => {
   cluster = await newMembers(2, { advertisePeerUrl: (_, url) => secure(url) });
@@ -251,4 +251,4 @@ test("members and clients that check nobody use certificates that the members ma
   rmSync(join(one!.dataDir, "fixtures"), { recursive: true });
   await one!.stop();
   await one!.start({ begin: [], flags: flagsOf(one!) });
-}, 60_000);
+});

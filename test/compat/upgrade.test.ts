@@ -24,7 +24,7 @@ beforeAll(() => {
   if (builds.own !== "") return;
   runToEnd([process.execPath, join(repositoryDir, "src/build.ts")]);
   builds.own = join(repositoryDir, "dist/keelson");
-}, 120_000);
+});
 
 /** Members that are started from now on are of this build, or of the release. */
 function startWith(build: keyof typeof builds): void {
@@ -104,7 +104,6 @@ test.each(Object.keys(releases) as Release[])(
       throw new Error(`${writeReport(run, result)}\n${problems.slice(0, 4).join("\n")}`);
     expect(counts["changes"]).toBeGreaterThan(200);
   },
-  180_000,
 );
 
 test("every earlier release refuses a directory with users, also after a kill", async () => {

@@ -330,7 +330,7 @@ beforeAll(async () => {
   }
   await both(Auth.method.authEnable, {});
   for (const name of ["root", ...Object.keys(users)]) await logIn(name);
-}, 60_000);
+});
 afterAll(async () => {
   for (const client of clients) client.close();
   await Promise.all(servers.map((server) => server.kill()));
@@ -343,97 +343,82 @@ async function answers(ask: (server: number) => Promise<unknown>): Promise<reado
 }
 
 describe.skipIf(!isReference)("[E17] as a real etcd, for", () => {
-  test.each(callers.map((caller) => [caller] as const))(
-    "%s",
-    async (caller) => {
-      await restore();
-      const different: unknown[] = [];
-      for (const { name, ask } of questions) {
-        const [theirs, ours] = await answers((at) => ask(clients[at]!, metadataOf(caller, at)));
-        if (!Bun.deepEquals(theirs, ours)) different.push({ name, theirs, ours });
-      }
-      expect(different).toEqual([]);
-    },
-    120_000,
-  );
+  test.each(callers.map((caller) => [caller] as const))("%s", async (caller) => {
+    await restore();
+    const different: unknown[] = [];
+    for (const { name, ask } of questions) {
+      const [theirs, ours] = await answers((at) => ask(clients[at]!, metadataOf(caller, at)));
+      if (!Bun.deepEquals(theirs, ours)) different.push({ name, theirs, ours });
+    }
+    expect(different).toEqual([]);
+  });
 
-  test.each(["root", ...Object.keys(users)])(
-    "%s over REST, and in the permission tester",
-    async (caller) => {
-      await restore();
-      const headers = { authorization: `Basic ${btoa(`${caller}:${password}`)}` };
-      const page = (path: string, init: RequestInit = {}) =>
-        fetch(servers[1]!.url + path, {
-          ...init,
-          headers: { ...headers, "content-type": "application/json" },
-        });
-      const different: string[] = [];
-      const compare = async (question: Question, ...ours: readonly boolean[]) => {
-        const { code } = (await question.ask(clients[0]!, metadataOf(caller, 0))) as Status;
-        if (ours.some((isPermitted) => isPermitted !== (code === 0)))
-          different.push(`${question.name}: ${code}, ${ours.join()}`);
-      };
-      const rest = async (method: string, path: string, body?: unknown) => {
-        const { status } = await page(`/api/v1${path}`, { method, body: JSON.stringify(body) ?? null });
-        expect(status, path).toBeOneOf([200, 201, 204, 403, 404]);
-        return status !== 403;
-      };
-      const tester = async (query: string) =>
-        (await (await page(`/ui/users/test?user=${caller}&${query}`)).text()).includes("? Yes, by");
-      for (const key of ["a1", "b", "b1", "k", "z1"]) {
-        const [one, prefix] = [
-          { key: bytes(key) },
-          { key: bytes(key), rangeEnd: prefixRangeEnd(bytes(key)) },
-        ];
-        await compare(
-          unary(KV.method.range, one),
-          await rest("GET", `/kv/${key}`),
-          await rest("GET", `/history/${key}`),
-          await tester(`key=${key}`),
-        );
-        await compare(
-          unary(KV.method.range, prefix),
-          await rest("GET", `/keys?prefix=${key}`),
-          await tester(`scope=prefix&key=${key}`),
-        );
-        await compare(
-          unary(KV.method.put, one),
-          await rest("PUT", `/kv/${key}`, 1),
-          await rest("POST", "/txn", { else: [{ put: { key, value: "" } }] }),
-          await tester(`access=write&key=${key}`),
-        );
-        await compare(unary(KV.method.deleteRange, one), await rest("DELETE", `/kv/${key}`));
-        await compare(unary(KV.method.deleteRange, prefix), await rest("DELETE", `/keys?prefix=${key}`));
-      }
-      expect(different).toEqual([]);
-    },
-    60_000,
-  );
+  test.each(["root", ...Object.keys(users)])("%s over REST, and in the permission tester", async (caller) => {
+    await restore();
+    const headers = { authorization: `Basic ${btoa(`${caller}:${password}`)}` };
+    const page = (path: string, init: RequestInit = {}) =>
+      fetch(servers[1]!.url + path, {
+        ...init,
+        headers: { ...headers, "content-type": "application/json" },
+      });
+    const different: string[] = [];
+    const compare = async (question: Question, ...ours: readonly boolean[]) => {
+      const { code } = (await question.ask(clients[0]!, metadataOf(caller, 0))) as Status;
+      if (ours.some((isPermitted) => isPermitted !== (code === 0)))
+        different.push(`${question.name}: ${code}, ${ours.join()}`);
+    };
+    const rest = async (method: string, path: string, body?: unknown) => {
+      const { status } = await page(`/api/v1${path}`, { method, body: JSON.stringify(body) ?? null });
+      expect(status, path).toBeOneOf([200, 201, 204, 403, 404]);
+      return status !== 403;
+    };
+    const tester = async (query: string) =>
+      (await (await page(`/ui/users/test?user=${caller}&${query}`)).text()).includes("? Yes, by");
+    for (const key of ["a1", "b", "b1", "k", "z1"]) {
+      const [one, prefix] = [{ key: bytes(key) }, { key: bytes(key), rangeEnd: prefixRangeEnd(bytes(key)) }];
+      await compare(
+        unary(KV.method.range, one),
+        await rest("GET", `/kv/${key}`),
+        await rest("GET", `/history/${key}`),
+        await tester(`key=${key}`),
+      );
+      await compare(
+        unary(KV.method.range, prefix),
+        await rest("GET", `/keys?prefix=${key}`),
+        await tester(`scope=prefix&key=${key}`),
+      );
+      await compare(
+        unary(KV.method.put, one),
+        await rest("PUT", `/kv/${key}`, 1),
+        await rest("POST", "/txn", { else: [{ put: { key, value: "" } }] }),
+        await tester(`access=write&key=${key}`),
+      );
+      await compare(unary(KV.method.deleteRange, one), await rest("DELETE", `/kv/${key}`));
+      await compare(unary(KV.method.deleteRange, prefix), await rest("DELETE", `/keys?prefix=${key}`));
+    }
+    expect(different).toEqual([]);
+  });
 
-  test.each([["nobody"], ["stranger"], ["owner"]] as const)(
-    "%s over the gateway",
-    async (caller) => {
-      await restore();
-      const different: unknown[] = [];
-      for (const { name, page } of questions) {
-        if (page === undefined) continue;
-        const [theirs, ours] = await answers(async (at) => {
-          const { token } = metadataOf(caller, at);
-          const headers: Record<string, string> = token === undefined ? {} : { authorization: token };
-          const answer = await fetch(servers[at]!.url + page.path, {
-            method: "POST",
-            body: page.body,
-            headers,
-          });
-          const { code, message } = (await answer.json()) as Partial<Status> & { message?: string };
-          return { status: answer.status, code, message };
+  test.each([["nobody"], ["stranger"], ["owner"]] as const)("%s over the gateway", async (caller) => {
+    await restore();
+    const different: unknown[] = [];
+    for (const { name, page } of questions) {
+      if (page === undefined) continue;
+      const [theirs, ours] = await answers(async (at) => {
+        const { token } = metadataOf(caller, at);
+        const headers: Record<string, string> = token === undefined ? {} : { authorization: token };
+        const answer = await fetch(servers[at]!.url + page.path, {
+          method: "POST",
+          body: page.body,
+          headers,
         });
-        if (!Bun.deepEquals(theirs, ours)) different.push({ name, theirs, ours });
-      }
-      expect(different).toEqual([]);
-    },
-    120_000,
-  );
+        const { code, message } = (await answer.json()) as Partial<Status> & { message?: string };
+        return { status: answer.status, code, message };
+      });
+      if (!Bun.deepEquals(theirs, ours)) different.push({ name, theirs, ours });
+    }
+    expect(different).toEqual([]);
+  });
 });
 
 test.skipIf(!isReference)(
@@ -475,5 +460,4 @@ test.skipIf(!isReference)(
       await Promise.all(signing.map((server) => server.kill()));
     }
   },
-  60_000,
 );

@@ -27,7 +27,7 @@ beforeAll(async () => {
   stopWork = workSteadily(cluster.members[2]!.clientUrl);
   browser = await TestBrowser.launch();
   page = await browser.page([origin]);
-}, 240_000);
+});
 
 afterAll(async () => {
   await stopWork();
@@ -54,7 +54,7 @@ test("why is it slow: Overview names the client on another member, and one click
   expect(await rowOf("slow")).toMatch(
     /\/registry\/pods\/.* on m2\s*127\.0\.0\.1:\d+.*30\s?000[\d.]+ MiB.*execute [\d.]+ m?s/,
   );
-}, 240_000);
+});
 
 test("hottest keys: one click, without scripts too", async () => {
   const plain = await browser.page([origin], { scripts: false });
@@ -74,7 +74,7 @@ test("hottest keys: one click, without scripts too", async () => {
   await visit(plain, `${origin}/ui/activity?range=week`);
   await plain.getByText("The range must be one of").waitFor();
   await plain.context().close();
-}, 120_000);
+});
 
 test("plots have ranges, marks and a readout, and zoom by dragging", async () => {
   await visit(page, `${origin}/ui/metrics?range=24h`);
@@ -95,4 +95,4 @@ test("plots have ranges, marks and a readout, and zoom by dragging", async () =>
   await clickThrough(page.getByRole("link", { name: "Zoom out" }));
   await page.waitForURL(/range=5m/);
   expect(browser.incidents.found).toEqual([]);
-}, 120_000);
+});

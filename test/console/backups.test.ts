@@ -17,7 +17,7 @@ beforeAll(async () => {
     startCluster({ size: 3, kind: "keelson", flags: s3.flags }),
     TestBrowser.launch(),
   ]);
-}, 600_000);
+});
 afterAll(async () => {
   s3.stop();
   await browser.close();

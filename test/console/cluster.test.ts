@@ -11,7 +11,7 @@ let browser: TestBrowser;
 
 beforeAll(async () => {
   [cluster, browser] = await Promise.all([startCluster({ size: 3, kind: "keelson" }), TestBrowser.launch()]);
-}, 120_000);
+});
 
 afterAll(async () => {
   await browser.close();
@@ -79,7 +79,7 @@ test("every page can be read by everybody, in both themes, wide and narrow, and 
   expect(await written(first!)).toEqual(before);
   expect(findings).toEqual([]);
   expect(broken).toEqual([]);
-}, 600_000);
+});
 
 test("what happens elsewhere is seen without loading anew, and a server that comes back is found again", async () => {
   const [first, second, third] = cluster.members;
@@ -101,7 +101,7 @@ test("what happens elsewhere is seen without loading anew, and a server that com
   await says(page, ".verdict", "Healthy");
   await page.locator("#stale").waitFor({ state: "hidden" });
   await page.context().close();
-}, 120_000);
+});
 
 test("the page of each member has its role, and follows its term and applied index", async () => {
   const { clientUrl } = await cluster.leader();
@@ -117,7 +117,7 @@ test("the page of each member has its role, and follows its term and applied ind
     });
   }
   await page.context().close();
-}, 120_000);
+});
 
 test("a dead member is not said to be replicating, and is again when it is back", async () => {
   const leader = await cluster.leader();
@@ -133,7 +133,7 @@ test("a dead member is not said to be replicating, and is again when it is back"
   await dead.start({ begin: [] });
   await says(page, "#live-feed", "replicating");
   await page.context().close();
-}, 120_000);
+});
 
 test("ten open pages work: four stream, the others ask", async () => {
   const [first] = cluster.members;
@@ -151,7 +151,7 @@ test("ten open pages work: four stream, the others ask", async () => {
   const { revision } = (await answer.json()) as { readonly revision: string };
   for (const page of pages) await says(page, "#live-revision", revision);
   await context.close();
-}, 120_000);
+});
 
 for (const scripts of [true, false]) {
   test(`a member joins, votes, leads and leaves from the browser ${scripts ? "with" : "without"} scripts`, async () => {
@@ -209,7 +209,7 @@ for (const scripts of [true, false]) {
     expect((await listed(first!)).map((one) => one.id)).not.toContain(id);
     await added.kill();
     await page.context().close();
-  }, 120_000);
+  });
 }
 
 test("the theme is a choice that is kept, without scripts too", async () => {
@@ -224,7 +224,7 @@ test("the theme is a choice that is kept, without scripts too", async () => {
     expect(await page.locator("html").getAttribute("data-theme")).toBe("dark");
     await page.context().close();
   }
-}, 120_000);
+});
 
 test("keys lead everywhere, and do nothing while somebody types", async () => {
   const [first] = cluster.members;
@@ -249,7 +249,7 @@ test("keys lead everywhere, and do nothing while somebody types", async () => {
   await page.getByLabel("Peer URL").pressSequentially("gm?j");
   expect(page.url()).toEndWith("/ui/members/add");
   await page.context().close();
-}, 120_000);
+});
 
 test("no page asked elsewhere, met the policy, or had a script fail", () => {
   expect(browser.incidents.found).toEqual([]);

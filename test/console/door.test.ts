@@ -269,7 +269,7 @@ test("REST requests count among the requests that members tell of", async () => 
     await Bun.sleep(200);
   }
   expect(await told()).toMatch(/\d/);
-}, 120_000);
+});
 
 test("a dry run of a change that would be refused says so, and what to do instead", async () => {
   const list = await open.ask("GET", "/members");

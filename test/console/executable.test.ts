@@ -38,56 +38,46 @@ beforeAll(async () => {
   await client.call(KV.method.put, { key: Buffer.from("other/last"), value: Buffer.from("behind them all") });
   client.close();
   browser = await TestBrowser.launch();
-}, patienceMs);
+});
 afterEach(() => expect(browser.incidents.found).toEqual([]));
-afterAll(() => Promise.all([browser.close(), server.kill()]), patienceMs);
+afterAll(() => Promise.all([browser.close(), server.kill()]));
 
-test(
-  "styles, fonts, scripts, the manual and the API explorer are inside the executable",
-  async () => {
-    const page = await browser.page([server.url]);
-    const failed: string[] = [];
-    page.on("response", (answer) => answer.status() >= 400 && failed.push(answer.url()));
-    await visit(page, server.url);
-    await page.locator("#connection-text", { hasText: "Live" }).waitFor();
-    expect(
-      await page.evaluate<string[]>(
-        "document.fonts.ready.then((all) => [...all].map((font) => font.status))",
-      ),
-    ).toContain("loaded");
-    for (const path of Object.values(assetPaths)) expect((await fetch(server.url + path)).status).toBe(200);
-    await visit(page, `${server.url}/ui/help/limits`);
-    expect(await page.innerText("main")).toContain("--max-txn-ops");
-    await visit(page, `${server.url}/docs#listKeys`);
-    const card = page.locator("#listKeys");
-    await card.getByLabel("prefix", { exact: true }).fill("other/");
-    await card.getByRole("button", { name: "Send GET" }).click();
-    await card.locator(".answer", { hasText: "behind them all" }).waitFor();
-    expect(failed).toEqual([]);
-    await page.context().close();
-  },
-  patienceMs,
-);
+test("styles, fonts, scripts, the manual and the API explorer are inside the executable", async () => {
+  const page = await browser.page([server.url]);
+  const failed: string[] = [];
+  page.on("response", (answer) => answer.status() >= 400 && failed.push(answer.url()));
+  await visit(page, server.url);
+  await page.locator("#connection-text", { hasText: "Live" }).waitFor();
+  expect(
+    await page.evaluate<string[]>("document.fonts.ready.then((all) => [...all].map((font) => font.status))"),
+  ).toContain("loaded");
+  for (const path of Object.values(assetPaths)) expect((await fetch(server.url + path)).status).toBe(200);
+  await visit(page, `${server.url}/ui/help/limits`);
+  expect(await page.innerText("main")).toContain("--max-txn-ops");
+  await visit(page, `${server.url}/docs#listKeys`);
+  const card = page.locator("#listKeys");
+  await card.getByLabel("prefix", { exact: true }).fill("other/");
+  await card.getByRole("button", { name: "Send GET" }).click();
+  await card.locator(".answer", { hasText: "behind them all" }).waitFor();
+  expect(failed).toEqual([]);
+  await page.context().close();
+});
 
-test.each([true, false])(
-  "a million keys are counted, paged and searched (scripts %p)",
-  async (scripts) => {
-    const page = await browser.page([server.url], { scripts });
-    const shown = () => page.locator("tbody th a").allTextContents();
-    await visit(page, `${server.url}/ui/keys`);
-    expect(await page.innerText("tbody")).toMatch(/many\/\s+1\s000\s000\s[^]*other\//);
-    await clickThrough(page.getByLabel("Open other/"));
-    expect(await shown()).toContain("last");
-    await follow(page, "many/");
-    expect(await shown()).toEqual(namesFrom(0, 100));
-    await follow(page, "Next page");
-    expect(await shown()).toEqual(namesFrom(100, 100));
-    // The member remembers a search, so each run looks for another key.
-    const late = scripts ? "999999" : "999998";
-    await page.fill("main [name=find]", late);
-    await pressThrough(page, "Enter");
-    expect(await shown()).toEqual([`many/${late}`]);
-    await page.context().close();
-  },
-  patienceMs,
-);
+test.each([true, false])("a million keys are counted, paged and searched (scripts %p)", async (scripts) => {
+  const page = await browser.page([server.url], { scripts });
+  const shown = () => page.locator("tbody th a").allTextContents();
+  await visit(page, `${server.url}/ui/keys`);
+  expect(await page.innerText("tbody")).toMatch(/many\/\s+1\s000\s000\s[^]*other\//);
+  await clickThrough(page.getByLabel("Open other/"));
+  expect(await shown()).toContain("last");
+  await follow(page, "many/");
+  expect(await shown()).toEqual(namesFrom(0, 100));
+  await follow(page, "Next page");
+  expect(await shown()).toEqual(namesFrom(100, 100));
+  // The member remembers a search, so each run looks for another key.
+  const late = scripts ? "999999" : "999998";
+  await page.fill("main [name=find]", late);
+  await pressThrough(page, "Enter");
+  expect(await shown()).toEqual([`many/${late}`]);
+  await page.context().close();
+});

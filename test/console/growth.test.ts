@@ -24,7 +24,7 @@ beforeAll(async () => {
   chmodSync(join(folder, "keelson"), 0o755);
   [cluster, browser] = await Promise.all([startCluster({ size: 1, kind: "keelson" }), TestBrowser.launch()]);
   page = await browser.page([]);
-}, 120_000);
+});
 
 afterAll(async () => {
   await browser.close();
@@ -183,7 +183,7 @@ test("one member becomes two, and writes stop for exactly as long as the preview
   await runShown(second);
   expect(await votersOf(first!)).toEqual(["m1", "m2"]);
   expect(await accepts(first!, 10_000)).toBe(true);
-}, 120_000);
+});
 
 test("two become three by way of a learner, without a pause", async () => {
   const [first] = cluster.members;
@@ -214,7 +214,7 @@ test("two become three by way of a learner, without a pause", async () => {
   await clickThrough(page.getByRole("button", { name: "Promote m3" }));
   await page.locator(".notice").filter({ hasText: "m3 votes now. 3 voters, 2 needed to write." }).waitFor();
   expect(await votersOf(first!)).toEqual(["m1", "m2", "m3"]);
-}, 120_000);
+});
 
 test("a dead member is replaced: what would be refused is said before, with what to do first", async () => {
   const [first, second, third] = cluster.members;
@@ -274,7 +274,7 @@ test("a dead member is replaced: what would be refused is said before, with what
   await clickThrough(page.getByRole("button", { name: "Promote m4" }));
   await page.locator(".notice").filter({ hasText: "m4 votes now" }).waitFor();
   expect(await votersOf(first!)).toEqual(["m1", "m4", well.name].sort());
-}, 150_000);
+});
 
 test("the leader moves, and members leave until one remains, with everything that was written", async () => {
   const first = cluster.members[0]!;
@@ -320,7 +320,7 @@ test("the leader moves, and members leave until one remains, with everything tha
   await clickThrough(page.getByRole("button", { name: `Remove ${other.name}` }));
   await page.getByText("re-configuration failed").first().waitFor();
   expect(await listed(other)).toHaveLength(1);
-}, 120_000);
+});
 
 test("one command lets a member join by itself, up to its vote", async () => {
   const [other] = cluster.running;
@@ -334,4 +334,4 @@ test("one command lets a member join by itself, up to its vote", async () => {
   await page.locator("#live-counts").filter({ hasText: "2 voters" }).waitFor({ timeout: 30_000 });
   expect(await votersOf(other!)).toEqual([other!.name, "m5"].sort());
   expect(await (await fetch(`${fifth.clientUrl}/api/v1/kv/kept`)).text()).toBe("all along");
-}, 120_000);
+});

@@ -29,14 +29,10 @@ let page: Page;
 let clicks = 0;
 
 const job = (name: string, clicksWanted: number, run: () => Promise<void>): void =>
-  test(
-    `${name}: clicks ${clicksWanted}`,
-    async () => {
-      await run();
-      expect(clicks).toBe(clicksWanted);
-    },
-    2 * patienceMs,
-  );
+  test(`${name}: clicks ${clicksWanted}`, async () => {
+    await run();
+    expect(clicks).toBe(clicksWanted);
+  });
 
 async function put(key: string, value: string | Uint8Array): Promise<bigint> {
   return (await client.call(KV.method.put, { key: Buffer.from(key), value: Buffer.from(value) })).header!
@@ -107,38 +103,34 @@ beforeAll(async () => {
   browser = await TestBrowser.launch();
   page = await browser.page([here.clientUrl]);
   page.setDefaultTimeout(patienceMs);
-}, 2 * patienceMs);
+});
 beforeEach(async () => {
   clicks = 0;
   await page.setViewportSize({ width: 1_440, height: 900 });
   await visit(page, `${here.clientUrl}/ui/`);
-}, patienceMs);
+});
 afterEach(() => expect(browser.incidents.found).toEqual([]));
 afterAll(async () => {
   client.close();
   await cluster.kill();
   await browser.close();
-}, patienceMs);
+});
 
 job("find a key by a part of its name", 2, async () => {
   await openByPalette("ledger-tok", ledger);
   await sees(/^right$/);
 });
 
-test.each([true, false])(
-  "a search of all values ends by itself (scripts %p)",
-  async (scripts) => {
-    const other = await browser.page([here.clientUrl], { scripts });
-    await other.goto(`${here.clientUrl}/ui/keys?values&find=${scripts ? "right" : "RIGHT"}`, {
-      waitUntil: "commit",
-    });
-    await other.getByText("1 hit", { exact: true }).waitFor({ timeout: patienceMs });
-    await settled(other);
-    expect(await other.textContent("tbody th a")).toBe(ledger);
-    await other.context().close();
-  },
-  patienceMs,
-);
+test.each([true, false])("a search of all values ends by itself (scripts %p)", async (scripts) => {
+  const other = await browser.page([here.clientUrl], { scripts });
+  await other.goto(`${here.clientUrl}/ui/keys?values&find=${scripts ? "right" : "RIGHT"}`, {
+    waitUntil: "commit",
+  });
+  await other.getByText("1 hit", { exact: true }).waitFor({ timeout: patienceMs });
+  await settled(other);
+  expect(await other.textContent("tbody th a")).toBe(ledger);
+  await other.context().close();
+});
 
 job("who changed it and when; restore it", 5, async () => {
   await put(ledger, "wrong");

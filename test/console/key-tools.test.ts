@@ -33,7 +33,7 @@ beforeAll(async () => {
   browser = await TestBrowser.launch();
   page = await browser.page([server.url]);
   await fillRegistry(client, 10_000);
-}, 120_000);
+});
 afterAll(async () => {
   await browser.close();
   client.close();
@@ -235,7 +235,7 @@ test("a click in the palette counts although the server's answer arrives during 
   await page.mouse.up();
   await page.waitForURL("**/ui/leases");
   await page.unrouteAll({ behavior: "ignoreErrors" });
-}, 120_000);
+});
 
 test("transaction, rename, undo and watch work in Chromium without scripts", async () => {
   const plain = await browser.page([server.url], { scripts: false });
@@ -261,7 +261,7 @@ test("transaction, rename, undo and watch work in Chromium without scripts", asy
   await clickThrough(plain.getByRole("link", { name: "Update" }));
   expect(await plain.textContent("tbody .tag")).toBe("deleted");
   await plain.context().close();
-}, 120_000);
+});
 
 test("history names the writer, and its command begins at its oldest row", async () => {
   const first = await put({ "/registry/pods/shop/web": pod("web", "web:1") });
@@ -380,7 +380,7 @@ test("the queue of a real lock is live, and revoking its holder passes it on", a
   } finally {
     await Promise.all([holder, waiter, leader].map((one) => one.interrupt()));
   }
-}, 120_000);
+});
 
 test("a figure is copied as plain digits", async () => {
   await visit(page, `${server.url}/ui/keys?prefix=/registry/events/`);
@@ -388,7 +388,7 @@ test("a figure is copied as plain digits", async () => {
   await page.keyboard.press("Control+c");
   await page.press("#at", "Control+v");
   expect(await page.inputValue("#at")).toBe("2800 keys");
-}, 120_000);
+});
 
 test("a granted lease counts down, and its row stays selected", async () => {
   const slip = await send(await visitor.get("/ui/leases/new"), "/leases/new", { ttl: "soon" });
@@ -399,7 +399,7 @@ test("a granted lease counts down, and its row stays selected", async () => {
   const left = await page.textContent(".countdown");
   await until("it counts", async () => (await page.textContent(".countdown")) !== left);
   expect(await page.locator("tr.chosen").count()).toBe(1);
-}, 120_000);
+});
 
 test("key and list follow the store, but wait while something is ticked", async () => {
   await put({ "live/a": "first" });
@@ -416,7 +416,7 @@ test("key and list follow the store, but wait while something is ticked", async 
   await page.getByLabel("Select live/b").uncheck();
   await page.mouse.move(0, 0);
   await page.getByLabel("Select live/a").waitFor({ state: "detached" });
-}, 120_000);
+});
 
 test("the watch filters, shows differences, and loses nothing in a pause", async () => {
   await visit(page, `${server.url}/ui/watch?prefix=w/&only=put`);
@@ -431,7 +431,7 @@ test("the watch filters, shows differences, and loses nothing in a pause", async
   await page.click("#pause");
   await page.waitForSelector("tbody >> text=w/b");
   expect(await page.locator("tbody ins").allTextContents()).toEqual(["x", "2", '{"n":1}']);
-}, 120_000);
+});
 
 test("a value saved with a way back can be rolled back from its page", async () => {
   const preview = await send(await visitor.get("/ui/key/edit?k=w/b"), "/key/preview", { value: "risky" });
@@ -439,7 +439,7 @@ test("a value saved with a way back can be rolled back from its page", async () 
   expect((await send(preview, "/key/save", { "way-back": "on" })).status).toBe(409);
   await clickThrough(page.locator("text=Roll back now").first());
   expect(await below("w/")).toEqual({ b: "x" });
-}, 120_000);
+});
 
 test("hostile keys stay text, axe finds nothing serious, and nothing scrolls sideways", async () => {
   const [from, lease] = [revision(), await grant()];
@@ -473,7 +473,7 @@ test("hostile keys stay text, axe finds nothing serious, and nothing scrolls sid
     }
   }
   expect(browser.incidents.found).toEqual([]);
-}, 120_000);
+});
 
 test("users see and are offered only what their roles permit", async () => {
   const [from, lease] = [revision(), await grant()];
@@ -527,4 +527,4 @@ test("users see and are offered only what their roles permit", async () => {
   await signIn("reader");
   expect((await visitor.get(result.url)).text).not.toContain("a ledger token");
   expect((await visitor.get(job.url)).status).toBe(403);
-}, 120_000);
+});

@@ -26,7 +26,7 @@ beforeAll(async () => {
   await put("config/text", "one\n2\n");
   await put("/registry/pods/web", "pod");
   await put("evil/\u202e<script>", "<img src=x>\0");
-}, 120_000);
+});
 afterAll(async () => {
   await browser.close();
   await server.stop();
@@ -63,7 +63,6 @@ test.each([true, false])(
     }
     await page.context().close();
   },
-  120_000,
 );
 
 test("from a new key to its deletion, without scripts", async () => {
@@ -79,7 +78,7 @@ test("from a new key to its deletion, without scripts", async () => {
   await clickThrough(page.locator("button:has-text('Delete 1 key')").first());
   expect(await page.textContent(".notice-title")).toContain("1 key deleted");
   await page.context().close();
-}, 120_000);
+});
 
 test("levels open in place, with scripts and without", async () => {
   for (const scripts of [true, false]) {
@@ -93,7 +92,7 @@ test("levels open in place, with scripts and without", async () => {
     await page.waitForSelector("[aria-label='Open config/']");
     await page.context().close();
   }
-}, 120_000);
+});
 
 test("an upload replaces a binary value, and a snapshot is taken, with scripts", async () => {
   const page = await browser.page([server.url]);
@@ -111,7 +110,7 @@ test("an upload replaces a binary value, and a snapshot is taken, with scripts",
   await clickThrough(page.locator("text=Take a snapshot").first());
   await page.waitForSelector("text=Done", { timeout: 15_000 });
   await page.context().close();
-}, 120_000);
+});
 
 const pages = [
   "/ui/keys",
@@ -137,28 +136,24 @@ const pages = [
   "/ui/help/limits",
 ];
 
-test.each(["light", "dark"] as const)(
-  "axe finds nothing serious in %s",
-  async (theme) => {
-    const page = await browser.page([server.url], { theme });
-    for (const path of pages) {
-      await visit(page, server.url + path);
-      expect(await accessFindings(page)).toEqual([]);
-    }
-    // What only a form leads to: a difference, a conflict, a refusal.
-    await put("config/seen", "before\n");
-    await visit(page, `${server.url}/ui/key/edit?k=config/seen`);
-    await page.fill("#value", "mine\n");
-    await clickThrough(page.locator("text=Review the change").first());
+test.each(["light", "dark"] as const)("axe finds nothing serious in %s", async (theme) => {
+  const page = await browser.page([server.url], { theme });
+  for (const path of pages) {
+    await visit(page, server.url + path);
     expect(await accessFindings(page)).toEqual([]);
-    await put("config/seen", "theirs\n");
-    await clickThrough(page.locator("text=Save the change").first());
-    expect(await page.textContent("h1")).toBe("Somebody else was faster");
-    expect(await accessFindings(page)).toEqual([]);
-    await page.context().close();
-  },
-  120_000,
-);
+  }
+  // What only a form leads to: a difference, a conflict, a refusal.
+  await put("config/seen", "before\n");
+  await visit(page, `${server.url}/ui/key/edit?k=config/seen`);
+  await page.fill("#value", "mine\n");
+  await clickThrough(page.locator("text=Review the change").first());
+  expect(await accessFindings(page)).toEqual([]);
+  await put("config/seen", "theirs\n");
+  await clickThrough(page.locator("text=Save the change").first());
+  expect(await page.textContent("h1")).toBe("Somebody else was faster");
+  expect(await accessFindings(page)).toEqual([]);
+  await page.context().close();
+});
 
 test("nothing scrolls sideways at 390 pixels", async () => {
   const page = await browser.page([server.url], { width: 390 });
@@ -168,7 +163,7 @@ test("nothing scrolls sideways at 390 pixels", async () => {
     expect([path, beyond]).toEqual([path, 0]);
   }
   await page.context().close();
-}, 120_000);
+});
 
 test("no page asked elsewhere, met the policy, or had a script fail", () => {
   expect(browser.incidents.found).toEqual([]);

@@ -12,7 +12,7 @@ let cluster: Cluster;
 
 beforeAll(async () => {
   cluster = await startCluster({ size: 3, kind: "keelson" });
-}, 120_000);
+});
 afterAll(() => cluster.kill());
 
 test("keys are written and read on leader and followers alike", async () => {
@@ -27,13 +27,13 @@ test("keys are written and read on leader and followers alike", async () => {
       expect((await new Visitor(other.clientUrl).get(`/ui/key?k=any/${name}`)).status).toBe(200);
     }
   }
-}, 120_000);
+});
 
 test("every member shows the time that the leader gives a lease", async () => {
   await (await cluster.etcdctl()).ok(["lease", "grant", "600"]);
   for (const { clientUrl } of cluster.members)
     expect((await new Visitor(clientUrl).get("/ui/leases")).text).toMatch(/ 9 min \d+ s /);
-}, 120_000);
+});
 
 test("a snapshot taken on another member is downloaded, checked and restored by the commands shown", async () => {
   const [first, second] = cluster.members;
@@ -73,7 +73,7 @@ test("a snapshot taken on another member is downloaded, checked and restored by 
   } finally {
     await restored.stop();
   }
-}, 120_000);
+});
 
 test("without a leader reading goes on, with the age of what is shown, and writing says why not", async () => {
   const [first, ...others] = cluster.members;
@@ -116,4 +116,4 @@ test("without a leader reading goes on, with the age of what is shown, and writi
     await Bun.sleep(250);
   }
   expect(page.text).not.toContain("No leader answers");
-}, 120_000);
+});

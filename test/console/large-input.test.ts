@@ -20,7 +20,7 @@ beforeAll(async () => {
   await enableUsers(client, { reader: [Permission.READ, "web/"], guest: undefined });
   client.close();
   root = await signedIn(url, "root");
-}, 120_000);
+});
 afterAll(() => server.kill());
 
 /** Announces a form of this size, and returns the status that arrives before any of it is sent. */
@@ -45,7 +45,7 @@ test("a large form is rejected unread if its sender may not write", async () => 
   for (const path of ["/ui/keys/import/preview", "/ui/key/preview", "/ui/key/revise"])
     for (const user of ["guest", "reader"])
       expect(await statusBeforeBody(path, 4_000_000, basic(user))).toBe(403);
-}, 60_000);
+});
 
 const put = (key: string, body: string) =>
   fetch(`${url}/api/v1/kv/${key}`, { method: "PUT", headers: basic("root"), body });
@@ -60,7 +60,7 @@ test("the YAML view formats long values, and rejects those that would exhaust th
     await put("yaml", value);
     expect((await root.get("/ui/key?k=yaml&view=yaml")).html.includes(expected)).toBe(true);
   }
-}, 60_000);
+});
 
 test("pages stay small, whatever keys and values hold", async () => {
   await put("codes", "\n".repeat(1_000_000));
@@ -78,7 +78,7 @@ test("pages stay small, whatever keys and values hold", async () => {
   }
   const link = (await root.get("/ui/keys?prefix=long/")).links.find((href) => href.startsWith("/ui/key?"))!;
   expect((await root.get(link)).text).toContain("longer than 8 KiB");
-}, 60_000);
+});
 
 test("the import preview shows the decoded values of a Consul export, except secrets", async () => {
   const preview = await previewImport([
@@ -90,7 +90,7 @@ test("the import preview shows the decoded values of a Consul export, except sec
   await root.ended(await root.submit(preview.form("/ui/keys/write")));
   const stored = await fetch(`${url}/api/v1/kv/web/port`, { headers: basic("root") });
   expect(await stored.text()).toBe("8443");
-}, 60_000);
+});
 
 test("the import preview rejects a value that the job could not write", async () => {
   const rejected = await previewImport([
@@ -102,4 +102,4 @@ test("the import preview rejects a value that the job could not write", async ()
   const fitting = await previewImport([{ key: "import/large", value: "x".repeat(1.5 * 1024 ** 2 - 200) }]);
   await root.ended(await root.submit(fitting.form("/ui/keys/write")));
   expect((await root.get("/ui/key?k=import/large")).status).toBe(200);
-}, 60_000);
+});

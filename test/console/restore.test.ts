@@ -28,7 +28,7 @@ beforeAll(async () => {
     await api.send("GET", `/snapshots/${String((await api.run("/snapshots"))["name"])}/content`),
   );
   await Bun.write(large, Buffer.alloc(40_000_000, "text"));
-}, 120_000);
+});
 afterAll(async () => {
   await browser.close();
   await cluster.kill();
@@ -83,7 +83,7 @@ test("an uploaded snapshot replaces the store of all members; the state from bef
   expect(await api.restores()).toMatchObject([{ confirmed: true, source: "small.db" }]);
   expect(browser.incidents.found).toEqual([]);
   await page.context().close();
-}, 180_000);
+});
 
 test.each(["kept", "uploaded"])(
   "without scripts, a prefix is compared with a snapshot that is %s, and copied back",
@@ -106,7 +106,6 @@ test.each(["kept", "uploaded"])(
     expect(await api.values("")).toEqual({ ...old, other: "new" });
     await page.context().close();
   },
-  120_000,
 );
 
 test("the commands shown before a key or a prefix is copied back do that", async () => {
@@ -128,7 +127,7 @@ test("the commands shown before a key or a prefix is copied back do that", async
     );
   }
   await page.context().close();
-}, 120_000);
+});
 
 test("a streamed upload needs the form token of its session", async () => {
   const headers = { "keelson-form": "form-token=guess", origin: api.url };

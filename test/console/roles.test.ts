@@ -56,7 +56,7 @@ beforeAll(async () => {
   const watch = client.stream(Watch.method.watch, await asRoot());
   watch.send({ requestUnion: { case: "createRequest", value: { key: bytes(`vault/${secret}`) } } });
   await watch.next();
-}, 120_000);
+});
 
 afterAll(async () => {
   client.close();
@@ -117,7 +117,6 @@ test.each([
     expect([...offered, ...hidden].filter((path) => loaded.has(`/ui${path}`))).toEqual([...offered]);
     expect(await written()).toEqual(before);
   },
-  180_000,
 );
 
 test("what is not linked is refused too: every page, action and REST operation", async () => {
@@ -154,7 +153,7 @@ test("what is not linked is refused too: every page, action and REST operation",
   }
   expect(faults).toEqual([]);
   expect(await written()).toEqual(before);
-}, 120_000);
+});
 
 test("a changed password ends sessions and open pages on all members", async () => {
   const visitors = await Promise.all(cluster.members.map(({ clientUrl }) => signedIn(clientUrl, "guest")));
@@ -167,7 +166,7 @@ test("a changed password ends sessions and open pages on all members", async () 
   for (const visitor of visitors)
     await until("the session ends", async () => (await visitor.get("/ui/")).title === "Sign in");
   expect((await live).status).toBe(200);
-}, 120_000);
+});
 
 test("the audit log has who, from where, what and the result, of every API, also after a restart", async () => {
   // The refusals of the tests before have used up this minute's lines.
@@ -214,7 +213,7 @@ test("the audit log has who, from where, what and the result, of every API, also
   expect(text).toMatch(
     /admin token POST \/ui\/roles Role <b> added .* name="reader" permType=READ key="apps\/"/,
   );
-}, 120_000);
+});
 
 test("a dead member is replaced on one page, by its command with root's password, and open lists follow", async () => {
   const dead = cluster.members[2]!;
@@ -257,10 +256,10 @@ test("a dead member is replaced on one page, by its command with root's password
   expect(dead.server.log()).not.toContain(passwordOf("root"));
   await follow(list, "m4");
   await list.getByText("is a voter of the cluster").waitFor();
-}, 240_000);
+});
 
 test("root can sign in while there is no quorum", async () => {
   await Promise.all(cluster.members.slice(1).map((member) => member.kill()));
   const { text } = await (await signedIn(url, "root")).get("/ui/audit");
   expect(text).toContain("are missing: no answer");
-}, 120_000);
+});

@@ -14,7 +14,7 @@ let browser: TestBrowser;
 
 beforeAll(async () => {
   [cluster, browser] = await Promise.all([startCluster({ size: 3, kind: "keelson" }), TestBrowser.launch()]);
-}, 120_000);
+});
 afterAll(async () => {
   await browser.close();
   await cluster.kill();
@@ -44,85 +44,81 @@ async function jobsOf(base: string): Promise<Job[]> {
   return ((await (await fetch(`${base}/api/v1/jobs`)).json()) as { jobs: Job[] }).jobs;
 }
 
-test.each([true, false])(
-  "a snapshot comes back with the same data (scripts %p)",
-  async (scripts) => {
-    const [first, second] = cluster.members;
-    const base = first!.clientUrl;
-    for (let at = 0; at < 50; at++) await put(base, `small/${at}`, `value ${at}`);
-    for (let at = 0; at < 60; at++) await put(base, `large/${at}`, Buffer.alloc(1_000_000, `${at} `));
-    await put(base, "bytes/\xff\0", Buffer.from([0, 255, 13, 10]));
-    await fetch(`${base}/api/v1/kv/small/7`, { method: "DELETE" });
-    const before = await everything(base);
-    expect(before.split("\n").length).toBeGreaterThan(80);
+test.each([true, false])("a snapshot comes back with the same data (scripts %p)", async (scripts) => {
+  const [first, second] = cluster.members;
+  const base = first!.clientUrl;
+  for (let at = 0; at < 50; at++) await put(base, `small/${at}`, `value ${at}`);
+  for (let at = 0; at < 60; at++) await put(base, `large/${at}`, Buffer.alloc(1_000_000, `${at} `));
+  await put(base, "bytes/\xff\0", Buffer.from([0, 255, 13, 10]));
+  await fetch(`${base}/api/v1/kv/small/7`, { method: "DELETE" });
+  const before = await everything(base);
+  expect(before.split("\n").length).toBeGreaterThan(80);
 
-    const page = await browser.page([base], { scripts });
-    await visit(page, `${base}/ui/snapshots`);
-    const on = page.getByLabel("Take one on");
-    // The leader's entry says more than its name.
-    await on.selectOption(await on.locator("option", { hasText: second!.name }).getAttribute("value"));
-    // It tells how far it is, although another member does the work, and goes on until it is done.
-    const earlier = new Set((await jobsOf(base)).map(({ id }) => id));
-    const shares = new Set<number>();
-    const hasEnded = async (): Promise<boolean> => {
-      const job = (await jobsOf(base)).find(({ id }) => !earlier.has(id));
-      if (job === undefined) return false;
-      shares.add(job.progress.done / job.progress.total);
-      return job.state !== "running";
-    };
-    // The job may end before the browser has its page.
-    await Promise.all([
-      until("the snapshot is taken", hasEnded, 90_000),
-      clickThrough(page.getByRole("button", { name: "Take a snapshot" })),
-    ]);
-    expect([...shares].some((share) => share > 0 && share < 1)).toBe(true);
-    if (!scripts) await clickThrough(page.getByRole("link", { name: "refresh" }));
-    await page.locator("#live-job").filter({ hasText: "Done" }).waitFor();
-    // What is written afterwards is not in it.
-    await put(base, "later", "1");
+  const page = await browser.page([base], { scripts });
+  await visit(page, `${base}/ui/snapshots`);
+  const on = page.getByLabel("Take one on");
+  // The leader's entry says more than its name.
+  await on.selectOption(await on.locator("option", { hasText: second!.name }).getAttribute("value"));
+  // It tells how far it is, although another member does the work, and goes on until it is done.
+  const earlier = new Set((await jobsOf(base)).map(({ id }) => id));
+  const shares = new Set<number>();
+  const hasEnded = async (): Promise<boolean> => {
+    const job = (await jobsOf(base)).find(({ id }) => !earlier.has(id));
+    if (job === undefined) return false;
+    shares.add(job.progress.done / job.progress.total);
+    return job.state !== "running";
+  };
+  // The job may end before the browser has its page.
+  await Promise.all([
+    until("the snapshot is taken", hasEnded, 90_000),
+    clickThrough(page.getByRole("button", { name: "Take a snapshot" })),
+  ]);
+  expect([...shares].some((share) => share > 0 && share < 1)).toBe(true);
+  if (!scripts) await clickThrough(page.getByRole("link", { name: "refresh" }));
+  await page.locator("#live-job").filter({ hasText: "Done" }).waitFor();
+  // What is written afterwards is not in it.
+  await put(base, "later", "1");
 
-    if (!scripts) await clickThrough(page.getByRole("link", { name: "refresh" }));
-    await clickThrough(page.locator("#live-snapshots tbody th a").first());
-    await page.waitForURL(/\/ui\/snapshots\/[^?]+$/);
-    const [download] = await Promise.all([
-      page.waitForEvent("download"),
-      page.getByRole("link", { name: "Download" }).click(),
-    ]);
-    const folder = scratchDir("restored-by-command");
-    const downloaded = join(folder, "downloaded.db");
-    await download.saveAs(downloaded);
+  if (!scripts) await clickThrough(page.getByRole("link", { name: "refresh" }));
+  await clickThrough(page.locator("#live-snapshots tbody th a").first());
+  await page.waitForURL(/\/ui\/snapshots\/[^?]+$/);
+  const [download] = await Promise.all([
+    page.waitForEvent("download"),
+    page.getByRole("link", { name: "Download" }).click(),
+  ]);
+  const folder = scratchDir("restored-by-command");
+  const downloaded = join(folder, "downloaded.db");
+  await download.saveAs(downloaded);
 
-    await clickThrough(page.getByRole("button", { name: "Verify" }));
-    await page.waitForURL(/job=/);
-    const sound = page.locator("#live-job", { hasText: "Sound" });
-    await (scripts ? sound.waitFor() : reloadUntil(sound));
+  await clickThrough(page.getByRole("button", { name: "Verify" }));
+  await page.waitForURL(/job=/);
+  const sound = page.locator("#live-job", { hasText: "Sound" });
+  await (scripts ? sound.waitFor() : reloadUntil(sound));
 
-    writeFileSync(join(folder, "keelson"), `#!/bin/sh\nexec ${keelsonCommand().join(" ")} "$@"\n`);
-    chmodSync(join(folder, "keelson"), 0o755);
-    const env = { ...process.env, PATH: `${folder}:${process.env["PATH"] ?? ""}` };
-    const section = page.locator("section", { has: page.getByRole("heading", { name: "Restore it" }) });
-    const commands = await section.locator("pre code").allTextContents();
-    const [fetched, status, restore, start] = commands;
-    for (const command of [fetched!, status!, restore!]) {
-      const ran = spawnSync("sh", ["-c", command], { cwd: folder, env, encoding: "utf8" });
-      expect([command, ran.status, ran.stderr.includes("keelson snapshot:")]).toEqual([command, 0, false]);
-    }
-    const name = /-o (\S+)/.exec(fetched!)![1]!;
-    expect(readFileSync(join(folder, name)).equals(readFileSync(downloaded))).toBe(true);
+  writeFileSync(join(folder, "keelson"), `#!/bin/sh\nexec ${keelsonCommand().join(" ")} "$@"\n`);
+  chmodSync(join(folder, "keelson"), 0o755);
+  const env = { ...process.env, PATH: `${folder}:${process.env["PATH"] ?? ""}` };
+  const section = page.locator("section", { has: page.getByRole("heading", { name: "Restore it" }) });
+  const commands = await section.locator("pre code").allTextContents();
+  const [fetched, status, restore, start] = commands;
+  for (const command of [fetched!, status!, restore!]) {
+    const ran = spawnSync("sh", ["-c", command], { cwd: folder, env, encoding: "utf8" });
+    expect([command, ran.status, ran.stderr.includes("keelson snapshot:")]).toEqual([command, 0, false]);
+  }
+  const name = /-o (\S+)/.exec(fetched!)![1]!;
+  expect(readFileSync(join(folder, name)).equals(readFileSync(downloaded))).toBe(true);
 
-    expect(start).toBe("keelson --data-dir restored");
-    const [port = 0, peerPort = 0] = await freePorts(2);
-    const flags = [`--listen-peer-urls=http://127.0.0.1:${peerPort}`];
-    const restored = await startKeelson({ dataDir: join(folder, "restored"), port, flags });
-    try {
-      expect(await everything(restored.url)).toBe(before);
-      const keys = await fetch(`${restored.url}/ui/keys?prefix=small/`);
-      expect(await keys.text()).toContain("small/49");
-    } finally {
-      await restored.stop();
-    }
-    expect(browser.incidents.found).toEqual([]);
-    await page.context().close();
-  },
-  120_000,
-);
+  expect(start).toBe("keelson --data-dir restored");
+  const [port = 0, peerPort = 0] = await freePorts(2);
+  const flags = [`--listen-peer-urls=http://127.0.0.1:${peerPort}`];
+  const restored = await startKeelson({ dataDir: join(folder, "restored"), port, flags });
+  try {
+    expect(await everything(restored.url)).toBe(before);
+    const keys = await fetch(`${restored.url}/ui/keys?prefix=small/`);
+    expect(await keys.text()).toContain("small/49");
+  } finally {
+    await restored.stop();
+  }
+  expect(browser.incidents.found).toEqual([]);
+  await page.context().close();
+});

@@ -9,7 +9,7 @@ import { clickThrough, reload, visit } from "./navigation";
 let browser: TestBrowser;
 beforeAll(async () => {
   browser = await TestBrowser.launch();
-}, 120_000);
+});
 afterAll(() => browser.close());
 
 describe.each([true, false])("with scripts: %p", (scripts) => {
@@ -30,7 +30,7 @@ describe.each([true, false])("with scripts: %p", (scripts) => {
     for (let n = 0; n < 60; n++) await put(`registry/pods/ns${n % 2}/web-${n}`, "p".repeat(2_000 + n));
     for (let n = 0; n < 40; n++) await put("registry/leases/node", `beat ${n}`);
     await put(`${hostile}key`, "<script>alert(1)</script>");
-  }, 120_000);
+  });
   afterAll(async () => {
     await page.context().close();
     await store.stop();
@@ -55,7 +55,7 @@ describe.each([true, false])("with scripts: %p", (scripts) => {
     if (!scripts) await reload(page);
     await sees("registry/new/");
     expect(await main().locator("a:focus").allInnerTexts()).toEqual(scripts ? ["registry/pods/"] : []);
-  }, 120_000);
+  });
 
   test("a moment is named, outlives a previewed compaction, and is deleted", async () => {
     await open("/moments");
@@ -109,7 +109,7 @@ describe.each([true, false])("with scripts: %p", (scripts) => {
     await sees("can never be read again");
     await click("button", "Delete moment");
     await sees("No moment has a name yet");
-  }, 120_000);
+  });
 
   test("a prefix is protected, and then no longer", async () => {
     const deletion = async () => (await store.ask("DELETE", "/keys?prefix=registry/new/")).status;
@@ -122,7 +122,7 @@ describe.each([true, false])("with scripts: %p", (scripts) => {
     await click("button", "End protection");
     await sees("No prefix is protected");
     expect(await deletion()).toBe(200);
-  }, 120_000);
+  });
 
   test("a value that was saved with a way back is kept, or rolled back", async () => {
     await put("route", "first");
@@ -146,5 +146,5 @@ describe.each([true, false])("with scripts: %p", (scripts) => {
       ]).toEqual(["second", { rollbacks: [] }]);
     }
     expect(await main().innerText()).toContain("127.0.0.1");
-  }, 120_000);
+  });
 });

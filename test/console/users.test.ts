@@ -21,7 +21,7 @@ async function start(): Promise<string> {
 
 beforeAll(async () => {
   browser = await TestBrowser.launch();
-}, 120_000);
+});
 afterAll(() => Promise.all([browser.close(), ...servers.map((server) => server.stop())]));
 
 /** Runs the script against an empty member, which must then have the same users and roles. */
@@ -41,103 +41,99 @@ async function expectScriptDoesTheSame(script: string, url: string): Promise<voi
   }
 }
 
-test.each([true, false])(
-  "roles, users, tester, wizard and sign-in, with scripts: %p",
-  async (scripts) => {
-    const url = await start();
-    const page = await browser.page([url], { scripts });
-    const isAccessible = async () => expect(scripts ? await accessFindings(page) : []).toEqual([]);
+test.each([true, false])("roles, users, tester, wizard and sign-in, with scripts: %p", async (scripts) => {
+  const url = await start();
+  const page = await browser.page([url], { scripts });
+  const isAccessible = async () => expect(scripts ? await accessFindings(page) : []).toEqual([]);
 
-    await visit(page, `${url}/ui/roles`);
-    await send(page, "Add role", { Name: "viewer" });
-    await send(page, "Grant permission", { Key: "/registry/" });
-    const range = { Access: "read and write", Scope: "Range", Key: "it's $HOME" };
-    expect(await send(page, "Grant permission", { ...range, "Range end": "a" })).toContain(
-      "sort after the key",
+  await visit(page, `${url}/ui/roles`);
+  await send(page, "Add role", { Name: "viewer" });
+  await send(page, "Grant permission", { Key: "/registry/" });
+  const range = { Access: "read and write", Scope: "Range", Key: "it's $HOME" };
+  expect(await send(page, "Grant permission", { ...range, "Range end": "a" })).toContain(
+    "sort after the key",
+  );
+  expect(await send(page, "Grant permission", { "Range end": "j" })).toContain(
+    "may read and write keys from it's $HOME to before j",
+  );
+  await send(page, "Grant permission", { Scope: "All keys" });
+  await send(page, "Revoke all keys");
+  await isAccessible();
+
+  await follow(page, "Users");
+  await follow(page, "Add user");
+  const password = passwordOf("alice");
+  expect(await send(page, "Add user", { Name: "alice", Password: password, "Repeat it": "slip" })).toContain(
+    "passwords differ",
+  );
+  await send(page, "Add user", { Password: password, "Repeat it": password });
+  await send(page, "Grant role", { "Another role": "viewer" });
+  await isAccessible();
+
+  await follow(page, "Test a permission");
+  expect(await send(page, "Test", { Key: "/registry/secrets/x" })).toContain(
+    "May alice read /registry/secrets/x? Yes, by role viewer.",
+  );
+  expect(await send(page, "Test", { Scope: "Prefix", Key: "/reg" })).toContain("cover only a part");
+  await isAccessible();
+
+  await follow(page, "Users");
+  await follow(page, "Turn on authentication");
+  await page.getByLabel("Every client").check();
+  const root = { "Password for the new user root": passwordOf("root"), "Repeat it": passwordOf("root") };
+  expect(await send(page, "Turn on authentication", { ...root, "Repeat it": "slip" })).toContain(
+    "passwords differ",
+  );
+  expect((await fetch(`${url}/api/v1/status`)).status).toBe(200);
+  expect(await send(page, "Turn on authentication", root)).toContain("Authentication is on");
+  expect((await fetch(`${url}/api/v1/status`)).status).toBe(401);
+
+  await follow(page, "My clicks as a script");
+  await expectScriptDoesTheSame(await (await page.request.get(`${url}/ui/script?download`)).text(), url);
+
+  const alice = await browser.page([url], { scripts });
+  expect(await signIn(alice, url, "alice", "wrong")).toContain("do not match");
+  await send(alice, "Sign in", { Password: password });
+  expect(await alice.locator("body").innerText()).not.toMatch(/^(Users|Audit|Snapshots|Add member)$/m);
+  if (scripts) {
+    await visit(alice, `${url}/docs#listKeys`);
+    const card = alice.locator("#listKeys");
+    await card.getByLabel("keysOnly").selectOption("true");
+    await card.getByRole("button", { name: "Send GET" }).click();
+    await card.locator(".answer", { hasText: '"status": 403' }).waitFor();
+    await card.getByLabel("prefix", { exact: true }).fill("/registry/");
+    await card.getByRole("button", { name: "Send GET" }).click();
+    await card.locator(".answer", { hasText: "200 OK" }).waitFor();
+    expect(await card.locator(".curl").innerText()).toBe(
+      `curl '${url}/api/v1/keys?prefix=%2Fregistry%2F&keysOnly=true' -u 'alice'`,
     );
-    expect(await send(page, "Grant permission", { "Range end": "j" })).toContain(
-      "may read and write keys from it's $HOME to before j",
-    );
-    await send(page, "Grant permission", { Scope: "All keys" });
-    await send(page, "Revoke all keys");
-    await isAccessible();
+    // The cookie alone does not open the API.
+    expect((await alice.request.get(`${url}/ui/api/v1/status`)).status()).toBe(401);
+  }
 
-    await follow(page, "Users");
-    await follow(page, "Add user");
-    const password = passwordOf("alice");
-    expect(
-      await send(page, "Add user", { Name: "alice", Password: password, "Repeat it": "slip" }),
-    ).toContain("passwords differ");
-    await send(page, "Add user", { Password: password, "Repeat it": password });
-    await send(page, "Grant role", { "Another role": "viewer" });
-    await isAccessible();
+  await follow(page, "Audit");
+  expect(await send(page, "Filter", { Show: "logins", Containing: "ALICE" })).toMatch(
+    /ok\s+alice[^]*refused\s+alice/,
+  );
+  await isAccessible();
+  await visit(page, `${url}/ui/user?name=alice`);
+  await follow(page, "Delete user");
+  await send(page, "Delete alice");
+  await visit(alice, `${url}/ui/account`);
+  expect(await alice.locator("h1").innerText()).toBe("Sign in");
 
-    await follow(page, "Test a permission");
-    expect(await send(page, "Test", { Key: "/registry/secrets/x" })).toContain(
-      "May alice read /registry/secrets/x? Yes, by role viewer.",
-    );
-    expect(await send(page, "Test", { Scope: "Prefix", Key: "/reg" })).toContain("cover only a part");
-    await isAccessible();
-
-    await follow(page, "Users");
-    await follow(page, "Turn on authentication");
-    await page.getByLabel("Every client").check();
-    const root = { "Password for the new user root": passwordOf("root"), "Repeat it": passwordOf("root") };
-    expect(await send(page, "Turn on authentication", { ...root, "Repeat it": "slip" })).toContain(
-      "passwords differ",
-    );
-    expect((await fetch(`${url}/api/v1/status`)).status).toBe(200);
-    expect(await send(page, "Turn on authentication", root)).toContain("Authentication is on");
-    expect((await fetch(`${url}/api/v1/status`)).status).toBe(401);
-
-    await follow(page, "My clicks as a script");
-    await expectScriptDoesTheSame(await (await page.request.get(`${url}/ui/script?download`)).text(), url);
-
-    const alice = await browser.page([url], { scripts });
-    expect(await signIn(alice, url, "alice", "wrong")).toContain("do not match");
-    await send(alice, "Sign in", { Password: password });
-    expect(await alice.locator("body").innerText()).not.toMatch(/^(Users|Audit|Snapshots|Add member)$/m);
-    if (scripts) {
-      await visit(alice, `${url}/docs#listKeys`);
-      const card = alice.locator("#listKeys");
-      await card.getByLabel("keysOnly").selectOption("true");
-      await card.getByRole("button", { name: "Send GET" }).click();
-      await card.locator(".answer", { hasText: '"status": 403' }).waitFor();
-      await card.getByLabel("prefix", { exact: true }).fill("/registry/");
-      await card.getByRole("button", { name: "Send GET" }).click();
-      await card.locator(".answer", { hasText: "200 OK" }).waitFor();
-      expect(await card.locator(".curl").innerText()).toBe(
-        `curl '${url}/api/v1/keys?prefix=%2Fregistry%2F&keysOnly=true' -u 'alice'`,
-      );
-      // The cookie alone does not open the API.
-      expect((await alice.request.get(`${url}/ui/api/v1/status`)).status()).toBe(401);
-    }
-
-    await follow(page, "Audit");
-    expect(await send(page, "Filter", { Show: "logins", Containing: "ALICE" })).toMatch(
-      /ok\s+alice[^]*refused\s+alice/,
-    );
-    await isAccessible();
-    await visit(page, `${url}/ui/user?name=alice`);
-    await follow(page, "Delete user");
-    await send(page, "Delete alice");
-    await visit(alice, `${url}/ui/account`);
-    expect(await alice.locator("h1").innerText()).toBe("Sign in");
-
-    await follow(page, "Turn it off");
-    await send(page, "Turn off authentication", { "Type “off” to confirm": "off" });
-    await follow(page, "Turn on authentication");
-    await page.getByLabel("Every client").check();
-    expect(await send(page, "Turn on authentication", { "Password of root": "forgotten" })).toContain(
-      "not the password",
-    );
-    await send(page, "Turn on authentication", { "Password of root": passwordOf("root") });
-    expect(await send(page, "Sign out")).toContain("member default");
-    expect(browser.incidents.found).toEqual([]);
-    await Promise.all([page, alice].map((one) => one.context().close()));
-  },
-  180_000,
-);
+  await follow(page, "Turn it off");
+  await send(page, "Turn off authentication", { "Type “off” to confirm": "off" });
+  await follow(page, "Turn on authentication");
+  await page.getByLabel("Every client").check();
+  expect(await send(page, "Turn on authentication", { "Password of root": "forgotten" })).toContain(
+    "not the password",
+  );
+  await send(page, "Turn on authentication", { "Password of root": passwordOf("root") });
+  expect(await send(page, "Sign out")).toContain("member default");
+  expect(browser.incidents.found).toEqual([]);
+  await Promise.all([page, alice].map((one) => one.context().close()));
+});
 
 test.each([true, false])(
   "the command below a form has what is typed, and does the form's work (scripts %p)",
@@ -201,7 +197,6 @@ test.each([true, false])(
     expect(browser.incidents.found).toEqual([]);
     await page.context().close();
   },
-  180_000,
 );
 
 test("the manual can be searched", async () => {
@@ -212,4 +207,4 @@ test("the manual can be searched", async () => {
   await send(page, "Search", { "Search the manual": "corrupt disarm" });
   await follow(page, "Alarms: CORRUPT");
   expect(await page.locator(":target").innerText()).toBe("CORRUPT");
-}, 120_000);
+});

@@ -23,4 +23,4 @@ test(`${seeds} seeds of ${requests} requests are answered as by a real etcd, fie
     const unmet = knownDifferences.map(({ name }) => name).filter((name) => !known.has(name));
     expect(unmet).toEqual([]);
   }
-}, 280_000);
+});

@@ -60,4 +60,4 @@ test("400 connections at a limit of 300 descriptors end nothing: members and pro
   await Bun.sleep(500);
   const read = await fetch(`${flooded.clientUrl}/api/v1/kv/a`, { signal: AbortSignal.timeout(5_000) });
   expect(await read.text()).toBe("b");
-}, 60_000);
+});

@@ -34,24 +34,19 @@ test.skipIf(calibrating)(
     }
     expect([...readdirSync(dataDir), ...readdirSync(logDir)]).toEqual(expect.arrayContaining(names));
   },
-  30_000,
 );
 
-test.skipIf(calibrating)(
-  "a member whose data directory is moved away for a while goes on",
-  async () => {
-    const dataDir = join(scratchDir("moved"), "data");
-    const server = await startKeelson({ dataDir, logFile: `${dataDir}.log` });
-    renameSync(dataDir, `${dataDir}-away`);
-    await Bun.sleep(2_500);
-    await put(server, "while-away");
-    renameSync(`${dataDir}-away`, dataDir);
-    await put(server, "back");
-    expect((await server.stop()).code).toBe(0);
-    expect(server.log()).toContain("cannot see how much room the disk has");
-  },
-  30_000,
-);
+test.skipIf(calibrating)("a member whose data directory is moved away for a while goes on", async () => {
+  const dataDir = join(scratchDir("moved"), "data");
+  const server = await startKeelson({ dataDir, logFile: `${dataDir}.log` });
+  renameSync(dataDir, `${dataDir}-away`);
+  await Bun.sleep(2_500);
+  await put(server, "while-away");
+  renameSync(`${dataDir}-away`, dataDir);
+  await put(server, "back");
+  expect((await server.stop()).code).toBe(0);
+  expect(server.log()).toContain("cannot see how much room the disk has");
+});
 
 test.skipIf(calibrating)(
   "the log's directory may lie below a folder that this user may only pass through",
@@ -69,5 +64,4 @@ test.skipIf(calibrating)(
     await put(server, "key");
     expect((await server.stop()).code).toBe(0);
   },
-  30_000,
 );

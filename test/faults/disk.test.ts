@@ -83,7 +83,6 @@ test.skipIf(calibrating)(
     await server.stop();
     disk.unmount();
   },
-  120_000,
 );
 
 /** Which disks of a member fill up: of all it has, of its log alone, of its data alone. */
@@ -147,7 +146,6 @@ test.skipIf(calibrating).each(Object.entries(places))(
       disk.unmount();
     }
   },
-  90_000,
 );
 
 test.skipIf(calibrating)(
@@ -169,7 +167,6 @@ test.skipIf(calibrating)(
     expect(load.acknowledged).toBeGreaterThan(50);
     expect((await again.stop()).code).toBe(0);
   },
-  60_000,
 );
 
 test.skipIf(calibrating)(
@@ -195,7 +192,6 @@ test.skipIf(calibrating)(
     client.close();
     expect((await server.stop()).code).toBe(0);
   },
-  60_000,
 );
 
 test.skipIf(calibrating)(
@@ -251,5 +247,4 @@ test.skipIf(calibrating)(
     }
     expect(load.acknowledged).toBeGreaterThan(50);
   },
-  120_000,
 );

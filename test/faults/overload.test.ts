@@ -29,7 +29,7 @@ beforeAll(async () => {
     }));
     await client.call(KV.method.txn, { success });
   }
-}, 60_000);
+});
 
 afterAll(async () => {
   client.close();
@@ -100,7 +100,7 @@ test("after ten seconds of cancelled lists of everything, a list is answered and
   await answersPromptly();
   const allowed = before + 100 * 1024 ** 2;
   expect(await settledBytes(allowed, 60_000)).toBeLessThan(allowed);
-}, 120_000);
+});
 
 test("of more lists than may wait some are refused at once; half a second later all is as before", async () => {
   const crowd = connect(server.url);
@@ -115,4 +115,4 @@ test("of more lists than may wait some are refused at once; half a second later 
   crowd.destroy();
   await Bun.sleep(500);
   await answersPromptly();
-}, 60_000);
+});

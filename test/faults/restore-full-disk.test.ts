@@ -42,4 +42,4 @@ test("it passes writes to the leader, also after a restart, and catches up when 
     await cluster.kill();
     disk?.unmount();
   }
-}, 120_000);
+});

@@ -20,7 +20,7 @@ beforeAll(async () => {
   await api.put({ ...old, "leased?lease=5": "1" });
   await api.run("/snapshots");
   await api.send("DELETE", "/leases/5");
-}, 60_000);
+});
 // A test that fails may leave a member down, which would fail all later tests too.
 beforeEach(() =>
   Promise.all(cluster.members.filter(({ running }) => !running).map((member) => member.start())),
@@ -87,7 +87,7 @@ test("one step: each acknowledged write is before or behind it, watchers are tol
   await apiOf(other).run(`${await apiOf(other).open({ before: id })}/restore`, keysOnly);
   await expectEverywhere({ ...old, "app/a": "new" });
   expect(await api.values("w/")).toEqual(written((at) => at < Number(revision)));
-}, 120_000);
+});
 
 test("all are killed while they apply it, and lose or damage staged files: all end up restored", async () => {
   const { leader, other, api, restore } = await prepared();
@@ -100,7 +100,7 @@ test("all are killed while they apply it, and lose or damage staged files: all e
     writeFileSync(join(other.dataDir, "restores", name), "damage", { flag: "r+" });
   await Promise.all(cluster.members.map((member) => member.start()));
   await expectEverywhere(old);
-}, 120_000);
+});
 
 test.each(["leader", "coordinator"] as const)(
   "the %s is killed while the file is handed out: all agree with what is told",
@@ -119,7 +119,6 @@ test.each(["leader", "coordinator"] as const)(
     if (role === "leader") expect(told).toMatch(isReplaced ? /^replaced$/ : /the store was not replaced$/);
     await expectEverywhere(isReplaced ? old : { ...old, "app/a": "new" });
   },
-  120_000,
 );
 
 test("after confirming, a new member still follows the log", async () => {
@@ -146,7 +145,7 @@ test("after confirming, a new member still follows the log", async () => {
   );
   await expectEverywhere(values);
   expect(joiner.server!.log()).toContain("replaced the store with a snapshot");
-}, 180_000);
+});
 
 test("a member that cannot apply it waits, until the leader's database comes; then no log needs the files", async () => {
   const { leader, other, api, restore } = await prepared();
@@ -177,4 +176,4 @@ test("a member that cannot apply it waits, until the leader's database comes; th
   await leader.kill();
   await leader.start();
   await expectEverywhere(old);
-}, 240_000);
+});

@@ -32,26 +32,22 @@ beforeAll(() => {
   if (subject === "etcd" || process.env["KEELSON_BINARY"] !== undefined) return;
   runToEnd([process.execPath, join(repositoryDir, "src/build.ts")]);
   process.env["KEELSON_BINARY"] = join(repositoryDir, "dist/keelson");
-}, 120_000);
+});
 
 test.each(
   scenarios.filter(({ name }) => short.has(name)).map((scenario) => [scenario.name, scenario] as const),
-)(
-  "%s: three members lose nothing and lie to nobody",
-  async (_, scenario) => {
-    // On a slow machine, too few requests may succeed. In that case retry once, with a longer fault.
-    for (let attempt = 1; ; attempt++) {
-      const run = new ScenarioRun(scenario, { subject, seed, seconds: seconds * attempt ** 2 });
-      const result = await run.run();
-      const { problems, uninformative, counts } = result.judgement;
-      console.log(
-        `${scenario.name}: ${result.perSecond.toFixed(0)} successes/s, ${counts["changes"]} changes, ${counts["watchEvents"]} watch events; ${result.notes.join("; ").slice(0, 300)}`,
-      );
-      if (problems.length > 0)
-        throw new Error(`${writeReport(run, result)}\n${problems.slice(0, 4).join("\n")}`);
-      if (!uninformative) break;
-      expect(attempt).toBeLessThan(2);
-    }
-  },
-  180_000,
-);
+)("%s: three members lose nothing and lie to nobody", async (_, scenario) => {
+  // On a slow machine, too few requests may succeed. In that case retry once, with a longer fault.
+  for (let attempt = 1; ; attempt++) {
+    const run = new ScenarioRun(scenario, { subject, seed, seconds: seconds * attempt ** 2 });
+    const result = await run.run();
+    const { problems, uninformative, counts } = result.judgement;
+    console.log(
+      `${scenario.name}: ${result.perSecond.toFixed(0)} successes/s, ${counts["changes"]} changes, ${counts["watchEvents"]} watch events; ${result.notes.join("; ").slice(0, 300)}`,
+    );
+    if (problems.length > 0)
+      throw new Error(`${writeReport(run, result)}\n${problems.slice(0, 4).join("\n")}`);
+    if (!uninformative) break;
+    expect(attempt).toBeLessThan(2);
+  }
+});

@@ -56,7 +56,7 @@ test("SIGTERM under load ends the process within 10 s, loses nothing, and leaves
   server = await startKeelson({ dataDir: server.dataDir });
   expect(await load.check(server.url)).toEqual([]);
   await server.stop();
-}, 60_000);
+});
 
 test("a put that was under way at SIGTERM is answered", async () => {
   const server = await startKeelson();
@@ -79,7 +79,7 @@ test("a put that was under way at SIGTERM is answered", async () => {
   expect(Number(range.kvs[0]?.version ?? 0n)).toBeGreaterThanOrEqual(answered + 1);
   reader.close();
   await again.stop();
-}, 60_000);
+});
 
 test.skipIf(calibrating)(
   "a second process on the same data directory is refused with one clear line",
@@ -105,5 +105,4 @@ test.skipIf(calibrating)(
     const again = await startKeelson({ dataDir: server.dataDir });
     await again.stop();
   },
-  60_000,
 );

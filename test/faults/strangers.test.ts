@@ -53,7 +53,7 @@ beforeAll(async () => {
   leader = await cluster.leader();
   client = new GrpcClient(leader.clientUrl);
   await enableUsers(client, { alice: [Type.READWRITE, "apps/"] });
-}, 120_000);
+});
 
 beforeEach(async () => void (expected = await standing()));
 afterEach(async () => expect(await standing()).toEqual(expected));
@@ -92,7 +92,7 @@ test("malformed tokens and headers", async () => {
       expect(status).toBeOneOf([401, 429]);
     }
   }
-}, 60_000);
+});
 
 test("malformed permissions and huge passwords", async () => {
   const root = await loggedIn(client, "root");
@@ -112,7 +112,7 @@ test("malformed permissions and huge passwords", async () => {
     authFailed,
     authFailed,
   ]);
-}, 60_000);
+});
 
 test("1,000 bad logins per second, while the same user logs in from the same address", async () => {
   const answers = new Map<string, number>();
@@ -133,7 +133,7 @@ test("1,000 bad logins per second, while the same user logs in from the same add
   expect([...answers.keys()].sort()).toEqual([refusals.authFailed.text, refusals.tooManyLogins.text]);
   expect(answers.get(refusals.authFailed.text)! * 20).toBeLessThan(answers.get(refusals.tooManyLogins.text)!);
   expect(leader.server!.log().match(/"user":"alice".*"refused"/g)!.length).toBeLessThan(10);
-}, 120_000);
+});
 
 test("5,000 idle TLS connections, and handshakes that stop halfway", async () => {
   const sockets = [
@@ -148,7 +148,7 @@ test("5,000 idle TLS connections, and handshakes that stop halfway", async () =>
   expect(sockets.slice(0, 5_000).filter(({ destroyed }) => destroyed).length).toBe(0);
   for (const socket of sockets) socket.destroy();
   for (let round = 0; round < 20; round++) await put();
-}, 180_000);
+});
 
 test("renegotiation ends the connection", async () => {
   const command = [
@@ -164,7 +164,7 @@ test("renegotiation ends the connection", async () => {
   expect(await new Response(openssl.stderr).text()).toMatch(
     /RENEGOTIATING\n.*(no renegotiation|unexpected eof|errno)/,
   );
-}, 60_000);
+});
 
 test("CVE-2021-28235: no password is in the log at level debug, or on a page that needs no login", async () => {
   const pages = ["/debug/vars", "/debug/requests", "/metrics"].map(async (path) =>

@@ -83,43 +83,39 @@ async function bounded(attack: Attack, rng: SeededRng, amount: number, findings:
 describe("bad input", () => {
   const memory: number[] = [];
 
-  test(
-    "is survived, writes nothing when refused, and leaves no memory behind",
-    async () => {
-      await warmUp();
-      // One small round shows the server every kind of work once, so that code is loaded and compiled.
-      const firstRng = new SeededRng(seed);
-      for (const attack of attacks) await bounded(attack, firstRng, 5, { wrong: [], revision: 0n });
-      await Bun.sleep(restSeconds * 1000);
-      memory.push(server.residentBytes());
+  test("is survived, writes nothing when refused, and leaves no memory behind", async () => {
+    await warmUp();
+    // One small round shows the server every kind of work once, so that code is loaded and compiled.
+    const firstRng = new SeededRng(seed);
+    for (const attack of attacks) await bounded(attack, firstRng, 5, { wrong: [], revision: 0n });
+    await Bun.sleep(restSeconds * 1000);
+    memory.push(server.residentBytes());
 
-      for (let cycle = 1; cycle <= cycles; cycle++) {
-        for (const [index, attack] of attacks.entries()) {
-          const findings: Findings = { wrong: [], revision: await revision() };
-          const rng = new SeededRng(seed * 10_000 + cycle * 100 + index);
-          await bounded(attack, rng, count, findings);
-          if (server.exited !== undefined)
-            throw new Error(`${attack.name} ended the process:\n${server.log().slice(-3000)}`);
-          expect({ attack: attack.name, wrong: findings.wrong.slice(0, 5) }).toEqual({
-            attack: attack.name,
-            wrong: [],
-          });
-          // Only what was answered with OK may have moved the revision.
-          expect({ attack: attack.name, revision: await revision() }).toEqual({
-            attack: attack.name,
-            revision: findings.revision,
-          });
-        }
-        memory.push(await memoryAtRest((memory[0] ?? 0) * 1.2));
+    for (let cycle = 1; cycle <= cycles; cycle++) {
+      for (const [index, attack] of attacks.entries()) {
+        const findings: Findings = { wrong: [], revision: await revision() };
+        const rng = new SeededRng(seed * 10_000 + cycle * 100 + index);
+        await bounded(attack, rng, count, findings);
+        if (server.exited !== undefined)
+          throw new Error(`${attack.name} ended the process:\n${server.log().slice(-3000)}`);
+        expect({ attack: attack.name, wrong: findings.wrong.slice(0, 5) }).toEqual({
+          attack: attack.name,
+          wrong: [],
+        });
+        // Only what was answered with OK may have moved the revision.
+        expect({ attack: attack.name, revision: await revision() }).toEqual({
+          attack: attack.name,
+          revision: findings.revision,
+        });
       }
-      console.log(
-        `resident memory before and after each cycle: ${memory.map((bytes) => `${(bytes / 1e6).toFixed(0)} MB`).join(", ")}`,
-      );
-      const [before = 0, ...after] = memory;
-      if (!calibrating) for (const bytes of after) expect(bytes).toBeLessThanOrEqual(before * 1.2);
-    },
-    280_000 + cycles * (restSeconds + 60) * 1000,
-  );
+      memory.push(await memoryAtRest((memory[0] ?? 0) * 1.2));
+    }
+    console.log(
+      `resident memory before and after each cycle: ${memory.map((bytes) => `${(bytes / 1e6).toFixed(0)} MB`).join(", ")}`,
+    );
+    const [before = 0, ...after] = memory;
+    if (!calibrating) for (const bytes of after) expect(bytes).toBeLessThanOrEqual(before * 1.2);
+  });
 
   test("leaves a server that still does its work", async () => {
     const client = new GrpcClient(server.url);

@@ -20,7 +20,7 @@ beforeAll(async () => {
   ]);
   api = new RestoreClient(store.url);
   await untilBackedUp(store.url);
-}, 60_000);
+});
 afterAll(() => store.stop());
 
 async function preview(query: string): Promise<Record<string, unknown>> {
@@ -53,7 +53,7 @@ test("a clock that is eight days ahead for a while deletes no moment and hides n
   expect(await (await readAt(time)).text()).toBe("1");
   expect(await preview(`time=${time}`)).toMatchObject({ holds: { keys: 4 } });
   expect(await api.ok("GET", "/moments")).toMatchObject({ moments: { length: 2 } });
-}, 60_000);
+});
 
 test("a verification compares the end of the log, and reports a damaged backup that a preview bypasses", async () => {
   await api.run("/backups");
@@ -76,4 +76,4 @@ test("a verification compares the end of the log, and reports a damaged backup t
   const [problem, destination] = [expect.stringContaining(`${name}.db was cut`), `destination=${folder}`];
   expect(await api.run(`/backups/verify?${destination}`)).toMatchObject({ sound: false, revision, problem });
   expect(await preview(destination)).toMatchObject({ holds: { revision }, warnings: [problem] });
-}, 60_000);
+});

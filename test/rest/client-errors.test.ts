@@ -66,7 +66,7 @@ test("the wizard lists the clients that authentication would lock out", async ()
     /would be locked out[^]*127\.0\.0\.1legacy\/1Locked out: no login seen[^]*prepared\/1Logs in/,
   );
   expect(text).not.toContain("browser/1");
-}, 120_000);
+});
 
 test("when the only client gets 401, the verdict says so and names the client", async () => {
   await enableUsers(client, { app: [Permission_Type.READ, "app/"] });
@@ -87,7 +87,7 @@ test("when the only client gets 401, the verdict says so and names the client", 
   expect(await (await get("/metrics")).text()).toMatch(
     /keelson_client_errors_total\{cause="no-credentials"\} [1-9]/,
   );
-}, 120_000);
+});
 
 test("bad logins beside a working client are counted, but change neither the verdict nor the probes", async () => {
   const asApp = await loggedIn(client, "app");
@@ -104,7 +104,7 @@ test("bad logins beside a working client are counted, but change neither the ver
   expect((await overview()).verdict.kind).not.toBe("degraded");
   for (const probe of ["/health", "/livez", "/readyz"]) expect((await get(probe, {})).status).toBe(200);
   expect(await errors()).toEqual(expect.arrayContaining(["bad-credentials /guesser/1", "bad-credentials /"]));
-}, 120_000);
+});
 
 test("errors of gRPC, the gateway and TLS handshakes have their causes; a user sees only its own", async () => {
   const asApp = await loggedIn(client, "app");
@@ -123,4 +123,4 @@ test("errors of gRPC, the gateway and TLS handshakes have their causes; a user s
   expect(((await own.json()) as ActivityJson).errors).toMatchObject([
     { cause: "permission-denied", count: 1 },
   ]);
-}, 120_000);
+});

@@ -27,7 +27,7 @@ describe("leadership", () => {
         );
       }
     }
-  }, 60_000);
+  });
 
   test("stays where it is when nobody has the id, and when it is only thought about", async () => {
     const before = await leaderOf(members[0]!);
@@ -75,7 +75,7 @@ describe("dryRun", () => {
     const removal = (await one!.ask("DELETE", `/members/${learner}?dryRun=true`)).json;
     expect(removal).toMatchObject({ after: { quorum: 2, spare: 1 }, problems: [] });
     expect((await one!.ask("DELETE", `/members/${learner}`)).status).toBe(200);
-  }, 30_000);
+  });
 
   test("sees who does not answer, and what then breaks does break", async () => {
     const [one, two, three] = members;
@@ -99,7 +99,7 @@ describe("dryRun", () => {
     expect((await one!.ask("DELETE", `/members/${ids[2]!}`)).status).toBe(200);
     expect((await two!.ask("PUT", "/kv/after", { body: "x" })).status).toBe(201);
     members = [one!, two!];
-  }, 60_000);
+  });
 });
 
 describe("jobs", () => {
@@ -140,5 +140,5 @@ describe("jobs", () => {
     const job = await ended(last);
     expect(at(job, "state")).toBe("done");
     expect(at(job, "progress", "done")).toBe(at(job, "progress", "total"));
-  }, 30_000);
+  });
 });

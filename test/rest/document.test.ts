@@ -550,4 +550,4 @@ test("a seeded walk sees no 5xx, no undeclared status and no undeclared shape", 
   }
   // The walk is of use only when it came to both sides of each operation.
   expect(neverSucceeded().map(({ route }) => route.operationId)).toEqual([]);
-}, 240_000);
+});

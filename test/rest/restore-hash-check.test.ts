@@ -40,4 +40,4 @@ test("a hash check that an online restore overtakes raises no alarm and stops no
   } finally {
     await Promise.all(stores.map((store) => store.stop()));
   }
-}, 120_000);
+});

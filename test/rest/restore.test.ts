@@ -14,7 +14,7 @@ let api: RestoreClient;
 beforeAll(async () => {
   server = await startKeelson({ flags: ["--unsafe-no-fsync"] });
   api = new RestoreClient(server.url);
-}, 60_000);
+});
 afterAll(() => server.stop());
 
 const counts = (same: number, changed: number, deleted: number, added: number) => ({

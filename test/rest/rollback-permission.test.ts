@@ -28,4 +28,4 @@ test("an automatic rollback fires even after its user has lost the permission", 
   await until("the old value is back", async () =>
     (await (await ask("root", "/kv/route")).text()).includes("old"),
   );
-}, 60_000);
+});

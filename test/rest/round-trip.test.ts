@@ -158,7 +158,7 @@ test("keys of any bytes and values of any size survive the way over a socket", a
       ]);
     }
   }
-}, 120_000);
+});
 
 test("keys of any bytes and values of any size survive every route", async () => {
   const rng = new SeededRng(seed);
@@ -252,4 +252,4 @@ test("keys of any bytes and values of any size survive every route", async () =>
   }
   console.log(`${requests} requests`);
   expect(requests).toBeGreaterThan(keys * 6);
-}, 300_000);
+});

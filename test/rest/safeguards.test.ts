@@ -19,7 +19,7 @@ const local = { user: "", address: "127.0.0.1", by: "client" };
 beforeAll(async () => {
   members = await RestHarness.startCluster(3);
   client = new GrpcClient(members[0]!.url);
-}, 60_000);
+});
 afterAll(async () => {
   client.close();
   await Promise.all(members.map((member) => member.stop()));
@@ -143,7 +143,7 @@ test("a value that nobody keeps is rolled back, and its watchers on other member
     for (const { kv } of (await stream.next(30_000)).events) seen.push(Buffer.from(kv!.value).toString());
   expect(seen).toEqual(["bad", "good"]);
   expect((await http(`POST /rollbacks/${at(json, "revision")}/keep`)).status).toBe(404);
-}, 60_000);
+});
 
 test("all of it travels in a snapshot", async () => {
   const pending = at((await http("POST /rollbacks", { key: "route", value: "tried" })).json, "revision");
@@ -174,7 +174,7 @@ test("all of it travels in a snapshot", async () => {
   } finally {
     await restored.stop();
   }
-}, 60_000);
+});
 
 test("a user is named as the writer, and reaches only her own keys", async () => {
   const foreign = at((await http("POST /rollbacks", { key: "app/x", value: "" })).json, "revision");
@@ -217,7 +217,7 @@ test("a user is named as the writer, and reaches only her own keys", async () =>
   ]) {
     expect([line, (await alice(line)).status]).toEqual([line, 403]);
   }
-}, 60_000);
+});
 
 test("a moment that needs more than a tenth of the quota is given up, and everybody is told", async () => {
   const store = await RestHarness.start(["--quota-backend-bytes=1000000"]);
@@ -243,4 +243,4 @@ test("a moment that needs more than a tenth of the quota is given up, and everyb
   } finally {
     await store.stop();
   }
-}, 60_000);
+});

@@ -220,7 +220,7 @@ describe("keelson snapshot", () => {
     expect(snapshot("restore", file, "--data-dir", join(folder, "x"), "--mark-compacted").code).toBe(2);
     expect(snapshot("restore", file).code).toBe(2);
     expect(snapshot("status", join(folder, "absent")).code).toBe(1);
-  }, 60_000);
+  });
 
   test("flags that could make no member are refused before anything is written, and the flag is named", () => {
     const parent = join(folder, "flags");
@@ -250,7 +250,7 @@ describe("keelson snapshot", () => {
     expect(save(join(parent, "x.db"), "--endpoint", "ftp://h")).toContain("--endpoint: ");
     expect(save(join(parent, "x.db"), "--endpoints", "a b,h:1")).toContain("--endpoints: ");
     expect(save(join(parent, "x.db"), "--token-file", join(parent, "t"))).toContain("--token-file: ");
-  }, 60_000);
+  });
 
   test("a restored member has the keys, a new identity, and watchers that go on where they were", async () => {
     const directory = join(folder, "restored");
@@ -381,5 +381,5 @@ describe("keelson snapshot", () => {
     } finally {
       await Promise.all(members.map((member) => member.stop()));
     }
-  }, 60_000);
+  });
 });

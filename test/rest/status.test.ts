@@ -95,7 +95,7 @@ test("a member that applies nothing is reported as stalled", async () => {
   expect((await member.ask("PUT", "/kv/b", { body: "1" })).status).toBe(201);
   await held;
   await until("the stall is over", async () => (await status()).canWrite);
-}, 60_000);
+});
 
 test("a log that does not sync fails /health and /readyz, but not the liveness probes", async () => {
   member = await RestHarness.start();

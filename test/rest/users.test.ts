@@ -214,7 +214,7 @@ test("[E17] a token of one member is good on all others at once, and so is each 
     for (const client of clients) client.close();
     await Promise.all(members.map((member) => member.stop()));
   }
-}, 60_000);
+});
 
 test("[E17] the name in a client certificate is a user, over gRPC, unless another one logs in", async () => {
   const authority = new TestCa(scratchDir("users"));
@@ -262,4 +262,4 @@ test("[E17] the name in a client certificate is a user, over gRPC, unless anothe
   } finally {
     await server.stop();
   }
-}, 60_000);
+});

@@ -304,4 +304,4 @@ test("a watch that is cut and resumed on another member at random times misses n
   await Promise.all(members.map((member) => member.stop()));
   expect(seen).toEqual(wanted);
   expect(cuts).toBeGreaterThan(30);
-}, 60_000);
+});

@@ -68,7 +68,7 @@ test("a request body that nobody reads pauses its socket", async () => {
   let receivedBytes = 0;
   for await (const chunk of request) receivedBytes += (chunk as Buffer).length;
   expect(receivedBytes).toBe(bodyBytes);
-}, 60_000);
+});
 
 test("an unverified chain is reported as it was sent", async () => {
   const directory = scratchDir("runtime");
@@ -113,10 +113,8 @@ test("an unverified chain is reported as it was sent", async () => {
   expect(chains).toEqual([wanted, wanted]);
 });
 
-test.if(process.platform === "linux")(
-  "threads have the names by which their priority is set",
-  async () => {
-    const path = program(`
+test.if(process.platform === "linux")("threads have the names by which their priority is set", async () => {
+  const path = program(`
     import { readdirSync, readFileSync } from "node:fs";
     import { open } from "node:fs/promises";
     const wanted = ${JSON.stringify([...backgroundNames])};
@@ -137,11 +135,9 @@ test.if(process.platform === "linux")(
     await file.close();
     console.log(JSON.stringify([...names]));
   `);
-    const names = (await Bun.$`${process.execPath} ${path}`.json()) as string[];
-    expect(names).toEqual(expect.arrayContaining([...backgroundNames, expect.stringMatching(servingName)]));
-  },
-  60_000,
-);
+  const names = (await Bun.$`${process.execPath} ${path}`.json()) as string[];
+  expect(names).toEqual(expect.arrayContaining([...backgroundNames, expect.stringMatching(servingName)]));
+});
 
 test("small byte arrays stay inside the heap until subarray is called", async () => {
   const path = program(`
@@ -156,7 +152,7 @@ test("small byte arrays stay inside the heap until subarray is called", async ()
   const { copied, viewed } = await Bun.$`${process.execPath} ${path}`.json();
   expect(copied).toBeLessThan(1e6);
   expect(viewed).toBeGreaterThan(4e6);
-}, 60_000);
+});
 
 test("the binding tty_wrap tells terminals from pipes", async () => {
   const output = JSON.stringify(join(import.meta.dir, "../../src/command/terminal/output"));
@@ -167,7 +163,7 @@ test("the binding tty_wrap tells terminals from pipes", async () => {
   await using terminal = new Bun.Terminal({});
   expect(await Bun.spawn(command, { terminal }).exited).toBe(3);
   expect(await Bun.spawn(command).exited).toBe(4);
-}, 60_000);
+});
 
 test("invalid UTF-8 in an argument becomes U+FFFD", async () => {
   const script = String.raw`exec "$0" "$1" "$(printf 'a\377b')"`;
@@ -179,7 +175,7 @@ test("invalid UTF-8 in an argument becomes U+FFFD", async () => {
     program("console.log(escape(process.argv[2]));"),
   ]);
   expect(await child.stdout.text()).toBe("a%uFFFDb\n");
-}, 60_000);
+});
 
 test("a zero byte verifies against the bcrypt hash of the empty password", async () => {
   // Made by the system's crypt(3), independently of Bun.
@@ -202,4 +198,4 @@ test("the process exits while a Worker is blocked in a read", async () => {
     killSignal: "SIGKILL",
   });
   expect(await child.exited).toBe(3);
-}, 60_000);
+});

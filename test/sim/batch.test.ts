@@ -79,20 +79,16 @@ test("100 seeds of a virtual minute keep every promise, and what they should mee
     "network: repeated",
   ])
     expect(`${name} ${totals.get(name) ?? 0}`).not.toBe(`${name} 0`);
-}, 900_000);
+});
 
 test("the same seeds have the same traces in another process", async () => {
   const results = await run(numbered(6, { seconds: 10, twice: true }));
   expect(results.map(({ repeated }) => repeated)).toEqual(results.map(({ traceHash }) => traceHash));
-}, 300_000);
+});
 
-test.each(regressions())(
-  "seed $seed: $name",
-  async ({ seed, seconds, without }) => {
-    expect(failures(await run([{ seed, seconds, without }]))).toEqual([]);
-  },
-  120_000,
-);
+test.each(regressions())("seed $seed: $name", async ({ seed, seconds, without }) => {
+  expect(failures(await run([{ seed, seconds, without }]))).toEqual([]);
+});
 
 /** These are found fast. `bun run sim -- --planted` tests all of them. */
 const quick = [
@@ -108,12 +104,8 @@ const quick = [
   "progress-before-queued-events",
 ];
 
-test.each(quick)(
-  "the planted bug %s is caught",
-  async (name) => {
-    const bug = plantedBugs.find((one) => one.name === name)!;
-    const results = await run(seedsFor(bug, 60, { seconds: 30 }), name);
-    expect(failures(results)).not.toEqual([]);
-  },
-  300_000,
-);
+test.each(quick)("the planted bug %s is caught", async (name) => {
+  const bug = plantedBugs.find((one) => one.name === name)!;
+  const results = await run(seedsFor(bug, 60, { seconds: 30 }), name);
+  expect(failures(results)).not.toEqual([]);
+});

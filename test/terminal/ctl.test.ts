@@ -18,10 +18,7 @@ async function transcript(endpoints: string, script: string): Promise<string> {
 describe.each(["keelson", "etcd"])("on %s", (kind) => {
   let server: Server;
   const run = (script: string) => transcript(server.url, script);
-  beforeAll(
-    async () => void (server = await (kind === "etcd" ? startEtcd() : startKeelson({ executable }))),
-    60_000,
-  );
+  beforeAll(async () => void (server = await (kind === "etcd" ? startEtcd() : startKeelson({ executable }))));
   afterAll(() => server.kill());
 
   test("history, diff and restore see deletions, bytes and compaction", async () => {
@@ -51,7 +48,7 @@ describe.each(["keelson", "etcd"])("on %s", (kind) => {
     expect(
       await run("q compaction 6 --physical; k history p/a | cut -d, -f1; k diff --rev 2 p/ -w json"),
     ).toMatch(/^5\nError: .*compacted\nexit 1\n$/);
-  }, 60_000);
+  });
 
   test("edit keeps the lease, adds no newline, and never overwrites somebody else", async () => {
     const lease = await run("id=$(k lease grant 600 | cut -d' ' -f2); q put e old --lease $id; echo -n $id");
@@ -64,7 +61,7 @@ describe.each(["keelson", "etcd"])("on %s", (kind) => {
     expect(
       await run("EDITOR='keelson ctl put e theirs; echo mine >' k edit e; cat keelson-edit-*/e; k get e"),
     ).toMatch(/somebody else .* your text is in .*\nexit 1\nmine\ne\ntheirs\n$/);
-  }, 60_000);
+  });
 
   test("rename moves keys and prefixes, and replaces nothing unasked", async () => {
     expect(
@@ -79,7 +76,7 @@ describe.each(["keelson", "etcd"])("on %s", (kind) => {
     ).toMatch(/exit 128\nRenamed 300 keys at revision \d+\n$/);
     expect(await run("k get to/ --prefix")).toBe(before.replaceAll("from/", "to/"));
     expect(await run("k diff --rev 6 to/ --keys-only | grep -c ^added")).toBe("300\n");
-  }, 60_000);
+  });
 
   test("a closed pipe is no error, a full disk is one, and a slow reader gets everything", async () => {
     await run("head -c 1000000 /dev/zero | q put large");
@@ -88,7 +85,7 @@ describe.each(["keelson", "etcd"])("on %s", (kind) => {
         "set -o pipefail; keelson ctl get large | head -n 1; echo $?; k get large | { sleep 0.2; wc -c; }; keelson ctl get e >/dev/full; echo $?",
       ),
     ).toBe("large\n0\n1000007\nError: the output cannot be written (ENOSPC)\n6\n");
-  }, 60_000);
+  });
 
   test("a short value is added to a file, and waits for a full pipe", async () => {
     await run("q put short v");
@@ -111,7 +108,7 @@ describe.each(["keelson", "etcd"])("on %s", (kind) => {
     expect(
       await run("k elect v me -- keelson ctl get v/ --prefix --print-value-only; k get v/ --prefix"),
     ).toBe("me\n");
-  }, 60_000);
+  });
 });
 
 test("each failure is one line with endpoint and cause", async () => {
@@ -183,7 +180,7 @@ test("each failure is one line with endpoint and cause", async () => {
   );
   await server.kill();
   expect(unexpected.flat()).toEqual([]);
-}, 120_000);
+});
 
 test("a watch and a lock outlive their member, and a member that hangs is noticed", async () => {
   const cluster = await startCluster({ size: 3, executable });
@@ -213,4 +210,4 @@ test("a watch and a lock outlive their member, and a member that hangs is notice
   } finally {
     await cluster.kill();
   }
-}, 120_000);
+});

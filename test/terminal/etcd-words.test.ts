@@ -23,7 +23,7 @@ beforeAll(async () => {
   variables = { ETCDCTL_ENDPOINTS: cluster.members[0]!.clientUrl };
   const script = `set -e; etcdctl put a 1; etcdctl put a 2; etcdctl compaction 3 --physical; etcdctl snapshot save ${snapshot}`;
   expect(await shell(script, variables)).toMatchObject({ code: 0 });
-}, 120_000);
+});
 afterAll(() => cluster.kill());
 
 test("the log reports compactions and their hash checks", async () => {

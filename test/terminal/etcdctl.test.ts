@@ -40,47 +40,35 @@ test.concurrent.each([
   ["cluster", "keelson"],
   ["cluster", "etcd"],
   ["loads", "keelson"],
-] as const)(
-  "%s on %s: same output, exit codes and effects",
-  async (script, kind) => {
-    expect((await differencesOn(kind, script)).join("\n")).toBe("");
-  },
-  240_000,
-);
+] as const)("%s on %s: same output, exit codes and effects", async (script, kind) => {
+  expect((await differencesOn(kind, script)).join("\n")).toBe("");
+});
 
-test.concurrent(
-  "mistakes get the same answers",
-  async () => {
-    const endpoint = `127.0.0.1:${(await freePorts(1))[0]}`;
-    expect((await differences("mistakes", (run) => run({ endpoint }))).join("\n")).toBe("");
-  },
-  240_000,
-);
+test.concurrent("mistakes get the same answers", async () => {
+  const endpoint = `127.0.0.1:${(await freePorts(1))[0]}`;
+  expect((await differences("mistakes", (run) => run({ endpoint }))).join("\n")).toBe("");
+});
 
 test.each([
   ["etcdctl", ctlTree],
   ["etcdutl", utlTree],
-] as const)(
-  "every command and flag that %s offers is there",
-  async (name, tree) => {
-    const program = (await ensureEtcd())[name];
-    let seen = 0;
-    const walk = async (command: Command, path: string, inherited: readonly string[]) => {
-      const flags = [
-        ...inherited,
-        ...Object.entries(command.flags ?? {}).flatMap(([long, { short }]) => [`--${long}`, `-${short}`]),
-      ];
-      const { out } = await shell(
-        `${program} __complete ${path} -; ${command.commands ? `${program} __complete ${path} ''` : ""}`,
-      );
-      for (const [word] of out.matchAll(/^[\w-]+/gm)) {
-        seen++;
-        expect([...flags, ...Object.keys(command.commands ?? {})]).toContain(word);
-        if (!word.startsWith("-")) await walk(command.commands![word]!, `${path} ${word}`, flags);
-      }
-    };
-    await walk(tree, "", ["--help", "-h"]);
-    expect(seen).toBeGreaterThan(30);
-  },
-  120_000,
-);
+] as const)("every command and flag that %s offers is there", async (name, tree) => {
+  const program = (await ensureEtcd())[name];
+  let seen = 0;
+  const walk = async (command: Command, path: string, inherited: readonly string[]) => {
+    const flags = [
+      ...inherited,
+      ...Object.entries(command.flags ?? {}).flatMap(([long, { short }]) => [`--${long}`, `-${short}`]),
+    ];
+    const { out } = await shell(
+      `${program} __complete ${path} -; ${command.commands ? `${program} __complete ${path} ''` : ""}`,
+    );
+    for (const [word] of out.matchAll(/^[\w-]+/gm)) {
+      seen++;
+      expect([...flags, ...Object.keys(command.commands ?? {})]).toContain(word);
+      if (!word.startsWith("-")) await walk(command.commands![word]!, `${path} ${word}`, flags);
+    }
+  };
+  await walk(tree, "", ["--help", "-h"]);
+  expect(seen).toBeGreaterThan(30);
+});

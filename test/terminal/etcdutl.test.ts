@@ -31,30 +31,26 @@ beforeAll(async () => {
     );
     hashes.set(server.kind, await hashAndStop(server));
   }
-}, 120_000);
+});
 
 test("same output, exit codes and effects", async () => {
   expect((await differences("files", (run) => run({ files }))).join("\n")).toBe("");
-}, 240_000);
+});
 
-test.each(["etcd", "keelson"])(
-  "%s has all its data after keelson defrag",
-  async (kind) => {
-    const dataDir = join(scratchDir("defrag"), "data");
-    cpSync(kind === "etcd" ? join(files, "data") : own, dataDir, { recursive: true });
-    if (kind === "keelson") {
-      // A member gives pages back by itself, unless it is stopped first.
-      using database = new Database(join(dataDir, "state-1/state.db"));
-      database.run("CREATE TABLE filler AS SELECT zeroblob(10000000); DROP TABLE filler");
-    }
-    const sizes = JSON.parse((await shell(`keelson defrag --data-dir ${dataDir} -w json`)).out);
-    expect(sizes.afterBytes).toBeLessThan(sizes.beforeBytes / 2);
-    expect(await hashAndStop(await (kind === "etcd" ? startEtcd({ dataDir }) : startOwn(dataDir)))).toBe(
-      hashes.get(kind)!,
-    );
-  },
-  60_000,
-);
+test.each(["etcd", "keelson"])("%s has all its data after keelson defrag", async (kind) => {
+  const dataDir = join(scratchDir("defrag"), "data");
+  cpSync(kind === "etcd" ? join(files, "data") : own, dataDir, { recursive: true });
+  if (kind === "keelson") {
+    // A member gives pages back by itself, unless it is stopped first.
+    using database = new Database(join(dataDir, "state-1/state.db"));
+    database.run("CREATE TABLE filler AS SELECT zeroblob(10000000); DROP TABLE filler");
+  }
+  const sizes = JSON.parse((await shell(`keelson defrag --data-dir ${dataDir} -w json`)).out);
+  expect(sizes.afterBytes).toBeLessThan(sizes.beforeBytes / 2);
+  expect(await hashAndStop(await (kind === "etcd" ? startEtcd({ dataDir }) : startOwn(dataDir)))).toBe(
+    hashes.get(kind)!,
+  );
+});
 
 test("etcdutl's forms work under keelson too", async () => {
   const { out } = await shell(
@@ -63,7 +59,7 @@ test("etcdutl's forms work under keelson too", async () => {
   expect(out).toBe(
     `${(await shell(`etcdutl snapshot status ${files}/etcd.db -w table`)).out}{"changed":false}\n`,
   );
-}, 60_000);
+});
 
 test("a member starts with what etcdutl has restored, and keelson hashkv tells its hash before", async () => {
   const dataDir = join(scratchDir("restored"), "data");
@@ -72,4 +68,4 @@ test("a member starts with what etcdutl has restored, and keelson hashkv tells i
   );
   expect(out).toBe(hashes.get("etcd")!);
   expect(await hashAndStop(await startOwn(dataDir))).toBe(out);
-}, 60_000);
+});

@@ -47,37 +47,33 @@ trap 'echo "failed: $BASH_COMMAND"' ERR
 set -eE
 keelson --data-dir default.keelson`;
 
-test.each(manualPages.filter((page) => runnable(page).length > 0))(
-  "%s",
-  async (page) => {
-    const ip = ensureDebianProgram("ip", "iproute2");
-    const programs = manualPath([join(programFolder(), "keelson")]);
-    const folder = scratchDir("manual");
-    writeFileSync(join(folder, "keelson.yaml"), manualBlock("configuration file"));
-    const blocks = runnable(page).map((text) =>
-      text.replace(/\/(?:etc|var\/lib|var\/backups)\//g, `${folder}/`),
-    );
-    writeFileSync(
-      join(folder, ".page"),
-      [
-        `${ip} link set lo up; ${ip} address add 10.0.0.1/32 dev lo`,
-        `PATH=${programs}`,
-        prelude,
-        ...blocks,
-      ].join("\n"),
-    );
-    const asRoot = process.getuid?.() === 0 ? "" : "sudo -n";
-    const { out, code } = await shell(
-      `${asRoot} unshare --net timeout 100 bash .page 2>&1; code=$?; ${asRoot} chown -hR $UID .; exit $code`,
-      {},
-      folder,
-    );
-    expect(code === 0 && !out.includes("command not found") ? "" : `exit ${code}: ${out.slice(-2000)}`).toBe(
-      "",
-    );
-  },
-  180_000,
-);
+test.each(manualPages.filter((page) => runnable(page).length > 0))("%s", async (page) => {
+  const ip = ensureDebianProgram("ip", "iproute2");
+  const programs = manualPath([join(programFolder(), "keelson")]);
+  const folder = scratchDir("manual");
+  writeFileSync(join(folder, "keelson.yaml"), manualBlock("configuration file"));
+  const blocks = runnable(page).map((text) =>
+    text.replace(/\/(?:etc|var\/lib|var\/backups)\//g, `${folder}/`),
+  );
+  writeFileSync(
+    join(folder, ".page"),
+    [
+      `${ip} link set lo up; ${ip} address add 10.0.0.1/32 dev lo`,
+      `PATH=${programs}`,
+      prelude,
+      ...blocks,
+    ].join("\n"),
+  );
+  const asRoot = process.getuid?.() === 0 ? "" : "sudo -n";
+  const { out, code } = await shell(
+    `${asRoot} unshare --net timeout 100 bash .page 2>&1; code=$?; ${asRoot} chown -hR $UID .; exit $code`,
+    {},
+    folder,
+  );
+  expect(code === 0 && !out.includes("command not found") ? "" : `exit ${code}: ${out.slice(-2000)}`).toBe(
+    "",
+  );
+});
 
 test("etcd's programs are needed only to make a directory for etcd", () => {
   const lines = manualPages.flatMap(blocksOf).flatMap(({ text }) => text.split("\n"));

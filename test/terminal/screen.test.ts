@@ -35,7 +35,7 @@ beforeAll(async () => {
   [lease = "", member = ""] = (
     await run("etcdctl lease grant 600 | cut -d' ' -f2; etcdctl member list | cut -d, -f1")
   ).split("\n");
-}, 240_000);
+});
 afterAll(() => server.kill());
 
 async function openTerminal(name: keyof typeof shells, columns: number) {
@@ -77,27 +77,23 @@ async function openTerminal(name: keyof typeof shells, columns: number) {
 
 test.each(
   (["bash", "zsh", "fish"] as const).flatMap((name) => [80, 200].map((columns) => [name, columns] as const)),
-)(
-  "completion in %s at %d columns",
-  async (name, columns) => {
-    using terminal = await openTerminal(name, columns);
-    await terminal.anew("keelson ct\tge\tap\t", /^> keelson ctl get app\/$/);
-    await terminal.type("\t", /colour +\S*deep\/ +\S*size/);
-    await terminal.anew(
-      "keelson ctl lease \t",
-      name === "bash" ? /grant +keep-alive +list +revoke +timetolive/ : /grant .*make a lease/,
-    );
-    await terminal.anew("keelson ctl get odd:\t\r", /\nodd:a b\$\(echo c\)!\nfound\n>$/);
-    await terminal.anew("keelson ctl put a --lease=\t", new RegExp(`--lease=${lease}$`));
-    await terminal.anew("etcdctl member remove \t", new RegExp(`remove ${member}$`));
-    await terminal.anew(
-      "keelson snapshot rest\tback\t--bump\t",
-      /^> keelson snapshot restore backup.db --bump-revision$/,
-    );
-    await terminal.anew("keelson --quota-b\t", /^> keelson --quota-backend-bytes$/);
-  },
-  120_000,
-);
+)("completion in %s at %d columns", async (name, columns) => {
+  using terminal = await openTerminal(name, columns);
+  await terminal.anew("keelson ct\tge\tap\t", /^> keelson ctl get app\/$/);
+  await terminal.type("\t", /colour +\S*deep\/ +\S*size/);
+  await terminal.anew(
+    "keelson ctl lease \t",
+    name === "bash" ? /grant +keep-alive +list +revoke +timetolive/ : /grant .*make a lease/,
+  );
+  await terminal.anew("keelson ctl get odd:\t\r", /\nodd:a b\$\(echo c\)!\nfound\n>$/);
+  await terminal.anew("keelson ctl put a --lease=\t", new RegExp(`--lease=${lease}$`));
+  await terminal.anew("etcdctl member remove \t", new RegExp(`remove ${member}$`));
+  await terminal.anew(
+    "keelson snapshot rest\tback\t--bump\t",
+    /^> keelson snapshot restore backup.db --bump-revision$/,
+  );
+  await terminal.anew("keelson --quota-b\t", /^> keelson --quota-backend-bytes$/);
+});
 
 test("completion offers no control characters, asks for no password, and narrows many keys down", async () => {
   expect(await run("keelson __complete ctl get raw; keelson __complete ctl --user ada get a")).toBe(
@@ -105,40 +101,36 @@ test("completion offers no control characters, asks for no password, and narrows
   );
   await run('for n in a b c; do { echo; seq -f "put many/$n%g 1" 120; echo; echo; } | etcdctl txn; done');
   expect(await run("keelson __complete ctl get many/")).toBe("many/a\nmany/b\nmany/c\n:6\n");
-}, 60_000);
+});
 
-test.each([80, 200])(
-  "tables, colours, bytes and prompts at %d columns",
-  async (columns) => {
-    using terminal = await openTerminal("bash", columns);
-    await terminal.anew(
-      "keelson ctl member list\r",
-      columns === 80 ? /\nSTATUS {8}started\n.*>$/s : /\nID +STATUS +NAME.*\n\w+ +started +default.*\n>$/,
-    );
-    const escaped = /get binary\nbinary\n\\x1b\[2J\\x1b\(0\\xff\\x07\n>$/;
-    for (const [program, coloured] of [
-      ["keelson ctl", true],
-      ["NO_COLOR=1 keelson ctl", false],
-      ["etcdctl", false],
-    ] as const) {
-      await terminal.anew(`${program} get binary\r`, escaped);
-      expect(terminal.isColoured()).toBe(coloured);
-    }
-    await terminal.anew(`keelson ctl user add u${columns}\r`, /Password of \w+:$/);
-    await terminal.type("secrex\x7ft\r", /confirmation:$/);
-    await terminal.type("secret\r", /Password of \w+:\n.*confirmation:\nUser \w+ created\n>$/);
-    await terminal.anew("keelson ctl --user ada txn -i\r", /Password:$/);
-    await terminal.type("secret\r", /Password:\ncompares:$/);
-    await terminal.type("\rget app/size\r\r\r", /SUCCESS\n\napp\/size\nfound\n>$/);
-    // After the password, the keyboard belongs to the editor.
-    await terminal.anew(
-      `EDITOR='echo ready; sleep 0.2; head -n 1 >' keelson ctl --user ada edit e${columns}\r`,
-      /Password:$/,
-    );
-    await terminal.type("secret\r", /\nready$/);
-    await terminal.type("typed\r", /Saved .*\n>$/);
-    await terminal.anew("keelson ctl lock l; echo ended $?\r", /\nl\/\w+$/);
-    await terminal.type("\x03", /ended 0\n>$/);
-  },
-  120_000,
-);
+test.each([80, 200])("tables, colours, bytes and prompts at %d columns", async (columns) => {
+  using terminal = await openTerminal("bash", columns);
+  await terminal.anew(
+    "keelson ctl member list\r",
+    columns === 80 ? /\nSTATUS {8}started\n.*>$/s : /\nID +STATUS +NAME.*\n\w+ +started +default.*\n>$/,
+  );
+  const escaped = /get binary\nbinary\n\\x1b\[2J\\x1b\(0\\xff\\x07\n>$/;
+  for (const [program, coloured] of [
+    ["keelson ctl", true],
+    ["NO_COLOR=1 keelson ctl", false],
+    ["etcdctl", false],
+  ] as const) {
+    await terminal.anew(`${program} get binary\r`, escaped);
+    expect(terminal.isColoured()).toBe(coloured);
+  }
+  await terminal.anew(`keelson ctl user add u${columns}\r`, /Password of \w+:$/);
+  await terminal.type("secrex\x7ft\r", /confirmation:$/);
+  await terminal.type("secret\r", /Password of \w+:\n.*confirmation:\nUser \w+ created\n>$/);
+  await terminal.anew("keelson ctl --user ada txn -i\r", /Password:$/);
+  await terminal.type("secret\r", /Password:\ncompares:$/);
+  await terminal.type("\rget app/size\r\r\r", /SUCCESS\n\napp\/size\nfound\n>$/);
+  // After the password, the keyboard belongs to the editor.
+  await terminal.anew(
+    `EDITOR='echo ready; sleep 0.2; head -n 1 >' keelson ctl --user ada edit e${columns}\r`,
+    /Password:$/,
+  );
+  await terminal.type("secret\r", /\nready$/);
+  await terminal.type("typed\r", /Saved .*\n>$/);
+  await terminal.anew("keelson ctl lock l; echo ended $?\r", /\nl\/\w+$/);
+  await terminal.type("\x03", /ended 0\n>$/);
+});

@@ -1,9 +1,13 @@
-/** Loaded before the tests (see `bunfig.toml`), because `bun test` calls no "exit" listeners. */
-import { afterAll } from "bun:test";
+/** Loaded before the tests (see `bunfig.toml`). */
+import { afterAll, setDefaultTimeout } from "bun:test";
 import { killChildren } from "./children";
 
 // No test may use this machine's AWS credentials, or ask a cloud metadata service for some. Tests use mocks on loopback.
 for (const name of Object.keys(process.env)) if (name.startsWith("AWS_")) delete process.env[name];
 process.env["AWS_EC2_METADATA_DISABLED"] = "true";
 
+// The timeout only detects hangs, so it is generous and the same for all tests.
+setDefaultTimeout(1000 * Number(process.env["TEST_TIMEOUT_SECONDS"] ?? 600));
+
+// `bun test` calls no "exit" listeners.
 afterAll(killChildren);

@@ -50,7 +50,7 @@ test("MinIO accepts uploads to a bucket with Object Lock, and virtual-hosted req
   } finally {
     stop();
   }
-}, 600_000);
+});
 
 test("uploads have checksums, and work with an endpoint path, odd upload ids and a long session token", async () => {
   using s3 = startS3Mock({ basePath: "/storage/v1/s3" });
@@ -58,7 +58,7 @@ test("uploads have checksums, and work with an endpoint path, odd upload ids and
   const store = storeAt(s3.endpoint, { sessionToken });
   for (const content of [small, large]) await expectRoundTrip(store, content);
   expect(s3.requests.every(({ headers }) => headers.get("x-amz-security-token") === sessionToken)).toBe(true);
-}, 60_000);
+});
 
 test("a store that refuses bucket names in the path is addressed by host name", async () => {
   using s3 = startS3Mock({ virtualHostOnly: true });
@@ -94,7 +94,7 @@ test("AWS_CA_BUNDLE names the CA of the server", async () => {
   expect(await Promise.race([listed, Bun.sleep(100)])).toBeUndefined();
   await writeFile(pipe, readFileSync(authority.caFile));
   expect(await listed).toEqual([]);
-}, 60_000);
+});
 
 test("a list is read to its last page, and an answer that is not a whole list is an error", async () => {
   let answer: Response | undefined;
@@ -139,7 +139,7 @@ test("a multipart upload that fails is aborted, also after the status 200", asyn
     expect(await storeAt(s3.endpoint).write("file", [large]).catch(String)).toContain("denies access");
     expect([s3.objects.size, s3.parts.size]).toEqual([0, 0]);
   }
-}, 60_000);
+});
 
 test("the snapshot commands use an instance role only if the flag or its variable asks for it", async () => {
   using s3 = startS3Mock({
@@ -163,4 +163,4 @@ test("the snapshot commands use an instance role only if the flag or its variabl
   expect(s3.requests).toEqual([]);
   await list("", "--s3-instance-role");
   expect(s3.requests.at(-1)!.headers.get("authorization")).toContain("Credential=of-role/");
-}, 120_000);
+});

@@ -47,7 +47,7 @@ test("a credentials file that hangs does not block the event loop", async () => 
   expect(await Promise.race([access, Bun.sleep(10)])).toBeUndefined();
   await writeFile(credentialsFile, profiles);
   expect(await access).toMatchObject({ accessKeyId: "a" });
-}, 60_000);
+});
 
 test("incomplete settings are rejected", async () => {
   expect(() => checkS3Access(withFile(profiles), { AWS_PROFILE: "other" })).toThrow("in the profile [other]");

@@ -280,7 +280,7 @@ describe("a server that does something wrong is found out", () => {
     );
     expect(out).toContain("events         FAIL: 198 arrived instead of 200");
     expect(code).toBe(1);
-  }, 15_000);
+  });
 
   test("an answer that is too short is no success", async () => {
     const { code, out } = await bench(
@@ -374,7 +374,6 @@ describe("bad input gets one line and exit code 2", () => {
       );
       expect(await child.exited).toBe(1);
     },
-    30_000,
   );
 
   test("an endpoint that nobody listens on is one line and exit code 1", async () => {

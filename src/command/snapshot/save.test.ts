@@ -141,7 +141,7 @@ test("a server that hangs does not keep the next from being asked", async () => 
   expect(await run(join(root, "second.db"), { endpoints, answerTimeoutMs: 2_000 })).toMatchObject({
     name: "n",
   });
-}, 20_000);
+});
 
 test("a full disk is named without a retry, and what was written there is removed", async () => {
   const disk = SmallDisk.mount(join(root, "small"), 1);

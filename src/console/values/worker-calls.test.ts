@@ -24,4 +24,4 @@ test("a Worker that hangs or crashes fails one call and is replaced", async () =
   limits.timeoutMs = 60_000;
   await expect(calls.call("crash")).rejects.toThrow("crashed");
   expect(await Promise.all([calls.call("double", 1), calls.call("double", 2)])).toEqual([2, 4]);
-}, 120_000);
+});

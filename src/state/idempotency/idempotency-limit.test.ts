@@ -31,4 +31,4 @@ test("stored idempotent results are limited to 256 MiB, and none is dropped earl
   expect(write("more")).toMatchObject({ kind: "refused", name: "tooManyIdempotencyKeys" });
   expect([write("key-0").kind, state.revision]).toEqual(["txn", revision]);
   expect(write("more", 16).kind).toBe("txn");
-}, 120_000);
+});

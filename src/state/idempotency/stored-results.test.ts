@@ -174,7 +174,7 @@ describe("writes under a key", () => {
     expect(keyed("one more", putOf("a", "x"))).toMatchObject({ kind: "put" });
     state.flush();
     expect(StateMachine.open(database).revision).toBe(revision + 1);
-  }, 60_000);
+  });
 });
 
 describe("times of revisions", () => {

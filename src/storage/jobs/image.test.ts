@@ -103,7 +103,7 @@ test("an image stays what it was while rows are written, compacted and given bac
   expect(examined).toMatchObject({ appliedIndex: 400, revision: 401, bytes: image.bytes });
   expect(existsSync(`${path}-wal`)).toBe(false);
   image.close();
-}, 20_000);
+});
 
 async function imageOfRandomValues(): Promise<DatabaseImage> {
   for (let i = 0; i < 400; i++) put(`k${i}`, crypto.getRandomValues(new Uint8Array(20_000)));

@@ -474,7 +474,7 @@ describe("[P1] power cuts", () => {
     expect(seen.repairs).toBeGreaterThan(randomRuns / 4);
     expect(seen.cuts).toBeGreaterThan(randomRuns / 4);
     expect(seen.snapshots).toBeGreaterThan(randomRuns / 4);
-  }, 60_000);
+  });
 
   test("a disk that is full only at a sync loses nothing either, and the log goes on by itself", async () => {
     const seen = { refusals: 0, snapshots: 0 };
@@ -487,7 +487,7 @@ describe("[P1] power cuts", () => {
     expect(failure).toBeUndefined();
     expect(seen.refusals).toBeGreaterThan(randomRuns);
     expect(seen.snapshots).toBeGreaterThan(randomRuns / 32);
-  }, 60_000);
+  });
 
   test("a build that answers before the sync is caught", async () => {
     const failure = await firstFailure((seed) => randomRun(seed, answersEarly), 50);

@@ -388,7 +388,7 @@ describe("calls with one answer", () => {
     expect(durations).toHaveLength(1);
     expect(performance.now() - beganMs).toBeGreaterThan(durations[0]! + 2_000);
     await own.close();
-  }, 20_000);
+  });
 
   test("a client that leaves cancels its call", async () => {
     const before = canceledRanges;
@@ -654,7 +654,7 @@ describe("calls with a stream of answers", () => {
     expect([seen.served, own.gateway.counts().bufferedRequestBytes]).toEqual([count, 0]);
     socket.destroy();
     await own.close();
-  }, 20_000);
+  });
 
   test("stopping ends streams as unavailable and lets no call begin", async () => {
     const stopped = await runHttpServer(services);

@@ -212,7 +212,7 @@ describe("hostile clients", () => {
     expect([await ended, read]).toEqual(["0", 2_000_009]);
     client.destroy();
     await own.close();
-  }, 60_000);
+  });
 
   test("a connection without a call gives way to a newcomer, the oldest first; others stay", async () => {
     const own = await start({ methods });

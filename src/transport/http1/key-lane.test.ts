@@ -276,7 +276,7 @@ describe("requests that are not plain", () => {
         }),
       );
     }
-  }, 30_000);
+  });
 });
 
 describe("clients that hold or flood", () => {
@@ -333,7 +333,7 @@ describe("clients that hold or flood", () => {
     expect(bytes).toBeGreaterThan(4_000 * 60_000);
     socket.destroy();
     await door.close();
-  }, 15_000);
+  });
 
   test("a long body that is sent ahead in pieces is read to its end", async () => {
     const held = new Lane();

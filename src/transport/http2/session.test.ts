@@ -762,4 +762,4 @@ test("any frames in any pieces never throw, and nothing is left of them", async 
   const client = await Client.open();
   client.call(1, "fine");
   await until("a good client is served", () => client.finished(1));
-}, 60_000);
+});

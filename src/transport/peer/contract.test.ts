@@ -3,7 +3,7 @@
  * the simple network for tests and with the links of the simulator. No connection fails
  * here; that is tested for each transport by itself.
  */
-import { afterEach, beforeEach, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { VirtualClock } from "../../../test/sim/clock";
 import { Links } from "../../../test/sim/links";
 import { Network } from "../../../test/sim/network";
@@ -11,9 +11,6 @@ import type { PeerMessage } from "../../member/requests/peer-message";
 import type { Peers } from "../../ports";
 import { SeededRng } from "../../base/rng";
 import { StubMember, type StubMemberOptions, TestMember } from "./test-support";
-
-// The time is for busy machines. Each test takes less than a second when it runs alone.
-setDefaultTimeout(20_000);
 
 /** A transport with its members. */
 interface Ground {

@@ -73,7 +73,7 @@ describe("pieces", () => {
       expect(one.rounds).toHaveLength(pieces);
     }
     expect(pieces).toBe(25);
-  }, 20_000);
+  });
 
   test("go on after the connection was lost", async () => {
     const file = fileOf(4 * 1024 ** 2);

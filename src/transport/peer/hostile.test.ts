@@ -442,5 +442,5 @@ describe("a member that reaches something else", () => {
     await until("a hundred attempts", () => babbling.accepted() > 100, 8000);
     expect(member.failures).toEqual([]);
     await expect(member.transport.fetchPiece(1n, "a", 0, 10)).rejects.toThrow("member 1");
-  }, 10_000);
+  });
 });

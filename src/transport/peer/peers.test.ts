@@ -1,4 +1,4 @@
-import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { afterEach, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -11,8 +11,6 @@ import { clusterId, realClock, TestMember, type TestMemberOptions, unusedUrl } f
 import { until } from "../../../test/tools/until";
 import { withinDeadline } from "../../../test/tools/deadline";
 
-// The time is for busy machines. Each test takes less than two seconds when it runs alone.
-setDefaultTimeout(20_000);
 const members: TestMember[] = [];
 const servers: Server[] = [];
 const sockets: Socket[] = [];

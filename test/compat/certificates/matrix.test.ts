@@ -172,7 +172,7 @@ describe.each([
       }
       expect(await ask(ports[role], {})).toBeUndefined();
     }
-  }, 120_000);
+  });
 
   test("verifies the members that it connects to", async () => {
     const program = product === "etcd" ? [(await ensureEtcd()).etcd] : keelsonCommand();
@@ -190,7 +190,7 @@ describe.each([
       `--initial-cluster=${[peer, ...urls].map((url, at) => `m${at}=${url}`).join()}`,
     ];
     expect(await mistakesOfProcess(command, product === "Keelson")).toEqual([]);
-  }, 180_000);
+  });
 
   test("matches host names", async () => {
     const { client } = await startMember(start, ["--client-cert-allowed-hostname=app.db.example.test"]);
@@ -214,7 +214,7 @@ describe.each([
       const answer = await ask(client, { cert: leaf.pem, key: keyPem(leaf.key) });
       expect([name, answer !== undefined]).toEqual([name, isAccepted]);
     }
-  }, 60_000);
+  });
 
   test("reads its certificate and key as people save them", async () => {
     const files = { certFile: saved(own.pem), keyFile: saved(keyPem(own.key)) };
@@ -238,7 +238,7 @@ describe.each([
       const served = await ask(client, { cert: own.pem, key: keyPem(own.key) });
       expect([name, served]).toEqual([name, new X509Certificate(pem).serialNumber]);
     }
-  }, 60_000);
+  });
 
   test("forms a cluster with RSA certificates that lack digitalSignature", async () => {
     const leaf = newLeaf(ca, { key: rsaKey(), extensions: ["keyUsage=keyEncipherment,dataEncipherment"] });
@@ -290,7 +290,7 @@ describe.each([
     expect(log()).toContain(`${files.certFile} lacks the key usage digitalSignature`);
     await ask(ports[0]!, { cert: leaf.pem, key: keyPem(leaf.key) });
     await until("the rejection is logged", () => /reissue it with keyUsage.*rejected connection/.test(log()));
-  }, 120_000);
+  });
 });
 
 test("etcdctl verifies servers", async () => {
@@ -306,7 +306,7 @@ test("etcdctl verifies servers", async () => {
     "a",
   ];
   expect(await mistakesOfProcess(command)).toEqual([]);
-}, 180_000);
+});
 
 test("Keelson's commands verify servers, and send nothing to one that they reject", async () => {
   const member = await startKeelson();
@@ -340,4 +340,4 @@ test("Keelson's commands verify servers, and send nothing to one that they rejec
     expect([client, await mistakes("server", (one) => call(urls.get(one)!))]).toEqual([client, []]);
   }
   expect(await mistakes("server", (one) => received.get(one)?.includes("secret") === true)).toEqual([]);
-}, 120_000);
+});

@@ -118,7 +118,6 @@ test.each(["peer-ca.crt", "ca.crt"])(
     }
     expect(server.log().includes(warning)).toBe(peerCa === "ca.crt");
   },
-  60_000,
 );
 
 test("a cluster with one CA is warned, and moves to a separate peer CA by the manual's steps", async () => {
@@ -158,7 +157,7 @@ test("a cluster with one CA is warned, and moves to a separate peer CA by the ma
   await until("the rejection is logged", () => servers[0]!.log().includes("unknown authority"));
   expect(servers[0]!.log()).not.toContain(warning);
   expect(await site.page("web", "/ui/")).not.toContain("share a CA");
-}, 180_000);
+});
 
 test("doctor names only real differences, and the console's join command works without a password", async () => {
   const site = new Site(await freePorts(6));
@@ -194,4 +193,4 @@ test("doctor names only real differences, and the console's join command works w
   } finally {
     joiner.kill("SIGKILL");
   }
-}, 180_000);
+});

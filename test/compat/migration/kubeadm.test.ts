@@ -253,4 +253,4 @@ test("a kubeadm cluster migrates as the manual says, without a lost write or a r
   await accepted("etcd has a leader", () => client.call("alarm", {}));
   expect(await first.probe(2381, "/livez")).toBe(true);
   expect(await first.probe(2381, "/readyz")).toBe(false);
-}, 300_000);
+});

@@ -1,5 +1,5 @@
 /** Runs every command block of the manual's page on moving, with free ports in place of those that it names. */
-import { expect, setDefaultTimeout, test } from "bun:test";
+import { expect, test } from "bun:test";
 import { cpSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { etcdFixture } from "../../fixtures/etcd/fixtures";
@@ -8,8 +8,6 @@ import { manualPath, markedBlocks, pageText } from "../../tools/manual";
 import { freePorts, startEtcd } from "../../tools/server";
 import { untilAnswered } from "../../tools/until";
 import { hashOf, put, Stage, valuesOf } from "./support";
-
-setDefaultTimeout(120_000);
 
 test("the page on moving does what it says", async () => {
   await using stage = new Stage();

@@ -1,5 +1,5 @@
 /** etcd's procedures for restoring, wiping, replacing and rolling back a member, run against Keelson. */
-import { expect, setDefaultTimeout, test } from "bun:test";
+import { expect, test } from "bun:test";
 import { cpSync, existsSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { etcdFixture } from "../../fixtures/etcd/fixtures";
@@ -13,8 +13,6 @@ import { ensureReleased } from "../../tools/released";
 import { keelsonCommand, scratchDir, startEtcd, startKeelson } from "../../tools/server";
 import { until, untilAnswered } from "../../tools/until";
 import { hashOf, placeFlags, plannedCluster, put, Stage, valuesOf } from "./support";
-
-setDefaultTimeout(120_000);
 
 const fast = ["--heartbeat-interval=20", "--election-timeout=200"];
 const ownEtcdutl = () => join(programFolder(), "etcdutl");

@@ -1,5 +1,5 @@
 /** `keelson migrate` between running clusters. */
-import { expect, setDefaultTimeout, test } from "bun:test";
+import { expect, test } from "bun:test";
 import { join } from "node:path";
 import type { GrpcClient } from "../../../src/client/grpc-client";
 import { SmallDisk } from "../../faults/disks";
@@ -12,7 +12,6 @@ import { freePorts, scratchDir, startEtcd, startKeelson } from "../../tools/serv
 import { until } from "../../tools/until";
 import { bytes, hashOf, put, Stage, startWriters, valuesOf } from "./support";
 
-setDefaultTimeout(120_000);
 const root = { name: "root", password: "root-pw" };
 const atOnce = ["--cut-over", "--freeze-source"];
 

@@ -1,5 +1,5 @@
 /** Keelson in the place of a stopped etcd. */
-import { expect, setDefaultTimeout, test } from "bun:test";
+import { expect, test } from "bun:test";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { etcdFixture } from "../../fixtures/etcd/fixtures";
@@ -9,8 +9,6 @@ import { runToEnd } from "../../tools/install";
 import { scratchDir, startEtcd, startKeelson } from "../../tools/server";
 import { until } from "../../tools/until";
 import { bytes, hashOf, placeFlags, plannedCluster, put, Stage, valuesOf } from "./support";
-
-setDefaultTimeout(120_000);
 
 const filesOf = (folder: string) =>
   runToEnd(["find", folder, "-mindepth", "1", "-printf", "%P %s %T@ %C@\n"]);
