@@ -11,7 +11,7 @@ import {
   hasOwnData,
   moveDataAside,
   unfinishedReplacement,
-} from "../member/previous-data";
+} from "./previous-data";
 import type { Disk } from "../ports";
 import { EtcdDirectory } from "../storage/etcd-files/directory";
 import { createMarker, fence, isFenced } from "../storage/etcd-files/fence";

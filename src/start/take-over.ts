@@ -4,7 +4,7 @@
  */
 import { messageOf } from "../base/errors";
 import { hexId } from "../base/ids";
-import { createMember, type MemberPlaces } from "../member/first-state";
+import { createMember, type MemberPlaces } from "./first-state";
 import { foundingOf } from "../member/membership/bootstrap";
 import { EtcdDirectory } from "../storage/etcd-files/directory";
 import { directoryToDatabase } from "../storage/etcd-files/replay";

@@ -2,7 +2,7 @@
 import { existsSync, rmSync } from "node:fs";
 import { basename, join, resolve } from "node:path";
 import { hex16, hexId } from "../../base/ids";
-import { handOver, type MemberPlaces } from "../../member/first-state";
+import { handOver, type MemberPlaces } from "../../start/first-state";
 import {
   datedName,
   finishReplacement,
@@ -10,7 +10,7 @@ import {
   moveDataAside,
   moveInto,
   unfinishedReplacement,
-} from "../../member/previous-data";
+} from "../../start/previous-data";
 import { databaseName } from "../../member/snapshots/generations";
 import type { Disk } from "../../ports";
 import { EtcdDatabase } from "../../storage/etcd-files/database";

@@ -2,7 +2,7 @@
 import { existsSync, lstatSync, readdirSync, rmSync, statSync } from "node:fs";
 import { join, relative } from "node:path";
 import { hex16 } from "../../base/ids";
-import { createMember, type FirstState, hasUnfinishedLog, type MemberPlaces } from "../../member/first-state";
+import { createMember, type FirstState, hasUnfinishedLog, type MemberPlaces } from "../../start/first-state";
 import { foundCluster, type InitialMember } from "../../member/membership/bootstrap";
 import { unfinishedName } from "../../member/snapshots/generations";
 import { systemDisk } from "../../storage/disk";

@@ -26,8 +26,8 @@ import { BadSnapshot, contentsOf } from "../storage/snapshot-file";
 import { openStateDatabase } from "../storage/sqlite";
 import { LogFullError } from "../storage/wal/errors";
 import { createLog } from "../storage/wal/open-log";
-import type { Founding } from "./membership/bootstrap";
-import { databasePathOf, unfinishedName } from "./snapshots/generations";
+import type { Founding } from "../member/membership/bootstrap";
+import { databasePathOf, unfinishedName } from "../member/snapshots/generations";
 
 /**
  * The highest revision that a restored cluster may start at. JavaScript integers are exact only up to 2^53, so this

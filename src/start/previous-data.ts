@@ -6,9 +6,9 @@ import { join, resolve } from "node:path";
 import type { Disk } from "../ports";
 import { retiredNoteName, takenNoteName } from "../storage/etcd-files/taken-note";
 import { logExists } from "../storage/wal/open-log";
-import { forcedFileName } from "./data-directory";
+import { forcedFileName } from "../member/data-directory";
 import { hasUnfinishedLog, type MemberPlaces, segmentPattern } from "./first-state";
-import { databaseName } from "./snapshots/generations";
+import { databaseName } from "../member/snapshots/generations";
 
 /** Some of the data is in this folder, and the rest is still in place. */
 const movingName = "previous.moving";
