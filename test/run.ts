@@ -90,7 +90,7 @@ async function main(): Promise<void> {
   const below = (dirs: readonly string[]) =>
     dirs.flatMap((dir) => files.filter((file) => file.startsWith(`${dir}/`)));
   const [sharing, exclusive] = [below(sharingDirs), below(exclusiveDirs)];
-  const simulation = files.filter((file) => file === "test/sim/batch.test.ts");
+  const simulation = files.filter((file) => file === "test/sim/batch.system.test.ts");
   const others = new Set([...sharing, ...exclusive, ...simulation]);
 
   const total = emptyTally();
