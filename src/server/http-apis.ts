@@ -22,7 +22,7 @@ import { SpaceService } from "../service/browse/space";
 import { WatcherService } from "../service/watch/watchers";
 import { Previews } from "../service/restore/previews";
 import { Restores } from "../service/restore/restores";
-import { Snapshots } from "../service/snapshots/stored-snapshots";
+import { StoredSnapshots } from "../service/snapshots/stored-snapshots";
 import { Console } from "../console/console";
 import { explorerPage } from "../console/explorer/explorer";
 import { createClientHttpServer } from "../transport/http/client-server";
@@ -81,7 +81,7 @@ export function httpApiBasics({ options, log, member, metrics }: HttpApiBasics) 
 export function createHttpApis(parts: HttpApiParts) {
   const { options, log, fatal, member, admission, services, logins, gateway } = parts;
   const { meter, activity, measures, adminToken } = parts;
-  const snapshots = new Snapshots(member, () => systemClock.wallMs());
+  const snapshots = new StoredSnapshots(member, () => systemClock.wallMs());
   const bootId = `${hexId(member.id)}-${Date.now().toString(36)}`;
   const wallMs = () => systemClock.wallMs();
   const status = new ClusterStatus(member, systemClock, measures, activity);

@@ -14,7 +14,7 @@ import type { ClusterStatus } from "./status/cluster-status";
 import type { Overview } from "./status/overview";
 import type { Previews } from "./restore/previews";
 import type { Restores } from "./restore/restores";
-import type { Snapshots } from "./snapshots/stored-snapshots";
+import type { StoredSnapshots } from "./snapshots/stored-snapshots";
 import type { MomentService } from "./safeguards/moments";
 import type { ProtectionService } from "./safeguards/protection";
 import type { RollbackService } from "./safeguards/rollbacks";
@@ -48,7 +48,7 @@ export interface ApiServices {
   readonly status: ClusterStatus;
   readonly activity: Activity;
   readonly overview: Overview;
-  readonly snapshots: Snapshots;
+  readonly snapshots: StoredSnapshots;
   readonly backups: Omit<Backups, "local" | "stop">;
   readonly previews: Previews;
   readonly restores: Restores;

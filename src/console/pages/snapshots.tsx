@@ -1,6 +1,6 @@
 /** @jsxImportSource #console */
 /** Pages to take, download, check and delete snapshots on any member. They also show the restore command. */
-import type { SnapshotInfo } from "../../service/snapshots/stored-snapshots";
+import type { SnapshotInfo } from "../../service/snapshots/snapshot-info";
 import type { Answer } from "../../transport/http/answer";
 import { Problem } from "../../transport/http/problem";
 import { snapshotFile } from "../../transport/http/snapshot-file";

@@ -10,7 +10,7 @@ import {
 } from "../../proto/gen/etcd/rpc_pb";
 import { int64Max } from "../../base/ids";
 import type { JobView } from "../../service/jobs";
-import type { SnapshotInfo } from "../../service/snapshots/stored-snapshots";
+import type { SnapshotInfo } from "../../service/snapshots/snapshot-info";
 import { type Answer, json, jsonBody, jsonHeaders } from "../../transport/http/answer";
 import { operation, type Operation, type RestRequest } from "../operation";
 import { decimal, word } from "../parameters";

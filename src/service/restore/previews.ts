@@ -20,7 +20,8 @@ import { refuseWithoutSpace } from "../../storage/jobs/free-space";
 import type { SnapshotFacts } from "../../storage/snapshot-file";
 import type { JobContext, Jobs, JobView } from "../jobs";
 import type { KvService } from "../kv/kv";
-import type { SnapshotInfo, Snapshots } from "../snapshots/stored-snapshots";
+import type { SnapshotInfo } from "../snapshots/snapshot-info";
+import type { StoredSnapshots } from "../snapshots/stored-snapshots";
 import { boundsOf, copyBack, type CopyOrder } from "./copy-back";
 import type { Restores } from "./restores";
 
@@ -47,7 +48,7 @@ interface PreviewsParts {
   readonly member: Member;
   readonly kv: KvService;
   readonly jobs: Jobs;
-  readonly snapshots: Snapshots;
+  readonly snapshots: StoredSnapshots;
   readonly restores: Restores;
 }
 

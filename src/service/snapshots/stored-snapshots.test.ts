@@ -6,7 +6,7 @@ import { join } from "node:path";
 import type { OnCancel } from "../../ports";
 import type { Member } from "../../member/member";
 import { type JobContext, Jobs } from "../jobs";
-import { Snapshots } from "./stored-snapshots";
+import { StoredSnapshots } from "./stored-snapshots";
 
 /** A job whose progress nobody reads. */
 const work: JobContext = { ...ownCall, progress() {} };
@@ -18,7 +18,7 @@ type TakeSnapshotFile = (path: string, onCancel: OnCancel) => Promise<{ bytes: n
 type Answer = (from: bigint, body: Uint8Array) => Promise<Uint8Array>;
 
 /** Creates members that can call each other. Their snapshots are written by `takeSnapshotFile`. */
-function members(takeSnapshotFile: TakeSnapshotFile, ids: readonly bigint[]): Snapshots[] {
+function members(takeSnapshotFile: TakeSnapshotFile, ids: readonly bigint[]): StoredSnapshots[] {
   const answers = new Map<bigint, Answer>();
   return ids.map((id) => {
     let random = 0n;
@@ -48,7 +48,7 @@ function members(takeSnapshotFile: TakeSnapshotFile, ids: readonly bigint[]): Sn
       yield: () => Bun.sleep(2),
       stopping: false,
     } as unknown as Member;
-    return new Snapshots(member, () => 1_700_000_000_000);
+    return new StoredSnapshots(member, () => 1_700_000_000_000);
   });
 }
 

@@ -6,7 +6,7 @@
 import { GrpcCode, StoreError } from "../../base/errors";
 import type { Member } from "../../member/member";
 import type { JobContext } from "../jobs";
-import type { SnapshotInfo } from "./stored-snapshots";
+import type { SnapshotInfo } from "./snapshot-info";
 import type { PinnedSnapshot } from "../../storage/jobs/pinned-snapshot";
 
 /** The maximum number of temporary snapshots. Physical compaction is paused while any of them exists. */
@@ -16,9 +16,9 @@ const temporaryMax = 4;
  * broke can resume within this time.
  */
 const unreadMsMax = 60_000;
-const lookMs = 5_000;
+const checkIntervalMs = 5_000;
 
-interface Passing {
+interface OpenSnapshot {
   readonly info: SnapshotInfo;
   readonly snapshot: PinnedSnapshot;
   readAtMs: number;
@@ -26,7 +26,7 @@ interface Passing {
 
 export class TemporarySnapshots {
   readonly #member: Member;
-  readonly #passing = new Map<string, Passing>();
+  readonly #open = new Map<string, OpenSnapshot>();
   #taking = 0;
 
   constructor(member: Member) {
@@ -39,7 +39,7 @@ export class TemporarySnapshots {
     describe: (snapshot: PinnedSnapshot, digest: Uint8Array) => SnapshotInfo,
     context: JobContext,
   ): Promise<SnapshotInfo> {
-    if (this.#passing.size + this.#taking >= temporaryMax) {
+    if (this.#open.size + this.#taking >= temporaryMax) {
       throw new StoreError(
         GrpcCode.resourceExhausted,
         `${temporaryMax} snapshots are being downloaded from this member`,
@@ -51,9 +51,9 @@ export class TemporarySnapshots {
       try {
         const digest = await snapshot.digest((done, total) => context.progress(done, total));
         const info = describe(snapshot, digest);
-        const passing = { info, snapshot, readAtMs: this.#member.monotonicMs() };
-        this.#passing.set(info.name, passing);
-        void this.#forgetWhenUnread(passing);
+        const open = { info, snapshot, readAtMs: this.#member.monotonicMs() };
+        this.#open.set(info.name, open);
+        void this.#forgetWhenUnread(open);
         return info;
       } catch (error) {
         snapshot.close();
@@ -64,29 +64,29 @@ export class TemporarySnapshots {
     }
   }
 
-  async #forgetWhenUnread(passing: Passing): Promise<void> {
-    const { name } = passing.info;
-    while (this.#passing.get(name) === passing && !this.#member.stopping) {
-      if (this.#member.monotonicMs() - passing.readAtMs >= unreadMsMax) this.remove(name);
-      await this.#member.pause(lookMs);
+  async #forgetWhenUnread(open: OpenSnapshot): Promise<void> {
+    const { name } = open.info;
+    while (this.#open.get(name) === open && !this.#member.stopping) {
+      if (this.#member.monotonicMs() - open.readAtMs >= unreadMsMax) this.remove(name);
+      await this.#member.pause(checkIntervalMs);
     }
   }
 
   info(name: string): SnapshotInfo | undefined {
-    return this.#passing.get(name)?.info;
+    return this.#open.get(name)?.info;
   }
 
   /** Reads at most `length` bytes. Undefined if there is no snapshot with this name. */
   read(name: string, offset: number, length: number): Promise<Uint8Array> | undefined {
-    const passing = this.#passing.get(name);
-    if (passing === undefined) return undefined;
-    passing.readAtMs = this.#member.monotonicMs();
-    return passing.snapshot.read(offset, length);
+    const open = this.#open.get(name);
+    if (open === undefined) return undefined;
+    open.readAtMs = this.#member.monotonicMs();
+    return open.snapshot.read(offset, length);
   }
 
   /** Removes a snapshot. Returns false if there is none with this name. */
   remove(name: string): boolean {
-    this.#passing.get(name)?.snapshot.close();
-    return this.#passing.delete(name);
+    this.#open.get(name)?.snapshot.close();
+    return this.#open.delete(name);
   }
 }

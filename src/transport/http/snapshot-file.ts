@@ -1,5 +1,5 @@
 /** Serves a snapshot file for REST and the console. Supports range requests, so that a download can be resumed. */
-import type { SnapshotInfo } from "../../service/snapshots/stored-snapshots";
+import type { SnapshotInfo } from "../../service/snapshots/snapshot-info";
 import type { Call } from "../../api/call";
 import type { Answer } from "./answer";
 import { listedTags } from "./etag";

@@ -1,0 +1,196 @@
+/**
+ * The snapshots in a member's data directory. Each is a file in etcd's snapshot format (unless an earlier release wrote
+ * it) and a JSON file with its properties. It is complete only when both exist.
+ */
+import { createHash } from "node:crypto";
+import { existsSync, readdirSync, renameSync } from "node:fs";
+import { mkdir, open, readdir, readFile, rename, rm, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { GrpcCode, messageOf, refuse, StoreError } from "../../base/errors";
+import type { Member } from "../../member/member";
+import { refuseWithoutSpace } from "../../storage/jobs/free-space";
+import { DatabaseFullError } from "../../storage/jobs/job-thread";
+import type { PinnedSnapshot } from "../../storage/jobs/pinned-snapshot";
+import type { JobContext } from "../jobs";
+import { isSnapshotName, type SnapshotInfo, type SnapshotVerdict } from "./snapshot-info";
+
+const digestBytes = 32;
+const hashPieceBytes = 1024 ** 2;
+const noSpaceCodes: ReadonlySet<string> = new Set(["ENOSPC", "EDQUOT"]);
+
+/** Syncs a folder, so that renames and deletions in it survive a power failure. */
+async function syncFolder(path: string): Promise<void> {
+  const folder = await open(path, "r");
+  try {
+    await folder.sync();
+  } finally {
+    await folder.close();
+  }
+}
+
+export class SnapshotFolder {
+  readonly #member: Member;
+  readonly #directory: string;
+  /** The total size of the snapshots being written, for the check of free disk space. */
+  #writingBytes = 0;
+
+  constructor(member: Member) {
+    this.#member = member;
+    this.#directory = join(member.options.dataDirectory, "snapshots");
+    this.#removeUnfinished();
+  }
+
+  /** Removes snapshots that a crash left incomplete. */
+  #removeUnfinished(): void {
+    let files: string[];
+    try {
+      files = readdirSync(this.#directory);
+    } catch {
+      // The folder does not exist yet.
+      return;
+    }
+    const present = new Set(files);
+    for (const file of files) {
+      const unfinished =
+        file.endsWith(".tmp") ||
+        (file.endsWith(".snapshot") && !present.has(`${file.slice(0, -9)}.json`)) ||
+        (file.endsWith(".json") && !present.has(`${file.slice(0, -5)}.snapshot`));
+      if (unfinished) rm(join(this.#directory, file), { force: true }).catch(() => {});
+    }
+  }
+
+  #path(name: string, ending: "snapshot" | "json" | "tmp"): string {
+    if (!isSnapshotName(name))
+      throw new StoreError(GrpcCode.invalidArgument, "this is no name of a snapshot");
+    return join(this.#directory, `${name}.${ending}`);
+  }
+
+  has(name: string): boolean {
+    return existsSync(this.#path(name, "snapshot"));
+  }
+
+  /** Writes a snapshot. `describe` builds its name and properties once its SHA-256 is known. */
+  async take(
+    pin: () => Promise<PinnedSnapshot>,
+    describe: (snapshot: PinnedSnapshot, digest: Uint8Array) => SnapshotInfo,
+    context: JobContext,
+  ): Promise<SnapshotInfo> {
+    await mkdir(this.#directory, { recursive: true, mode: 0o700 });
+    const scratch = join(this.#directory, `taking-${this.#member.randomId()}.tmp`);
+    const written = [scratch];
+    try {
+      const snapshot = await pin();
+      const { digest, fileSha256 } = await this.#write(snapshot, scratch, context);
+      const info = { ...describe(snapshot, digest), fileSha256 };
+      // The rename is synchronous, so that no other snapshot can take the name that `describe` just chose.
+      renameSync(scratch, this.#path(info.name, "snapshot"));
+      for (const ending of ["json", "snapshot", "tmp"] as const) written.push(this.#path(info.name, ending));
+      await writeFile(this.#path(info.name, "tmp"), JSON.stringify(info), { flush: true, mode: 0o600 });
+      await rename(this.#path(info.name, "tmp"), this.#path(info.name, "json"));
+      await syncFolder(this.#directory);
+      return info;
+    } catch (error) {
+      for (const path of written) await rm(path, { force: true });
+      if (this.#member.stopping) throw refuse("stopped");
+      const { code } = error as { code?: unknown };
+      if (!(error instanceof DatabaseFullError) && !noSpaceCodes.has(String(code))) throw error;
+      throw new StoreError(GrpcCode.resourceExhausted, `no room for a snapshot: ${messageOf(error)}`);
+    }
+  }
+
+  async #write(
+    snapshot: PinnedSnapshot,
+    path: string,
+    context: JobContext,
+  ): Promise<{ digest: Uint8Array; fileSha256: string }> {
+    this.#writingBytes += snapshot.bytes;
+    try {
+      // Without space for the next database checkpoint, the member would refuse client writes.
+      refuseWithoutSpace(this.#directory, this.#writingBytes + this.#member.housekeeping.checkpointBytes);
+      const digest = await snapshot.writeFile(path, (done, total) => context.progress(done, total));
+      return { digest, fileSha256: await snapshot.fileSha256() };
+    } finally {
+      this.#writingBytes -= snapshot.bytes;
+      snapshot.close();
+    }
+  }
+
+  async list(): Promise<SnapshotInfo[]> {
+    const files = await readdir(this.#directory).catch(() => [] as string[]);
+    const names = files.filter((file) => file.endsWith(".json")).map((file) => file.slice(0, -5));
+    const infos = await Promise.all(names.map((name) => this.info(name)));
+    return infos.filter((info) => info !== undefined);
+  }
+
+  async info(name: string): Promise<SnapshotInfo | undefined> {
+    try {
+      return JSON.parse(await readFile(this.#path(name, "json"), "utf8")) as SnapshotInfo;
+    } catch {
+      return undefined;
+    }
+  }
+
+  async read(name: string, offset: number, length: number): Promise<Uint8Array> {
+    const file = await open(this.#path(name, "snapshot"), "r");
+    try {
+      const bytes = Buffer.allocUnsafe(length);
+      const { bytesRead } = await file.read(bytes, 0, bytes.length, offset);
+      return bytes.subarray(0, bytesRead);
+    } finally {
+      await file.close();
+    }
+  }
+
+  /** Reads the whole file and checks that it ends with the SHA-256 of everything before. */
+  async verify(
+    info: SnapshotInfo,
+    context: Pick<JobContext, "progress" | "canceled">,
+  ): Promise<SnapshotVerdict> {
+    const { name } = info;
+    const hash = createHash("sha256");
+    const file = await open(this.#path(name, "snapshot"), "r");
+    try {
+      const { size } = await file.stat();
+      const problem = (text: string | undefined): SnapshotVerdict => ({
+        name,
+        sound: text === undefined,
+        problem: text,
+      });
+      if (size !== info.bytes) return problem(`it has ${size} bytes where ${info.bytes} were written`);
+      const piece = Buffer.allocUnsafe(hashPieceBytes);
+      for (let offset = 0; offset < size - digestBytes;) {
+        const { bytesRead } = await file.read(
+          piece,
+          0,
+          Math.min(piece.length, size - digestBytes - offset),
+          offset,
+        );
+        if (bytesRead === 0) return problem("it ended early");
+        hash.update(piece.subarray(0, bytesRead));
+        offset += bytesRead;
+        context.progress(offset, size - digestBytes);
+        if (context.canceled || this.#member.stopping) throw refuse("canceled");
+        await this.#member.yield();
+      }
+      const end = Buffer.alloc(digestBytes);
+      await file.read(end, 0, digestBytes, size - digestBytes);
+      const digest = hash.digest();
+      if (!digest.equals(end) || digest.toString("hex") !== info.sha256) {
+        return problem("its content is not what was written");
+      }
+      return problem(undefined);
+    } finally {
+      await file.close();
+    }
+  }
+
+  async remove(name: string): Promise<boolean> {
+    if ((await this.info(name)) === undefined) return false;
+    // Delete the JSON file first. After a crash here, the next start sees an incomplete snapshot and removes
+    // the rest.
+    await rm(this.#path(name, "json"), { force: true });
+    await rm(this.#path(name, "snapshot"), { force: true });
+    await syncFolder(this.#directory);
+    return true;
+  }
+}
