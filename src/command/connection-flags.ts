@@ -87,7 +87,7 @@ async function readLogin(user: string | undefined, password: string | undefined)
   if (password) return { name: user, password };
   const colon = user.indexOf(":");
   if (colon >= 0) return { name: user.slice(0, colon), password: user.slice(colon + 1) };
-  return { name: user, password: await (await import("./terminal/input")).askPassword("Password: ") };
+  return { name: user, password: await (await import("./framework/input")).askPassword("Password: ") };
 }
 
 /** The header Authorization for the REST API. */

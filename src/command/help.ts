@@ -2,7 +2,7 @@
 import { commands } from "./commands";
 import { flagGroups, flagNames, flagOf, type FlagGroup, type FlagName } from "../config/flags";
 import { goneNames, oldNames } from "../config/old-names";
-import { describedNames, wrap } from "./terminal/wrap";
+import { describedNames, wrap } from "./framework/wrap";
 
 const lineWidth = 100;
 const indent = "      ";

@@ -155,7 +155,7 @@ test("small byte arrays stay inside the heap until subarray is called", async ()
 });
 
 test("the binding tty_wrap tells terminals from pipes", async () => {
-  const output = JSON.stringify(join(import.meta.dir, "../../src/command/terminal/output"));
+  const output = JSON.stringify(join(import.meta.dir, "../../src/command/framework/output"));
   const command = [
     process.execPath,
     program(`process.exit((await import(${output})).isTerminal(1) ? 3 : 4);`),

@@ -1,7 +1,7 @@
 /** Keelson under the name etcdctl, beside the original. */
 import { expect, test } from "bun:test";
 import { rmSync } from "node:fs";
-import type { Command } from "../../src/command/ctl/grammar";
+import type { Command } from "../../src/command/framework/command-line";
 import { ctlTree } from "../../src/command/ctl/tree";
 import { utlTree } from "../../src/command/utl/etcdutl";
 import { startCluster } from "../tools/cluster";

@@ -7,7 +7,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { treeOf } from "../../src/command/completion/complete";
 import { splitLine } from "../../src/command/completion/shell-words";
-import { CommandLine } from "../../src/command/ctl/grammar";
+import { CommandLine } from "../../src/command/framework/command-line";
 import { ensureDebianProgram } from "../tools/install";
 import { manualBlock, manualPages, manualPath, pageText } from "../tools/manual";
 import { scratchDir } from "../tools/server";

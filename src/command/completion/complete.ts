@@ -1,9 +1,9 @@
 /** Computes shell completions. The output has etcdctl's format, so etcdctl's completion scripts work too. */
 import { commandNamed, commands } from "../commands";
-import { type Command, CommandLine, type Offer } from "../ctl/grammar";
+import { type Command, CommandLine, type Offer } from "../framework/command-line";
 import { ctlTree } from "../ctl/tree";
-import { harmless } from "../terminal/byte-text";
-import { printLines } from "../terminal/output";
+import { harmless } from "../framework/byte-text";
+import { printLines } from "../framework/output";
 import { utlTree } from "../utl/etcdutl";
 import { type Candidate, fromCluster } from "./from-cluster";
 import { commandFromHelp, helpOf } from "./from-help";

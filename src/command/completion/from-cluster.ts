@@ -2,11 +2,11 @@
 import { prefixRangeEnd } from "../../base/bytes";
 import { type CallOptions, GrpcClient } from "../../client/grpc-client";
 import { hexId } from "../../base/ids";
-import { leaseText } from "../ctl/go-text";
-import type { CommandLine } from "../ctl/grammar";
+import { leaseText } from "../framework/go-text";
+import type { CommandLine } from "../framework/command-line";
 import { prefixRange } from "../ctl/keys";
 import { Session } from "../ctl/session";
-import { bytesOf, textOf } from "../terminal/byte-text";
+import { bytesOf, textOf } from "../framework/byte-text";
 
 export interface Candidate {
   readonly word: string;

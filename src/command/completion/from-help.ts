@@ -1,5 +1,5 @@
 /** Parses a command's --help text for its flags and subcommands, so that completion needs no list of its own. */
-import type { Command, Flag, Offer } from "../ctl/grammar";
+import type { Command, Flag, Offer } from "../framework/command-line";
 
 function offerOf(name: string, placeholder: string, description: string): Offer {
   const choices = /choices: ((?:"[^"]*"(?:, )?)+)/.exec(description)?.[1]?.match(/[^", ]+/g);

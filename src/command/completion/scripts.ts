@@ -1,6 +1,6 @@
 /** Shell completion scripts. They ask the executable for all completions, so they stay valid after an upgrade. */
 import { commonCommands, runProgram } from "../ctl/program";
-import { print } from "../terminal/output";
+import { print } from "../framework/output";
 
 /**
  * The script for each shell. The last line that `__complete` prints tells the script what to do: ":0" completes file

@@ -1,12 +1,12 @@
 /** `check perf` and `check datascale`, with the loads and limits of etcdctl. `keelson bench` measures more. */
 import { fetchServer } from "../../client/direct-fetch";
 import { GrpcClient } from "../../client/grpc-client";
-import { bytesOf } from "../terminal/byte-text";
-import { complain, printLines } from "../terminal/output";
-import { withProgress } from "../terminal/progress";
+import { bytesOf } from "../framework/byte-text";
+import { complain, printLines } from "../framework/output";
+import { withProgress } from "../framework/progress";
 import { catchInterrupts } from "./child";
 import { errorText, exit, Failure } from "./failure";
-import { quote } from "./go-text";
+import { quote } from "../framework/go-text";
 import { prefixRange } from "./keys";
 import type { Session } from "./session";
 

@@ -1,6 +1,6 @@
 /** Runs the user's command for `watch`, `lock` and `elect`. */
 import { exit, Failure } from "./failure";
-import { quote } from "./go-text";
+import { quote } from "../framework/go-text";
 
 const signalWords: Readonly<Record<string, string>> = {
   SIGHUP: "hangup",

@@ -3,7 +3,7 @@ import { structuredPatch } from "diff";
 import { utf8Text } from "../../base/bytes";
 import { pagesOf } from "../../client/pages";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
-import { paint, print, printLines } from "../terminal/output";
+import { paint, print, printLines } from "../framework/output";
 import { badArguments } from "./failure";
 import { goJson } from "./go-json";
 import { prefixRange } from "./keys";

@@ -1,7 +1,7 @@
 /** `--discovery-srv`: the endpoints from the SRV records of a domain. */
 import { serviceRecords } from "../../client/names";
-import { complain } from "../terminal/output";
-import type { CommandLine } from "./grammar";
+import { complain } from "../framework/output";
+import type { CommandLine } from "../framework/command-line";
 
 /** Returns the discovered URLs, separated by commas. Throws when there is no usable SRV record. */
 export async function discoverEndpoints(line: CommandLine, lookUp = serviceRecords): Promise<string> {

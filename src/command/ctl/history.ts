@@ -3,8 +3,8 @@ import type { GrpcClient } from "../../client/grpc-client";
 import { RestClient } from "../../client/rest-client";
 import { cancelReasonOf, eventType, Watcher } from "../../client/watcher";
 import { basicAuthorization } from "../connection-flags";
-import { bytesOf } from "../terminal/byte-text";
-import { quote } from "./go-text";
+import { bytesOf } from "../framework/byte-text";
+import { quote } from "../framework/go-text";
 import type { Session } from "./session";
 
 const pageVersions = 1000;

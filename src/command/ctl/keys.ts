@@ -2,12 +2,12 @@
 import { prefixRangeEnd } from "../../base/bytes";
 import type { CallOptions, RequestOf } from "../../client/grpc-client";
 import type { DeleteRangeResponse, PutResponse, RangeResponse } from "../../proto/gen/etcd/rpc_pb";
-import { bytesOf } from "../terminal/byte-text";
-import { complain, isTerminal, print, printBytesAsync, printLines } from "../terminal/output";
+import { bytesOf } from "../framework/byte-text";
+import { complain, isTerminal, print, printBytesAsync, printLines } from "../framework/output";
 import { badArguments, exit, Failure } from "./failure";
 import { goJson } from "./go-json";
-import { parseInteger, quote } from "./go-text";
-import type { CommandLine } from "./grammar";
+import { parseInteger, quote } from "../framework/go-text";
+import type { CommandLine } from "../framework/command-line";
 import { fieldLines, type Printer } from "./printer";
 import type { Session } from "./session";
 
@@ -217,7 +217,7 @@ async function printFields(printer: Printer, parts: AsyncIterable<RangeResponse>
 export async function put(session: Session): Promise<void> {
   const { line } = session;
   const readsInput = line.arguments.length === 1 && !line.isOn("ignore-value");
-  const input = readsInput ? await (await import("../terminal/input")).readRest(inputBytesMax) : undefined;
+  const input = readsInput ? await (await import("../framework/input")).readRest(inputBytesMax) : undefined;
   session.show(putView(session, await session.call("put", putRequest(line, input))));
 }
 

@@ -2,11 +2,11 @@
 import { keepLease, renewLease } from "../../client/lease-keeper";
 import { refusals, StoreError } from "../../base/errors";
 import type { LeaseGrantResponse, LeaseKeepAliveResponse } from "../../proto/gen/etcd/rpc_pb";
-import { textOf } from "../terminal/byte-text";
-import { printLines } from "../terminal/output";
+import { textOf } from "../framework/byte-text";
+import { printLines } from "../framework/output";
 import { badArguments, exit, failsWith, Failure } from "./failure";
 import { jsonFields, listOrNull } from "./go-json";
-import { leaseText, parseInteger, quote } from "./go-text";
+import { leaseText, parseInteger, quote } from "../framework/go-text";
 import { fieldLines } from "./printer";
 import type { Session } from "./session";
 

@@ -6,7 +6,7 @@ import type { GrpcClient } from "../../client/grpc-client";
 import { keepLease } from "../../client/lease-keeper";
 import { cancelReasonOf, eventType, Watcher, type WatchWish } from "../../client/watcher";
 import type { RangeResponse } from "../../proto/gen/etcd/rpc_pb";
-import { bytesOf } from "../terminal/byte-text";
+import { bytesOf } from "../framework/byte-text";
 import { catchInterrupts, runChild } from "./child";
 import { badArguments, errorText } from "./failure";
 import { prefixRange, rangeView } from "./keys";

@@ -1,8 +1,8 @@
 /** `compaction`, and the commands under `alarm` and `downgrade`. */
 import type { AlarmMember, AlarmResponse } from "../../proto/gen/etcd/rpc_pb";
-import { whileWaiting } from "../terminal/progress";
+import { whileWaiting } from "../framework/progress";
 import { badArguments } from "./failure";
-import { parseInteger } from "./go-text";
+import { parseInteger } from "../framework/go-text";
 import { fieldLines } from "./printer";
 import type { Session } from "./session";
 

@@ -4,7 +4,7 @@ import { hexId } from "../../base/ids";
 import type { Member, MemberListResponse, ResponseHeader } from "../../proto/gen/etcd/rpc_pb";
 import { badArguments } from "./failure";
 import { listOrNull } from "./go-json";
-import { parseInteger, quote } from "./go-text";
+import { parseInteger, quote } from "../framework/go-text";
 import { isSerializable } from "./keys";
 import { fieldLines } from "./printer";
 import type { Session } from "./session";

@@ -3,12 +3,12 @@ import type { Message } from "@bufbuild/protobuf";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
 import type { ResponseHeader } from "../../proto/gen/etcd/rpc_pb";
 import { encodeMessage } from "../../proto/layout-codec";
-import { hexEscaped, textOf } from "../terminal/byte-text";
-import { isTerminal, paint, printBytes, printLines } from "../terminal/output";
+import { hexEscaped, textOf } from "../framework/byte-text";
+import { isTerminal, paint, printBytes, printLines } from "../framework/output";
 import { badArguments, exit, Failure } from "./failure";
 import { goJson } from "./go-json";
-import { leaseText, quote } from "./go-text";
-import type { CommandLine } from "./grammar";
+import { leaseText, quote } from "../framework/go-text";
+import type { CommandLine } from "../framework/command-line";
 import { borderedTable, type Table, terminalTable } from "./table";
 
 export const formats = ["simple", "table", "json", "fields", "protobuf"] as const;

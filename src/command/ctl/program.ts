@@ -1,10 +1,10 @@
 /** Code shared by etcdctl and etcdutl: selects the command, prints help, and maps errors to exit codes. */
 import { etcdLevel } from "../../base/version";
 import { withoutPasswords } from "../../config/passwords";
-import { textOf } from "../terminal/byte-text";
-import { allowColours, complain, OutputFailed, printLines } from "../terminal/output";
+import { textOf } from "../framework/byte-text";
+import { allowColours, complain, OutputFailed, printLines } from "../framework/output";
 import { errorText, exit, Failure } from "./failure";
-import { type Command, CommandLine, flag } from "./grammar";
+import { type Command, CommandLine, flag } from "../framework/command-line";
 import { formats, type Printer } from "./printer";
 
 export const writeOutFlag = flag("text", "output format", { short: "w", fallback: "simple", offer: formats });
@@ -72,7 +72,7 @@ async function answerWithHelp(
   line: CommandLine,
   isLink: boolean,
 ): Promise<void> {
-  const { helpOf, unknownCommand } = await import("./help");
+  const { helpOf, unknownCommand } = await import("../framework/help");
   // The top-level help lists the flags that `options` is asked for.
   const isTopic = ["help", "options"].includes(line.path[0] ?? "") && !line.isOn("help");
   const topic = isTopic ? new CommandLine(root, line.arguments) : line;

@@ -1,9 +1,9 @@
 /** The commands under `role`. */
 import { prefixRangeEnd } from "../../base/bytes";
 import type { Permission } from "../../proto/gen/etcd/auth_pb";
-import { bytesOf, textOf } from "../terminal/byte-text";
+import { bytesOf, textOf } from "../framework/byte-text";
 import { badArguments } from "./failure";
-import { quote } from "./go-text";
+import { quote } from "../framework/go-text";
 import { type KeyRange, prefixRange } from "./keys";
 import { fieldLines } from "./printer";
 import type { Session } from "./session";

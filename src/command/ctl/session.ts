@@ -10,7 +10,7 @@ import {
 } from "../../client/grpc-client";
 import { readConnection, variableOf } from "../connection-flags";
 import { withoutPasswords } from "../../config/passwords";
-import { complain } from "../terminal/output";
+import { complain } from "../framework/output";
 import { badArguments, errorText, exit, failsWith, Failure } from "./failure";
 import { Printer } from "./printer";
 

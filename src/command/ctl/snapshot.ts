@@ -3,7 +3,7 @@ import { closeSync, fsyncSync, openSync, renameSync, rmSync, writeFileSync } fro
 import { dirname } from "node:path";
 import type { SnapshotResponse } from "../../proto/gen/etcd/rpc_pb";
 import { systemDisk } from "../../storage/disk";
-import { withProgress } from "../terminal/progress";
+import { withProgress } from "../framework/progress";
 import { catchInterrupts } from "./child";
 import { exit, failsWith, Failure } from "./failure";
 import type { Session } from "./session";

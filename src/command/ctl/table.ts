@@ -1,7 +1,7 @@
 /** Draws tables in two styles: with borders, like etcdctl's `-w table`, or as plain columns for a terminal. */
-import { harmless } from "../terminal/byte-text";
-import { paint } from "../terminal/output";
-import { wrap } from "../terminal/wrap";
+import { harmless } from "../framework/byte-text";
+import { paint } from "../framework/output";
+import { wrap } from "../framework/wrap";
 
 export interface Table {
   readonly titles: readonly string[];

@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
 import { splitLine } from "../completion/shell-words";
 import { discoverEndpoints } from "./discovery";
-import { type Command, CommandLine, namesFor } from "./grammar";
-import { helpOf } from "./help";
+import { type Command, CommandLine, namesFor } from "../framework/command-line";
+import { helpOf } from "../framework/help";
 import { ctlTree } from "./tree";
 
 function pathsOf({ commands = {} }: Command): string[][] {

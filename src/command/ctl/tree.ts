@@ -1,6 +1,6 @@
 /** All commands of `keelson ctl` with their flags and help. Their code is loaded when one runs. */
 import { endpointDefault } from "../connection-flags";
-import { type Command, flag } from "./grammar";
+import { type Command, flag } from "../framework/command-line";
 import { del, get, put } from "./keys";
 import { commonCommands, writeOutFlag } from "./program";
 import type { Session } from "./session";

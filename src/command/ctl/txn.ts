@@ -1,11 +1,11 @@
 /** `txn`: reads comparisons and requests from standard input. */
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import type { CompareSchema, RequestOpSchema, ResponseOp } from "../../proto/gen/etcd/rpc_pb";
-import { bytesOf } from "../terminal/byte-text";
-import { paint, printLines } from "../terminal/output";
+import { bytesOf } from "../framework/byte-text";
+import { paint, printLines } from "../framework/output";
 import { exit, Failure } from "./failure";
-import { parseInteger, unquote } from "./go-text";
-import { CommandLine } from "./grammar";
+import { parseInteger, unquote } from "../framework/go-text";
+import { CommandLine } from "../framework/command-line";
 import {
   confirmation,
   deleteRequest,

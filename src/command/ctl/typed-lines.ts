@@ -1,8 +1,8 @@
 /** The lines that `txn` and `watch -i` read from standard input. */
-import { textOf } from "../terminal/byte-text";
-import { readLine } from "../terminal/input";
+import { textOf } from "../framework/byte-text";
+import { readLine } from "../framework/input";
 import { exit, Failure } from "./failure";
-import { unquote } from "./go-text";
+import { unquote } from "../framework/go-text";
 
 /** Reads the next line of stdin. At EOF, throws a failure with the message `atEnd`. */
 export async function nextLine(atEnd: string): Promise<string> {

@@ -1,7 +1,7 @@
 /** The commands under `user` and `auth`. */
 import { wasRefused } from "../../client/grpc-client";
-import { askPassword, readLine, readRest } from "../terminal/input";
-import { printLines } from "../terminal/output";
+import { askPassword, readLine, readRest } from "../framework/input";
+import { printLines } from "../framework/output";
 import { badArguments, exit, failsWith } from "./failure";
 import { showRole } from "./roles";
 import type { Session } from "./session";

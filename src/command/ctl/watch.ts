@@ -3,12 +3,12 @@ import { cancelReasonOf, eventType, Watcher, type WatchWish } from "../../client
 import { messageOf, StoreError } from "../../base/errors";
 import type { Event } from "../../proto/gen/etcd/kv_pb";
 import type { WatchResponse } from "../../proto/gen/etcd/rpc_pb";
-import { bytesOf } from "../terminal/byte-text";
-import { complain, paint, printLines } from "../terminal/output";
+import { bytesOf } from "../framework/byte-text";
+import { complain, paint, printLines } from "../framework/output";
 import { runChild } from "./child";
 import { badArguments, errorText, exit, Failure } from "./failure";
-import { quote } from "./go-text";
-import { CommandLine } from "./grammar";
+import { quote } from "../framework/go-text";
+import { CommandLine } from "../framework/command-line";
 import { prefixRange } from "./keys";
 import { fieldLines } from "./printer";
 import type { Session } from "./session";

@@ -1,6 +1,6 @@
 /** Text for terminals and pipes: colours, widths, tables and figures. */
 import { bytesOf, millisecondsOf, piecesOf, spanOf, written } from "../../console/text";
-import { OutputFailed } from "../terminal/output";
+import { OutputFailed } from "../framework/output";
 
 const codes = { bold: 1, dim: 2, inverse: 7, bad: 31, ok: 32, warn: 33, accent: 36 } as const;
 export type Style = keyof typeof codes;

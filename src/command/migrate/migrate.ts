@@ -7,7 +7,14 @@ import { systemDisk } from "../../storage/disk";
 import { BadUsage } from "../../config/bad-usage";
 import { type ConnectionFlags, connectionFlags, endpointDefault, readConnection } from "../connection-flags";
 import { addMemberFlags, type MemberFlags, newMemberOf } from "../snapshot/member-flags";
-import { type OutputFlags, print, runProgram, tell, withOutputFlags, withProgress } from "../snapshot/output";
+import {
+  type OutputFlags,
+  print,
+  runProgram,
+  tell,
+  withOutputFlags,
+  withProgress,
+} from "../framework/report";
 import { chooseTarget } from "./choose-target";
 import { migrateDirectory } from "./from-directory";
 import { KeelsonTarget } from "./keelson-target";

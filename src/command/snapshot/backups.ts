@@ -13,7 +13,7 @@ import { buildDatabase } from "../../backup/replay";
 import { failedVerification, verifyPlan } from "../../backup/verify";
 import { BadUsage } from "../../config/bad-usage";
 import { type MemberFlags, newMemberOf } from "./member-flags";
-import { type OutputFlags, print, tell, withOutputFlags, withProgress } from "./output";
+import { type OutputFlags, print, tell, withOutputFlags, withProgress } from "../framework/report";
 import { makeDataDirectory } from "./restore";
 import { addS3Flags, type S3Flags, s3SettingsOf } from "./s3-flags";
 import { workFolderIn } from "./verify";

@@ -10,7 +10,14 @@ import { readTokenFile } from "../token-file";
 import { addBackupCommands, type BackupFlags, isDestination, restoreBackup, verifyBackups } from "./backups";
 import { checkSnapshot, type SnapshotFacts } from "./file";
 import { addMemberFlags, type MemberFlags, newMemberOf } from "./member-flags";
-import { type OutputFlags, print, runProgram, tell, withOutputFlags, withProgress } from "./output";
+import {
+  type OutputFlags,
+  print,
+  runProgram,
+  tell,
+  withOutputFlags,
+  withProgress,
+} from "../framework/report";
 import { restore } from "./restore";
 import { save } from "./save";
 import { verify } from "./verify";

@@ -9,10 +9,10 @@ import { DirectoryLockedError, lockDirectory } from "../../storage/lock";
 import type { Progress } from "../../storage/snapshot-file";
 import { openStateDatabase } from "../../storage/sqlite";
 import { badArguments, exit, failsWith } from "../ctl/failure";
-import { humanBytes, quote } from "../ctl/go-text";
+import { humanBytes, quote } from "../framework/go-text";
 import type { Printer } from "../ctl/printer";
-import { complain } from "../terminal/output";
-import { withProgress } from "../terminal/progress";
+import { complain } from "../framework/output";
+import { withProgress } from "../framework/progress";
 
 /** Pages freed per vacuum step. A checkpoint after each step keeps SQLite's WAL small enough for a nearly full disk. */
 const stepPages = 1024;

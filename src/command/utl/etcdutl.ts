@@ -2,7 +2,7 @@
  * The commands of etcdutl, which work on files and need no server. They run when the executable is invoked as
  * `etcdutl`, and are also subcommands of `keelson`.
  */
-import { type Command, CommandLine, flag } from "../ctl/grammar";
+import { type Command, CommandLine, flag } from "../framework/command-line";
 import { Printer } from "../ctl/printer";
 import { commonCommands, runProgram, writeOutFlag } from "../ctl/program";
 

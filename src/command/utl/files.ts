@@ -16,14 +16,14 @@ import { openStateDatabase } from "../../storage/sqlite";
 import { etcdClusterVersion } from "../../base/version";
 import { inPlace } from "../../config/bad-usage";
 import { badArguments } from "../ctl/failure";
-import { humanBytes } from "../ctl/go-text";
+import { humanBytes } from "../framework/go-text";
 import { fieldLines, type Printer } from "../ctl/printer";
 import { parseEndpoints } from "../../config/endpoint";
 import { initialCluster, memberName } from "../../config/flags";
 import { newMemberOf } from "../snapshot/member-flags";
 import { restoreMemberFolder } from "../snapshot/restore-member-folder";
-import { complain, printLines } from "../terminal/output";
-import { withProgress } from "../terminal/progress";
+import { complain, printLines } from "../framework/output";
+import { withProgress } from "../framework/progress";
 
 const hashSliceRows = 10_000;
 

@@ -7,7 +7,7 @@ import { readSavedText } from "../../../base/saved-text";
 import { half, type Progress, snapshotToDatabase } from "../../../storage/snapshot-file";
 import { BadUsage } from "../../../config/bad-usage";
 import { exitCodes, program, runProgram } from "../program";
-import { withProgress } from "../../terminal/progress";
+import { withProgress } from "../../framework/progress";
 import { print, safe } from "../screen";
 import { copyDatabase, databasesIn, openTemporary, walHeaderOf } from "../stored-state";
 import { resultText, type Value } from "./output";

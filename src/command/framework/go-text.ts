@@ -1,5 +1,5 @@
 /** Reads and writes strings, numbers and sizes as Go does, because scripts around etcdctl expect those forms. */
-import { bytesOf, hexEscaped, strayText, textOf } from "../terminal/byte-text";
+import { bytesOf, hexEscaped, strayText, textOf } from "./byte-text";
 import { parseGoInteger } from "../../base/go-integer";
 
 const escapeLetters = 'abfnrtv"\\';

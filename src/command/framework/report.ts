@@ -4,7 +4,7 @@ import { type Command, CommanderError, Option } from "commander";
 import { messageOf } from "../../base/errors";
 import type { Progress } from "../../storage/snapshot-file";
 import { BadUsage } from "../../config/bad-usage";
-import { humanBytes } from "../ctl/go-text";
+import { humanBytes } from "./go-text";
 import { withoutPasswords } from "../../config/passwords";
 
 export interface OutputFlags {

@@ -4,7 +4,7 @@
  */
 import { parseDurationMs } from "../../base/duration";
 import { nearestName } from "../../config/nearest";
-import { exit, Failure } from "./failure";
+import { exit, Failure } from "../ctl/failure";
 import { parseInteger, quote } from "./go-text";
 
 /** The source of shell completions: names from the cluster, file names, or a fixed list. */

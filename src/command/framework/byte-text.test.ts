@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { quote, unquote } from "../ctl/go-text";
+import { quote, unquote } from "./go-text";
 import { bytesOf, harmless, textOf } from "./byte-text";
 
 const pieces = fc.oneof(

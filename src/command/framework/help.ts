@@ -1,8 +1,8 @@
 /** Help texts and "did you mean", made from a tree of commands. */
 import { nearestName } from "../../config/nearest";
-import { describedNames, wrap } from "../terminal/wrap";
+import { describedNames, wrap } from "./wrap";
 import { quote } from "./go-text";
-import { type Command, type CommandLine, type Flag, namesFor } from "./grammar";
+import { type Command, type CommandLine, type Flag, namesFor } from "./command-line";
 
 function flagRow([name, { type, help, short, fallback, offer }]: [string, Flag]): [string, string] {
   const value = type === "switch" ? "" : ` <${typeof offer === "string" ? offer : type}>`;
