@@ -7,6 +7,7 @@ import type { Database } from "bun:sqlite";
 import type { FeatureLevels } from "./base/feature-level";
 import type { ClusterId, LogIndex, MemberId, Revision, Term } from "./base/ids";
 import type { Rng } from "./base/rng";
+import type { RestoreEntry } from "./state/restore/graft";
 import type { StateMachine } from "./state/state-machine";
 import type { PeerMessage } from "./member/requests/peer-message";
 
@@ -65,10 +66,15 @@ export interface Disk {
   makeDirectory(path: string): void;
   /** Removes an empty directory. */
   removeDirectory(path: string): void;
+  /** Renames a file or a directory. */
   rename(from: string, to: string): void;
+  /** Creates `to` as a hard link to `from`, or as a copy where that is not possible. Syncs nothing. */
+  linkOrCopy(from: string, to: string): Promise<void>;
   remove(path: string): void;
   /** Like `remove`, but in another thread, because deleting a large file can take tens of milliseconds. */
   removeLater(path: string): Promise<void>;
+  /** Removes a file, or a directory with its contents, in another thread. A missing path is no error. */
+  removeTree(path: string): Promise<void>;
   /** Makes file creations, renames and removals in the directory durable. */
   syncDirectory(directory: string): void;
   /**
@@ -210,6 +216,8 @@ export interface DatabaseImage extends DatabaseFacts {
   close(): void;
 }
 
+export type GraftOutcome = "grafted" | "staged file is damaged";
+
 /**
  * Makes checkpoints and copies of a state database, outside the event loop. The member must follow these rules:
  * - Call `checkpoint` every few seconds.
@@ -234,6 +242,11 @@ export interface DatabaseJobs {
   holdImage(behindAllowed?: boolean): Promise<DatabaseImage>;
   /** Verifies the pages, rows and checksums of a received snapshot file, read-only. Rejects if the file is damaged. */
   examineSnapshotFile(path: string): Promise<SnapshotFile>;
+  /**
+   * Builds the state after a restore: copies the file `staged` to the new file `to`, grafts this database's cluster onto
+   * it, and syncs it. All entries before `entry` must be committed to this database.
+   */
+  graft(entry: RestoreEntry, staged: string, to: string): Promise<GraftOutcome>;
   /**
    * Waits for a running checkpoint to finish, and aborts all other work: images, copies and checks. Aborted calls
    * reject with the message `reason`, by default "the member stops".

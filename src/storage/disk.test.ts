@@ -37,6 +37,21 @@ function registerDiskContract(name: string, make: () => Disk): void {
       expect([...disk.open(`${directory}/a`, "read").read(0, 9)]).toEqual([0, 0, 0, 1]);
     });
 
+    test("a linked file outlives its first name, and moves and disappears with its directory", async () => {
+      const file = disk.open(`${directory}/a`, "create");
+      file.write(0, Uint8Array.of(7));
+      file.close();
+      disk.makeDirectory(`${directory}/inner`);
+      await disk.linkOrCopy(`${directory}/a`, `${directory}/inner/b`);
+      await disk.removeTree(`${directory}/a`);
+      disk.rename(`${directory}/inner`, `${directory}/moved`);
+      expect(disk.list(directory)).toEqual(["moved"]);
+      expect([...disk.open(`${directory}/moved/b`, "read").read(0, 9)]).toEqual([7]);
+      await disk.removeTree(`${directory}/moved`);
+      await disk.removeTree(`${directory}/missing`);
+      expect(disk.list(directory)).toEqual([]);
+    });
+
     test("a buffer may be reused as soon as it was written", () => {
       const file = disk.open(`${directory}/a`, "create");
       const buffer = Uint8Array.of(1, 2, 3, 4);

@@ -16,7 +16,7 @@ import {
   unlinkSync,
   writeSync,
 } from "node:fs";
-import { open, unlink } from "node:fs/promises";
+import { copyFile, link, open, rm, unlink } from "node:fs/promises";
 import { constants } from "node:os";
 import { dirname, resolve } from "node:path";
 import type { Disk, DiskFile } from "../ports";
@@ -176,8 +176,10 @@ export function systemDisk(library = libc): Disk {
     },
     removeDirectory: rmdirSync,
     rename: renameSync,
+    linkOrCopy: (from, to) => link(from, to).catch(() => copyFile(from, to)),
     remove: unlinkSync,
     removeLater: (path) => unlink(path),
+    removeTree: (path) => rm(path, { recursive: true, force: true }),
     syncDirectory,
     syncDirectoryLater: async (directory) => {
       const handle = await open(directory, "r");

@@ -8,9 +8,11 @@
  */
 import { Database } from "bun:sqlite";
 import { createHash } from "node:crypto";
-import { basename, dirname } from "node:path";
+import { basename, dirname, join } from "node:path";
+import { databaseName } from "../../src/member/snapshots/generations";
 import type { DatabaseJobs, SnapshotFile } from "../../src/ports";
 import type { Rng } from "../../src/base/rng";
+import { graftState, type RestoreEntry } from "../../src/state/restore/graft";
 import { StateMachine } from "../../src/state/state-machine";
 import { DatabaseFullError, DatabaseJobError } from "../../src/storage/jobs/jobs";
 import { adoptStateDatabase } from "../../src/storage/sqlite";
@@ -191,6 +193,24 @@ export class SimulatedDatabases {
         check();
         return describe(source, disk.content(source));
       },
+      graft: async (entry, staged, to) => {
+        const running = await wholeContent();
+        if (this.full) throw new DatabaseFullError("the simulated disk has no space for a restore");
+        const snapshot = disk.content(staged);
+        if (createHash("sha256").update(snapshot).digest("hex") !== entry.restore.sha256)
+          return "staged file is damaged";
+        // A repeated graft makes the same bytes, which must not be taken for the database of the first one.
+        this.#entries.delete(join(dirname(to), databaseName));
+        const file = disk.open(to, "create");
+        try {
+          file.write(0, grafted(snapshot, running, entry));
+          await file.sync();
+        } finally {
+          file.close();
+        }
+        check();
+        return "grafted";
+      },
       async holdImage() {
         const bytes = await wholeContent();
         let letGo: string | undefined;
@@ -236,6 +256,13 @@ export function refuseCommits(database: Database, isFull: () => boolean): void {
     };
     return statement;
   }) as typeof database.prepare;
+}
+
+function grafted(snapshot: Uint8Array, running: Uint8Array, entry: RestoreEntry): Uint8Array {
+  using database = Database.deserialize(Buffer.from(snapshot));
+  using before = Database.deserialize(Buffer.from(running));
+  graftState(database, before, entry);
+  return database.serialize();
 }
 
 /** Returns the properties of a copy. Throws if it is damaged. */

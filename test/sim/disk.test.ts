@@ -20,6 +20,24 @@ async function withUnsyncedWrite(seed = 1): Promise<SimulatedDisk> {
 }
 
 describe("a power cut", () => {
+  test("may undo the rename of a directory until both parents are synced", async () => {
+    const namesAfterSyncing = async (parents: readonly string[]) => {
+      const names = new Set<string>();
+      for (let seed = 1; seed <= 20; seed++) {
+        const disk = await withUnsyncedWrite(seed);
+        disk.makeDirectory("/d/state");
+        disk.rename("/d/state", "/e/before");
+        for (const parent of parents) disk.syncDirectory(parent);
+        disk.cutPower();
+        disk.restart();
+        names.add([...disk.list("/d"), ...disk.list("/e")].join());
+      }
+      return [...names].sort();
+    };
+    expect(await namesAfterSyncing(["/e"])).toEqual(["file,before", "file,state"]);
+    expect(await namesAfterSyncing(["/e", "/d"])).toEqual(["file,before"]);
+  });
+
   test("spares what was synced, whatever becomes of the rest", async () => {
     for (let seed = 1; seed <= 100; seed++) {
       const disk = await withUnsyncedWrite(seed);

@@ -6,6 +6,7 @@
  * with old or random bytes in the rest. This is decided for each operation separately, so a later one may
  * survive without an earlier one.
  */
+import { basename, dirname } from "node:path";
 import type { Disk, DiskFile } from "../../src/ports";
 import type { Rng } from "../../src/base/rng";
 
@@ -100,6 +101,13 @@ class Directory {
   unsynced: NameOperation[] = [];
 }
 
+/** The rename of a directory. A power failure may undo it until both parent directories are synced. */
+interface DirectoryRename {
+  readonly from: string;
+  readonly to: string;
+  readonly unsyncedParents: Set<string>;
+}
+
 /** What a power failure does to an operation that was not synced. */
 export type Fate = "kept" | "dropped" | "torn-old" | "torn-random";
 
@@ -143,6 +151,7 @@ export class SimulatedDisk implements Disk {
   readonly #manualSync: boolean;
   readonly #scheduleSync: SimulatedDiskOptions["scheduleSync"];
   #directories = new Map<string, Directory>();
+  #directoryRenames: DirectoryRename[] = [];
   #running: RunningSync[] = [];
   /** The number of restarts. File handles from before a restart no longer work. */
   #life = 0;
@@ -207,6 +216,8 @@ export class SimulatedDisk implements Disk {
    */
   restart(fate?: (operation: FileOperation | NameOperation) => Fate): void {
     if (this.#cut) {
+      for (const { from, to } of this.#directoryRenames.splice(0).reverse())
+        if (this.#rng.below(2) === 0) this.#moveDirectory(to, from);
       for (const directory of this.#directories.values()) this.#settleNames(directory, fate);
       for (const inode of this.#inodes()) this.#settleFile(inode, fate);
     } else {
@@ -450,15 +461,52 @@ export class SimulatedDisk implements Disk {
 
   rename(from: string, to: string): void {
     this.#step();
+    if (this.#directories.has(from)) {
+      if (this.#directories.has(to)) throw errno("ENOTEMPTY", to);
+      this.#moveDirectory(from, to);
+      this.#directoryRenames.push({ from, to, unsyncedParents: new Set([dirname(from), dirname(to)]) });
+      return this.#afterStep();
+    }
     const source = this.#split(from);
     const target = this.#split(to);
     if (source.directory !== target.directory)
-      throw errno("EXDEV", "renames across directories are not simulated");
+      throw errno("EXDEV", "renames of files across directories are not simulated");
     const inode = source.directory.current.get(source.name);
     if (inode === undefined) throw errno("ENOENT", from);
     source.directory.current.delete(source.name);
     source.directory.current.set(target.name, inode);
     source.directory.unsynced.push({ kind: "rename", from: source.name, to: target.name, inode });
+    this.#afterStep();
+  }
+
+  #moveDirectory(from: string, to: string): void {
+    for (const path of this.#directoriesUnder(from)) {
+      this.#directories.set(to + path.slice(from.length), this.#directories.get(path)!);
+      this.#directories.delete(path);
+    }
+  }
+
+  /** The paths of a directory and of all directories in it. */
+  #directoriesUnder(root: string): string[] {
+    return [...this.#directories.keys()].filter((path) => path === root || path.startsWith(`${root}/`));
+  }
+
+  async linkOrCopy(from: string, to: string): Promise<void> {
+    this.#step();
+    const source = this.#split(from);
+    const inode = source.directory.current.get(source.name);
+    if (inode === undefined) throw errno("ENOENT", from);
+    const { directory, name } = this.#split(to);
+    directory.current.set(name, inode);
+    directory.unsynced.push({ kind: "create", name, inode });
+    this.#afterStep();
+  }
+
+  /** Removing a directory is durable at once, as in {@link removeDirectory}. */
+  async removeTree(path: string): Promise<void> {
+    if (this.#directories.get(dirname(path))?.current.has(basename(path)) === true) return this.remove(path);
+    this.#step();
+    for (const directory of this.#directoriesUnder(path)) this.#directories.delete(directory);
     this.#afterStep();
   }
 
@@ -480,6 +528,8 @@ export class SimulatedDisk implements Disk {
     const directory = this.#directory(path);
     directory.durable = new Map(directory.current);
     directory.unsynced = [];
+    for (const { unsyncedParents } of this.#directoryRenames) unsyncedParents.delete(path);
+    this.#directoryRenames = this.#directoryRenames.filter(({ unsyncedParents }) => unsyncedParents.size > 0);
   }
 
   async syncDirectoryLater(path: string): Promise<void> {

@@ -4,6 +4,7 @@
  */
 import { Database } from "bun:sqlite";
 import { closeSync, fdatasyncSync, openSync, writeFileSync } from "node:fs";
+import type { GraftOutcome } from "../../ports";
 import { graftState, type RestoreEntry } from "../../state/restore/graft";
 import { hashFile } from "./hash-file";
 import { answerJobs } from "./job-thread";
@@ -15,8 +16,6 @@ export interface GraftJob {
   readonly running: string;
   readonly to: string;
 }
-
-export type GraftOutcome = "grafted" | "staged file is damaged";
 
 /** Bytes copied between syncs. A single sync at the end would stall the Raft log's syncs for seconds. */
 const syncBytes = 16 * 1024 ** 2;

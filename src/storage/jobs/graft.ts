@@ -1,5 +1,6 @@
 /** Runs `graft-worker.ts`, which builds the state database that replaces the current one in a restore. */
-import type { GraftJob, GraftOutcome } from "./graft-worker";
+import type { GraftOutcome } from "../../ports";
+import type { GraftJob } from "./graft-worker";
 import { JobThread } from "./job-thread";
 
 export async function graft(job: GraftJob, stopped: AbortSignal): Promise<GraftOutcome> {

@@ -7,10 +7,12 @@ import { closeSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import type { LogIndex } from "../../base/ids";
 import { diskReserveBytes } from "../../base/limits";
-import type { DatabaseImage, DatabaseJobs, SnapshotFile } from "../../ports";
+import type { DatabaseImage, DatabaseJobs, GraftOutcome, SnapshotFile } from "../../ports";
+import type { RestoreEntry } from "../../state/restore/graft";
 import type { StateMachine } from "../../state/state-machine";
 import { systemDisk } from "../disk";
 import type { CheckpointJob, CheckpointOutcome, HeldFile } from "./checkpoint-worker";
+import type { GraftJob } from "./graft-worker";
 import { HeldImage } from "./image";
 import { DatabaseDamagedError, DatabaseFullError, DatabaseJobError, JobThread } from "./job-thread";
 import type { ExaminedFile, LowPriorityJob } from "./low-priority-worker";
@@ -41,14 +43,16 @@ export function startDatabaseJobs(
   return new WorkerJobs(path, state, reserveBytes);
 }
 
+type TaskWorker = Pick<JobThread<unknown>, "close">;
+
 class WorkerJobs implements DatabaseJobs {
   readonly #worker: JobThread<CheckpointJob>;
   /** Resolves when the Worker has opened its files. Opening is tried again after a failure. */
   #opened: Promise<void> | undefined;
   readonly #disk = systemDisk();
   readonly #images = new Set<HeldImage>();
-  /** The running low-priority Workers (`low-priority-worker.ts`), which read images and check databases. */
-  readonly #patient = new Set<JobThread<LowPriorityJob>>();
+  /** The Workers that run beside the checkpoint Worker, each for one image, check or graft. */
+  readonly #taskWorkers = new Set<TaskWorker>();
   #imageId = 0;
   #covered: LogIndex = 0;
   #holding = false;
@@ -150,11 +154,25 @@ class WorkerJobs implements DatabaseJobs {
   }
 
   examineSnapshotFile(path: string): Promise<SnapshotFile> {
-    return this.#patiently<ExaminedFile>({ kind: "examine", file: path }).then((file) => ({ path, ...file }));
+    return this.#runAtLowPriority<ExaminedFile>({ kind: "examine", file: path }).then((file) => ({
+      path,
+      ...file,
+    }));
+  }
+
+  async graft(entry: RestoreEntry, staged: string, to: string): Promise<GraftOutcome> {
+    this.#check();
+    const worker = new JobThread<GraftJob>(new Worker(new URL("./graft-worker.ts", import.meta.url)));
+    this.#taskWorkers.add(worker);
+    try {
+      return await worker.run<GraftOutcome>({ entry, staged, running: this.path, to });
+    } finally {
+      this.#end(worker, "its work is done");
+    }
   }
 
   async #checkRows(workers: Set<JobThread<LowPriorityJob>>): Promise<void> {
-    const damage = await this.#patiently<string[]>({ kind: "check-rows", path: this.path }, workers);
+    const damage = await this.#runAtLowPriority<string[]>({ kind: "check-rows", path: this.path }, workers);
     if (damage.length > 0) throw new DatabaseDamagedError(`the database is damaged: ${damage.join("; ")}`);
   }
 
@@ -162,7 +180,7 @@ class WorkerJobs implements DatabaseJobs {
    * Runs one job in a new low-priority Worker, which is listed in `workers` while it runs. Such jobs are rare, so the
    * Worker ends afterwards to free its memory.
    */
-  async #patiently<Outcome>(
+  async #runAtLowPriority<Outcome>(
     job: LowPriorityJob,
     workers = new Set<JobThread<LowPriorityJob>>(),
   ): Promise<Outcome> {
@@ -177,8 +195,8 @@ class WorkerJobs implements DatabaseJobs {
     }
   }
 
-  #end(worker: JobThread<LowPriorityJob>, reason: string): void {
-    this.#patient.delete(worker);
+  #end(worker: TaskWorker, reason: string): void {
+    this.#taskWorkers.delete(worker);
     worker.close(reason);
   }
 
@@ -186,14 +204,14 @@ class WorkerJobs implements DatabaseJobs {
     const worker = new JobThread<LowPriorityJob>(
       new Worker(new URL("./low-priority-worker.ts", import.meta.url)),
     );
-    this.#patient.add(worker);
+    this.#taskWorkers.add(worker);
     return worker;
   }
 
   async close(reason = "the member stops"): Promise<void> {
     this.#closedBecause ??= reason;
     for (const image of this.#images) image.close(this.#closedBecause);
-    for (const worker of this.#patient) worker.close(this.#closedBecause);
+    for (const worker of this.#taskWorkers) worker.close(this.#closedBecause);
     await this.#last;
     await this.#worker.run({ kind: "close" }).catch(() => {});
     this.#worker.close(this.#closedBecause);
