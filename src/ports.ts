@@ -9,6 +9,7 @@ import type { ClusterId, LogIndex, MemberId, Revision, Term } from "./base/ids";
 import type { Rng } from "./base/rng";
 import type { RestoreEntry } from "./state/restore/graft";
 import type { StateMachine } from "./state/state-machine";
+import type { ExportFacts } from "./storage/etcd-files/export";
 import type { PeerMessage } from "./member/requests/peer-message";
 
 export type { Rng };
@@ -216,6 +217,24 @@ export interface DatabaseImage extends DatabaseFacts {
   close(): void;
 }
 
+/** A snapshot in etcd's format whose bytes are generated on demand. */
+export interface PinnedSnapshot extends ExportFacts {
+  /** The size of the whole file, including the trailing SHA-256. */
+  readonly bytes: number;
+  /** Reads `length` bytes at `offset`. Returns fewer only at the end of the file. */
+  read(offset: number, length: number): Promise<Uint8Array>;
+  /** Streams the file up to offset `end`. Buffers are reused: each piece is valid only until the next is requested. */
+  pieces(end: number): AsyncIterable<Uint8Array>;
+  /** The SHA-256 checksum that is stored in the file's last 32 bytes. */
+  digest(progress?: ReportProgress): Promise<Uint8Array>;
+  /** The SHA-256 of the whole file, in hexadecimal. */
+  fileSha256(): Promise<string>;
+  /** Writes and syncs a new file, and returns its {@link digest}. Leaves no file after a failure. */
+  writeFile(path: string, progress?: ReportProgress): Promise<Uint8Array>;
+  /** Releases the snapshot. Calls that are still pending reject. */
+  close(reason?: string): void;
+}
+
 export type GraftOutcome = "grafted" | "staged file is damaged";
 
 /**
@@ -268,4 +287,13 @@ export interface Ports {
   hasCommitSpace(database: Database, waitingBytes: number): boolean;
   /** Creates the object that makes checkpoints and copies of the database outside the event loop. */
   startDatabaseJobs(path: string, state: StateMachine): DatabaseJobs;
+  /**
+   * Begins a snapshot of the committed data in the database at `path`. Compaction must not remove rows from the table
+   * `revisions` until the callback `closed` has run. The returned `close` may be called before `ready` resolves.
+   */
+  beginSnapshot(
+    path: string,
+    closed: () => void,
+    onDamage?: (error: Error) => void,
+  ): Pick<PinnedSnapshot, "close"> & { readonly ready: Promise<PinnedSnapshot> };
 }

@@ -11,6 +11,7 @@ import { workObserver } from "../metrics/observe-work";
 import { applyObserver, logObserver } from "../metrics/sample-member";
 import { hasCommitSpace } from "../storage/commit-space";
 import { startDatabaseJobs } from "../storage/jobs/jobs";
+import { beginSnapshot } from "../storage/jobs/pinned-snapshot";
 import { openStateDatabase } from "../storage/sqlite";
 
 /** Callbacks for the cases in which the server ends by itself. */
@@ -82,6 +83,7 @@ export function startMember(
       openDatabase: openStateDatabase,
       hasCommitSpace: ({ filename }, waitingBytes) => hasCommitSpace(filename, waitingBytes),
       startDatabaseJobs,
+      beginSnapshot,
     },
     {
       log: (level, message, fields) => log[level](message, fields),

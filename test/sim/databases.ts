@@ -10,7 +10,7 @@ import { Database } from "bun:sqlite";
 import { createHash } from "node:crypto";
 import { basename, dirname, join } from "node:path";
 import { databaseName } from "../../src/member/snapshots/generations";
-import type { DatabaseJobs, SnapshotFile } from "../../src/ports";
+import type { DatabaseJobs, Ports, SnapshotFile } from "../../src/ports";
 import type { Rng } from "../../src/base/rng";
 import { graftState, type RestoreEntry } from "../../src/state/restore/graft";
 import { StateMachine } from "../../src/state/state-machine";
@@ -257,6 +257,15 @@ export function refuseCommits(database: Database, isFull: () => boolean): void {
     return statement;
   }) as typeof database.prepare;
 }
+
+/** Implements `beginSnapshot` of the member's ports. */
+export const beginSnapshot: Ports["beginSnapshot"] = (_path, closed) => {
+  closed();
+  return {
+    ready: Promise.reject(new DatabaseJobError("etcd's snapshot format is not simulated")),
+    close() {},
+  };
+};
 
 function grafted(snapshot: Uint8Array, running: Uint8Array, entry: RestoreEntry): Uint8Array {
   using database = Database.deserialize(Buffer.from(snapshot));

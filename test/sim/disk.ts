@@ -216,7 +216,7 @@ export class SimulatedDisk implements Disk {
    */
   restart(fate?: (operation: FileOperation | NameOperation) => Fate): void {
     if (this.#cut) {
-      for (const { from, to } of this.#directoryRenames.splice(0).reverse())
+      for (const { from, to } of this.#directoryRenames.splice(0).toReversed())
         if (this.#rng.below(2) === 0) this.#moveDirectory(to, from);
       for (const directory of this.#directories.values()) this.#settleNames(directory, fate);
       for (const inode of this.#inodes()) this.#settleFile(inode, fate);

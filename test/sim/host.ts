@@ -15,7 +15,7 @@ import { LeaseService } from "../../src/service/rpc/lease";
 import { MaintenanceService } from "../../src/service/rpc/maintenance";
 import { WatchService } from "../../src/service/watch/watch";
 import type { VirtualClock } from "./clock";
-import { SimulatedDatabases } from "./databases";
+import { beginSnapshot, SimulatedDatabases } from "./databases";
 import { SimulatedDisk } from "./disk";
 import type { Links } from "./links";
 import { watchBackendOf } from "../../src/service/watch/watch-backend";
@@ -212,6 +212,7 @@ export class SimulatedHost {
       },
       openDatabase: (path) => this.databases.openDatabase(path),
       hasCommitSpace: () => this.databases.hasCommitSpace(),
+      beginSnapshot,
       startDatabaseJobs: (path, state) =>
         this.databases.startDatabaseJobs(path, state, {
           pause: () => new Promise((resolve) => memberClock.after(1 + this.#rng.below(20), resolve)),

@@ -4,7 +4,7 @@ import type { Clock, Disk, Peers, Ports } from "../../src/ports";
 import { SeededRng } from "../../src/base/rng";
 import { wrapSyncs } from "../../src/storage/disk-wrap";
 import { VirtualClock } from "./clock";
-import { SimulatedDatabases } from "./databases";
+import { beginSnapshot, SimulatedDatabases } from "./databases";
 import { PowerCutError, SimulatedDisk, type SimulatedDiskOptions } from "./disk";
 
 export const memberDefaults: MemberOptions = {
@@ -106,6 +106,7 @@ export class World {
       peers: this.#surroundings.peers?.() ?? noPeers,
       openDatabase: (path) => this.#databases.openDatabase(path),
       hasCommitSpace: () => this.#databases.hasCommitSpace(),
+      beginSnapshot,
       startDatabaseJobs: (path, state) =>
         this.#databases.startDatabaseJobs(path, state, {
           holding: () => this.#applyHeld,

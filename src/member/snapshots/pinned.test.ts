@@ -8,6 +8,7 @@ import { StateMachine } from "../../state/state-machine";
 import { apply, compact, hashOf, put, remove } from "../../state/test-support";
 import { DatabaseFullError } from "../../storage/jobs/job-thread";
 import { refuseWithoutSpace } from "../../storage/jobs/free-space";
+import { beginSnapshot } from "../../storage/jobs/pinned-snapshot";
 import { snapshotToDatabase } from "../../storage/snapshot-file";
 import { openStateDatabase } from "../../storage/sqlite";
 import { systemClock } from "../system";
@@ -28,6 +29,7 @@ beforeEach(() => {
   pinned = new PinnedSnapshots({
     state,
     clock: systemClock,
+    beginSnapshot,
     databasePath: () => path,
     holding: () => false,
     observer: undefined,

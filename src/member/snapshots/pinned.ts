@@ -1,14 +1,14 @@
 /** Makes snapshots for clients, in etcd's format. While a snapshot is open, compaction removes no database rows. */
 import { GrpcCode, refuse, StoreError } from "../../base/errors";
-import type { Clock, OnCancel } from "../../ports";
+import type { Clock, OnCancel, PinnedSnapshot, Ports } from "../../ports";
 import type { Pin } from "../../state/mvcc/pins";
 import type { StateMachine } from "../../state/state-machine";
-import { beginSnapshot, type PinnedSnapshot } from "../../storage/jobs/pinned-snapshot";
 import type { WorkObserver } from "../work-observer";
 
 interface PinnedParts {
   readonly state: StateMachine;
   readonly clock: Clock;
+  readonly beginSnapshot: Ports["beginSnapshot"];
   readonly databasePath: () => string;
   /** True while the database must not be written. */
   readonly holding: () => boolean;
@@ -31,7 +31,7 @@ export class PinnedSnapshots {
 
   /** A snapshot with everything that was applied before this call. The caller must close it. */
   async pin(onCancel?: OnCancel): Promise<PinnedSnapshot> {
-    const { clock, databasePath, observer } = this.#parts;
+    const { clock, beginSnapshot, databasePath, observer } = this.#parts;
     while (this.#mustWait) await this.#pause();
     const pin = this.#commitAndPin();
     const startedAtMs = clock.monotonicMs();

@@ -8,7 +8,6 @@ import { retiredStateMs } from "../../base/limits";
 import type { LoadingState, RetiredState } from "../../state/database/generation";
 import type { RestoreEntry } from "../../state/restore/graft";
 import type { StateMachine } from "../../state/state-machine";
-import { beginSnapshot, type PinnedSnapshot } from "../../storage/jobs/pinned-snapshot";
 import type { DurableLog } from "../../storage/wal/types";
 import type { WatchHub } from "../../watch/hub";
 import type { Applier } from "../applier";
@@ -18,7 +17,7 @@ import type { Lessor } from "../leases/lessor";
 import type { ConsensusLoop } from "../loop";
 import type { MemberOptions } from "../options";
 import type { PeerMessage } from "../requests/peer-message";
-import type { CancelTimer, OnCancel, Ports } from "../../ports";
+import type { CancelTimer, OnCancel, PinnedSnapshot, Ports } from "../../ports";
 import type { Proposals } from "../requests/proposals";
 import type { Reads } from "../requests/reads";
 import type { SpaceGuard } from "../space/space-guard";
@@ -90,6 +89,7 @@ export class Snapshots {
     this.#pinned = new PinnedSnapshots({
       state: member.state,
       clock,
+      beginSnapshot: ports.beginSnapshot,
       databasePath: () => this.#databasePath,
       holding: () => member.housekeeping.holding,
       observer,
@@ -158,7 +158,10 @@ export class Snapshots {
 
   /** Like {@link pin}, but reads the old database that a restore has replaced. `restore` is the restore's id. */
   pinBefore(restore: string, onCancel: OnCancel): Promise<PinnedSnapshot> {
-    const snapshot = beginSnapshot(join(this.staged.pathOf(restore, "before"), databaseName), () => {});
+    const snapshot = this.#parts.ports.beginSnapshot(
+      join(this.staged.pathOf(restore, "before"), databaseName),
+      () => {},
+    );
     onCancel(() => snapshot.close());
     return snapshot.ready;
   }

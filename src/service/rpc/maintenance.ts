@@ -34,7 +34,7 @@ import {
 import { EncodedMessage } from "../../proto/encoded-message";
 import { encodeInt64 } from "../../state/mvcc/record";
 import type { HashAnswer } from "../../state/mvcc/hash-kv";
-import type { PinnedSnapshot } from "../../storage/jobs/pinned-snapshot";
+import type { PinnedSnapshot } from "../../ports";
 import type { Call, ServerStream } from "../../api/call";
 import { etcdClusterVersion, etcdLevel } from "../../base/version";
 import { noteDownload } from "../status/last-backup";

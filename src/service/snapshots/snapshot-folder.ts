@@ -10,7 +10,7 @@ import { GrpcCode, messageOf, refuse, StoreError } from "../../base/errors";
 import type { Member } from "../../member/member";
 import { refuseWithoutSpace } from "../../storage/jobs/free-space";
 import { DatabaseFullError } from "../../storage/jobs/job-thread";
-import type { PinnedSnapshot } from "../../storage/jobs/pinned-snapshot";
+import type { PinnedSnapshot } from "../../ports";
 import type { JobContext } from "../jobs";
 import { isSnapshotName, type SnapshotInfo, type SnapshotVerdict } from "./snapshot-info";
 

@@ -1,5 +1,5 @@
 /** A snapshot in etcd's format that needs no temporary file: a Worker generates its bytes on demand. */
-import type { ReportProgress } from "../../ports";
+import type { PinnedSnapshot, Ports } from "../../ports";
 import type { WrittenFacts } from "../etcd-files/snapshot-writer";
 import { JobThread } from "./job-thread";
 import type { SnapshotJob } from "./snapshot-worker";
@@ -8,30 +8,12 @@ const pieceBytes = 1024 ** 2;
 /** Number of read-ahead buffers. While the reader consumes one, the Worker fills the others. */
 const pieceCount = 4;
 
-export interface PinnedSnapshot extends WrittenFacts {
-  /** Reads `length` bytes at `offset`. Returns fewer only at the end of the file. */
-  read(offset: number, length: number): Promise<Uint8Array>;
-  /** Streams the file up to offset `end`. Buffers are reused: each piece is valid only until the next is requested. */
-  pieces(end: number): AsyncIterable<Uint8Array>;
-  /** The SHA-256 checksum that is stored in the file's last 32 bytes. */
-  digest(progress?: ReportProgress): Promise<Uint8Array>;
-  /** The SHA-256 of the whole file, in hexadecimal. */
-  fileSha256(): Promise<string>;
-  /** Writes and syncs a new file, and returns its {@link digest}. Leaves no file after a failure. */
-  writeFile(path: string, progress?: ReportProgress): Promise<Uint8Array>;
-  /** Releases the snapshot. Calls that are still pending reject. */
-  close(reason?: string): void;
-}
-
-/**
- * Begins a snapshot of the committed data in the database at `path`. Compaction must not remove rows from the table
- * `revisions` until the callback `closed` has run. The returned `close` may be called before `ready` resolves.
- */
+/** Implements {@link Ports.beginSnapshot}. */
 export function beginSnapshot(
   path: string,
   closed: () => void,
   onDamage?: (error: Error) => void,
-): Pick<PinnedSnapshot, "close"> & { readonly ready: Promise<PinnedSnapshot> } {
+): ReturnType<Ports["beginSnapshot"]> {
   const worker = new JobThread<SnapshotJob>(
     new Worker(new URL("./snapshot-worker.ts", import.meta.url)),
     onDamage,
