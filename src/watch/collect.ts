@@ -2,7 +2,8 @@
 import type { Revision } from "../base/ids";
 import { liveLoadedBytesMax, scanBytesMax, stepChangesMax } from "./bounds";
 import type { RevisionEvents } from "./revision-events";
-import { type Interest, type PendingEvent, wantsKey, wantsType } from "./watcher";
+import { type Interest, wantsKey, wantsType } from "./interest";
+import type { PendingEvent } from "./stream";
 
 /** The result of one read of history. It covers the revisions in [from, next). */
 export interface ScanWindow {

@@ -29,13 +29,12 @@ import {
   type WorkBudget,
 } from "./bounds";
 import { collect, type Collected, type PartlyCollected, type ScanWindow } from "./collect";
+import { type Interest, interestName, wantsType } from "./interest";
 import { endOfKeys, IntervalIndex } from "./interval-index";
 import { groupsWatching, isTooLargeForLive, revisionTooLarge } from "./large-revision";
 import { RevisionEvents } from "./revision-events";
-import { WatchStream, type StreamHub, type WatchSink } from "./stream";
+import { Group, type PendingEvent, type StreamHub, Watcher, WatchStream, type WatchSink } from "./stream";
 import { Tail } from "./tail";
-import type { Interest, PendingEvent } from "./watcher";
-import { Group, interestName, wantsType, Watcher } from "./watcher";
 import { controlResponse, fragmentField, headerField, responsePrefix, watchIdField } from "./wire";
 
 export interface WatchHubOptions {

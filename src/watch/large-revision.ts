@@ -4,7 +4,8 @@
  */
 import type { Change } from "../state/mvcc/changes";
 import { liveBytesMax, liveEventsMax, liveLoadedBytesMax } from "./bounds";
-import { type Group, wantsKey } from "./watcher";
+import { wantsKey } from "./interest";
+import type { Group } from "./stream";
 
 /** Whether the events queued for one revision, summed over all groups, are too much work for one step. */
 export function isTooLargeForLive(events: number, bytes: number, loadedBytes: number): boolean {

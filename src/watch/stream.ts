@@ -1,8 +1,9 @@
-/** One Watch stream of a client: its watchers, and the order of its messages. */
+/** One Watch stream of a client, its watchers, and the groups that they share with watchers of other streams. */
+import type { Revision } from "../base/ids";
 import type { WatchCreateRequest } from "../proto/gen/etcd/rpc_pb";
 import { EncodedMessage } from "../proto/encoded-message";
 import { endOfKeys } from "./interval-index";
-import type { Watcher } from "./watcher";
+import type { Interest } from "./interest";
 
 /** The key range [low, high), as binary strings. If `high` is undefined, the range has no upper bound. */
 export interface WatchedRange {
@@ -144,5 +145,54 @@ export class WatchStream {
     if (this.#sink.send(message)) return;
     this.#paused = true;
     this.#hub.streamPaused(this);
+  }
+}
+
+/** An encoded event that waits to be sent by `WatchHub.flush`. */
+export interface PendingEvent {
+  readonly revision: Revision;
+  readonly bytes: Uint8Array;
+}
+
+/** All watchers with the same key range, filters and `prev_kv` option. Their events are matched and encoded once. */
+export class Group {
+  /** Number of watchers, including unsynced ones. */
+  members = 0;
+  /**
+   * Watchers that have all events so far and get new ones as they are applied. A watcher is only added while
+   * `pending` is empty.
+   */
+  readonly synced = new Set<Watcher>();
+  pending: PendingEvent[] = [];
+
+  constructor(
+    readonly name: string,
+    readonly interest: Interest,
+  ) {}
+}
+
+export class Watcher {
+  /** The watch id as an array index. Undefined if the id is negative or large. */
+  readonly smallId: number | undefined;
+  /** The revision to continue from. Valid only while the watcher is unsynced. */
+  next: Revision;
+  synced = false;
+  /** True when no event was sent since the last periodic progress notification. */
+  quiet = true;
+
+  constructor(
+    readonly id: bigint,
+    readonly idField: Uint8Array,
+    readonly stream: WatchStream,
+    readonly group: Group,
+    /** Events below this revision are never sent. */
+    readonly floor: Revision,
+    /** The start revision that the client asked for, or 0. No progress notification is sent for a lower revision. */
+    readonly startRevision: Revision,
+    readonly fragment: boolean,
+    readonly progressNotify: boolean,
+  ) {
+    this.smallId = id >= 0n && id < 256n ? Number(id) : undefined;
+    this.next = floor;
   }
 }

@@ -12,7 +12,7 @@ import { ensureH2load } from "../tools/install";
 import { freePorts, scratchDir, type Server } from "../tools/server";
 import { enableUsers, loggedIn } from "../tools/users";
 import { processCpuMs, runProcess, saturatedShare, targetOf } from "./load";
-import type { Bench, Measure, Outcome, Scenario } from "./scenarios";
+import type { Bench, Measure, Outcome, Scenario } from "./scenario";
 
 const key = Buffer.from("bench/000000000000000000");
 const value = Buffer.alloc(256, "v");

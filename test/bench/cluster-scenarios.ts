@@ -6,7 +6,7 @@ import { measureFailover, median } from "../faults/failover";
 import type { Cluster, ClusterMember } from "../tools/cluster";
 import { GrpcClient } from "../tools/grpc-client";
 import { type LoadResult, processCpuMs, runBench, runH2loadOverMembers } from "./load";
-import type { Bench, Outcome, Scenario } from "./scenarios";
+import type { Bench, Outcome, Scenario } from "./scenario";
 
 const layout = { keyPrefix: "bench/", keyBytes: 24 };
 

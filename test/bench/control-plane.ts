@@ -3,7 +3,7 @@ import type { Cluster } from "../tools/cluster";
 import type { Server } from "../tools/server";
 import { processCpuMs, runBench } from "./load";
 import { meterThreads, proportionalBytes, sumOf, threadCosts } from "./process-cost";
-import type { Bench, Measure, Outcome, Row, Scenario } from "./scenarios";
+import type { Bench, Measure, Outcome, Row, Scenario } from "./scenario";
 
 const serversOf = (cluster: Cluster): Server[] => cluster.members.map(({ server }) => server!);
 const megabytesOf = (servers: readonly Server[]): number =>

@@ -2,7 +2,7 @@
 import { GrpcClient } from "../../src/client/grpc-client";
 import { ensureEtcd } from "../tools/etcd";
 import type { Server } from "../tools/server";
-import type { Scenario } from "./scenarios";
+import type { Scenario } from "./scenario";
 
 const keysPerWrite = 125;
 

@@ -5,7 +5,7 @@ import { benchKey, benchValue } from "../../src/command/bench/requests";
 import { inParallel } from "../../src/command/migrate/store";
 import { keelsonCommand, startEtcd } from "../tools/server";
 import { processCpuMs } from "./load";
-import type { Scenario } from "./scenarios";
+import type { Scenario } from "./scenario";
 
 const txnPuts = 125;
 

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import type { Server } from "../tools/server";
 import { ensureH2load } from "../tools/install";
 import { processCpuMs, revisionOf, runProcess, saturatedShare } from "./load";
-import type { Bench, Outcome, Scenario } from "./scenarios";
+import type { Bench, Outcome, Scenario } from "./scenario";
 
 const connections = 64;
 const key = "bench/rest";

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { againstBuild, compared, rowResult } from "./results";
-import type { Outcome, Row } from "./scenarios";
+import type { Outcome, Row } from "./scenario";
 
 const puts: Row = { key: "put", title: "puts", unit: "/s", better: "higher", ratioGoal: 2 };
 const wait: Row = { key: "p99", title: "put p99", unit: "ms", better: "lower", ownGoal: 1 };

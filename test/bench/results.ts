@@ -1,6 +1,6 @@
 /** From the samples of both sides to medians, ratios and what they are held to. */
 import Table from "cli-table3";
-import type { Measure, Outcome, Row } from "./scenarios";
+import type { Measure, Outcome, Row } from "./scenario";
 
 /** Ours is this build; theirs is what it is compared with. */
 export type Side = "ours" | "theirs";

@@ -12,55 +12,11 @@ import {
   StatusRequestSchema,
   StatusResponseSchema,
 } from "../../src/proto/gen/etcd/rpc_pb";
-import type { Cluster } from "../tools/cluster";
 import type { Server } from "../tools/server";
 import { clusterScenarios } from "./cluster-scenarios";
 import { restScenarios } from "./rest-scenarios";
 import { type LoadResult, runBench, runH2load, targetOf } from "./load";
-
-/** One number for one row of the table. */
-export interface Measure {
-  readonly value: number;
-  readonly serverCpuMicroseconds?: number;
-  readonly saturated?: boolean;
-}
-
-export interface Outcome {
-  /** By the row's key. */
-  readonly measures: Readonly<Record<string, Measure>>;
-  readonly stallMs: number;
-  readonly failures: readonly string[];
-}
-
-export interface Row {
-  readonly key: string;
-  readonly title: string;
-  readonly unit: string;
-  readonly better: "higher" | "lower";
-  /** The ratio ours : theirs that is asked for at first; undefined where the goal is our own value. */
-  readonly ratioGoal?: number;
-  /** The bound for our own value. */
-  readonly ownGoal?: number;
-}
-
-/** What a scenario may use: one kind of server on one data directory, started when it asks. */
-export interface Bench {
-  start(flags?: readonly string[], port?: number): Promise<Server>;
-  /** Three members side by side, each syncing its log. */
-  startCluster(flags?: readonly string[]): Promise<Cluster>;
-  /** Time from the process's start until it serves, in milliseconds. */
-  readonly lastStartMs: number;
-  readonly scratch: string;
-  readonly quick: boolean;
-}
-
-export interface Scenario {
-  readonly name: string;
-  readonly rows: readonly Row[];
-  /** Takes long. Beside etcd it runs only once, unless asked for more. */
-  readonly heavy?: true;
-  run(bench: Bench): Promise<Outcome>;
-}
+import type { Bench, Outcome, Scenario } from "./scenario";
 
 const valueBytes = 256;
 const layout = { keyPrefix: "bench/", keyBytes: 24 };

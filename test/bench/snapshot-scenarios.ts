@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { checkSnapshot } from "../../src/storage/snapshot-file";
 import { Etcdctl } from "../tools/etcdctl";
 import { processCpuMs, runBench } from "./load";
-import type { Bench, Outcome, Scenario } from "./scenarios";
+import type { Bench, Outcome, Scenario } from "./scenario";
 
 async function snapshots(bench: Bench): Promise<Outcome> {
   const server = await bench.start();

@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /** The page of one member: its state, its replication and its settings. */
 import type { ClusterView, MemberView } from "../../service/status/cluster-status";
-import type { Setting } from "../../service/status/member-status";
+import type { Setting } from "../../service/status/settings";
 import { comparableSettings } from "../../service/status/settings";
 import { Problem } from "../../transport/http/problem";
 import { Disclosure, Empty, NoticeBox, Section } from "../components/boxes";

@@ -17,9 +17,8 @@ import {
   type MemberStatus,
   MemberStatusShape,
   OwnStatus,
-  type Setting,
-  SettingsShape,
 } from "./member-status";
+import { type Setting, SettingsShape } from "./settings";
 import { type ClusterEvent, mergedEvents, withNames } from "./recent-events";
 import { type RingName, Series, SeriesPieceShape } from "./series";
 import type { ActivitySources } from "./activity/own-report";

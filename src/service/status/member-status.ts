@@ -23,23 +23,8 @@ import type { ActivitySources } from "./activity/own-report";
 import { RecentOutcomesShape } from "./activity/outcomes";
 import { methodKinds } from "./activity/sampler";
 import { byBusyTime } from "./activity/tally";
-import { comparableSettings } from "./settings";
+import { comparableSettings, type Setting } from "./settings";
 import { type Pace, PaceShape } from "./slowness";
-
-/** The settings with which a member runs. */
-export const SettingsShape = Type.Array(
-  Type.Object({
-    /** The flag's name, such as "election-timeout". */
-    name: Type.String(),
-    value: Type.String(),
-    /**
-     * Where the value comes from: a flag, an environment variable, or a line of the configuration
-     * file. Undefined for a default.
-     */
-    from: Type.Optional(Type.Union([Type.String(), Type.Undefined()])),
-  }),
-);
-export type Setting = Readonly<Static<typeof SettingsShape>[number]>;
 
 /** Which protections are on. The console warns if one is missing. */
 const PostureShape = Type.Object({

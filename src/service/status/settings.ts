@@ -1,5 +1,20 @@
 /** Tells the settings that belong to one member from those that should be the same on all. */
-import type { Setting } from "./member-status";
+import { type Static, Type } from "@sinclair/typebox";
+
+/** The settings with which a member runs. */
+export const SettingsShape = Type.Array(
+  Type.Object({
+    /** The flag's name, such as "election-timeout". */
+    name: Type.String(),
+    value: Type.String(),
+    /**
+     * Where the value comes from: a flag, an environment variable, or a line of the configuration
+     * file. Undefined for a default.
+     */
+    from: Type.Optional(Type.Union([Type.String(), Type.Undefined()])),
+  }),
+);
+export type Setting = Readonly<Static<typeof SettingsShape>[number]>;
 
 /** A member's identity, addresses, directories and logs, and the flags of its first start. */
 const personal =

@@ -5,7 +5,8 @@ import { toBinaryString } from "../../base/bytes";
 import { hexId, type Revision } from "../../base/ids";
 import type { Member } from "../../member/member";
 import { decodeJson, encodeJson } from "../../member/requests/peer-json";
-import { wantsKey, type Watcher } from "../../watch/watcher";
+import { wantsKey } from "../../watch/interest";
+import { type Watcher } from "../../watch/stream";
 import { checkRead, checkRoot } from "../auth/permissions";
 import type { WatchService } from "./watch";
 

@@ -6,7 +6,7 @@ import type { ConnectionFacts } from "../../../api/observer";
 import { fromBinaryString } from "../../../base/bytes";
 import { endOfKeys } from "../../../watch/interval-index";
 import type { WatchStream } from "../../../watch/stream";
-import type { Watcher } from "../../../watch/watcher";
+import type { Watcher } from "../../../watch/stream";
 import { spanOfKeys } from "./key-span";
 import { type Report, reportRowsMax, type Row, type SlowWatcher } from "./report";
 import { agentName, type Sampler, userName } from "./sampler";
