@@ -10,7 +10,7 @@ import type { PeerHandler, Peers } from "../ports";
 import type { StateMachine } from "../state/state-machine";
 
 /** What the transport needs from its member. */
-interface ConnectedMember {
+export interface ConnectedMember {
   readonly clusterId: ClusterId;
   readonly id: MemberId;
   readonly options: Pick<MemberOptions, "newestLevel">;

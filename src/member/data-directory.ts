@@ -65,6 +65,11 @@ export interface OpenedData {
   readonly joining: JoinPlan | undefined;
 }
 
+export interface MemberData extends OpenedData {
+  /** Bytes written to the Raft log since it was opened. */
+  readonly loggedBytes: () => number;
+}
+
 /**
  * Whether these directories contain a member's data. If so, the member's identity comes from the data, and the flags
  * for new members are ignored.
@@ -196,7 +201,7 @@ export async function openMemberData(
   options: MemberOptions,
   ports: Ports,
   events: MemberEvents,
-): Promise<{ readonly opened: OpenedData; readonly loggedBytes: () => number }> {
+): Promise<MemberData> {
   let loggedBytes = 0;
   releaseStartReserve(...reservesOf(options), ports.disk);
   const opened = await openDataDirectory(
@@ -216,7 +221,7 @@ export async function openMemberData(
     ports,
   );
   reserveStartSpace(options, ports.disk);
-  return { opened, loggedBytes: () => loggedBytes };
+  return { ...opened, loggedBytes: () => loggedBytes };
 }
 
 function reportFounded({ clusterId, memberId }: LogIdentity, { report }: DataDirectoryOptions): void {

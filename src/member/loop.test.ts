@@ -50,7 +50,8 @@ test("entries that each take long to apply let other work in after a few", () =>
     applied: (index: number) => applied.push(index),
     fatal: (error: unknown) => expect(error).toBeUndefined(),
   } as unknown as LoopHost;
-  const loop = new ConsensusLoop(raft, {} as DurableLog, clock, {} as Peers, host);
+  const loop = new ConsensusLoop(raft, {} as DurableLog, clock, {} as Peers);
+  loop.start(host);
   loop.wake();
   for (let turn = turns.shift(); turn !== undefined; turn = turns.shift()) turn();
   expect(applied).toEqual(Array.from({ length: 20 }, (_, i) => 2 * (i + 1)));
@@ -65,7 +66,9 @@ test("the write of new entries begins before committed ones are applied", async 
   const log = { append: () => new Promise(() => queueMicrotask(() => events.push("write"))) };
   const peers = { flush: () => events.push("send") };
   const host = { submitQueued() {}, apply: () => "done", applied: () => events.push("apply") };
-  new ConsensusLoop(raft as never, log as never, systemClock, peers as never, host as never).wake();
+  const loop = new ConsensusLoop(raft as never, log as never, systemClock, peers as never);
+  loop.start(host as never);
+  loop.wake();
   await new Promise(setImmediate);
   expect(events).toEqual(["send", "write", "apply"]);
 });

@@ -64,7 +64,7 @@ export class ConsensusLoop {
   readonly #log: DurableLog;
   readonly #clock: Clock;
   readonly #peers: Peers;
-  readonly #host: LoopHost;
+  #host!: LoopHost;
   readonly #commitNotices: CommitNotices;
   #scheduled = false;
   /** True if `#takeAll` must flush the buffered Raft messages to the peers. */
@@ -80,14 +80,18 @@ export class ConsensusLoop {
   #queueHead = 0;
   readonly #olderEntries: OlderEntries;
 
-  constructor(raft: Raft, log: DurableLog, clock: Clock, peers: Peers, host: LoopHost) {
+  constructor(raft: Raft, log: DurableLog, clock: Clock, peers: Peers) {
     this.#raft = raft;
     this.#log = log;
     this.#clock = clock;
     this.#peers = peers;
-    this.#host = host;
     this.#commitNotices = new CommitNotices(clock, (messages) => peers.send(messages));
     this.#olderEntries = new OlderEntries(raft, log, clock, () => this.wake());
+  }
+
+  /** Must be called before the first {@link wake}. The parts of the host need the loop, so it is created before them. */
+  start(host: LoopHost): void {
+    this.#host = host;
   }
 
   /** Committed entries that are not yet applied. */

@@ -517,8 +517,8 @@ describe("a whole member reaches the world only through its ports", () => {
     const deleted = outcomeOf(member.write(deleteAll()));
     while (!member.state.pending) world.clock.run(0.001);
     const waiting = [
-      outcomeOf(member.housekeeping.compactionFinished()),
-      outcomeOf(member.housekeeping.defragment()),
+      outcomeOf(member.housekeeping.compaction.finished()),
+      outcomeOf(member.housekeeping.defragmentation.run()),
       deleted,
     ];
     world.clock.settle(member.stop());

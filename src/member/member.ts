@@ -1,60 +1,46 @@
 /**
- * One running member, as the RPC services see it. `Member` creates, starts and stops the components. Three of them are
+ * One running member, as the services see it. `assembly/` creates, starts and stops its parts. Three of them are
  * deterministic: Raft, the state machine and the watch hub. They get the time, peer messages and stored data only
  * through the member.
  */
 import { assert } from "../base/assert";
-import type { BriefStatus, Raft, Status } from "../consensus/raft";
-import { newestLevel } from "../base/feature-level";
 import { refuse, refuseApplied, type RefusalName } from "../base/errors";
+import { newestLevel } from "../base/feature-level";
 import { type ClusterId, type LeaseId, type MemberId, noMember, type Revision, type Term } from "../base/ids";
-import { committedUnappliedMax, quotaBytesDefault } from "../base/limits";
+import type { BriefStatus, Status } from "../consensus/raft";
+import type { Ports } from "../ports";
 import { type AlarmMember, AlarmType, type Member as MemberRecord } from "../proto/gen/etcd/rpc_pb";
 import type { Command } from "../proto/gen/keelson/command_pb";
-import type { ApplyResult, AuthResult } from "../state/results";
+import type { ApplyResult } from "../state/results";
 import type { StateMachine } from "../state/state-machine";
 import type { DurableLog } from "../storage/wal/types";
 import type { WatchHub } from "../watch/hub";
-import { Applier } from "./applier";
-import { ClockSync } from "./clock-sync";
-import { ClusterChanges } from "./membership/cluster-changes";
-import { connect } from "./connect";
-import { consensusOf } from "./consensus-of";
-import { reserveStartSpace, type OpenedData, openMemberData } from "./data-directory";
-import { DamageWatch } from "./damage-watch";
-import { Deadlines } from "./deadlines";
-import { Consistency } from "./consistency";
-import { type Author, Envelopes } from "./requests/envelopes";
-import { PeerRouter } from "./requests/peer-router";
-import { FeatureLevel } from "./membership/feature-level";
-import { LeaderTransfer } from "./membership/leader-transfer";
-import { ReplicationCheck } from "./membership/replication-check";
+import { assembleCluster } from "./assembly/cluster";
+import { assembleCore, type AuthListener, type Core } from "./assembly/core";
+import { assembleHealth } from "./assembly/health";
+import { assembleLeases } from "./assembly/leases";
+import { assembleRequests } from "./assembly/requests";
+import { type MemberParts, startParts, stopParts } from "./assembly/run";
+import { assembleSpace } from "./assembly/space";
+import { assembleStorage } from "./assembly/storage";
+import { assembleTime } from "./assembly/time";
+import type { Consistency } from "./consistency";
+import type { DamageWatch } from "./damage-watch";
+import { openMemberData } from "./data-directory";
 import { Headers } from "./headers";
-import { Housekeeping } from "./housekeeping/housekeeping";
+import type { Housekeeping } from "./housekeeping/housekeeping";
+import type { LeaseTimeToLive } from "./leases/lease-renewals";
 import type { Lessor } from "./leases/lessor";
-import { LeaseRenewals, type LeaseTimeToLive } from "./leases/lease-renewals";
-import { LogClock } from "./log-clock";
-import { ConsensusLoop } from "./loop";
-import { type AddedMember, Membership, type NewMember } from "./membership/membership";
-import { checkpointLeases, lessorOf, raiseAlarm } from "./operations";
+import type { AddedMember, NewMember } from "./membership/membership";
+import { publish, publishOnStart } from "./membership/publication";
 import type { MemberCounters, MemberEvents, MemberOptions } from "./options";
-import { PeerDirectory } from "./membership/peer-directory";
+import type { Author } from "./requests/envelopes";
 import type { PeerCalls } from "./requests/peer-calls";
-import type { PeerMessage } from "./requests/peer-message";
-import type { Ports } from "../ports";
-import { Proposals } from "./requests/proposals";
-import { publishOnStart, publish } from "./membership/publication";
-import { Reads } from "./requests/reads";
-import { QuotaHealer } from "./space/quota-healer";
-import { Shortage } from "./space/shortage";
-import { Snapshots } from "./snapshots/snapshots";
-import { SpaceGuard } from "./space/space-guard";
-import { timeoutReason } from "./requests/timeout-reason";
-import { storedRestores } from "../state/restore/restores";
-import { StallDetector } from "./stall-detector";
-import { Timers } from "./timers";
+import type { Snapshots } from "./snapshots/snapshots";
+import type { QuotaHealer } from "./space/quota-healer";
+import type { SpaceGuard } from "./space/space-guard";
+import type { StallDetector } from "./stall-detector";
 import { watchHubOf } from "./watch-feed";
-import { Writes } from "./requests/writes";
 
 /** How long `reachesLevel` waits for the cluster to reach a feature level, and how often it checks. */
 const levelTimeoutMs = 3_000;
@@ -79,339 +65,58 @@ export class Member {
   readonly calls: PeerCalls;
   /** Timeout of proposals and linearizable reads (E1). */
   readonly requestTimeoutMs: number;
-  /** Counted for metrics. */
-  leaderChanges = 0;
   readonly damage: DamageWatch;
-  readonly stalls = new StallDetector();
-  readonly #ports: Ports;
-  readonly #events: MemberEvents;
-  readonly #log: DurableLog;
-  readonly #raft: Raft;
-  readonly #loop: ConsensusLoop;
-  readonly #proposals: Proposals;
-  readonly #reads: Reads;
-  readonly #router: PeerRouter;
-  readonly #leaderTransfer: LeaderTransfer;
-  readonly #shortage: Shortage;
-  readonly #featureLevel: FeatureLevel;
-  readonly #writes: Writes;
-  readonly #membership: Membership;
-  readonly #renewals: LeaseRenewals;
-  readonly #applier: Applier;
-  readonly #incarnation: bigint;
-  readonly #logClock: LogClock;
-  readonly #clockSync: ClockSync;
-  readonly #directory: PeerDirectory;
-  readonly #clusterChanges: ClusterChanges;
-  readonly #timers: Timers;
-  readonly #stopListeners = new Set<() => void>();
-  readonly #authListeners = new Set<(result: AuthResult | undefined) => void>();
-  #term: Term = 0;
-  #leader: MemberId = noMember;
-  #leaderSinceMs = 0;
-  #learner = false;
-  #isOnlyVoter = false;
-  #isOnlyMember = false;
-  #stopping = false;
+  readonly stalls: StallDetector;
+  readonly #core: Core;
+  readonly #parts: MemberParts;
   #stopBegun = false;
-  #removed = false;
 
-  private constructor(
-    options: MemberOptions,
-    ports: Ports,
-    events: MemberEvents,
-    opened: OpenedData,
-    loggedBytes: () => number,
-  ) {
-    const { log, databasePath, state, clusterId, memberId } = opened;
-    const { clock } = ports;
-    this.options = options;
-    this.clusterId = clusterId;
-    this.id = memberId;
-    this.state = state;
-    this.requestTimeoutMs = 5_000 + 2 * options.electionTimeoutMs;
-    this.#ports = ports;
-    this.#timers = new Timers(clock);
-    this.#events = events;
-    this.#log = log;
-    this.#directory = new PeerDirectory(memberId, state, opened.joining);
-    this.#clusterChanges = new ClusterChanges(memberId, state.members(), events.log);
-    this.#incarnation = ports.rng.bits64() >> 1n;
-    this.#logClock = new LogClock(clock);
-    this.#raft = consensusOf(options, opened, ports.rng);
-    this.headers = new Headers(clusterId, memberId, () => this.#term);
-    this.#proposals = new Proposals(options.requestBytesMax);
-    this.#reads = new Reads(state.appliedIndex);
-    const shared = { self: memberId, clock, peers: ports.peers, raft: this.#raft };
-    this.#router = new PeerRouter({
-      ...shared,
-      incarnation: this.#incarnation,
-      logClock: this.#logClock,
-      proposals: this.#proposals,
-      reads: this.#reads,
-      featureLevel: () => state.featureLevel,
-      overloaded: () => this.#loop.backlog > committedUnappliedMax,
-      stuck: () => this.space.logIsFull,
-      electionTimeoutMs: options.electionTimeoutMs,
-    });
-    this.calls = this.#router.calls;
-    this.#clockSync = new ClockSync({
-      member: this,
-      clock,
-      logClock: this.#logClock,
-      propose: (operation) => this.#proposeQuietly(operation, this.#term),
-      report: (level, message, fields) => events.log(level, message, fields),
-    });
-    const wake = () => this.#loop.wake();
-    this.#leaderTransfer = new LeaderTransfer({
-      ...shared,
-      electionTimeoutMs: options.electionTimeoutMs,
-      wake,
-    });
-    this.damage = new DamageWatch({
-      member: this,
-      stepDown: (mayLead) => this.#leaderTransfer.stepDown(mayLead),
-      report: (message, fields) =>
-        events.log("error", message, { ...fields, dataDirectory: options.dataDirectory }),
-    });
-    this.#shortage = new Shortage({
-      ...shared,
-      calls: this.calls,
-      leaderTransfer: this.#leaderTransfer,
-      isShort: () => this.space.isShort || this.#loop.logIsFull || this.snapshots.restoreNeedsSpace,
-    });
-    this.#writes = new Writes({
-      member: this,
-      clock,
-      logClock: this.#logClock,
-      envelopes: new Envelopes(memberId, this.#incarnation, () => state.featureLevel),
-      proposals: this.#proposals,
-      backlog: () => this.#loop.backlog,
-      wake,
-    });
-    this.#featureLevel = new FeatureLevel({
-      ...shared,
-      newest: options.newestLevel ?? newestLevel,
-      state,
-      report: (message, fields) => events.log("info", message, fields),
-      propose: (operation, term) => this.#proposeQuietly(operation, term),
-    });
-    this.#membership = new Membership({
-      ...shared,
-      limits: {
-        strict: options.strictReconfiguration ?? true,
-        learnersMax: options.learnersMax ?? 1,
-      },
-      requestTimeoutMs: this.requestTimeoutMs,
-      state,
-      proposals: this.#proposals,
-      calls: this.calls,
-      leaderTransfer: this.#leaderTransfer,
-      wake,
-      observer: options.observer,
-    });
-    this.hub = watchHubOf(this, ports, (error) => this.#fatal(error));
-    this.leases = lessorOf(options, clock, (operation, term) => {
-      // During a migration into this cluster, only the source cluster expires leases.
-      if (!state.isMigrating) void this.#proposeQuietly(operation, term);
-    });
-    this.#renewals = new LeaseRenewals({
-      lessor: this.leases,
-      state,
-      calls: this.calls,
-      clock,
-      leader: () => this.#leader,
-      alone: () => this.#isOnlyMember,
-      linearizable: () => this.linearizable(),
-      clearCheckpoint: (id, term) =>
-        this.propose(checkpointLeases([{ id, remainingTtlSeconds: 0 }]), undefined, term),
-      requestTimeoutMs: this.requestTimeoutMs,
-      electionTimeoutMs: options.electionTimeoutMs,
-    });
-    this.space = new SpaceGuard({
-      state,
-      disk: ports.disk,
-      directories: [options.dataDirectory, options.logDirectory ?? options.dataDirectory],
-      checkpointBytes: () => this.housekeeping.checkpointBytes,
-      quotaBytes: options.quotaBytes,
-      memberId,
-      shortage: this.#shortage,
-      restoreNeedsSpace: () => this.snapshots.restoreNeedsSpace,
-      raiseAlarm: (alarm) => this.#proposeQuietly(raiseAlarm(memberId, alarm)),
-      warn: (message, fields) => events.log("warn", message, fields),
-    });
-    this.healer = new QuotaHealer({
-      member: this,
-      recoveredIndex: log.lastIndex,
-      logClock: this.#logClock,
-      isReachable: (id) => ports.peers.activeSinceMs(id) !== undefined,
-      report: (level, message, fields) => events.log(level, message, fields),
-    });
-    this.housekeeping = new Housekeeping({
-      member: this,
-      log,
-      loggedBytes,
-      ports,
-      jobs: ports.startDatabaseJobs(databasePath, state),
-      keepFrom: () => this.snapshots.keepFrom,
-      wake: () => this.#loop.wake(),
-      logTruncated: (index, term) => this.#raft.compactTo(index, term),
-      report: (level, message, fields) => events.log(level, message, fields),
-      fatal: (error) => this.#fatal(error),
-    });
-    this.#applier = new Applier({
-      state,
-      raft: this.#raft,
-      proposals: this.#proposals,
+  /** Each subject gets the parts that exist already. It reaches later ones through the member, once that has started. */
+  private constructor(core: Core) {
+    this.#core = core;
+    this.options = core.options;
+    this.clusterId = core.opened.clusterId;
+    this.id = core.self;
+    this.state = core.state;
+    this.requestTimeoutMs = core.requestTimeoutMs;
+    this.headers = new Headers(this.clusterId, this.id, () => core.view.term);
+    this.hub = watchHubOf(this, core.ports, core.fatal);
+    const requests = assembleRequests(this, core);
+    this.calls = requests.calls;
+    const time = assembleTime(this, core, requests);
+    const cluster = assembleCluster(core, requests);
+    const leases = assembleLeases(this, core, requests);
+    this.leases = leases.lessor;
+    const space = assembleSpace(this, core, { ...requests, ...cluster });
+    this.space = space.space;
+    this.healer = space.healer;
+    const health = assembleHealth(this, core, { ...requests, ...cluster, ...space });
+    this.damage = health.damage;
+    this.consistency = health.consistency;
+    this.stalls = health.stalls;
+    const storage = assembleStorage(this, core, { ...requests, ...cluster, ...leases });
+    this.housekeeping = storage.housekeeping;
+    this.snapshots = storage.snapshots;
+    this.#parts = {
       hub: this.hub,
-      leases: this.leases,
-      clock,
-      observer: events.applyObserver,
-      self: memberId,
-      incarnation: this.#incarnation,
-      warningApplyMs: options.warningApplyMs,
-      host: {
-        holding: () => this.housekeeping.holding,
-        restore: (entry) => this.snapshots.restore(entry),
-        compacted: () => this.housekeeping.compact(),
-        configurationChanged: () => this.#configurationChanged(),
-        published: () => this.#featureLevel.check(),
-        authChanged: (result) => this.#authChanged(result),
-        slow: (fields) => events.log("warn", "apply request took too long", fields),
-      },
-    });
-    this.#loop = new ConsensusLoop(this.#raft, log, clock, ports.peers, {
-      submitQueued: () => this.#router.submitQueued(),
-      apply: (entry) => this.#applier.apply(entry),
-      applied: (index) => {
-        this.hub.flush();
-        this.#reads.applied(index);
-        if (this.#proposals.sendable) this.#loop.wake();
-        this.housekeeping.applied();
-      },
-      reads: (reads) => this.#router.confirmed(reads),
-      readsAbandoned: (contexts) => this.#router.abandoned(contexts),
-      install: (position) => this.snapshots.install(position),
-      snapshotWanted: () => this.snapshots.wanted(),
-      stateChanged: () => this.#stateChanged(),
-      logFull: (full) => this.#logFull(full),
-      fatal: (error) => this.#fatal(error),
-    });
-    this.consistency = new Consistency({
-      member: this,
-      clock,
-      peers: ports.peers,
-      intervalMs: options.corruptCheckIntervalMs ?? 0,
-      compactionIntervalMs: options.compactHashCheckIntervalMs ?? 0,
-      report: (level, message, fields) => events.log(level, message, fields),
-    });
-    this.snapshots = new Snapshots({
-      member: this,
-      ports,
-      raft: this.#raft,
-      loop: this.#loop,
-      log,
-      applier: this.#applier,
-      proposals: this.#proposals,
-      reads: this.#reads,
-      databasePath,
-      configurationChanged: () => this.#configurationChanged(),
-      authChanged: () => this.#authChanged(undefined),
-      report: (level, message, fields) => events.log(level, message, fields),
-      fatal: (error) => this.#fatal(error),
-    });
+      ...requests,
+      ...time,
+      ...cluster,
+      ...leases,
+      ...space,
+      ...health,
+      ...storage,
+    };
   }
 
   /**
    * Opens the data directory and starts to take part in Raft. Await {@link ready} before clients are served.
    */
   static async start(options: MemberOptions, ports: Ports, events: MemberEvents): Promise<Member> {
-    const { opened, loggedBytes } = await openMemberData(options, ports, events);
-    const member = new Member(options, ports, events, opened, loggedBytes);
-    member.#begin();
+    const opened = await openMemberData(options, ports, events);
+    const member = new Member(assembleCore(options, ports, events, opened));
+    startParts(member, member.#core, member.#parts);
     return member;
-  }
-
-  #begin(): void {
-    const { clock, peers } = this.#ports;
-    connect(peers, {
-      member: this,
-      incarnation: this.#incarnation,
-      directory: this.#directory,
-      receive: (message) => this.#receive(message),
-      removed: () => this.#learnRemoved(),
-      fatal: (error) => this.#fatal(error),
-    });
-    this.#configurationChanged();
-    this.#timers.every(this.options.heartbeatIntervalMs, () => {
-      // Raft's state cannot be trusted after an exception. The other timers only run checks that can be repeated.
-      try {
-        this.#router.checkLeader();
-        this.#raft.tick();
-      } catch (error) {
-        return this.#fatal(error);
-      }
-      this.#leaderTransfer.check();
-      this.#loop.wake();
-    });
-    this.#timers.every(100, () => {
-      this.hub.tick(clock.monotonicMs());
-      this.#clockSync.check();
-    });
-    this.#timers.every(500, () => this.#sweep());
-    const replication = new ReplicationCheck({
-      clock,
-      raft: this.#raft,
-      calls: this.calls,
-      electionTimeoutMs: this.options.electionTimeoutMs,
-      isDiskIdle: () => !this.space.isShort && !this.isStuck && this.#loop.unpersistedSinceMs === undefined,
-      wake: () => this.#loop.wake(),
-      warn: (message, fields) => this.#events.log("warn", message, fields),
-    });
-    this.#timers.every(500, () => replication.check());
-    const { state, options } = this;
-    state.moments.bytesMax = Math.floor(
-      (options.quotaBytes < 0 ? quotaBytesDefault : options.quotaBytes) / 10,
-    );
-    // A moment is a named revision whose key versions survive compaction. Once a moment is deleted, compaction must run
-    // again to remove those versions. Moments are stored as named records, so this listener sees the deletion.
-    state.onRecordChange(() => {
-      if (state.compactionPending) this.housekeeping.compact();
-    });
-    const deadlines = new Deadlines({
-      state,
-      clock,
-      logClock: this.#logClock,
-      clockSync: this.#clockSync,
-      propose: (operation) => this.#proposeQuietly(operation, this.#term),
-    });
-    this.#timers.every(1_000, () => {
-      deadlines.check(this.isLeader);
-      this.space.measure();
-      this.healer.check();
-      this.#shortage.check();
-      this.#featureLevel.check();
-      this.#checkStalls();
-      this.damage.check();
-    });
-    this.space.measure();
-    this.housekeeping.start();
-    this.snapshots.start();
-    this.consistency.start();
-    this.#raft.tick();
-    this.#loop.wake();
-  }
-
-  #receive(message: PeerMessage): void {
-    if (this.#stopping || !this.#directory.accepts(message)) return;
-    try {
-      this.snapshots.receive(message);
-      if (message.kind === "propose" || message.kind === "read-index") this.#loop.requestedBy(message.from);
-      this.#router.receive(message);
-    } catch (error) {
-      this.#fatal(error);
-    }
-    this.#loop.wake();
   }
 
   /**
@@ -420,7 +125,7 @@ export class Member {
    */
   ready(): Promise<void> {
     return publishOnStart(this, (error) =>
-      this.#events.log("warn", "could not publish this member yet", { error: String(error) }),
+      this.#core.warn("could not publish this member yet", { error: String(error) }),
     );
   }
 
@@ -461,41 +166,27 @@ export class Member {
    * If `term` is given, the operation is proposed only if this member is the leader of that term.
    */
   propose(operation: Command["operation"], author?: Author, term?: Term): Promise<ApplyResult> {
-    if (this.#stopping) throw refuse("stopped");
-    return this.#writes.propose(operation, author, term);
+    if (this.#core.lifecycle.stopping) throw refuse("stopped");
+    return this.#parts.writes.propose(operation, author, term);
   }
 
   /** True if this member cannot apply entries because a disk is full. */
   get isStuck(): boolean {
-    return this.#loop.logIsFull || this.housekeeping.waitsForSpace || this.snapshots.restoreNeedsSpace;
+    return this.#core.loop.logIsFull || this.housekeeping.waitsForSpace || this.snapshots.restoreNeedsSpace;
   }
   /**
    * False if there is no leader, or if this member is a follower that is stuck on a full disk. Clients with open
    * streams should then switch to another member.
    */
   get keepsUp(): boolean {
-    return this.#leader !== noMember && (this.isLeader || !this.isStuck);
-  }
-
-  /** Proposes an internal operation, such as revoking an expired lease. Logs failures instead of rejecting. */
-  async #proposeQuietly(operation: Command["operation"], onlyInTerm?: Term): Promise<void> {
-    if (this.#stopping) return;
-    try {
-      await this.propose(operation, undefined, onlyInTerm);
-    } catch (error) {
-      if (onlyInTerm !== undefined && onlyInTerm !== this.#term) return;
-      this.#events.log("warn", "an internal proposal failed", {
-        operation: operation.case,
-        error: String(error),
-      });
-    }
+    return this.#core.view.leader !== noMember && (this.isLeader || !this.isStuck);
   }
 
   /** Resolves when the local state contains every write that was acknowledged before this call. */
   linearizable(): Promise<void> {
-    if (this.#stopping) return Promise.reject(refuse("stopped"));
-    const confirmed = this.#reads.confirm(this.#ports.clock);
-    this.#loop.wake();
+    if (this.#core.lifecycle.stopping) return Promise.reject(refuse("stopped"));
+    const confirmed = this.#parts.reads.confirm(this.#core.clock);
+    this.#core.loop.wake();
     return confirmed;
   }
 
@@ -510,7 +201,7 @@ export class Member {
    * unknown.
    */
   addMember(member: NewMember): Promise<AddedMember> {
-    return this.#membership.add(member);
+    return this.#parts.membership.add(member);
   }
 
   /**
@@ -518,7 +209,7 @@ export class Member {
    * `learnerNotReady`, `memberNotEnoughStarted`.
    */
   promoteMember(id: MemberId): Promise<readonly MemberRecord[]> {
-    return this.#membership.change({ type: "promote", id });
+    return this.#parts.membership.change({ type: "promote", id });
   }
 
   /**
@@ -526,7 +217,7 @@ export class Member {
    * `memberNotEnoughStarted`, `unhealthy`. A leader steps down before it removes itself.
    */
   removeMember(id: MemberId): Promise<readonly MemberRecord[]> {
-    return this.#membership.change({ type: "remove", id });
+    return this.#parts.membership.change({ type: "remove", id });
   }
 
   /**
@@ -546,7 +237,7 @@ export class Member {
    * took too long.
    */
   transferLeader(to: MemberId): Promise<void> {
-    return this.#leaderTransfer.transferTo(to);
+    return this.#parts.leaderTransfer.transferTo(to);
   }
 
   /**
@@ -555,7 +246,7 @@ export class Member {
    * `leaderChanged`.
    */
   renewLease(id: LeaseId): number | Promise<number> {
-    return this.#renewals.renew(id);
+    return this.#parts.renewals.renew(id);
   }
 
   /**
@@ -564,7 +255,7 @@ export class Member {
    * {@link renewLease}.
    */
   leaseTimeToLive(id: LeaseId): Promise<LeaseTimeToLive | undefined> {
-    return this.#renewals.timeToLive(id);
+    return this.#parts.renewals.timeToLive(id);
   }
 
   /**
@@ -572,51 +263,15 @@ export class Member {
    * {@link MemberEvents.removed} is called then.
    */
   get isRemoved(): boolean {
-    return this.#removed;
-  }
-
-  #stateChanged(): void {
-    const { role, term, leader } = this.#raft.briefStatus();
-    this.#term = term;
-    this.#clusterChanges.leader(leader, term);
-    if (leader !== this.#leader) {
-      this.#leader = leader;
-      if (leader !== noMember) {
-        this.leaderChanges++;
-        this.#leaderSinceMs = this.#ports.clock.monotonicMs();
-        if (leader === this.id) this.#logClock.lead(this.state.timeMs);
-        if (this.#directory.leaderChanged(leader)) this.#ports.peers.setMembers(this.#directory.addresses());
-      }
-    }
-    if (role !== "leader") this.leases.demote();
-    this.#router.stateChanged();
-    this.#clockSync.check();
-    this.#leaderTransfer.check();
-    // Wake the loop, so that it handles the proposals and reads that were waiting for a leader.
-    this.#loop.wake();
-  }
-
-  #configurationChanged(): void {
-    const { voters, learners } = this.#raft.briefStatus().configuration;
-    this.#learner = learners.includes(this.id);
-    this.#isOnlyVoter = voters.length === 1 && voters[0] === this.id;
-    this.#isOnlyMember = this.#isOnlyVoter && learners.length === 0;
-    this.#ports.peers.setMembers(this.#directory.addresses());
-    this.#clusterChanges.members(this.state.members());
-    this.#membership.applied();
-    if (this.state.isRemovedMember(this.id)) this.#learnRemoved();
-  }
-
-  #authChanged(result: AuthResult | undefined): void {
-    for (const listener of this.#authListeners) listener(result);
+    return this.#core.view.isRemoved;
   }
 
   /**
    * Calls `listener` after each login and each change of users, roles or permissions. The listener runs before the next
    * entry is applied. `result` is undefined if a snapshot has replaced the whole state.
    */
-  onAuthChange(listener: (result: AuthResult | undefined) => void): void {
-    this.#authListeners.add(listener);
+  onAuthChange(listener: AuthListener): void {
+    this.#core.authListeners.add(listener);
   }
 
   /**
@@ -626,119 +281,58 @@ export class Member {
   async reachesLevel(level: number): Promise<boolean> {
     const untilMs = this.monotonicMs() + levelTimeoutMs;
     while (this.state.featureLevel < level) {
-      if (this.#stopping) throw refuse("stopped");
-      if (this.#featureLevel.isTooNew(level) || this.monotonicMs() >= untilMs) return false;
-      this.#featureLevel.check();
+      if (this.#core.lifecycle.stopping) throw refuse("stopped");
+      if (this.#parts.featureLevel.isTooNew(level) || this.monotonicMs() >= untilMs) return false;
+      this.#parts.featureLevel.check();
       await this.pause(levelPollMs);
     }
     return true;
   }
 
-  #learnRemoved(): void {
-    if (this.#removed) return;
-    this.#removed = true;
-    this.#membership.removed();
-    this.#events.log("error", "the member has been permanently removed from the cluster");
-    this.#events.removed?.();
-  }
-
-  #sweep(): void {
-    const nowMs = this.#ports.clock.monotonicMs();
-    const { voters } = this.#raft.briefStatus().configuration;
-    const { electionTimeoutMs } = this.options;
-    // A follower with a full disk cannot apply entries. It times out proposals early, so that clients try another
-    // member.
-    const patienceMs = this.isStuck && !this.isLeader ? electionTimeoutMs : this.requestTimeoutMs;
-    this.#proposals.sweep(nowMs, patienceMs, (submittedAtMs) =>
-      timeoutReason(submittedAtMs, {
-        self: this.id,
-        leader: this.#leader,
-        leaderSinceMs: this.#leaderSinceMs,
-        electionTimeoutMs,
-        voters,
-        peers: this.#ports.peers,
-      }),
-    );
-    this.#reads.sweep(nowMs, patienceMs);
-    if (this.#reads.waiting) this.#loop.wake();
-    this.#stepDownIfDiskStalls(nowMs);
-  }
-
-  /**
-   * Transfers leadership if a log write has been pending for an election timeout. A leader applies an entry only after
-   * writing it to its own disk. If that disk is full or hangs, the whole cluster stalls.
-   */
-  #stepDownIfDiskStalls(nowMs: number): void {
-    const sinceMs = this.#loop.unpersistedSinceMs;
-    if (sinceMs === undefined || nowMs - sinceMs < this.options.electionTimeoutMs) return;
-    if (this.isLeader && !this.#isOnlyVoter) void this.#shortage.stepDown();
-  }
-
-  #checkStalls(): void {
-    const { state, isLeader } = this;
-    this.stalls.check({
-      ...this.#raft.status(),
-      applied: state.appliedIndex,
-      isLeader,
-      isDiskFull: this.isStuck,
-      hasPendingRestore: storedRestores(state.records).some(({ restore }) => restore.done === undefined),
-    });
-  }
-
-  #logFull(full: boolean): void {
-    this.space.logFull(full);
-    this.#shortage.check();
-    if (full) this.#events.log("error", "the disk of the log is full: writes wait, reads go on");
-    else this.#events.log("info", "the disk of the log has space again");
-  }
-
-  #fatal(error: unknown): void {
-    this.#stopping = true;
-    this.#timers.stop();
-    this.#loop.stop();
-    this.#events.fatal(error);
-  }
-
   /** The Raft log, for archiving. Entries that are not applied yet may still be replaced. */
   get log(): Pick<DurableLog, "firstIndex" | "read" | "sizeBytes"> {
-    return this.#log;
+    return this.#core.opened.log;
   }
   get term(): Term {
-    return this.#term;
+    return this.#core.view.term;
   }
   /** The leader that this member knows, or `noMember`. */
   get leader(): MemberId {
-    return this.#leader;
+    return this.#core.view.leader;
   }
   get isLeader(): boolean {
-    return this.#leader === this.id;
+    return this.#core.view.isLeader;
+  }
+  /** Counted for metrics. */
+  get leaderChanges(): number {
+    return this.#core.view.leaderChanges;
   }
   get isLearner(): boolean {
-    return this.#learner;
+    return this.#core.view.isLearner;
   }
   /** The newest feature level that a member's release supports. Undefined if that member is not connected. */
   newestLevelOf(id: MemberId): number | undefined {
-    return id === this.id ? (this.options.newestLevel ?? newestLevel) : this.#ports.peers.newestLevel(id);
+    return id === this.id ? (this.options.newestLevel ?? newestLevel) : this.#core.peers.newestLevel(id);
   }
   get revision(): Revision {
     return this.state.revision;
   }
   status(): Status {
-    return this.#raft.status();
+    return this.#core.raft.status();
   }
   briefStatus(): BriefStatus {
-    return this.#raft.briefStatus();
+    return this.#core.raft.briefStatus();
   }
   /** Numbers for metrics and Status. */
   counters(): MemberCounters {
     return {
-      proposalsPending: this.#proposals.pending,
-      proposalsFailed: this.#proposals.failed,
-      ...this.#reads.counts(),
-      backlog: this.#loop.backlog,
-      slowApplies: this.#applier.slowCount,
-      logBytes: this.#log.sizeBytes,
-      logQueuedBytes: this.#log.queuedBytes,
+      proposalsPending: this.#parts.proposals.pending,
+      proposalsFailed: this.#parts.proposals.failed,
+      ...this.#parts.reads.counts(),
+      backlog: this.#core.loop.backlog,
+      slowApplies: this.#parts.applier.slowCount,
+      logBytes: this.#core.opened.log.sizeBytes,
+      logQueuedBytes: this.#core.opened.log.queuedBytes,
       openReads: this.state.openReads,
     };
   }
@@ -748,7 +342,7 @@ export class Member {
    * member that lacks space.
    */
   alarms(): AlarmMember[] {
-    return this.#shortage.alarmsWith(this.state.alarms());
+    return this.#parts.shortage.alarmsWith(this.state.alarms());
   }
 
   /** The error with which an active alarm blocks puts and lease grants. Undefined if no alarm is active. */
@@ -760,40 +354,32 @@ export class Member {
 
   /** The time that a write gets now. Unlike the wall clock, it does not jump (`log-clock.ts`). */
   logTimeMs(): number {
-    return this.#logClock.nowMs();
+    return this.#core.logClock.nowMs();
   }
   /** False while a new leader has neither confirmed its log time nor recorded that it is uncertain. */
   get isLogTimeChecked(): boolean {
-    return this.#clockSync.isRecorded;
+    return this.#parts.clockSync.isRecorded;
   }
   monotonicMs(): number {
-    return this.#ports.clock.monotonicMs();
+    return this.#core.clock.monotonicMs();
   }
   /** Lets other work run. Resolves after pending I/O has been handled. */
   yield(): Promise<void> {
-    return new Promise((resolve) => this.#ports.clock.defer(resolve));
+    return new Promise((resolve) => this.#core.clock.defer(resolve));
   }
   pause(durationMs: number): Promise<void> {
-    return new Promise((resolve) => void this.#ports.clock.after(durationMs, resolve));
+    return new Promise((resolve) => void this.#core.clock.after(durationMs, resolve));
   }
   randomId(): bigint {
-    return this.#ports.rng.bits64() >> 1n;
+    return this.#core.ports.rng.bits64() >> 1n;
   }
 
   get stopping(): boolean {
-    return this.#stopping;
+    return this.#core.lifecycle.stopping;
   }
-  /**
-   * Calls `listener` once when the member stops, or at once if it is stopping already. The returned
-   * function removes the listener.
-   */
+  /** Calls `listener` when the member stops, or at once if it is stopping. Returns a function that removes it. */
   onStop(listener: () => void): () => void {
-    if (this.#stopping) {
-      listener();
-      return () => {};
-    }
-    this.#stopListeners.add(listener);
-    return () => this.#stopListeners.delete(listener);
+    return this.#core.lifecycle.onStop(listener);
   }
 
   /**
@@ -803,25 +389,6 @@ export class Member {
   async stop(): Promise<void> {
     assert(!this.#stopBegun, "a member is stopped once");
     this.#stopBegun = true;
-    if (!this.#stopping) await this.#leaderTransfer.stepDown();
-    this.#stopping = true;
-    for (const listener of this.#stopListeners) listener();
-    this.#stopListeners.clear();
-    this.#loop.stop();
-    this.#timers.stop();
-    this.leases.demote();
-    this.#applier.stop();
-    this.#proposals.stop();
-    this.#reads.stop();
-    this.calls.stop();
-    this.#leaderTransfer.stop();
-    this.#renewals.stop();
-    await this.#ports.peers.close();
-    this.snapshots.stop();
-    await this.housekeeping.stop();
-    await this.#log.close();
-    this.state.close();
-    this.state.database.close();
-    reserveStartSpace(this.options, this.#ports.disk);
+    await stopParts(this.#core, this.#parts);
   }
 }

@@ -2,6 +2,7 @@
 import { isRefusal } from "../../base/errors";
 import type { Revision } from "../../base/ids";
 import type { CancelTimer, Clock } from "../../ports";
+import type { Command } from "../../proto/gen/keelson/command_pb";
 
 export type AutoCompaction =
   | { readonly mode: "periodic"; readonly periodMs: number }
@@ -15,6 +16,31 @@ interface CompactionTarget {
   compact(revision: Revision): Promise<void>;
   /** Logs what was done, or why it failed. */
   report(message: string, fields: Record<string, unknown>): void;
+}
+
+export interface CompactingMember {
+  readonly revision: Revision;
+  readonly isLeader: boolean;
+  write(operation: Command["operation"]): Promise<unknown>;
+}
+
+export function compactionTargetOf(
+  member: CompactingMember,
+  log: (level: "info", message: string, fields: Record<string, unknown>) => void,
+): CompactionTarget {
+  return {
+    isLeader: () => member.isLeader,
+    get revision() {
+      return member.revision;
+    },
+    async compact(revision) {
+      await member.write({
+        case: "compaction",
+        value: { $typeName: "etcdserverpb.CompactionRequest", revision: BigInt(revision), physical: false },
+      });
+    },
+    report: (message, fields) => log("info", message, fields),
+  };
 }
 
 const revisionModeIntervalMs = 5 * 60_000;

@@ -1,4 +1,4 @@
-/** Decides when to checkpoint the SQLite database, and when to truncate ("cut") the Raft log after a checkpoint. */
+/** Decides when to checkpoint the SQLite database, and when to truncate the Raft log after a checkpoint. */
 import type { LogIndex } from "../../base/ids";
 import type { Clock, DatabaseJobs } from "../../ports";
 import type { StateMachine } from "../../state/state-machine";
@@ -29,14 +29,14 @@ const checkpointLoggedBytes = 8 * 1024 ** 2;
 /** A checkpoint is also made when compaction or defragmentation has rewritten about this many bytes. */
 const checkpointRewrittenBytes = 2 * 1024 ** 2;
 /**
- * The Raft log is truncated ("cut") each time it has grown by this many bytes. If it were cut after every checkpoint, a
+ * The Raft log is truncated each time it has grown by this many bytes. If it were truncated after every checkpoint, a
  * follower would need a snapshot after even a brief absence.
  */
-const cutBytes = 64 * 1024 ** 2;
-/** While there are new entries, the log is cut at least this often. */
+const truncateBytes = 64 * 1024 ** 2;
+/** While there are new entries, the log is truncated at least this often. */
 const truncateIntervalMs = 60_000;
 const shortDiskTruncateIntervalMs = 3_000;
-/** The option `checkpointEntries` triggers a cut only if the previous cut was at least this long ago. */
+/** The option `checkpointEntries` triggers a truncation only if the previous one was at least this long ago. */
 const truncatePauseMs = 30_000;
 
 export class Checkpoints {
@@ -47,13 +47,13 @@ export class Checkpoints {
   #isTruncationDue = false;
   #rewrittenBytes = 0;
   #checkpointedAtBytes = 0;
-  #cutAtBytes = 0;
-  #cutAtMs: number;
+  #truncatedAtBytes = 0;
+  #truncatedAtMs: number;
   #coveredIndexAtTruncation: LogIndex = 0;
 
   constructor(parts: CheckpointsParts) {
     this.#parts = parts;
-    this.#cutAtMs = parts.clock.monotonicMs();
+    this.#truncatedAtMs = parts.clock.monotonicMs();
   }
 
   /** Resolves when the running checkpoint has ended. Undefined when none is running. */
@@ -69,7 +69,7 @@ export class Checkpoints {
   /** Call this after a commit of the database. */
   committed(): void {
     const loggedBytes = this.#parts.loggedBytes();
-    this.#isTruncationDue ||= loggedBytes - this.#cutAtBytes >= cutBytes;
+    this.#isTruncationDue ||= loggedBytes - this.#truncatedAtBytes >= truncateBytes;
     const isDue =
       loggedBytes - this.#checkpointedAtBytes >= checkpointLoggedBytes ||
       this.#rewrittenBytes >= checkpointRewrittenBytes;
@@ -79,7 +79,7 @@ export class Checkpoints {
   /** Call this once a second. */
   tick(): void {
     const { state, options, clock, isDiskShort } = this.#parts;
-    const ageMs = clock.monotonicMs() - this.#cutAtMs;
+    const ageMs = clock.monotonicMs() - this.#truncatedAtMs;
     const entries = state.flushedIndex - this.#coveredIndexAtTruncation;
     const pauseMs = options.bounds?.checkpointPauseMs ?? truncatePauseMs;
     const intervalMs = isDiskShort() ? shortDiskTruncateIntervalMs : truncateIntervalMs;
@@ -98,17 +98,17 @@ export class Checkpoints {
     });
   }
 
-  async #run(cuts: boolean): Promise<void> {
+  async #run(truncates: boolean): Promise<void> {
     const { options, clock, jobs, loggedBytes, truncateLog, warn, fatal } = this.#parts;
     const startedAtMs = clock.monotonicMs();
     this.#rewrittenBytes = 0;
     this.#checkpointedAtBytes = loggedBytes();
-    if (cuts) this.#cutAtBytes = this.#checkpointedAtBytes;
+    if (truncates) this.#truncatedAtBytes = this.#checkpointedAtBytes;
     try {
       const coveredIndex = await jobs().checkpoint();
       options.observer?.checkpointEnded(clock.monotonicMs() - startedAtMs);
       this.#wasRefused = false;
-      if (!cuts) return;
+      if (!truncates) return;
       this.#coveredIndexAtTruncation = coveredIndex;
       await truncateLog(coveredIndex);
     } catch (error) {
@@ -117,9 +117,9 @@ export class Checkpoints {
       if (!this.#wasRefused) warn("no room for a checkpoint of the database", { error: error.message });
       this.#wasRefused = true;
     } finally {
-      if (cuts) {
+      if (truncates) {
         this.#isTruncationDue = false;
-        this.#cutAtMs = clock.monotonicMs();
+        this.#truncatedAtMs = clock.monotonicMs();
       }
     }
   }

@@ -5,19 +5,16 @@
  */
 import { waitingCommitBytesMax } from "../../base/limits";
 import type { StateMachine } from "../../state/state-machine";
-import type { Clock, Ports } from "../../ports";
+import type { Clock, DatabaseJobs, Ports } from "../../ports";
+import type { MemberEvents } from "../options";
 
-interface CommitsParts {
+interface CommitRetriesParts {
   readonly state: StateMachine;
   readonly ports: Pick<Ports, "clock" | "hasCommitSpace">;
   /** Returns true if writing a small file to the data directory fails for lack of space. */
   readonly diskIsFull: () => boolean;
-  /** The index of the last entry that the synced database file contains. */
-  readonly coveredIndex: () => number;
-  /**
-   * Called with true when commits begin to fail for lack of space, and with false when they succeed again.
-   */
-  readonly changed: (refused: boolean) => void;
+  readonly jobs: () => Pick<DatabaseJobs, "coveredIndex">;
+  readonly report: MemberEvents["log"];
   /** Calls `work` after pending I/O has been handled, unless the member has stopped. */
   readonly defer: (work: () => void) => void;
   /** Wakes the consensus loop when entries may be applied again. */
@@ -34,23 +31,22 @@ const retryMs = 1_000;
 const retryAnywayMs = 10_000;
 const retryAnywayMsMax = 60_000;
 
-export class Commits {
-  readonly #parts: CommitsParts;
+export class CommitRetries {
+  readonly #parts: CommitRetriesParts;
   readonly #clock: Clock;
   #refused = false;
-  /** Monotonic times. `#lookedAtMs` is the last check for disk space. `#triedAtMs` is the last failed commit. */
-  #lookedAtMs = 0;
-  #triedAtMs = 0;
+  #spaceCheckedAtMs = 0;
+  #failedAtMs = 0;
   #anywayMs = retryAnywayMs;
   #coveredIndex = 0;
   /**
-   * `#seemedRoomy` is true if the disk reported enough free space before the last retry. If that retry still failed,
-   * `#isDeceived` is set. The reported free space is then ignored until a commit succeeds.
+   * `#reportedSpace` is true if the disk reported enough free space before the last retry. If that retry still failed,
+   * `#ignoresReportedSpace` is set. The reported free space is then ignored until a commit succeeds.
    */
-  #seemedRoomy = false;
-  #isDeceived = false;
+  #reportedSpace = false;
+  #ignoresReportedSpace = false;
 
-  constructor(parts: CommitsParts) {
+  constructor(parts: CommitRetriesParts) {
     this.#parts = parts;
     const { state, ports } = parts;
     this.#clock = ports.clock;
@@ -69,12 +65,16 @@ export class Commits {
     const code = String((error as { code?: unknown }).code);
     if (code !== "SQLITE_FULL" && !(code.startsWith("SQLITE_IOERR") && this.#parts.diskIsFull()))
       return false;
-    this.#lookedAtMs = this.#clock.monotonicMs();
-    this.#triedAtMs = this.#lookedAtMs;
-    this.#coveredIndex = this.#parts.coveredIndex();
-    this.#isDeceived = this.#seemedRoomy;
+    this.#spaceCheckedAtMs = this.#clock.monotonicMs();
+    this.#failedAtMs = this.#spaceCheckedAtMs;
+    this.#coveredIndex = this.#parts.jobs().coveredIndex;
+    this.#ignoresReportedSpace = this.#reportedSpace;
     if (this.#refused) this.#anywayMs = Math.min(2 * this.#anywayMs, retryAnywayMsMax);
-    else this.#parts.changed(true);
+    else
+      this.#parts.report(
+        "warn",
+        "no room for a commit of the database: entries wait in memory and in the log",
+      );
     this.#refused = true;
     this.#redoWrites();
     return true;
@@ -97,23 +97,28 @@ export class Commits {
    * checkpoint has completed since the failure. After a checkpoint, SQLite can reuse the space in its WAL file.
    */
   #mayTry(): boolean {
-    const { state, ports, coveredIndex } = this.#parts;
+    const { state, ports, jobs } = this.#parts;
     const nowMs = this.#clock.monotonicMs();
-    if (nowMs - this.#lookedAtMs < retryMs) return false;
-    this.#lookedAtMs = nowMs;
+    if (nowMs - this.#spaceCheckedAtMs < retryMs) return false;
+    this.#spaceCheckedAtMs = nowMs;
     const waitingBytes = Math.max(1, state.unflushedBytes);
-    this.#seemedRoomy = !this.#isDeceived && ports.hasCommitSpace(state.database, waitingBytes);
+    this.#reportedSpace = !this.#ignoresReportedSpace && ports.hasCommitSpace(state.database, waitingBytes);
     return (
-      this.#seemedRoomy || nowMs - this.#triedAtMs >= this.#anywayMs || coveredIndex() > this.#coveredIndex
+      this.#reportedSpace ||
+      nowMs - this.#failedAtMs >= this.#anywayMs ||
+      jobs().coveredIndex > this.#coveredIndex
     );
   }
 
   #committed(): void {
-    if (this.#refused) this.#parts.changed(false);
+    if (this.#refused) {
+      this.#parts.report("info", "the database has room again");
+      this.#parts.wake();
+    }
     this.#refused = false;
     this.#anywayMs = retryAnywayMs;
-    this.#isDeceived = false;
-    this.#seemedRoomy = false;
+    this.#ignoresReportedSpace = false;
+    this.#reportedSpace = false;
   }
 
   /** True if a commit has failed and the uncommitted rows have reached their memory limit. Applying must then pause. */

@@ -20,6 +20,6 @@ test("the database is checkpointed while a long compaction runs", () => {
   expect(events).not.toContain("checkpointEnded");
   const value = create(CompactionRequestSchema, { revision: BigInt(member.revision) });
   world.clock.settle(member.write({ case: "compaction", value }));
-  world.clock.settle(member.housekeeping.compactionFinished());
+  world.clock.settle(member.housekeeping.compaction.finished());
   expect(events.includes("checkpointEnded")).toBe(true);
 });

@@ -24,7 +24,6 @@ import type { SpaceGuard } from "../space/space-guard";
 interface WritesHost {
   readonly state: Pick<StateMachine, "featureLevel">;
   readonly space: Pick<SpaceGuard, "admit">;
-  readonly calls: PeerCalls;
   readonly requestTimeoutMs: number;
   readonly term: Term;
   readonly leader: MemberId;
@@ -35,6 +34,7 @@ interface WritesHost {
 
 interface WritesParts {
   readonly member: WritesHost;
+  readonly calls: PeerCalls;
   readonly clock: Clock;
   readonly logClock: LogClock;
   readonly envelopes: Envelopes;
@@ -56,7 +56,7 @@ export class Writes {
     this.#parts = parts;
     // `replaceTimestamp` replaces the command's timestamp if it is far from the leader's clock. Otherwise a follower's
     // wrong clock would shift the expiry times that all members compute from the log.
-    parts.member.calls.answer(method, (_from, body) =>
+    parts.calls.answer(method, (_from, body) =>
       this.#writeForFollower(decodeCommand(replaceTimestamp(body, parts.logClock.nowMs()))),
     );
   }
@@ -93,9 +93,9 @@ export class Writes {
    * Asks the leader to write. Rejects with the leader's error, or with `timeout` if the outcome is unknown.
    */
   async #writeViaLeader(leader: MemberId, command: Command): Promise<ApplyResult> {
-    const { calls, requestTimeoutMs } = this.#parts.member;
+    const { calls, member } = this.#parts;
     try {
-      return decodeResult(await calls.call(leader, method, encodeCommand(command), requestTimeoutMs));
+      return decodeResult(await calls.call(leader, method, encodeCommand(command), member.requestTimeoutMs));
     } catch (error) {
       if (!(error instanceof PeerCallError)) throw error;
       throw refuse(error.sent ? "timeout" : "noSpace");

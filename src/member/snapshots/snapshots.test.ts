@@ -430,8 +430,8 @@ test("[#20650] a defragmentation, a compaction and a copy for a client do not di
   const { housekeeping } = follower;
   const work: Promise<unknown>[] = [];
   cluster.until(() => {
-    work.push(housekeeping.defragment());
-    housekeeping.compact();
+    work.push(housekeeping.defragmentation.run());
+    housekeeping.compaction.start();
     work.push(housekeeping.holdImage().then((image) => image.close(), String));
     return lines(node, installed) === 1;
   });

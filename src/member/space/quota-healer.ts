@@ -36,7 +36,7 @@ interface HealerHost {
   readonly state: StateMachine;
   readonly options: Pick<MemberOptions, "quotaBytes" | "quotaCompactionKeepMs">;
   readonly space: Pick<SpaceGuard, "usedBytes" | "quotaRefusals">;
-  readonly housekeeping: Pick<Housekeeping, "compactionFinished" | "defragment">;
+  readonly housekeeping: Pick<Housekeeping, "compaction" | "defragmentation">;
   monotonicMs(): number;
   write(operation: Command["operation"]): Promise<unknown>;
 }
@@ -135,7 +135,7 @@ export class QuotaHealer {
     const revision = keepMs === undefined ? 0 : this.#revisionBefore(keepMs);
     if (revision <= Math.max(1, state.compactedRevision)) {
       // Nothing can be compacted, but an interrupted defragmentation may have left free pages to release.
-      if (databaseBytes - inUseBytes > quotaBytes / 100) return housekeeping.defragment();
+      if (databaseBytes - inUseBytes > quotaBytes / 100) return housekeeping.defragmentation.run();
       if (!this.#warned)
         report("warn", "the database is near its quota, and no history may be compacted now", {
           databaseBytes,
@@ -150,8 +150,8 @@ export class QuotaHealer {
       value: create(CompactionRequestSchema, { revision: BigInt(revision) }),
     });
     this.#compacted = { revision, atMs: nowMs };
-    await housekeeping.compactionFinished();
-    await housekeeping.defragment();
+    await housekeeping.compaction.finished();
+    await housekeeping.defragmentation.run();
     const freedBytes = Math.max(0, databaseBytes - state.fileBytes);
     this.done.compactions++;
     this.done.freedBytes += freedBytes;

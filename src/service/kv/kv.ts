@@ -433,12 +433,12 @@ export class KvService {
 
   /** Resolves when this member has removed the rows of compacted revisions. */
   compactionFinished(job: JobContext): Promise<void> {
-    return this.#member.housekeeping.compactionFinished(job);
+    return this.#member.housekeeping.compaction.finished(job);
   }
 
   async compact(request: CompactionRequest, call: Call): Promise<CompactionResponse> {
     const result = await this.#member.write({ case: "compaction", value: request }, "compaction", call);
-    if (request.physical) await this.#member.housekeeping.compactionFinished();
+    if (request.physical) await this.#member.housekeeping.compaction.finished();
     return {
       $typeName: "etcdserverpb.CompactionResponse",
       header: this.#member.headers.message(result.revision),

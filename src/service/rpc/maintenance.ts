@@ -3,7 +3,7 @@ import { create } from "@bufbuild/protobuf";
 import { GrpcCode, refuse, StoreError } from "../../base/errors";
 import { toCounter } from "../../base/ids";
 import { waitingRangesMax } from "../../base/limits";
-import type { WorkContext } from "../../member/housekeeping/housekeeping";
+import type { WorkContext } from "../../member/housekeeping/waiters";
 import type { Member } from "../../member/member";
 import {
   type AlarmMember,
@@ -129,7 +129,7 @@ export class MaintenanceService {
    * etcd, the response has no header.
    */
   async defragment(_request: unknown, _call: Call, by?: WorkContext): Promise<DefragmentResponse> {
-    await this.#member.housekeeping.defragment(by);
+    await this.#member.housekeeping.defragmentation.run(by);
     return create(DefragmentResponseSchema);
   }
 

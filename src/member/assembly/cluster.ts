@@ -1,0 +1,76 @@
+/** Assembles membership, leadership and the feature level. */
+import { newestLevel } from "../../base/feature-level";
+import { ClusterChanges } from "../membership/cluster-changes";
+import { FeatureLevel } from "../membership/feature-level";
+import { LeaderTransfer } from "../membership/leader-transfer";
+import { Membership } from "../membership/membership";
+import { PeerDirectory } from "../membership/peer-directory";
+import type { Core } from "./core";
+import type { RequestParts } from "./requests";
+
+export interface ClusterParts {
+  readonly directory: PeerDirectory;
+  readonly leaderTransfer: LeaderTransfer;
+  readonly featureLevel: FeatureLevel;
+  readonly membership: Membership;
+  /** Called when the term or the leader may have changed. */
+  readonly leaderChanged: () => void;
+  /** Called when the members, their names or their URLs may have changed. */
+  readonly configurationChanged: () => void;
+  /** Called when this member learns that it was removed from the cluster. */
+  readonly removed: () => void;
+}
+
+export function assembleCluster(core: Core, requests: RequestParts): ClusterParts {
+  const { self, options, state, raft, peers, view, report } = core;
+  const directory = new PeerDirectory(self, state, core.opened.joining);
+  const changes = new ClusterChanges(self, state.members(), report);
+  const leaderTransfer = new LeaderTransfer(core);
+  const featureLevel = new FeatureLevel({
+    ...core,
+    newest: options.newestLevel ?? newestLevel,
+    report: (message, fields) => report("info", message, fields),
+    propose: requests.proposeQuietly,
+  });
+  const membership = new Membership({
+    ...core,
+    ...requests,
+    limits: { strict: options.strictReconfiguration ?? true, learnersMax: options.learnersMax ?? 1 },
+    leaderTransfer,
+    observer: options.observer,
+  });
+
+  function leaderChanged(): void {
+    const { term, leader } = raft.briefStatus();
+    changes.leader(leader, term);
+    if (!view.setLeader(leader, term, core.clock.monotonicMs())) return;
+    if (view.isLeader) core.logClock.lead(state.timeMs);
+    if (directory.leaderChanged(leader)) peers.setMembers(directory.addresses());
+  }
+
+  function configurationChanged(): void {
+    view.setConfiguration(raft.briefStatus().configuration);
+    peers.setMembers(directory.addresses());
+    changes.members(state.members());
+    membership.applied();
+    if (state.isRemovedMember(self)) removed();
+  }
+
+  function removed(): void {
+    if (view.isRemoved) return;
+    view.isRemoved = true;
+    membership.removed();
+    report("error", "the member has been permanently removed from the cluster");
+    core.events.removed?.();
+  }
+
+  return {
+    directory,
+    leaderTransfer,
+    featureLevel,
+    membership,
+    leaderChanged,
+    configurationChanged,
+    removed,
+  };
+}

@@ -1,0 +1,94 @@
+/** The parts that every subject builds on: the stored data, Raft with its loop, time, and the member's lifecycle. */
+import type { MemberId } from "../../base/ids";
+import type { Raft } from "../../consensus/raft";
+import type { Clock, Peers, Ports } from "../../ports";
+import type { AuthResult } from "../../state/results";
+import type { StateMachine } from "../../state/state-machine";
+import { consensusOf } from "../consensus-of";
+import type { MemberData } from "../data-directory";
+import { Lifecycle } from "../lifecycle";
+import { LogClock } from "../log-clock";
+import { ConsensusLoop } from "../loop";
+import { ClusterView } from "../membership/cluster-view";
+import type { MemberEvents, MemberOptions } from "../options";
+import { Timers } from "../timers";
+
+/** What the part `Part` needs from its member. */
+export type HostOf<Part> = Part extends new (parts: infer Parts extends { member: unknown }) => unknown
+  ? Parts["member"]
+  : never;
+
+/** `result` is undefined if a snapshot has replaced the whole state. */
+export type AuthListener = (result: AuthResult | undefined) => void;
+
+/** Parts get the core spread into their own options, so the fields have the names that they use. */
+export interface Core {
+  readonly self: MemberId;
+  readonly incarnation: bigint;
+  readonly options: MemberOptions;
+  readonly electionTimeoutMs: number;
+  /** Timeout of proposals and linearizable reads (E1). */
+  readonly requestTimeoutMs: number;
+  readonly ports: Ports;
+  readonly clock: Clock;
+  readonly peers: Peers;
+  readonly events: MemberEvents;
+  readonly opened: MemberData;
+  readonly state: StateMachine;
+  readonly raft: Raft;
+  readonly loop: ConsensusLoop;
+  readonly view: ClusterView;
+  readonly logClock: LogClock;
+  readonly timers: Timers;
+  readonly lifecycle: Lifecycle;
+  readonly authListeners: Set<AuthListener>;
+  readonly report: MemberEvents["log"];
+  readonly warn: (message: string, fields?: Record<string, unknown>) => void;
+  /** Schedules a turn of the consensus loop. */
+  readonly wake: () => void;
+  /** The process must end, because an invariant is broken or a disk has failed. */
+  readonly fatal: (error: unknown) => void;
+}
+
+export function assembleCore(
+  options: MemberOptions,
+  ports: Ports,
+  events: MemberEvents,
+  opened: MemberData,
+): Core {
+  const { clock, peers, rng } = ports;
+  const incarnation = rng.bits64() >> 1n;
+  const raft = consensusOf(options, opened, rng);
+  const loop = new ConsensusLoop(raft, opened.log, clock, peers);
+  const timers = new Timers(clock);
+  const lifecycle = new Lifecycle();
+  return {
+    self: opened.memberId,
+    incarnation,
+    options,
+    electionTimeoutMs: options.electionTimeoutMs,
+    requestTimeoutMs: 5_000 + 2 * options.electionTimeoutMs,
+    ports,
+    clock,
+    peers,
+    events,
+    opened,
+    state: opened.state,
+    raft,
+    loop,
+    view: new ClusterView(opened.memberId),
+    logClock: new LogClock(clock),
+    timers,
+    lifecycle,
+    authListeners: new Set(),
+    report: (level, message, fields) => events.log(level, message, fields),
+    warn: (message, fields) => events.log("warn", message, fields),
+    wake: () => loop.wake(),
+    fatal(error) {
+      lifecycle.stopping = true;
+      timers.stop();
+      loop.stop();
+      events.fatal(error);
+    },
+  };
+}

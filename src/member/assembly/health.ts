@@ -1,0 +1,58 @@
+/** Assembles the checks for damage, corruption and stalls. */
+import { storedRestores } from "../../state/restore/restores";
+import { Consistency } from "../consistency";
+import { DamageWatch } from "../damage-watch";
+import { ReplicationCheck } from "../membership/replication-check";
+import { StallDetector } from "../stall-detector";
+import type { ClusterParts } from "./cluster";
+import type { Core, HostOf } from "./core";
+import type { RequestParts } from "./requests";
+import type { SpaceParts } from "./space";
+
+type Host = HostOf<typeof DamageWatch> & HostOf<typeof Consistency> & { readonly isStuck: boolean };
+
+export interface HealthParts {
+  readonly damage: DamageWatch;
+  readonly consistency: Consistency;
+  readonly replication: ReplicationCheck;
+  readonly stalls: StallDetector;
+  readonly checkStalls: () => void;
+}
+
+export function assembleHealth(
+  member: Host,
+  core: Core,
+  { calls, leaderTransfer, space }: RequestParts & ClusterParts & SpaceParts,
+): HealthParts {
+  const { options, state, loop } = core;
+  const damage = new DamageWatch({
+    member,
+    stepDown: (mayLead) => leaderTransfer.stepDown(mayLead),
+    report: (message, fields) =>
+      core.report("error", message, { ...fields, dataDirectory: options.dataDirectory }),
+  });
+  const consistency = new Consistency({
+    ...core,
+    member,
+    intervalMs: options.corruptCheckIntervalMs ?? 0,
+    compactionIntervalMs: options.compactHashCheckIntervalMs ?? 0,
+  });
+  const replication = new ReplicationCheck({
+    ...core,
+    calls,
+    isDiskIdle: () => !space.isShort && !member.isStuck && loop.unpersistedSinceMs === undefined,
+  });
+  const stalls = new StallDetector();
+
+  function checkStalls(): void {
+    stalls.check({
+      ...core.raft.status(),
+      applied: state.appliedIndex,
+      isLeader: core.view.isLeader,
+      isDiskFull: member.isStuck,
+      hasPendingRestore: storedRestores(state.records).some(({ restore }) => restore.done === undefined),
+    });
+  }
+
+  return { damage, consistency, replication, stalls, checkStalls };
+}

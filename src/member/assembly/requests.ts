@@ -1,0 +1,72 @@
+/** Assembles the path of proposals and linearizable reads, and the calls between members. */
+import type { Term } from "../../base/ids";
+import { committedUnappliedMax } from "../../base/limits";
+import type { Command } from "../../proto/gen/keelson/command_pb";
+import { Envelopes } from "../requests/envelopes";
+import type { PeerCalls } from "../requests/peer-calls";
+import { PeerRouter } from "../requests/peer-router";
+import { Proposals } from "../requests/proposals";
+import { Reads } from "../requests/reads";
+import { timeoutReason } from "../requests/timeout-reason";
+import { Writes } from "../requests/writes";
+import type { SpaceGuard } from "../space/space-guard";
+import type { Core, HostOf } from "./core";
+
+type Host = HostOf<typeof Writes> &
+  Pick<Writes, "propose"> & { readonly space: Pick<SpaceGuard, "logIsFull"> };
+
+export interface RequestParts {
+  readonly proposals: Proposals;
+  readonly reads: Reads;
+  readonly router: PeerRouter;
+  readonly calls: PeerCalls;
+  readonly writes: Writes;
+  /** Proposes an internal operation, such as revoking an expired lease. Logs failures instead of rejecting. */
+  readonly proposeQuietly: (operation: Command["operation"], onlyInTerm?: Term) => Promise<void>;
+  /** Rejects the proposals and reads that have timed out. */
+  readonly expireRequests: () => void;
+}
+
+export function assembleRequests(member: Host, core: Core): RequestParts {
+  const { self, incarnation, state, loop, view, lifecycle } = core;
+  const featureLevel = () => state.featureLevel;
+  const proposals = new Proposals(core.options.requestBytesMax);
+  const reads = new Reads(state.appliedIndex);
+  const router = new PeerRouter({
+    ...core,
+    proposals,
+    reads,
+    featureLevel,
+    overloaded: () => loop.backlog > committedUnappliedMax,
+    stuck: () => member.space.logIsFull,
+  });
+  const { calls } = router;
+  const envelopes = new Envelopes(self, incarnation, featureLevel);
+  const writes = new Writes({ ...core, member, calls, envelopes, proposals, backlog: () => loop.backlog });
+
+  async function proposeQuietly(operation: Command["operation"], onlyInTerm?: Term): Promise<void> {
+    if (lifecycle.stopping) return;
+    try {
+      await member.propose(operation, undefined, onlyInTerm);
+    } catch (error) {
+      if (onlyInTerm !== undefined && onlyInTerm !== view.term) return;
+      core.warn("an internal proposal failed", { operation: operation.case, error: String(error) });
+    }
+  }
+
+  function expireRequests(): void {
+    const { electionTimeoutMs, peers } = core;
+    const { leader, leaderSinceMs } = view;
+    const { voters } = core.raft.briefStatus().configuration;
+    const facts = { self, leader, leaderSinceMs, electionTimeoutMs, voters, peers };
+    const nowMs = core.clock.monotonicMs();
+    // A follower with a full disk cannot apply entries. It times out proposals early, so that clients try another
+    // member.
+    const timeoutMs = member.isStuck && !view.isLeader ? electionTimeoutMs : core.requestTimeoutMs;
+    proposals.sweep(nowMs, timeoutMs, (submittedAtMs) => timeoutReason(submittedAtMs, facts));
+    reads.sweep(nowMs, timeoutMs);
+    if (reads.waiting) loop.wake();
+  }
+
+  return { proposals, reads, router, calls, writes, proposeQuietly, expireRequests };
+}

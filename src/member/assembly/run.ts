@@ -1,0 +1,126 @@
+/** Starts and stops the assembled parts, and says which of them handles each message, event and timer. */
+import type { WatchHub } from "../../watch/hub";
+import { connect, type ConnectedMember } from "../connect";
+import { reserveStartSpace } from "../data-directory";
+import type { LoopHost } from "../loop";
+import type { PeerMessage } from "../requests/peer-message";
+import type { ClusterParts } from "./cluster";
+import type { Core } from "./core";
+import type { HealthParts } from "./health";
+import type { LeaseParts } from "./leases";
+import type { RequestParts } from "./requests";
+import type { SpaceParts } from "./space";
+import type { StorageParts } from "./storage";
+import type { TimeParts } from "./time";
+
+export interface MemberParts
+  extends RequestParts, TimeParts, ClusterParts, LeaseParts, SpaceParts, StorageParts, HealthParts {
+  readonly hub: WatchHub;
+}
+
+export function startParts(member: ConnectedMember, core: Core, parts: MemberParts): void {
+  core.loop.start(loopHostOf(core, parts));
+  connect(core.peers, { ...core, ...parts, member, receive: (message) => receive(core, parts, message) });
+  parts.configurationChanged();
+  startTimers(core, parts);
+  parts.space.measure();
+  parts.housekeeping.start();
+  parts.snapshots.start();
+  parts.consistency.start();
+  core.raft.tick();
+  core.loop.wake();
+}
+
+function loopHostOf({ raft, loop, fatal }: Core, parts: MemberParts): LoopHost {
+  const { router, applier, hub, reads, proposals, housekeeping, snapshots } = parts;
+  return {
+    submitQueued: () => router.submitQueued(),
+    apply: (entry) => applier.apply(entry),
+    applied(index) {
+      hub.flush();
+      reads.applied(index);
+      if (proposals.sendable) loop.wake();
+      housekeeping.applied();
+    },
+    reads: (confirmed) => router.confirmed(confirmed),
+    readsAbandoned: (contexts) => router.abandoned(contexts),
+    install: (position) => snapshots.install(position),
+    snapshotWanted: () => snapshots.wanted(),
+    stateChanged() {
+      parts.leaderChanged();
+      if (raft.briefStatus().role !== "leader") parts.lessor.demote();
+      router.stateChanged();
+      parts.clockSync.check();
+      parts.leaderTransfer.check();
+      // Proposals and reads may have been waiting for a leader.
+      loop.wake();
+    },
+    logFull: parts.logFull,
+    fatal,
+  };
+}
+
+function receive({ lifecycle, loop, fatal }: Core, parts: MemberParts, message: PeerMessage): void {
+  if (lifecycle.stopping || !parts.directory.accepts(message)) return;
+  try {
+    parts.snapshots.receive(message);
+    if (message.kind === "propose" || message.kind === "read-index") loop.requestedBy(message.from);
+    parts.router.receive(message);
+  } catch (error) {
+    fatal(error);
+  }
+  loop.wake();
+}
+
+function startTimers({ options, timers, clock, raft, loop, view, fatal }: Core, parts: MemberParts): void {
+  timers.every(options.heartbeatIntervalMs, () => {
+    // Raft's state cannot be trusted after an exception. The other timers only run checks that can be repeated.
+    try {
+      parts.router.checkLeader();
+      raft.tick();
+    } catch (error) {
+      return fatal(error);
+    }
+    parts.leaderTransfer.check();
+    loop.wake();
+  });
+  timers.every(100, () => {
+    parts.hub.tick(clock.monotonicMs());
+    parts.clockSync.check();
+  });
+  timers.every(500, () => {
+    parts.expireRequests();
+    parts.stepDownIfDiskStalls();
+  });
+  timers.every(500, () => parts.replication.check());
+  timers.every(1_000, () => {
+    parts.deadlines.check(view.isLeader);
+    parts.space.measure();
+    parts.healer.check();
+    parts.shortage.check();
+    parts.featureLevel.check();
+    parts.checkStalls();
+    parts.damage.check();
+  });
+}
+
+export async function stopParts(core: Core, parts: MemberParts): Promise<void> {
+  if (!core.lifecycle.stopping) await parts.leaderTransfer.stepDown();
+  core.lifecycle.stop();
+  core.loop.stop();
+  core.timers.stop();
+  parts.lessor.demote();
+  parts.applier.stop();
+  parts.proposals.stop();
+  parts.reads.stop();
+  parts.calls.stop();
+  parts.leaderTransfer.stop();
+  parts.renewals.stop();
+  await core.peers.close();
+  parts.snapshots.stop();
+  await parts.housekeeping.stop();
+  await core.opened.log.close();
+  core.state.close();
+  core.state.database.close();
+  reserveStartSpace(core.options, core.ports.disk);
+}

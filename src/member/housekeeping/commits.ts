@@ -1,0 +1,95 @@
+/** Decides when SQLite commits, and when the database may be written. */
+import type { CancelTimer, Clock, DatabaseJobs } from "../../ports";
+import type { StateMachine } from "../../state/state-machine";
+import type { MemberOptions } from "../options";
+import type { CommitRetries } from "./commit-retries";
+
+interface CommitsParts {
+  readonly state: StateMachine;
+  readonly options: Pick<MemberOptions, "applyCommitIntervalMs">;
+  readonly clock: Clock;
+  readonly jobs: () => Pick<DatabaseJobs, "holding">;
+  readonly retries: Pick<CommitRetries, "holding">;
+  readonly committed: () => void;
+  /** Runs `work` unless the member has stopped. An exception ends the process. */
+  readonly run: (work: () => void) => void;
+  /** Wakes the consensus loop when entries may be applied again. */
+  readonly wake: () => void;
+}
+
+/** Applying entries may have to wait for a SQLite checkpoint. This is how often to check whether it can resume. */
+const holdPollMs = 1;
+/** How long background writes pause when the disk is too full to commit the database. */
+const noSpacePauseMs = 1_000;
+
+export class Commits {
+  readonly #parts: CommitsParts;
+  #cancelCommit: CancelTimer | undefined;
+  #isPolling = false;
+
+  constructor(parts: CommitsParts) {
+    this.#parts = parts;
+  }
+
+  /** True while no entry may be applied. The consensus loop is woken when applying may continue. */
+  get holding(): boolean {
+    const { clock, jobs, retries, wake } = this.#parts;
+    if (!jobs().holding) return retries.holding;
+    if (!this.#isPolling) {
+      this.#isPolling = true;
+      clock.after(holdPollMs, () => {
+        this.#isPolling = false;
+        wake();
+      });
+    }
+    return true;
+  }
+
+  /** Call this after a write to the database. Schedules the commit of the open transaction. */
+  schedule(): void {
+    if (this.#cancelCommit !== undefined) return;
+    const { clock, options, run } = this.#parts;
+    this.#cancelCommit = clock.after(options.applyCommitIntervalMs, () => {
+      // Defer the database commit, because it blocks. If a turn of the consensus loop is already scheduled, that turn
+      // runs first and starts syncing the Raft log. The log sync and the commit then run in parallel.
+      clock.defer(() => {
+        this.#cancelCommit = undefined;
+        run(() => this.#commit());
+      });
+    });
+  }
+
+  /** Call this once a second. Reads also open a SQLite transaction, and only a commit ends it. */
+  tick(): void {
+    if (this.#parts.state.flushable) this.#parts.run(() => this.#commit());
+  }
+
+  /**
+   * Runs one step of a background job that writes to the database, after `pauseMs`. While the database is busy, tries
+   * again every `retryMs`.
+   */
+  whenWritable(pauseMs: number, retryMs: number, step: () => void): void {
+    const { state, clock, run } = this.#parts;
+    clock.after(pauseMs, () =>
+      run(() => {
+        if (state.commitRefused) this.whenWritable(noSpacePauseMs, retryMs, step);
+        else if (this.#isBusy) this.whenWritable(retryMs, retryMs, step);
+        else step();
+      }),
+    );
+  }
+
+  get #isBusy(): boolean {
+    return this.#parts.state.pending || this.#parts.jobs().holding;
+  }
+
+  #commit(): void {
+    if (this.#isBusy) return this.schedule();
+    this.#parts.state.flush();
+    this.#parts.committed();
+  }
+
+  stop(): void {
+    this.#cancelCommit?.();
+  }
+}
