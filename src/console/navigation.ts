@@ -34,8 +34,8 @@ export const entries = [
   { group: "foot", section: "help", text: "Help", icon: "circle-help", letter: "h" },
 ] as const satisfies readonly Entry[];
 
-/** The menu entry that a page highlights. "kit" is the component gallery at /ui/kit, which has no entry. */
-export type Section = (typeof entries)[number]["section"] | "kit";
+/** The menu entry that a page highlights. */
+export type Section = (typeof entries)[number]["section"];
 
 export function sectionHref(section: Section): string {
   return section === "overview" ? "/ui/" : `/ui/${section}`;

@@ -2,7 +2,6 @@
 import { login } from "./login";
 import type { Action, Page } from "./page";
 import { backupActions, backupPages } from "./pages/backups/all";
-import { kit } from "./pages/kit";
 import { helpPages } from "./pages/help";
 import { keyActions, keyPages } from "./pages/keys/all";
 import { member } from "./pages/member";
@@ -43,11 +42,10 @@ export const pages: readonly Page[] = [
   ...accessPages,
   script,
   ...helpPages,
-  kit,
   login,
 ];
 
-/** Placeholders for the login and logout actions, which `console/console.ts` handles itself. */
+/** Placeholders for the login and logout actions, which `sign-in.ts` handles. */
 const session: readonly Action[] = ["/login", "/logout"].map((path) => ({
   path,
   section: "overview",

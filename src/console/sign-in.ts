@@ -1,26 +1,67 @@
-/** Finds out who uses the console, and signs them in. */
+/** Finds out who uses the console, and signs them in and out. */
 import type { Audit } from "../api/audit";
-import { admin, type Caller, nobody } from "../api/caller";
+import { admin, nobody } from "../api/caller";
+import { PlainCall } from "../api/plain-call";
 import { isRefusal } from "../base/errors";
 import { type AdminAccess, visitorOf } from "../transport/http/admin-access";
+import type { Answer } from "../transport/http/answer";
 import type { NodeRequest } from "../transport/http/node-request";
 import { Problem } from "../transport/http/problem";
+import { loginPage, loginPath } from "./login";
+import type { PostRequest } from "./page";
+import { address } from "./query";
+import type { Renderer } from "./renderer";
 import { originOf, type Session, type Sessions } from "./session";
+import { consolePath, localTarget, redirect, type Visit } from "./visit";
 
 export class SignIn {
   constructor(
     private readonly access: AdminAccess,
     private readonly sessions: Sessions,
     private readonly audit: Audit,
+    private readonly renderer: Renderer,
   ) {}
 
-  /** Identifies the caller by session, or else by the credentials that REST accepts. Throws a Problem if both fail. */
-  async callerOf(session: Session, node: NodeRequest): Promise<Caller> {
-    return this.sessions.callerOf(session) ?? (await this.access.settledCallerOf(visitorOf(node)));
+  /**
+   * Sets the caller of the visit, from its session or else from the credentials that REST accepts. Returns undefined if
+   * the request may proceed. Otherwise returns a redirect, for example to the login page, or throws a `Problem`.
+   */
+  async authenticate(visit: Visit): Promise<Answer | undefined> {
+    const { access, sessions } = this;
+    const { node, path, session } = visit;
+    if (path === loginPath)
+      return access.needsToken || access.needsUser ? undefined : redirect(`${consolePath}/`);
+    try {
+      const caller = sessions.callerOf(session) ?? (await access.settledCallerOf(visitorOf(node)));
+      visit.call = new PlainCall(caller, undefined, node);
+      visit.isAuthenticated = true;
+      return undefined;
+    } catch (error) {
+      const mayLogIn = error instanceof Problem && error.kind === "unauthorized";
+      if (!mayLogIn || node.header("authorization") !== undefined || visit.isBackground) throw error;
+      const to = node.method === "POST" ? `${consolePath}/` : node.target;
+      return redirect(address(consolePath + loginPath, { to }));
+    }
+  }
+
+  async logIn(visit: Visit, request: PostRequest): Promise<Answer> {
+    const { form } = request;
+    const to = localTarget(form.text("to"));
+    const user = form.text("user") ?? "";
+    const result = await this.#attempt(user, form.text("token") ?? "", visit.node);
+    if (!(result instanceof Problem)) return redirect(to, result.cookie);
+    return this.renderer.document(visit, request, loginPage(request, to, user, result), {
+      showsCluster: false,
+    });
+  }
+
+  logOut({ session, node }: Visit): Answer {
+    this.renderer.clicks.forget(session.id);
+    return redirect(consolePath + loginPath, this.sessions.end(session, originOf(node)));
   }
 
   /** Starts a session, or returns the error for the login form. Without a user, `secret` is the admin token. */
-  async attempt(user: string, secret: string, node: NodeRequest): Promise<Session | Problem> {
+  async #attempt(user: string, secret: string, node: NodeRequest): Promise<Session | Problem> {
     const { access, sessions } = this;
     if (user === "" || !access.needsUser) return this.#withToken(secret.trim(), node);
     try {

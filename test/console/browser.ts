@@ -34,7 +34,8 @@ export class TestBrowser {
   private constructor(readonly browser: Browser) {}
 
   static async launch(): Promise<TestBrowser> {
-    const args = ["--no-sandbox", "--disable-dev-shm-usage", "--font-render-hinting=none"];
+    // An emulated GPU takes more CPU time than drawing in software.
+    const args = ["--no-sandbox", "--disable-dev-shm-usage", "--disable-gpu", "--font-render-hinting=none"];
     return new TestBrowser(await chromium.launch({ executablePath: ensureChromium(), args }));
   }
 
@@ -59,38 +60,57 @@ export class TestBrowser {
   }
 }
 
-interface AxeResults {
-  readonly violations: readonly {
-    readonly id: string;
-    readonly impact: string | null;
-    readonly nodes: readonly { readonly html: string; readonly failureSummary?: string }[];
-  }[];
-}
+/** The rules of axe whose result depends on the theme. */
+const colorRules = ["color-contrast", "link-in-text-block"];
 
-/** A busy machine can delay a page's updates, and then it dims its figures on purpose. Such a run has no result. */
-const runAxe = `(async () => {
+/**
+ * Returns only the findings: copying all results out of the browser costs more than the run.
+ * On a busy machine a page's updates can be late, and it then dims its figures on purpose. Such a run has no result.
+ */
+const runAxe = (rules: readonly string[] | undefined): string => `(async () => {
   const root = document.documentElement;
   let wasStale = root.classList.contains("is-stale");
   if (wasStale) return undefined;
+  for (const animation of document.getAnimations()) if (animation instanceof CSSTransition) animation.finish();
   const observer = new MutationObserver(() => (wasStale ||= root.classList.contains("is-stale")));
   observer.observe(root, { attributeFilter: ["class"] });
-  const results = await axe.run(document, { resultTypes: ["violations"] });
+  const options = ${JSON.stringify({ resultTypes: ["violations"], preload: false, runOnly: rules })};
+  const { violations } = await axe.run(document, options);
   observer.disconnect();
-  return wasStale ? undefined : results;
+  return wasStale ? undefined : violations
+    .filter(({ impact }) => impact === "serious" || impact === "critical")
+    .flatMap(({ id, nodes }) => nodes.map(({ html }) => id + ": " + html.slice(0, 160)));
 })()`;
 
-/** Serious and critical findings of axe on the page as it is now. */
-export async function accessFindings(page: Page): Promise<string[]> {
+/** Serious and critical findings of axe on the page as it is now. By default all rules are checked. */
+export async function accessFindings(page: Page, rules?: readonly string[]): Promise<string[]> {
   await settled(page);
-  // The page's policy lets no script in; the debugger's evaluation is not under it.
-  await page.evaluate(axeSource as unknown as string);
-  let results: AxeResults | undefined;
+  // The Content Security Policy does not apply to the debugger's evaluations.
+  if (await page.evaluate("typeof axe === 'undefined'")) await page.evaluate(axeSource as unknown as string);
+  let findings: string[] | undefined;
   await until(
     "axe sees a page that is connected",
-    async () => (results = await page.evaluate<AxeResults | undefined>(runAxe)) !== undefined,
+    async () => (findings = await page.evaluate<string[] | undefined>(runAxe(rules))) !== undefined,
     120_000,
   );
-  return results!.violations
-    .filter(({ impact }) => impact === "serious" || impact === "critical")
-    .flatMap(({ id, nodes }) => nodes.map(({ html }) => `${page.url()} ${id}: ${html.slice(0, 160)}`));
+  return findings!.map((finding) => `${page.url()} ${finding}`);
+}
+
+/**
+ * Findings of axe and horizontal overflow, in both themes, narrow and wide. The page is loaded only once, and a theme
+ * changes nothing but colors.
+ */
+export async function findingsInEveryLook(page: Page): Promise<string[]> {
+  const findings: string[] = [];
+  for (const width of [390, 1_440]) {
+    await page.setViewportSize({ width, height: 900 });
+    for (const colorScheme of ["dark", "light"] as const) {
+      await page.emulateMedia({ colorScheme });
+      const found = await accessFindings(page, colorScheme === "dark" ? colorRules : undefined);
+      const overflow = await page.evaluate<number>("document.documentElement.scrollWidth - innerWidth");
+      if (overflow > 0) found.push(`${page.url()} scrolls sideways by ${overflow}`);
+      findings.push(...found.map((finding) => `${colorScheme} ${width} ${finding}`));
+    }
+  }
+  return findings;
 }

@@ -1,10 +1,10 @@
-/** The console of a real cluster of three in a real browser: what it says, what it does, and whether that is true. */
-import { afterAll, beforeAll, expect, test } from "bun:test";
+/** Live updates, themes and shortcuts of the console, on a cluster of three in Chromium. */
+import { afterAll, afterEach, beforeAll, expect, test } from "bun:test";
 import type { Page } from "playwright-core";
-import { Cluster, type ClusterMember, listed, startCluster } from "../tools/cluster";
-import { accessFindings, TestBrowser } from "./browser";
-import { clickThrough, reloadUntil, visit } from "./navigation";
-import { untilAnswered } from "../tools/until";
+import { type Cluster, listed, startCluster } from "../tools/cluster";
+import { until, untilAnswered } from "../tools/until";
+import { TestBrowser } from "./browser";
+import { clickThrough, says, visit } from "./navigation";
 
 let cluster: Cluster;
 let browser: TestBrowser;
@@ -13,73 +13,14 @@ beforeAll(async () => {
   [cluster, browser] = await Promise.all([startCluster({ size: 3, kind: "keelson" }), TestBrowser.launch()]);
 });
 
+afterEach(() => expect(browser.incidents.found).toEqual([]));
+
 afterAll(async () => {
   await browser.close();
   await cluster.kill();
 });
 
 const origins = (): string[] => cluster.members.map(({ clientUrl }) => clientUrl);
-
-/** What a page could have changed by being looked at. */
-async function written(asked: ClusterMember): Promise<unknown> {
-  const ask = async (path: string): Promise<unknown> =>
-    (await fetch(`${asked.clientUrl}/api/v1${path}`)).json();
-  const { revision } = (await ask("/status")) as { readonly revision: string };
-  return {
-    revision,
-    members: await ask("/members"),
-    snapshots: await ask("/snapshots"),
-    jobs: await ask("/jobs"),
-  };
-}
-
-/** Waits until a part of the page says this. */
-function says(page: Page, selector: string, text: string | RegExp): Promise<void> {
-  return page.locator(selector).filter({ hasText: text }).first().waitFor();
-}
-
-test("every page can be read by everybody, in both themes, wide and narrow, and leads only to pages that exist", async () => {
-  const [first] = cluster.members;
-  const queue = ["/ui/", "/ui/kit", "/docs"];
-  const seen = new Set(queue);
-  const findings: string[] = [];
-  const broken: string[] = [];
-  const before = await written(first!);
-  const pages = await Promise.all(
-    (["light", "dark"] as const).flatMap((theme) =>
-      [1_440, 390].map((width) => browser.page(origins(), { theme, width })),
-    ),
-  );
-  for (const path of queue) {
-    await Promise.all(
-      pages.map(async (page) => {
-        const answer = await visit(page, first!.clientUrl + path);
-        if (answer.status() !== 200) broken.push(`${path}: ${answer.status()}`);
-        const sideways = await page.evaluate("document.documentElement.scrollWidth - innerWidth");
-        if ((sideways as number) > 0) broken.push(`${path} scrolls sideways by ${String(sideways)}`);
-        findings.push(...(await accessFindings(page)));
-      }),
-    );
-    const links = (await pages[0]!.evaluate(
-      "[...document.querySelectorAll('a[href^=\"/ui\"]')].map((a) => a.getAttribute('href').split('#')[0])",
-    )) as string[];
-    for (const link of links) {
-      // Of pages that differ by their parameters alone, one of each kind is enough.
-      const kind = link.replace(/=[^&]*/g, "=").replace(/[0-9a-f]{16}/g, "ID");
-      if (seen.has(kind) || link === "") continue;
-      seen.add(kind);
-      const linked = await fetch(first!.clientUrl + link);
-      await linked.body?.cancel();
-      if (linked.headers.get("content-disposition") === null) queue.push(link);
-      else if (!linked.ok) broken.push(`${link}: ${linked.status}`);
-    }
-  }
-  await Promise.all(pages.map((page) => page.context().close()));
-  expect(queue.length).toBeGreaterThan(6);
-  expect(await written(first!)).toEqual(before);
-  expect(findings).toEqual([]);
-  expect(broken).toEqual([]);
-});
 
 test("what happens elsewhere is seen without loading anew, and a server that comes back is found again", async () => {
   const [first, second, third] = cluster.members;
@@ -135,7 +76,7 @@ test("a dead member is not said to be replicating, and is again when it is back"
   await page.context().close();
 });
 
-test("ten open pages work: four stream, the others ask", async () => {
+test("ten open pages work: four stream, the others poll", async () => {
   const [first] = cluster.members;
   const context = await browser.context();
   const pages: Page[] = [];
@@ -145,72 +86,24 @@ test("ten open pages work: four stream, the others ask", async () => {
     await visit(page, `${first!.clientUrl}/ui/`);
     pages.push(page);
   }
-  for (const page of pages) await says(page, "#connection-text", /Live|Every 2 s/);
+  const states = () => Promise.all(pages.map((page) => page.textContent("#connection-text")));
+  const untilFourStream = () =>
+    until("four pages stream and the others poll", async () =>
+      Bun.deepEquals((await states()).toSorted(), [
+        ...Array<string>(pages.length - 4).fill("Every 2 s"),
+        ...Array<string>(4).fill("Live"),
+      ]),
+    );
+  await untilFourStream();
   await fetch(`${first!.clientUrl}/api/v1/kv/ten`, { method: "PUT", body: "1" });
   const answer = await fetch(`${first!.clientUrl}/api/v1/status`);
   const { revision } = (await answer.json()) as { readonly revision: string };
   for (const page of pages) await says(page, "#live-revision", revision);
+  // The first page was the first to stream. A polling page takes over its slot.
+  await pages.shift()!.close();
+  await untilFourStream();
   await context.close();
 });
-
-for (const scripts of [true, false]) {
-  test(`a member joins, votes, leads and leaves from the browser ${scripts ? "with" : "without"} scripts`, async () => {
-    const [first] = cluster.members;
-    const page = await browser.page(origins(), { scripts });
-    const added = await cluster.newMember();
-    await visit(page, `${first!.clientUrl}/ui/members`);
-    await clickThrough(page.getByRole("link", { name: "Add member" }));
-    await page.getByLabel("Peer URL").fill("nonsense");
-    await clickThrough(page.getByRole("button", { name: "Show effect" }));
-    await says(page, ".problem", "nonsense is not of the form");
-    await page.getByLabel("Peer URL").fill(added.peerUrl);
-    await clickThrough(page.getByRole("button", { name: "Show effect" }));
-    // Members that have just restarted must be connected for five seconds first.
-    await reloadUntil(page.locator(".quorum", { hasText: "1 of 3", hasNotText: "would refuse" }));
-    expect(await listed(first!)).toHaveLength(3);
-    await clickThrough(page.getByRole("button", { name: "Add learner" }));
-    await says(page, ".notice", "A learner was added");
-    const id = /members\/([0-9a-f]{16})/.exec(page.url())![1]!;
-    expect(await listed(first!)).toContainEqual(expect.objectContaining({ id, learner: true }));
-
-    const known = cluster.members.filter((member) => member !== added && member.running);
-    await added.start({ begin: added.clusterFlags("existing", [...known, added]) }, 30_000);
-    await visit(page, `${first!.clientUrl}/ui/members/${id}/promote`);
-    await reloadUntil(page.locator(".quorum", { hasText: "1 of 4" }));
-    await untilAnswered("the learner is in step", async () => {
-      await visit(page, `${first!.clientUrl}/ui/members/${id}/promote`);
-      await clickThrough(page.getByRole("button", { name: `Promote ${added.name}` }));
-      return (await page.locator(".notice").first().textContent())?.includes("votes now. 4 voters") === true;
-    });
-    expect(await listed(first!)).toContainEqual(expect.objectContaining({ id, learner: false }));
-
-    await visit(page, `${first!.clientUrl}/ui/members/${id}/lead`);
-    await clickThrough(page.getByRole("button", { name: `Make ${added.name} leader` }));
-    await says(page, ".notice", `${added.name} leads`);
-    await untilAnswered("it leads", async () =>
-      (await listed(first!)).some((one) => one.id === id && one.leader),
-    );
-
-    await visit(page, `${first!.clientUrl}/ui/members/${id}/remove`);
-    await says(page, "main", `${added.name} leads: it hands over first`);
-    await page.getByLabel(/to confirm/).fill("something else");
-    await clickThrough(page.getByRole("button", { name: `Remove ${added.name}` }));
-    await says(page, ".problem", "Nothing was removed");
-    expect(await listed(first!)).toHaveLength(4);
-    // Members have to have been connected for five seconds before one may be removed.
-    await untilAnswered("it can be removed", async () => {
-      await visit(page, `${first!.clientUrl}/ui/members/${id}/remove`);
-      await page.getByLabel(/to confirm/).fill(added.name);
-      await clickThrough(page.getByRole("button", { name: `Remove ${added.name}` }));
-      return (
-        (await page.locator(".notice").first().textContent())?.includes("was removed. 3 voters") === true
-      );
-    });
-    expect((await listed(first!)).map((one) => one.id)).not.toContain(id);
-    await added.kill();
-    await page.context().close();
-  });
-}
 
 test("the theme is a choice that is kept, without scripts too", async () => {
   const [first] = cluster.members;
@@ -247,10 +140,7 @@ test("keys lead everywhere, and do nothing while somebody types", async () => {
   expect(await page.evaluate("document.activeElement.className")).toBe("skip");
   await visit(page, `${first!.clientUrl}/ui/members/add`);
   await page.getByLabel("Peer URL").pressSequentially("gm?j");
+  expect(await page.getByLabel("Peer URL").inputValue()).toBe("gm?j");
   expect(page.url()).toEndWith("/ui/members/add");
   await page.context().close();
-});
-
-test("no page asked elsewhere, met the policy, or had a script fail", () => {
-  expect(browser.incidents.found).toEqual([]);
 });

@@ -53,7 +53,7 @@ test("a browser at the root is led to the console, other callers are not", async
 });
 
 test("pages let nothing in from elsewhere, nothing inline, no frame, and are not kept", async () => {
-  for (const path of ["/ui/", "/ui/members", "/ui/metrics", "/ui/kit", "/ui/nothing-here"]) {
+  for (const path of ["/ui/", "/ui/members", "/ui/metrics", "/ui/help", "/ui/nothing-here"]) {
     const { headers, text } = await visit(open.url + path);
     expect(headers.get("content-security-policy")).toBe(
       "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; font-src 'self'; " +
@@ -72,6 +72,7 @@ test("what does not exist says so, as a page", async () => {
   const { status, text } = await visit(`${open.url}/ui/members/0000000000000001`);
   expect(status).toBe(404);
   expect(text).toContain("There is no member 0000000000000001");
+  expect((await visit(`${open.url}/ui/kit`)).status).toBe(404);
   expect((await visit(`${open.url}/ui/keys%00`)).status).toBe(404);
   expect((await visit(`${open.url}/ui/?x=%zz`)).status).toBe(400);
 });
@@ -249,7 +250,7 @@ test("only what changed travels", async () => {
   await until(() => text.endsWith("event: beat\ndata: \n\n"));
   expect(text).not.toContain("#live-counts");
   await reader.cancel();
-  expect((await visit(`${open.url}/ui/live?page=/ui/kit`)).status).toBe(404);
+  expect((await visit(`${open.url}/ui/live?page=/ui/help`)).status).toBe(404);
   expect((await visit(`${open.url}/ui/live?page=/ui/&once`)).text).toStartWith("<hx-partial");
 });
 
@@ -268,7 +269,7 @@ test("REST requests count among the requests that members tell of", async () => 
     for (let asked = 0; asked < 20; asked++) await open.ask("GET", "/kv/none");
     await Bun.sleep(200);
   }
-  expect(await told()).toMatch(/\d/);
+  expect((await told()).replace(/<[^>]*>/g, "")).toMatch(/\d\s*[µm]?s/);
 });
 
 test("a dry run of a change that would be refused says so, and what to do instead", async () => {

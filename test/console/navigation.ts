@@ -5,13 +5,13 @@
 import type { Locator, Page, Response } from "playwright-core";
 import { until, untilAnswered } from "../tools/until";
 
-const patienceMs = 120_000;
+const timeoutMs = 120_000;
 
 /** Waits until the page is loaded, and is neither a scan that goes on nor a finished job that leads on. */
 export async function settled(page: Page): Promise<void> {
   const isAtRest = `document.readyState === "complete" && !document.querySelector("[data-continue], .has-script [data-go-on] a")`;
   // An evaluation fails if the document is replaced meanwhile.
-  await untilAnswered(`${page.url()} comes to rest`, () => page.evaluate<boolean>(isAtRest), patienceMs);
+  await untilAnswered(`${page.url()} comes to rest`, () => page.evaluate<boolean>(isAtRest), timeoutMs);
   await page.waitForLoadState();
 }
 
@@ -43,8 +43,18 @@ export async function reload(page: Page): Promise<void> {
   await visit(page, page.url().split("#")[0]!);
 }
 
-/** Reloads the page until it shows this. */
+/** Waits until a part of the page contains this text. */
+export function says(page: Page, selector: string, text: string | RegExp): Promise<void> {
+  return page.locator(selector).filter({ hasText: text }).first().waitFor();
+}
+
+/** Reloads the page until it shows this. The pause leaves the CPU to the servers, and to other tests. */
 export function reloadUntil(shown: Locator): Promise<void> {
-  const isShown = () => reload(shown.page()).then(() => shown.first().isVisible());
-  return until(`${String(shown)} is shown`, isShown, patienceMs);
+  const isShown = async (): Promise<boolean> => {
+    await reload(shown.page());
+    if (await shown.first().isVisible()) return true;
+    await Bun.sleep(400);
+    return false;
+  };
+  return until(`${String(shown)} is shown`, isShown, timeoutMs);
 }

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import type { Page } from "playwright-core";
 import { AlarmType, KV, Lease, Maintenance, Watch } from "../../src/proto/gen/etcd/rpc_pb";
+import { kitPath, serveKit } from "../console/kit/serve";
 import { workSteadily } from "../tools/busy-registry";
 import { Cluster, startCluster } from "../tools/cluster";
 import { GrpcClient } from "../tools/grpc-client";
@@ -159,11 +160,13 @@ async function three(camera: Camera): Promise<void> {
         "three-help-rest": "/ui/help/rest",
         "three-help-limits": "/ui/help/limits",
         "three-help-performance": "/ui/help/performance",
-        "three-kit": "/ui/kit",
         "three-explorer": "/docs",
         "three-not-found": "/ui/members/0000000000000001",
         "three-no-page": "/ui/nothing-here",
       });
+      await serveKit(page);
+      await camera.visit(page, origin, { "three-kit": kitPath });
+      await page.unrouteAll();
       await treading(camera, page, origin, client);
       await waiting(camera, page, origin);
       await page.goto(`${origin}/ui/`);

@@ -83,17 +83,6 @@ export function Empty({ title, children }: { readonly title: string; readonly ch
   );
 }
 
-/** Placeholder lines while content loads. They appear only after 300 ms. */
-export function Skeleton({ lines = 3 }: { readonly lines?: number }): Html {
-  return (
-    <div class="skeleton" role="status" aria-label="Loading">
-      {Array.from({ length: lines }, () => (
-        <span />
-      ))}
-    </div>
-  );
-}
-
 /** Content that is hidden until the reader opens it. */
 export function Disclosure({
   summary,

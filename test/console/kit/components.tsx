@@ -1,16 +1,33 @@
 /** @jsxImportSource #console */
 /** The component gallery. It shows every component in each of its states, for checking the design in both themes. */
-import { Disclosure, Empty, NoticeBox, Panel, Section, Skeleton } from "../components/boxes";
-import { Button, type ButtonKind, LinkButton } from "../components/button";
-import { Checkbox, Field, Form, QueryForm, Select, TextArea, TextInput } from "../components/form";
-import { State, Tag, type Tone } from "../components/state";
-import { type Column, Table } from "../components/table";
-import { Amount, Bytes, Commands, Fact, Facts, Meter, Mono, Time } from "../components/values";
-import type { Html } from "../html";
-import type { Page, PageRequest } from "../page";
-import { address } from "../query";
-import { KeySamples } from "./keys/samples";
-import { bytesOf, countOf, millisecondsOf, spanOf } from "../text";
+import { Disclosure, Empty, NoticeBox, Panel, Section } from "../../../src/console/components/boxes";
+import { Button, type ButtonKind, LinkButton } from "../../../src/console/components/button";
+import {
+  Checkbox,
+  Field,
+  Form,
+  QueryForm,
+  Select,
+  TextArea,
+  TextInput,
+} from "../../../src/console/components/form";
+import { State, Tag, type Tone } from "../../../src/console/components/state";
+import { type Column, Table } from "../../../src/console/components/table";
+import {
+  Amount,
+  Bytes,
+  Commands,
+  Fact,
+  Facts,
+  Meter,
+  Mono,
+  Time,
+} from "../../../src/console/components/values";
+import type { Html } from "../../../src/console/html";
+import type { PageRequest } from "../../../src/console/page";
+import { address } from "../../../src/console/query";
+import { KeySamples } from "./key-samples";
+import { bytesOf, countOf, millisecondsOf, spanOf } from "../../../src/console/text";
 
 const kinds: readonly ButtonKind[] = ["primary", "secondary", "quiet", "danger"];
 const tones: readonly Tone[] = ["ok", "warn", "bad", "muted"];
@@ -41,31 +58,28 @@ const columns: readonly Column<Row>[] = [
   { head: "Database", numeric: true, cell: ({ size }) => <Amount of={bytesOf(size)} />, sort: "size" },
 ];
 
-export const kit: Page = {
-  path: "/kit",
-  section: "kit",
-  permission: "user",
-  render: (request) => ({
-    title: "Kit",
-    actions: (
-      <LinkButton href="/ui/" kind="primary" icon="plus">
-        Add member
-      </LinkButton>
-    ),
-    body: (
-      <>
-        <Buttons />
-        <States />
-        <Values request={request} />
-        <Forms request={request} />
-        <Tables request={request} />
-        <Boxes />
-        <KeySamples request={request} />
-        <Type />
-      </>
-    ),
-  }),
-};
+export function Kit({ request }: { readonly request: PageRequest }): Html {
+  return (
+    <>
+      <header class="page-head">
+        <h1>Kit</h1>
+        <div class="actions">
+          <LinkButton href="/ui/" kind="primary" icon="plus">
+            Add member
+          </LinkButton>
+        </div>
+      </header>
+      <Buttons />
+      <States />
+      <Values request={request} />
+      <Forms request={request} />
+      <Tables request={request} />
+      <Boxes />
+      <KeySamples request={request} />
+      <Type />
+    </>
+  );
+}
 
 function Buttons(): Html {
   return (
@@ -149,7 +163,7 @@ function Values({ request }: { readonly request: PageRequest }): Html {
           <Bytes of={new Uint8Array(0)} />
         </Fact>
       </Facts>
-      <div class="columns kit-meters">
+      <div class="columns">
         <Meter share={0.12} label="12 % of the quota used" />
         <Meter share={0.83} label="83 % of the quota used" tone="warn" />
         <Meter share={1} label="The quota is used up" tone="bad" />
@@ -255,7 +269,7 @@ function Tables({ request }: { readonly request: PageRequest }): Html {
 
 function Boxes(): Html {
   return (
-    <Section title="Notices and places">
+    <Section title="Notices and boxes">
       <div>
         <NoticeBox tone="ok" title="3 keys deleted at revision 1 204 113">
           <p>Their last values stay readable until compaction.</p>
@@ -278,7 +292,6 @@ function Boxes(): Html {
           <h3>A panel</h3>
           <p class="muted">On a surface of its own, never inside another.</p>
         </Panel>
-        <Skeleton />
         <Disclosure summary="Settings in force" open>
           <p>Shown when asked for.</p>
         </Disclosure>

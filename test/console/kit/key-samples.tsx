@@ -3,14 +3,14 @@
  * Examples of components for keys, shown in the component gallery: values, differences, old revisions, and
  * jobs in every state.
  */
-import type { JobView } from "../../../service/jobs";
-import { Section } from "../../components/boxes";
-import { Content, DiffView } from "../../components/content";
-import type { Html } from "../../html";
-import type { PageRequest } from "../../page";
-import { diffOf } from "../../values/line-diff";
-import { JobFacts } from "../job";
-import { PastBanner, StaleNotice } from "./banners";
+import type { JobView } from "../../../src/service/jobs";
+import { Section } from "../../../src/console/components/boxes";
+import { Content, DiffView } from "../../../src/console/components/content";
+import type { Html } from "../../../src/console/html";
+import type { PageRequest } from "../../../src/console/page";
+import { diffOf } from "../../../src/console/values/line-diff";
+import { JobFacts } from "../../../src/console/pages/job";
+import { PastBanner, StaleNotice } from "../../../src/console/pages/keys/banners";
 
 const before = Buffer.from("server:\n  port: 8080\n  name: old\r\nlast");
 const after = Buffer.from("server:\n  port: 9090\n  name: old\nlast\n");

@@ -1,0 +1,97 @@
+/** Answers POST requests: reads the form, checks its CSRF token, runs the action and records what it did. */
+import { Gate } from "../api/gate";
+import { refuse } from "../base/errors";
+import type { Answer } from "../transport/http/answer";
+import { requestEvent } from "../transport/http/audit-event";
+import { Problem } from "../transport/http/problem";
+import { Form } from "./form";
+import { loginPath } from "./login";
+import type { Action, Outcome, PageRequest, PostRequest } from "./page";
+import type { Permissions } from "./permissions";
+import type { Renderer } from "./renderer";
+import { findAction, type Match } from "./routes";
+import { isFormOf, type Sessions } from "./session";
+import type { SignIn } from "./sign-in";
+import { type ConsoleOptions, localTarget, redirect, type Visit } from "./visit";
+
+const bodyBytesMaxDefault = 512 * 1024;
+/** The size limit for forms that need no login. */
+const openBodyBytesMax = 64 * 1024;
+
+export class ActionRunner {
+  /** Limits how many large forms are in memory, from their first byte until their action has ended. */
+  readonly #largeForms = new Gate(2, 32);
+
+  constructor(
+    private readonly options: ConsoleOptions,
+    private readonly sessions: Sessions,
+    private readonly signIn: SignIn,
+    private readonly permissions: Permissions,
+    private readonly renderer: Renderer,
+  ) {}
+
+  async answer(visit: Visit): Promise<Answer> {
+    const { node } = visit;
+    const found = findAction(visit.path);
+    if (found === undefined) throw new Problem("not-found", "There is no such action.");
+    const { route: action } = found;
+    this.permissions.check(visit.call, action);
+    const fields = action.streamed === true ? node.header("keelson-form") : undefined;
+    if (fields !== undefined) {
+      const form = await Form.read("application/x-www-form-urlencoded", Buffer.from(fields, "latin1"));
+      return this.#run(visit, found, { form, pieces: node.pieces() });
+    }
+    const bytesMax =
+      action.permission === "open" ? openBodyBytesMax : (action.bodyBytesMax ?? bodyBytesMaxDefault);
+    const readAndRun = async (): Promise<Answer> => {
+      const form = await Form.read(node.header("content-type"), await node.readBody(bytesMax));
+      return this.#run(visit, found, { form });
+    };
+    const expectedBytes = Math.min(bytesMax, Number(node.header("content-length") ?? bytesMax));
+    if (expectedBytes <= bodyBytesMaxDefault) return readAndRun();
+    return this.#largeForms.pass(() => {
+      // The body of a request that was closed while it waited would never end.
+      if (node.message.destroyed) throw refuse("canceled");
+      return readAndRun();
+    });
+  }
+
+  async #run(
+    visit: Visit,
+    { route: action, parameters }: Match<Action>,
+    posted: Pick<PostRequest, "form" | "pieces">,
+  ): Promise<Answer> {
+    if (!isFormOf(visit.session, posted.form.text("form-token"))) {
+      throw new Problem("forbidden", "This form was not made for this browser's session.", {
+        fix: "Reload the page and send the form again. Cookies have to be on.",
+      });
+    }
+    const request = { ...this.renderer.request(visit, parameters), ...posted };
+    if (visit.path === loginPath) return this.signIn.logIn(visit, request);
+    if (visit.path === "/logout") return this.signIn.logOut(visit);
+    return this.#finish(visit, request, action, await action.run(request));
+  }
+
+  #finish(visit: Visit, request: PageRequest, action: Action, outcome: Outcome): Answer {
+    const { renderer, options } = this;
+    if (outcome.kind === "page")
+      return renderer.document(visit, request, outcome.content, { section: action.section });
+    const to = localTarget(outcome.to);
+    const { signIn, notice, command } = outcome;
+    const session = signIn === undefined ? visit.session : this.sessions.ofUser(request.origin, signIn);
+    const cookie = signIn === undefined ? outcome.cookies?.[0] : session.cookie;
+    if (action.personal !== true)
+      options.services.audit.record(visit.call, { ...requestEvent(visit.node), detail: notice?.text });
+    // `clicks` records the session's changes as a shell script. Actions that return neither a notice nor a command,
+    // such as opening a preview, are not recorded.
+    if (action.personal !== true && (notice ?? command) !== undefined) {
+      request.clicks.add({ atMs: request.nowMs, text: notice?.text ?? visit.target.path, command });
+      renderer.clicks.forget(visit.session.id);
+      renderer.clicks.keep(session.id, request.clicks);
+    }
+    if (notice === undefined) return redirect(to, cookie);
+    const id = renderer.notices.keep(notice, signIn ?? request.call.caller.user, options.wallMs());
+    const [path, query = ""] = to.split("?");
+    return redirect(`${path}?${query === "" ? "" : `${query}&`}done=${id}`, cookie);
+  }
+}

@@ -1,0 +1,94 @@
+/** Answers /ui/live: checks the viewer's permissions and renders the `<Live>` elements that `live.ts` sends. */
+import type { Call } from "../api/call";
+import { ownCall } from "../api/plain-call";
+import type { Answer } from "../transport/http/answer";
+import { rawTarget } from "../transport/http/raw-target";
+import { Clicks } from "./clicks";
+import { type Html, join, type LiveCell } from "./html";
+import { liveAnswer, LiveRooms } from "./live";
+import type { PageRequest } from "./page";
+import type { Permissions } from "./permissions";
+import { Query } from "./query";
+import type { Renderer } from "./renderer";
+import { findLivePage } from "./routes";
+import { Strip, stripTarget } from "./shell";
+import type { SignIn } from "./sign-in";
+import type { ConsoleOptions, Visit } from "./visit";
+
+const stripCacheMs = 100;
+
+export class LivePages {
+  readonly #rooms: LiveRooms;
+  #cachedStrip: { readonly html: Html; readonly atMs: number } | undefined;
+
+  constructor(
+    private readonly options: ConsoleOptions,
+    private readonly signIn: SignIn,
+    private readonly permissions: Permissions,
+    private readonly renderer: Renderer,
+  ) {
+    this.#rooms = new LiveRooms({
+      bootId: options.bootId,
+      render: (target, call) => this.#render(target, call),
+      keepAsking: () => options.services.status.keepAsking(ownCall),
+    });
+  }
+
+  answer(visit: Visit): Promise<Answer> {
+    const query = new Query(visit.target.query);
+    const url = query.text("page");
+    const shown = findLivePage(url ?? "");
+    const permitted = (): Call => {
+      if (shown !== undefined) this.permissions.check(visit.call, shown.route, url);
+      return visit.call;
+    };
+    return liveAnswer(this.#rooms, query, {
+      call: permitted(),
+      admitAgain: () => this.signIn.authenticate(visit).then(permitted),
+      onClose: (listener) => visit.node.onClose(listener),
+    });
+  }
+
+  stop(): void {
+    this.#rooms.stop();
+  }
+
+  /** Renders the status bar. It is cached briefly, because all open pages are updated at the same time. */
+  #strip(): Html {
+    const nowMs = this.options.wallMs();
+    if (this.#cachedStrip === undefined || Math.abs(nowMs - this.#cachedStrip.atMs) >= stripCacheMs) {
+      const html = Strip({ view: this.options.services.status.view(ownCall), nowMs });
+      this.#cachedStrip = { html, atMs: nowMs };
+    }
+    return this.#cachedStrip.html;
+  }
+
+  /** Renders the `<Live>` elements of a page with this caller's permissions. Undefined if the page is not live. */
+  async #render(target: string, call: Call): Promise<readonly LiveCell[] | undefined> {
+    const strip = this.#strip();
+    if (target === stripTarget) return strip.cells;
+    const found = findLivePage(target);
+    if (found === undefined) return undefined;
+    const request: PageRequest = {
+      path: found.parameters,
+      query: new Query(rawTarget(target)!.query),
+      target,
+      ...this.renderer.callerFields(call),
+      formToken: "",
+      exchange: () => call,
+      theme: "system",
+      origin: "",
+      clicks: new Clicks(),
+      nowMs: this.options.wallMs(),
+      partial: false,
+      requestId: "",
+      header: () => undefined,
+    };
+    const content = await found.route.render(request);
+    if (!("title" in content)) return undefined;
+    return join([strip, content.actions, content.body]).cells.map((cell) => ({
+      ...cell,
+      text: this.permissions.filter(cell.text, request),
+    }));
+  }
+}

@@ -1,0 +1,55 @@
+/** Decides which pages and actions a caller may use. */
+import type { Admission } from "../api/admission";
+import type { Call } from "../api/call";
+import { refuse, StoreError } from "../base/errors";
+import type { RightsService } from "../service/auth/rights";
+import { Problem } from "../transport/http/problem";
+import { rawTarget } from "../transport/http/raw-target";
+import type { Page, PageRequest } from "./page";
+import { type Use, withoutForbidden } from "./permitted-links";
+import { Query } from "./query";
+import { findAction, findPage } from "./routes";
+import { consolePath } from "./visit";
+
+export class Permissions {
+  constructor(
+    private readonly admission: Admission,
+    private readonly rights: RightsService,
+  ) {}
+
+  /**
+   * Throws if the caller lacks permission for this page or action. If `url` is given, its query parameters are checked
+   * too, by `Page.allows`. A learner serves console requests, although it refuses most RPCs.
+   */
+  check(call: Call, route: Pick<Page, "permission" | "allows">, url?: string): void {
+    const { permission } = route;
+    this.admission.admit({ permission, learner: "serve" }, call.caller);
+    const may = this.rights.of(call);
+    if (may.root) return;
+    const writesNothing = permission === "write" && may.ranges("write").length === 0;
+    const isAllowed =
+      url === undefined || route.allows?.(may, new Query(rawTarget(url)?.query ?? "")) !== false;
+    if (writesNothing || !isAllowed) throw refuse("permissionDenied");
+  }
+
+  /** Whether the caller has permission for the page or action at `url`. Undefined if there is none at that URL. */
+  mayUse(use: Use, url: string, call: Call): boolean | undefined {
+    if (!url.startsWith(`${consolePath}/`)) return undefined;
+    const path = url.slice(consolePath.length).split(/[?#]/)[0]!;
+    const found = use === "action" ? findAction(path) : findPage(path);
+    if (found === undefined) return undefined;
+    try {
+      this.check(call, found.route, use === "link" ? url.split("#")[0] : undefined);
+      return true;
+    } catch (error) {
+      if (error instanceof StoreError || error instanceof Problem) return false;
+      throw error;
+    }
+  }
+
+  /** Removes the links and forms that the caller may not use. */
+  filter(markup: string, { may, call }: PageRequest): string {
+    if (may.root || !markup.includes(`"${consolePath}/`)) return markup;
+    return withoutForbidden(markup, (use, url) => this.mayUse(use, url, call) !== false);
+  }
+}

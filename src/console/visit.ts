@@ -1,0 +1,60 @@
+/** What the parts of the console share: their options, the request in progress, and redirects. */
+import type { Admission } from "../api/admission";
+import type { Call } from "../api/call";
+import type { HttpObserver } from "../api/observer";
+import type { Logger } from "../base/log";
+import type { AdminAccess } from "../transport/http/admin-access";
+import type { Answer } from "../transport/http/answer";
+import type { NodeRequest } from "../transport/http/node-request";
+import type { RawTarget } from "../transport/http/raw-target";
+import type { AskRest } from "./explorer/session-api";
+import { pageHeaders } from "./headers";
+import type { ConsoleServices, Theme } from "./page";
+import type { Session } from "./session";
+import type { SecurityWarning } from "./shell";
+
+export const consolePath = "/ui";
+
+export interface ConsoleOptions {
+  readonly services: ConsoleServices;
+  readonly admission: Admission;
+  readonly access: AdminAccess;
+  readonly askRest: AskRest;
+  /** Returns the security problems of this member, such as ports that are open to other machines. */
+  readonly warnings: () => readonly SecurityWarning[];
+  readonly log: Logger;
+  readonly wallMs: () => number;
+  /** Identifies this run of the process. It is part of request ids, and open pages use it to detect a restart. */
+  readonly bootId: string;
+  /** Called after each request for a page or an action. Not called for live updates of pages open in a browser. */
+  readonly answered?: HttpObserver;
+  /** Called after a broken invariant. The process must exit. */
+  readonly onFatal?: (error: Error) => void;
+}
+
+/** A request and what is known about it. */
+export interface Visit {
+  readonly node: NodeRequest;
+  readonly target: RawTarget;
+  /** The path below /ui. */
+  readonly path: string;
+  readonly session: Session;
+  readonly theme: Theme;
+  readonly requestId: string;
+  /** Whether a script of an open page sent the request, rather than the user by navigating. */
+  readonly isBackground: boolean;
+  /** Anonymous until the caller has been authenticated. */
+  call: Call;
+  isAuthenticated: boolean;
+}
+
+/** Prevents open redirects: returns `to` if it is a console URL, and otherwise the console's home page. */
+export function localTarget(to: string | undefined): string {
+  return to !== undefined && /^\/ui\/[\x21-\x7e]*$/.test(to) && !to.includes("\\") ? to : `${consolePath}/`;
+}
+
+export function redirect(to: string, cookie?: string): Answer {
+  const headers: Record<string, string> = { ...pageHeaders, location: to };
+  if (cookie !== undefined) headers["set-cookie"] = cookie;
+  return { status: 303, headers, body: "" };
+}
