@@ -1,7 +1,7 @@
 # Two images: `docker build .` makes Keelson's own, `docker build --target etcd .` one that takes the place of etcd's.
 
 # The executable is built from the sources; Node and npm only fetch Bun and the packages, for which Debian's older Node does.
-FROM debian:bookworm-slim AS build
+FROM --platform=$BUILDPLATFORM debian:bookworm-slim AS build
 RUN apt-get update \
  && apt-get install -y --no-install-recommends ca-certificates nodejs npm \
  && rm -rf /var/lib/apt/lists/*
@@ -11,7 +11,9 @@ RUN npm ci
 COPY tsconfig.json bunfig.toml ./
 COPY src src
 COPY web web
-RUN npm run build
+# Bun cross-compiles, so the build needs no emulation. It calls amd64 "x64".
+ARG TARGETARCH
+RUN npm run build -- --target "linux-$(echo "$TARGETARCH" | sed s/amd64/x64/)"
 # Links, not symbolic ones: tools copy single files out of the image, or mount it and start them there.
 RUN mkdir etcd && for name in keelson etcd etcdctl etcdutl; do ln dist/keelson etcd/$name; done
 

@@ -1,0 +1,73 @@
+# What is published, and how to make it without GitHub: src/release/README.md
+name: Release
+
+on:
+  push:
+    tags: ["v*"]
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    uses: ./.github/workflows/test.yml
+
+  publish:
+    needs: test
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    permissions:
+      attestations: write
+      contents: write
+      id-token: write
+      packages: write
+    env:
+      TAG: ${{ github.ref_name }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 22
+          package-manager-cache: false
+      - run: npm ci
+
+      - name: Build the files
+        run: npm run release:files -- --tag "$TAG" --repository-url "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
+      - name: Sign the files
+        uses: actions/attest-build-provenance@v3
+        with:
+          subject-checksums: dist/release/SHA256SUMS
+
+      - uses: docker/setup-qemu-action@v3
+      - uses: docker/setup-buildx-action@v3
+      - uses: docker/login-action@v3
+        with:
+          registry: ghcr.io
+          username: ${{ github.actor }}
+          password: ${{ github.token }}
+      - name: Build and push the images
+        id: images
+        run: |
+          images=$(npm run --silent release:images -- --tag "$TAG" --repository "ghcr.io/$GITHUB_REPOSITORY" --push)
+          echo "list=$images" >> "$GITHUB_OUTPUT"
+      - name: Sign Keelson's image
+        uses: actions/attest-build-provenance@v3
+        with:
+          subject-name: ${{ fromJSON(steps.images.outputs.list)[0].name }}
+          subject-digest: ${{ fromJSON(steps.images.outputs.list)[0].digest }}
+          push-to-registry: true
+      - name: Sign the image in place of etcd's
+        uses: actions/attest-build-provenance@v3
+        with:
+          subject-name: ${{ fromJSON(steps.images.outputs.list)[1].name }}
+          subject-digest: ${{ fromJSON(steps.images.outputs.list)[1].digest }}
+          push-to-registry: true
+
+      - name: Create the release
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          gh release create "$TAG" --verify-tag --title "Keelson ${TAG#v}" --notes-file dist/release/NOTES.md \
+            dist/release/keelson-* dist/release/SHA256SUMS

@@ -1,0 +1,95 @@
+import { afterAll, expect, test } from "bun:test";
+import { createHash } from "node:crypto";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { etcdLevel, keelsonVersion } from "../base/version";
+import { releaseNotes } from "./plan";
+
+const folder = mkdtempSync(join(tmpdir(), "keelson-release-"));
+afterAll(() => rmSync(folder, { recursive: true }));
+const tag = `--tag=v${keelsonVersion}`;
+const repositoryUrl = "--repository-url=https://example.com/keelson";
+
+function script(name: string, ...flags: string[]) {
+  const env = { ...process.env, PATH: `${folder}:${process.env["PATH"]}` };
+  const child = Bun.spawnSync([process.execPath, join(import.meta.dir, name), ...flags], { env });
+  return { code: child.exitCode, output: child.stdout.toString(), errors: child.stderr.toString() };
+}
+
+test("the notes are the version's section, with links that work outside the manual", () => {
+  const page =
+    "# Upgrades\n\n## Upgrading to 2.0.0\n\nSee [TLS](tls.md#ca) and [above](#back).\n\n## Upgrading to 1.0.0\n\nOld.\n";
+  const notes = releaseNotes(page, "2.0.0", "https://example.com/docs");
+  expect(notes).toEndWith(
+    "See [TLS](https://example.com/docs/tls.md#ca) and [above](https://example.com/docs/upgrades.md#back).\n",
+  );
+  expect(() => releaseNotes(page, "3.0.0", "https://example.com/docs")).toThrow('"Upgrading to 3.0.0"');
+});
+
+test("a tag of another version, or a missing flag, is refused in one line", () => {
+  for (const [name, flags, word] of [
+    ["files.ts", ["--tag=v0.0.1", repositoryUrl], "v0.0.1"],
+    ["files.ts", [tag], "--repository-url"],
+    ["images.ts", ["--tag=v0.0.1", "--repository=example.com/k"], "v0.0.1"],
+    ["images.ts", [tag, "--psh"], "--psh"],
+  ] as const) {
+    const errors = expect.stringMatching(new RegExp(`^release: .*${word}.*\\n$`));
+    expect(script(name, ...flags)).toEqual({ code: 2, output: "", errors });
+  }
+});
+
+test("the files of a release have their checksums, and the SBOM lists the runtime but no test tools", () => {
+  // Only this machine's target, because Bun downloads the runtime for any other.
+  const target = `${process.platform}-${process.arch}`;
+  const out = join(folder, "files");
+  const flags = [tag, repositoryUrl, `--out=${out}`, `--target=${target}`];
+  expect(script("files.ts", ...flags)).toMatchObject({ code: 0 });
+  const published = [`keelson-${keelsonVersion}-${target}`, `keelson-${keelsonVersion}.cdx.json`];
+  expect(readdirSync(out).sort()).toEqual(["NOTES.md", "SHA256SUMS", ...published]);
+  const sumOf = (name: string) =>
+    createHash("sha256")
+      .update(readFileSync(join(out, name)))
+      .digest("hex");
+  expect(readFileSync(join(out, "SHA256SUMS"), "utf8")).toBe(
+    published.map((name) => `${sumOf(name)}  ${name}\n`).join(""),
+  );
+  expect(Bun.spawnSync([join(out, published[0]!), "version"]).stdout.toString()).toContain(keelsonVersion);
+
+  const sbom = JSON.parse(readFileSync(join(out, published[1]!), "utf8"));
+  expect(sbom.metadata.component).toMatchObject({ name: "keelson", version: keelsonVersion });
+  const packages = sbom.components.map((component: { "bom-ref": string }) => component["bom-ref"]);
+  expect(packages).toContain(`bun@${Bun.version}`);
+  expect(packages.filter((name: string) => /^(?:oxlint|playwright-core)@/.test(name))).toEqual([]);
+
+  expect(script("files.ts", ...flags)).toMatchObject({
+    code: 2,
+    errors: expect.stringContaining("not empty"),
+  });
+});
+
+test("both images are built for both processors, and pushed only on request", () => {
+  const calls = join(folder, "calls");
+  const docker = `#!/bin/sh
+echo "$*" >> "${calls}"
+for word; do case $word in --metadata-file=*) echo '{"containerimage.digest":"sha256:1"}' > "\${word#*=}";; esac; done
+`;
+  writeFileSync(join(folder, "docker"), docker, { mode: 0o755 });
+  script("images.ts", tag, "--repository=example.com/Keelson");
+  const { output } = script("images.ts", tag, "--repository=example.com/Keelson", "--push");
+  expect(JSON.parse(output)).toEqual([
+    { stage: "keelson", name: "example.com/keelson", tag: keelsonVersion, digest: "sha256:1" },
+    {
+      stage: "etcd",
+      name: "example.com/keelson/etcd",
+      tag: `${etcdLevel}-keelson.${keelsonVersion}`,
+      digest: "sha256:1",
+    },
+  ]);
+  const lines = readFileSync(calls, "utf8").trim().split("\n");
+  expect(lines.map((line) => line.includes("--push"))).toEqual([false, false, true, true]);
+  expect(lines.map((line) => /--platform=(\S+) --target=(\S+)/.exec(line)!.slice(1)).slice(2)).toEqual([
+    ["linux/amd64,linux/arm64", "keelson"],
+    ["linux/amd64,linux/arm64", "etcd"],
+  ]);
+});
