@@ -2,7 +2,7 @@
 import { parseDurationMs } from "../base/duration";
 import { messageOf } from "../base/errors";
 import type { BackupSchedule } from "./options";
-import { type Progress, type Records, storedProgress, storedSchedule } from "./records";
+import { type Progress, type Records, storedProgress, storedSchedule } from "../state/backup-records";
 import { parseTiming } from "./cron";
 
 /** Tolerated clock skew. A stored backup time that lies further in the future must have come from a wrong clock. */

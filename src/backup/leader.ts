@@ -3,7 +3,7 @@ import type { Entry } from "../consensus/types";
 import type { LogIndex, Revision, Term } from "../base/ids";
 import type { AlarmMember } from "../proto/gen/etcd/rpc_pb";
 import type { Rng } from "../base/rng";
-import type { Progress } from "./records";
+import type { Progress } from "../state/backup-records";
 import type { HashSource } from "./state-hash";
 
 export interface SnapshotSource {

@@ -1,15 +1,6 @@
 /** The settings of backups, from flags or from the replicated schedule. */
 
-/** A validated backup schedule. The values have the syntax of the flags. */
-export interface BackupSchedule {
-  readonly when: string;
-  readonly to: readonly string[];
-  readonly keep: string;
-  /** How often the Raft log is archived: a duration, or "off". */
-  readonly logInterval: string;
-  /** A duration, or "auto". An alarm is raised when the newest good backup is older than this. */
-  readonly maxAge: string;
-}
+export type { BackupSchedule } from "../state/backup-records";
 
 /** Settings that are undefined are taken from the AWS environment variables. */
 export interface S3Settings {

@@ -4,7 +4,7 @@
  */
 import type { Origin } from "./leader";
 import { type Backup, parseFileName } from "./manifest";
-import type { Claims, Progress } from "./records";
+import type { Claims, Progress } from "../state/backup-records";
 
 /** Older claims are summarized by their log index. The destination was searched for foreign files after each. */
 const claimsMax = 20;

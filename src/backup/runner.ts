@@ -11,7 +11,7 @@ import type { Leader } from "./leader";
 import type { Backup } from "./manifest";
 import { isOwnLeftover, withClaim, withOrigin } from "./ownership";
 import { Queue } from "./queue";
-import type { Progress } from "./records";
+import type { Progress } from "../state/backup-records";
 import { planRestore } from "./restore-plan";
 import { Series, type Survey } from "./series";
 import { uploadBackup } from "./upload";

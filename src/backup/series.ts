@@ -6,7 +6,7 @@ import { newSeries } from "./manifest";
 import { OwnSegments } from "./own-segments";
 import { claimsOf, whyNotOwn, withOrigin } from "./ownership";
 import { Queue } from "./queue";
-import type { Claims, Progress } from "./records";
+import type { Claims, Progress } from "../state/backup-records";
 import type { Segment } from "./segment";
 
 /** The files of the current series. All its backups were written by this cluster. */

@@ -13,7 +13,7 @@ import { BackupError } from "./backup-error";
 import { Catalog } from "./catalog";
 import { type DestinationHealth, healthByDestination } from "./health";
 import type { Leader, Origin } from "./leader";
-import { type Progress, scheduleRecord } from "./records";
+import { type Progress, scheduleRecord } from "../state/backup-records";
 import { Runner } from "./runner";
 import { checkSchedule, type ScheduleInput } from "./schedule";
 import type { Store } from "./stores/store";

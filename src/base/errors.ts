@@ -209,7 +209,7 @@ export const refusals = {
     code: GrpcCode.failedPrecondition,
     text: "keelson: this works when all members are connected and run a release that knows it",
   },
-  /** The next three errors exist only in Keelson. They concern named records; see `state/database/record-table.ts`. */
+  /** The next three errors exist only in Keelson. They concern named records; see `state/database/named-records.ts`. */
   recordChanged: { code: GrpcCode.aborted, text: "keelson: it was changed meanwhile: read it again" },
   recordTooLarge: { code: GrpcCode.invalidArgument, text: "keelson: the name or the content is too long" },
   tooManyRecords: {

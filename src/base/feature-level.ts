@@ -18,7 +18,7 @@ export const timeGoesBackLevel = 2;
 export const writesForOthersLevel = 2;
 /** This level adds users, roles and permissions. Every member checks permissions (`state/auth/authorize.ts`). */
 export const usersLevel = 3;
-/** From this level, the state has named records: replicated values outside the key space (`state/database/record-table.ts`). */
+/** From this level, the state has named records: replicated values outside the key space (`state/database/named-records.ts`). */
 export const recordsLevel = 4;
 /** From this level, a request for a read index carries the follower's term (`member/requests/peer-router.ts`). */
 export const readsWithTermLevel = 4;

@@ -1,9 +1,9 @@
-/** Reads and writes named records: replicated values outside the key space (`state/database/record-table.ts`). */
+/** Reads and writes named records: replicated values outside the key space (`state/database/named-records.ts`). */
 import type { Call } from "../api/call";
 import { refuse } from "../base/errors";
 import { recordsLevel } from "../base/feature-level";
 import type { Member } from "../member/member";
-import type { NamedRecord } from "../state/database/record-table";
+import type { NamedRecord } from "../state/database/named-records";
 
 export type { NamedRecord };
 

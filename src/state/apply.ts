@@ -29,7 +29,7 @@ import type { MvccStore } from "./mvcc/store";
 import type { Moments } from "./safeguards/moments";
 import { missingConfirmation } from "./safeguards/protected-prefixes";
 import type { Rollbacks } from "./safeguards/rollbacks";
-import type { RecordTable } from "./database/record-table";
+import type { RecordTable } from "./database/named-records";
 import { dueRestore } from "./restore/restores";
 import type { ApplyResult } from "./results";
 import { type Slice, spend, type Steps } from "./slices";

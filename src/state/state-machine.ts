@@ -45,7 +45,7 @@ import { type RangeAnswer, RangeRun, readRevision, type SlicedRange } from "./mv
 import type { SweepStep } from "./mvcc/sweep";
 import { type KeyVersions, versionsOf } from "./mvcc/versions";
 import { Journal, type IsDiskFullError } from "./database/position";
-import type { RecordTable } from "./database/record-table";
+import type { RecordTable } from "./database/named-records";
 import type { Applied, ApplyResult } from "./results";
 import { txnLimits } from "./txn/response-limits";
 import { ResponseRecords } from "./txn/response-records";

@@ -6,7 +6,7 @@ import { thisMember } from "../../src/api/caller";
 import { Catalog } from "../../src/backup/catalog";
 import { type DestinationHealth, healthByDestination } from "../../src/backup/health";
 import { parseFileName } from "../../src/backup/manifest";
-import { scheduleRecord, storedSchedule } from "../../src/backup/records";
+import { scheduleRecord, storedSchedule } from "../../src/state/backup-records";
 import { checkSchedule } from "../../src/backup/schedule";
 import { FolderStore } from "../../src/backup/stores/folder-store";
 import { StoreError } from "../../src/base/errors";

@@ -7,7 +7,7 @@ import type { RestorePoint } from "../../backup/restore-plan";
 import { TestCluster } from "../../backup/test-support";
 import { noMember } from "../../base/ids";
 import { encodeJson } from "../../member/requests/peer-json";
-import { backupProgressKind } from "../../state/database/record-table";
+import { backupProgressKind } from "../../state/database/named-records";
 import { Backups } from "./backups";
 import type { SchedulerParts } from "./scheduler";
 

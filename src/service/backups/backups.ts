@@ -12,7 +12,7 @@ import {
   storedProgress,
   type StoredSchedule,
   storedSchedule,
-} from "../../backup/records";
+} from "../../state/backup-records";
 import { endOf, pointText, type RestorePlan, type RestorePoint } from "../../backup/restore-plan";
 import { BadSchedule, checkSchedule, type ScheduleInput } from "../../backup/schedule";
 import type { Verification } from "../../backup/verify";
@@ -21,7 +21,7 @@ import { hex16 } from "../../base/ids";
 import { systemRng } from "../../member/system";
 import type { ServerOptions } from "../../config/server-options";
 import type { BackupSchedule } from "../../backup/options";
-import { backupProgressKind } from "../../state/database/record-table";
+import { backupProgressKind } from "../../state/database/named-records";
 import type { JobContext } from "../jobs";
 import { RecordService } from "../records";
 import { previewFolderOf } from "../restore/previews";

@@ -3,7 +3,7 @@ import { create } from "@bufbuild/protobuf";
 import { Cluster } from "../../../test/sim/cluster";
 import { thisMember } from "../../api/caller";
 import { Destinations } from "../../backup/destinations";
-import { scheduleRecord } from "../../backup/records";
+import { scheduleRecord } from "../../state/backup-records";
 import { checkSchedule } from "../../backup/schedule";
 import { silentLogger } from "../../base/log";
 import { PutRequestSchema } from "../../proto/gen/etcd/rpc_pb";

@@ -7,14 +7,14 @@ import { thisMember } from "../../api/caller";
 import type { Destinations } from "../../backup/destinations";
 import { healthByDestination } from "../../backup/health";
 import type { Leader, Origin, SnapshotSource } from "../../backup/leader";
-import { storedProgress, storedSchedule } from "../../backup/records";
+import { storedProgress, storedSchedule } from "../../state/backup-records";
 import { Runner } from "../../backup/runner";
 import { messageOf, refuse } from "../../base/errors";
 import { hex16 } from "../../base/ids";
 import type { Logger } from "../../base/log";
 import type { Member } from "../../member/member";
 import type { CancelTimer, Clock, Rng } from "../../ports";
-import { backupProgressKind, recordLimits } from "../../state/database/record-table";
+import { backupProgressKind, recordLimits } from "../../state/database/named-records";
 import { RecordService } from "../records";
 import { type Activity, type Ask, askLeader } from "./leader-calls";
 

@@ -5,7 +5,7 @@ import { create } from "@bufbuild/protobuf";
 import { Cluster } from "../../../test/sim/cluster";
 import { thisMember } from "../../api/caller";
 import { Catalog } from "../../backup/catalog";
-import { scheduleRecord } from "../../backup/records";
+import { scheduleRecord } from "../../state/backup-records";
 import { replayOnto } from "../../backup/replay";
 import { planRestore } from "../../backup/restore-plan";
 import { checkSchedule } from "../../backup/schedule";

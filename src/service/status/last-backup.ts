@@ -4,7 +4,7 @@
 import { readdir, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { backupProblems, healthByDestination } from "../../backup/health";
-import type { Records } from "../../backup/records";
+import type { Records } from "../../state/backup-records";
 
 /** The file that records the last snapshot download. It is informational: not synced, and ignored if unreadable. */
 const downloadName = "last-download.json";

@@ -13,7 +13,7 @@ import { type History, MvccHistory } from "../mvcc/history";
 import { MvccStore } from "../mvcc/store";
 import { Sweep } from "../mvcc/sweep";
 import { Journal } from "./position";
-import { RecordTable } from "./record-table";
+import { RecordTable } from "./named-records";
 import { Rollbacks } from "../safeguards/rollbacks";
 import { RowSum } from "../../base/row-sum";
 import { TimeMarks } from "../history/time-marks";

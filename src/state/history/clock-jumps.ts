@@ -4,7 +4,7 @@
  * them is refused. The leader maintains the record (`member/clock-sync.ts`).
  */
 import type { Revision } from "../../base/ids";
-import type { RecordTable } from "../database/record-table";
+import type { RecordTable } from "../database/named-records";
 
 export const clockJumpsRecord = ["clock", "jumps"] as const;
 

@@ -10,7 +10,7 @@ import { RowSum } from "../../base/row-sum";
 import { AuthTable } from "../auth/auth-table";
 import { ClusterTable } from "../cluster-table";
 import { Journal } from "../database/position";
-import { RecordTable } from "../database/record-table";
+import { RecordTable } from "../database/named-records";
 import { type Restore, restoreKind } from "./restores";
 import type { SettingsTable } from "../database/settings-table";
 import { TimeMarks } from "../history/time-marks";

@@ -4,7 +4,7 @@ import type { ConfigurationChange } from "../../consensus/types";
 import type { LogIndex, Revision, Term } from "../../base/ids";
 import { ClusterTable } from "../cluster-table";
 import { Journal } from "../database/position";
-import { backupProgressKind, RecordTable } from "../database/record-table";
+import { backupProgressKind, RecordTable } from "../database/named-records";
 import { restoreKind } from "./restores";
 import { RowSum } from "../../base/row-sum";
 

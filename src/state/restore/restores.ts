@@ -4,7 +4,7 @@
  */
 import type { LogIndex, Revision } from "../../base/ids";
 import type { Command } from "../../proto/gen/keelson/command_pb";
-import type { RecordTable } from "../database/record-table";
+import type { RecordTable } from "../database/named-records";
 
 export const restoreKind = "restore";
 

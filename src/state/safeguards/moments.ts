@@ -11,7 +11,7 @@ import type { Revision } from "../../base/ids";
 import type { NameMoment } from "../../proto/gen/keelson/command_pb";
 import { open, seal } from "../../base/seal";
 import type { MvccStore } from "../mvcc/store";
-import type { RecordTable } from "../database/record-table";
+import type { RecordTable } from "../database/named-records";
 import type { SettingsTable } from "../database/settings-table";
 
 export const momentKind = "moment";

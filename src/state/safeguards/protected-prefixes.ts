@@ -5,7 +5,7 @@
 import type { DeleteRangeRequest, TxnRequest } from "../../proto/gen/etcd/rpc_pb";
 import type { Command } from "../../proto/gen/keelson/command_pb";
 import { type KeyRange, keyRange } from "../mvcc/key-range";
-import type { RecordTable } from "../database/record-table";
+import type { RecordTable } from "../database/named-records";
 
 export const protectedKind = "protected";
 

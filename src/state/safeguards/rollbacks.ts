@@ -10,7 +10,7 @@ import { open, seal } from "../../base/seal";
 import type { BulkSettings } from "../database/bulk-settings";
 import { parseRecord, recordValue } from "../mvcc/record";
 import type { MvccStore } from "../mvcc/store";
-import type { NamedRecord, RecordTable } from "../database/record-table";
+import type { NamedRecord, RecordTable } from "../database/named-records";
 import type { ApplyResult } from "../results";
 import { resolvePut } from "../txn/txn";
 

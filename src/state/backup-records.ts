@@ -1,10 +1,20 @@
 /** The backup schedule and its progress, stored as replicated named records. They contain no credentials. */
-import type { BackupSchedule } from "./options";
-import { backupProgressKind, type RecordTable } from "../state/database/record-table";
+import { backupProgressKind, type RecordTable } from "./database/named-records";
 
 export type Records = Pick<RecordTable, "get">;
 
 export const scheduleRecord = ["backup", "schedule"] as const;
+
+/** A validated backup schedule. The values have the syntax of the flags. */
+export interface BackupSchedule {
+  readonly when: string;
+  readonly to: readonly string[];
+  readonly keep: string;
+  /** How often the Raft log is archived: a duration, or "off". */
+  readonly logInterval: string;
+  /** A duration, or "auto". An alarm is raised when the newest good backup is older than this. */
+  readonly maxAge: string;
+}
 
 export interface StoredSchedule {
   /** Absent while backups are off. */
@@ -17,7 +27,7 @@ export interface StoredSchedule {
   readonly flags?: string | undefined;
 }
 
-/** The backups that a cluster has started to write. See `ownership.ts`. */
+/** The backups that a cluster has started to write. See `backup/ownership.ts`. */
 export interface Claims {
   readonly recent: readonly { readonly name: string; readonly appliedIndex: number }[];
   /** The backups up to this log index are also the cluster's own. */

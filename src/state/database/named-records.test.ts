@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { recordsLevel } from "../../base/feature-level";
 import { openStateDatabase } from "../../storage/sqlite";
-import { recordLimits } from "./record-table";
+import { recordLimits } from "./named-records";
 import { StateMachine } from "../state-machine";
 import { apply } from "../test-support";
 
