@@ -36,7 +36,7 @@ import { publish, publishOnStart } from "./membership/publication";
 import type { MemberCounters, MemberEvents, MemberOptions } from "./options";
 import type { Author } from "./requests/envelopes";
 import type { PeerCalls } from "./requests/peer-calls";
-import type { Snapshots } from "./snapshots/snapshots";
+import type { Snapshots } from "./snapshots/transfers";
 import type { QuotaHealer } from "./space/quota-healer";
 import type { SpaceGuard } from "./space/space-guard";
 import type { StallDetector } from "./stall-detector";

@@ -487,7 +487,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     seed: 5,
     patches: [
       {
-        file: "src/member/snapshots/snapshots.ts",
+        file: "src/member/snapshots/transfers.ts",
         find: "Math.max(log.firstIndex, raft.status().startIndex + 1)",
         replace: "log.firstIndex",
       },

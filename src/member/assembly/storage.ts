@@ -2,7 +2,7 @@
 import type { WatchHub } from "../../watch/hub";
 import { Applier } from "../applier";
 import { Housekeeping } from "../housekeeping/housekeeping";
-import { Snapshots } from "../snapshots/snapshots";
+import { Snapshots } from "../snapshots/transfers";
 import type { ClusterParts } from "./cluster";
 import type { AuthListener, Core, HostOf } from "./core";
 import type { LeaseParts } from "./leases";
