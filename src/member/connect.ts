@@ -7,6 +7,7 @@ import type { MemberOptions } from "./options";
 import type { PeerDirectory } from "./membership/peer-directory";
 import type { PeerMessage } from "./requests/peer-message";
 import type { PeerHandler, Peers } from "../ports";
+import type { StagedFiles } from "./restore/staged-files";
 import type { StateMachine } from "../state/state-machine";
 
 /** What the transport needs from its member. */
@@ -15,7 +16,8 @@ export interface ConnectedMember {
   readonly id: MemberId;
   readonly options: Pick<MemberOptions, "newestLevel">;
   readonly state: Pick<StateMachine, "featureLevel" | "isRemovedMember" | "members">;
-  readonly snapshots: Pick<PeerHandler, "readPiece">;
+  readonly transfers: { readonly sender: Pick<PeerHandler, "readPiece"> };
+  readonly restore: { readonly files: Pick<StagedFiles, "readPiece"> };
   /** The leader that this member knows, or `noMember`. */
   readonly leader: MemberId;
   briefStatus(): Pick<BriefStatus, "lastTerm">;
@@ -46,7 +48,7 @@ export function connect(
   peers: Peers,
   { member, incarnation, directory, receive, removed, fatal }: ConnectParts,
 ): void {
-  const { clusterId, id: memberId, state, snapshots } = member;
+  const { clusterId, id: memberId, state, transfers, restore } = member;
   const isFresh = () => member.briefStatus().lastTerm <= foundingTerm;
   peers.start(
     {
@@ -60,7 +62,10 @@ export function connect(
     {
       receive,
       readPiece: async (from, name, offset, bytesMax) =>
-        directory.isUnknown(from) ? new Uint8Array(0) : snapshots.readPiece(from, name, offset, bytesMax),
+        directory.isUnknown(from)
+          ? new Uint8Array(0)
+          : (restore.files.readPiece(name, offset, bytesMax) ??
+            transfers.sender.readPiece(from, name, offset, bytesMax)),
       isRemoved: (id) => state.isRemovedMember(id),
       removed,
       hasLived: (id) => state.members().some(({ ID, clientURLs }) => ID === id && clientURLs.length > 0),

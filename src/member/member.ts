@@ -36,7 +36,9 @@ import { publish, publishOnStart } from "./membership/publication";
 import type { MemberCounters, MemberEvents, MemberOptions } from "./options";
 import type { Author } from "./requests/envelopes";
 import type { PeerCalls } from "./requests/peer-calls";
-import type { Snapshots } from "./snapshots/transfers";
+import type { OnlineRestore } from "./restore/online-restore";
+import type { PinnedSnapshots } from "./snapshots/pinned";
+import type { SnapshotTransfers } from "./snapshots/transfers";
 import type { QuotaHealer } from "./space/quota-healer";
 import type { SpaceGuard } from "./space/space-guard";
 import type { StallDetector } from "./stall-detector";
@@ -59,7 +61,9 @@ export class Member {
   readonly space: SpaceGuard;
   readonly healer: QuotaHealer;
   readonly housekeeping: Housekeeping;
-  readonly snapshots: Snapshots;
+  readonly snapshots: PinnedSnapshots;
+  readonly transfers: SnapshotTransfers;
+  readonly restore: OnlineRestore;
   readonly consistency: Consistency;
   /** Sends and answers requests between members. This member's components register their handlers here. */
   readonly calls: PeerCalls;
@@ -94,9 +98,11 @@ export class Member {
     this.damage = health.damage;
     this.consistency = health.consistency;
     this.stalls = health.stalls;
-    const storage = assembleStorage(this, core, { ...requests, ...cluster, ...leases });
+    const storage = assembleStorage(this, core, { ...requests, ...cluster, ...leases, ...health });
     this.housekeeping = storage.housekeeping;
     this.snapshots = storage.snapshots;
+    this.transfers = storage.transfers;
+    this.restore = storage.restore;
     this.#parts = {
       hub: this.hub,
       ...requests,
@@ -172,7 +178,7 @@ export class Member {
 
   /** True if this member cannot apply entries because a disk is full. */
   get isStuck(): boolean {
-    return this.#core.loop.logIsFull || this.housekeeping.waitsForSpace || this.snapshots.restoreNeedsSpace;
+    return this.#core.loop.logIsFull || this.housekeeping.waitsForSpace || this.restore.needsSpace;
   }
   /**
    * False if there is no leader, or if this member is a follower that is stuck on a full disk. Clients with open

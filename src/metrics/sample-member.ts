@@ -172,9 +172,9 @@ function sampleWritability({ catalogue }: Metrics, member: Member): void {
   });
 }
 
-function sampleSnapshots({ keelson, server }: Metrics, { snapshots, consistency }: Member): void {
-  const { sender, receiver, status } = snapshots;
-  server.snapshotApplyInProgress.set(status.receiving === undefined ? 0 : 1);
+function sampleSnapshots({ keelson, server }: Metrics, { transfers, consistency }: Member): void {
+  const { sender, receiver } = transfers;
+  server.snapshotApplyInProgress.set(receiver.status === undefined ? 0 : 1);
   keelson.snapshotBytes.of("sent").value = sender.sentBytes;
   keelson.snapshotBytes.of("received").value = receiver.receivedBytes;
   keelson.snapshots.of("sent", "success").value = sender.succeeded;
@@ -182,11 +182,11 @@ function sampleSnapshots({ keelson, server }: Metrics, { snapshots, consistency 
   keelson.snapshots.of("received", "success").value = receiver.succeeded;
   keelson.snapshots.of("received", "failure").value = receiver.failed;
   for (const [, gauge] of keelson.snapshotProgress.entries()) gauge.set(0);
-  for (const { to, doneBytes, totalBytes } of status.sending) {
+  for (const { to, doneBytes, totalBytes } of sender.status) {
     keelson.snapshotProgress.of("sent", hexId(to)).set(doneBytes / Math.max(1, totalBytes));
   }
-  if (status.receiving !== undefined) {
-    const { from, doneBytes, totalBytes } = status.receiving;
+  if (receiver.status !== undefined) {
+    const { from, doneBytes, totalBytes } = receiver.status;
     keelson.snapshotProgress.of("received", hexId(from)).set(doneBytes / Math.max(1, totalBytes));
   }
   keelson.dataComparisons.of("equal").value = consistency.checks - consistency.mismatches;

@@ -1,8 +1,8 @@
 /** Reads and writes named records: replicated values outside the key space (`state/database/named-records.ts`). */
 import type { Call } from "../api/call";
 import { refuse } from "../base/errors";
-import { recordsLevel } from "../base/feature-level";
 import type { Member } from "../member/member";
+import { changeRecord } from "../member/requests/change-record";
 import type { NamedRecord } from "../state/database/named-records";
 
 export type { NamedRecord };
@@ -42,31 +42,16 @@ export class RecordService {
   async put(kind: string, name: string, value: string, call: Changer, ifVersion?: number): Promise<number> {
     if (this.#member.state.records.refusalOf(kind, name, value) === "recordTooLarge")
       throw refuse("recordTooLarge");
-    return this.#change({ kind, name, value }, call, ifVersion);
+    return changeRecord(this.#member, { kind, name, value }, call.caller, ifVersion);
   }
 
   /** Deleting a record that does not exist is no error, unless `ifVersion` expects one. */
   async delete(kind: string, name: string, call: Changer, ifVersion?: number): Promise<void> {
-    await this.#change({ kind, name }, call, ifVersion);
+    await changeRecord(this.#member, { kind, name }, call.caller, ifVersion);
   }
 
   /** Calls `listener` soon after records may have changed. The returned function removes it. */
   onChange(listener: () => void): () => void {
     return this.#member.state.onRecordChange(() => queueMicrotask(listener));
-  }
-
-  async #change(
-    record: { kind: string; name: string; value?: string },
-    { caller }: Changer,
-    ifVersion: number | undefined,
-  ): Promise<number> {
-    if (!(await this.#member.reachesLevel(recordsLevel))) throw refuse("olderMembers");
-    const value = {
-      $typeName: "keelson.RecordChange" as const,
-      ...record,
-      ...(ifVersion === undefined ? {} : { ifVersion: BigInt(ifVersion) }),
-      byMember: caller.kind === "member",
-    };
-    return (await this.#member.write({ case: "record", value }, "record", { caller })).version;
   }
 }

@@ -25,14 +25,15 @@ export function startParts(member: ConnectedMember, core: Core, parts: MemberPar
   startTimers(core, parts);
   parts.space.measure();
   parts.housekeeping.start();
-  parts.snapshots.start();
+  parts.transfers.sender.start();
+  parts.restore.start();
   parts.consistency.start();
   core.raft.tick();
   core.loop.wake();
 }
 
 function loopHostOf({ raft, loop, fatal }: Core, parts: MemberParts): LoopHost {
-  const { router, applier, hub, reads, proposals, housekeeping, snapshots } = parts;
+  const { router, applier, hub, reads, proposals, housekeeping, transfers, restore } = parts;
   return {
     submitQueued: () => router.submitQueued(),
     apply: (entry) => applier.apply(entry),
@@ -44,8 +45,9 @@ function loopHostOf({ raft, loop, fatal }: Core, parts: MemberParts): LoopHost {
     },
     reads: (confirmed) => router.confirmed(confirmed),
     readsAbandoned: (contexts) => router.abandoned(contexts),
-    install: (position) => snapshots.install(position),
-    snapshotWanted: () => snapshots.wanted(),
+    // A restore that is being applied writes to the same folder, so it must end first.
+    install: (position) => transfers.receiver.install(position, restore.restorer.attempt),
+    snapshotWanted: () => transfers.sender.wanted(),
     stateChanged() {
       parts.leaderChanged();
       if (raft.briefStatus().role !== "leader") parts.lessor.demote();
@@ -63,7 +65,7 @@ function loopHostOf({ raft, loop, fatal }: Core, parts: MemberParts): LoopHost {
 function receive({ lifecycle, loop, fatal }: Core, parts: MemberParts, message: PeerMessage): void {
   if (lifecycle.stopping || !parts.directory.accepts(message)) return;
   try {
-    parts.snapshots.receive(message);
+    parts.transfers.receive(message);
     if (message.kind === "propose" || message.kind === "read-index") loop.requestedBy(message.from);
     parts.router.receive(message);
   } catch (error) {
@@ -118,6 +120,9 @@ export async function stopParts(core: Core, parts: MemberParts): Promise<void> {
   parts.renewals.stop();
   await core.peers.close();
   parts.snapshots.stop();
+  parts.restore.stop();
+  parts.transfers.stop();
+  parts.database.stop();
   await parts.housekeeping.stop();
   await core.opened.log.close();
   core.state.close();

@@ -10,7 +10,7 @@ import type { RequestParts } from "./requests";
 
 type Host = HostOf<typeof QuotaHealer> & {
   readonly housekeeping: { readonly checkpointBytes: number };
-  readonly snapshots: { readonly restoreNeedsSpace: boolean };
+  readonly restore: { readonly needsSpace: boolean };
 };
 
 export interface SpaceParts {
@@ -29,7 +29,7 @@ export interface SpaceParts {
 export function assembleSpace(member: Host, core: Core, parts: RequestParts & ClusterParts): SpaceParts {
   const { self, options, state, loop, view, report } = core;
   const { quotaBytes, dataDirectory } = options;
-  const restoreNeedsSpace = () => member.snapshots.restoreNeedsSpace;
+  const restoreNeedsSpace = () => member.restore.needsSpace;
   const shortage: Shortage = new Shortage({
     ...core,
     ...parts,

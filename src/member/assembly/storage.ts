@@ -1,25 +1,32 @@
-/** Assembles what writes or replaces the database: the applier, housekeeping and snapshots. */
+/** Assembles what writes, copies or replaces the database: the applier, housekeeping, snapshots and restores. */
 import type { WatchHub } from "../../watch/hub";
 import { Applier } from "../applier";
 import { Housekeeping } from "../housekeeping/housekeeping";
-import { Snapshots } from "../snapshots/transfers";
+import { OnlineRestore } from "../restore/online-restore";
+import { CurrentDatabase } from "../snapshots/current-database";
+import { PinnedSnapshots } from "../snapshots/pinned";
+import { SnapshotTransfers } from "../snapshots/transfers";
 import type { ClusterParts } from "./cluster";
 import type { AuthListener, Core, HostOf } from "./core";
+import type { HealthParts } from "./health";
 import type { LeaseParts } from "./leases";
 import type { RequestParts } from "./requests";
 
-type Host = HostOf<typeof Housekeeping> & HostOf<typeof Snapshots> & { readonly hub: WatchHub };
+type Host = HostOf<typeof Housekeeping> & HostOf<typeof OnlineRestore> & { readonly hub: WatchHub };
 
 export interface StorageParts {
   readonly housekeeping: Housekeeping;
   readonly applier: Applier;
-  readonly snapshots: Snapshots;
+  readonly database: CurrentDatabase;
+  readonly snapshots: PinnedSnapshots;
+  readonly transfers: SnapshotTransfers;
+  readonly restore: OnlineRestore;
 }
 
 export function assembleStorage(
   member: Host,
   core: Core,
-  parts: RequestParts & ClusterParts & LeaseParts,
+  parts: RequestParts & ClusterParts & LeaseParts & HealthParts,
 ): StorageParts {
   const { log, databasePath, loggedBytes } = core.opened;
   const authChanged: AuthListener = (result) => {
@@ -31,7 +38,7 @@ export function assembleStorage(
     log,
     loggedBytes,
     jobs: core.ports.startDatabaseJobs(databasePath, core.state),
-    keepFrom: () => snapshots.keepFrom,
+    keepFrom: () => transfers.sender.keepFrom,
     logTruncated: (index, term) => core.raft.compactTo(index, term),
   });
   const applier: Applier = new Applier({
@@ -43,7 +50,10 @@ export function assembleStorage(
     warningApplyMs: core.options.warningApplyMs,
     host: {
       holding: () => housekeeping.holding,
-      restore: (entry) => snapshots.restore(entry),
+      restore(entry) {
+        // A snapshot from the leader includes the restore, and is received into the same folder.
+        if (transfers.receiver.status === undefined) restore.restorer.apply(entry);
+      },
       compacted: () => housekeeping.compaction.start(),
       configurationChanged: parts.configurationChanged,
       published: () => parts.featureLevel.check(),
@@ -51,14 +61,37 @@ export function assembleStorage(
       slow: (fields) => core.warn("apply request took too long", fields),
     },
   });
-  const snapshots = new Snapshots({
+  const database: CurrentDatabase = new CurrentDatabase({
     ...core,
-    ...parts,
-    member,
-    log,
-    applier,
-    databasePath,
-    authChanged: () => authChanged(undefined),
+    path: databasePath,
+    hub: member.hub,
+    releaseJobs: (reason) => housekeeping.releaseJobs(reason),
+    closeSnapshots: (reason) => snapshots.closeAll(reason),
+    replaced(path) {
+      housekeeping.useJobs(core.ports.startDatabaseJobs(path, core.state));
+      parts.lessor.demote();
+      member.space.measureDatabase();
+      parts.configurationChanged();
+      authChanged(undefined);
+      core.wake();
+    },
   });
-  return { housekeeping, applier, snapshots };
+  const snapshots = new PinnedSnapshots({
+    ...core,
+    beginSnapshot: core.ports.beginSnapshot,
+    databasePath: () => database.path,
+    holding: () => housekeeping.holding,
+    observer: core.options.observer,
+    onDamage: (error) => parts.damage.note(error),
+  });
+  const transfers = new SnapshotTransfers({ ...core, ...parts, log, applier, housekeeping, database });
+  const restore = new OnlineRestore({
+    ...core,
+    member,
+    calls: parts.calls,
+    database,
+    checkpoint: async () => (await housekeeping.holdImage()).close(),
+    graft: (entry, staged, to) => housekeeping.graft(entry, staged, to),
+  });
+  return { housekeeping, applier, database, snapshots, transfers, restore };
 }

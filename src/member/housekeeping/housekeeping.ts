@@ -4,7 +4,15 @@
  */
 import { join } from "node:path";
 import type { LogIndex, Term } from "../../base/ids";
-import type { CancelTimer, DatabaseImage, DatabaseJobs, Ports, SnapshotFile } from "../../ports";
+import type {
+  CancelTimer,
+  DatabaseImage,
+  DatabaseJobs,
+  GraftOutcome,
+  Ports,
+  SnapshotFile,
+} from "../../ports";
+import type { RestoreEntry } from "../../state/restore/graft";
 import type { StateMachine } from "../../state/state-machine";
 import { isDiskFull } from "../../storage/disk-full";
 import type { DurableLog } from "../../storage/wal/types";
@@ -143,6 +151,11 @@ export class Housekeeping {
   /** Checks a snapshot that was received from another member. */
   examineSnapshotFile(path: string): Promise<SnapshotFile> {
     return this.#jobs.examineSnapshotFile(path);
+  }
+
+  /** Builds the state after a restore, see {@link DatabaseJobs.graft}. */
+  graft(entry: RestoreEntry, staged: string, to: string): Promise<GraftOutcome> {
+    return this.#jobs.graft(entry, staged, to);
   }
 
   /** Ends all work on the database files. Called before a snapshot replaces the state. */

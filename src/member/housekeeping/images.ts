@@ -1,7 +1,7 @@
 /** Opens images of the database for snapshots and backups, and decides what a failure means. */
 import { GrpcCode, refuse, StoreError } from "../../base/errors";
 import type { DatabaseImage, DatabaseJobs } from "../../ports";
-import { DatabaseFullError, DatabaseJobError } from "../../storage/jobs/jobs";
+import { DatabaseFullError, DatabaseJobError } from "../../storage/jobs/job-thread";
 
 interface ImageParts {
   readonly jobs: Pick<DatabaseJobs, "holdImage">;

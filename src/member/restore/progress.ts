@@ -2,14 +2,15 @@
 import { type Static, Type } from "@sinclair/typebox";
 import { messageOf } from "../../base/errors";
 import type { MemberId } from "../../base/ids";
-import type { Member } from "../member";
 import { decodeJson, encodeJson } from "../requests/peer-json";
 import { storedRestore } from "../../state/restore/restores";
+import type { RestoreCalls, RestoreHost } from "./host";
+import type { StagedFiles } from "./staged-files";
 
 const method = "restore";
 const timeoutMs = 3_000;
 /**
- * A member that is asked for its restore progress may still be downloading the snapshot file. It waits this long for
+ * A member that is asked for its restore progress may still be downloading the staged file. It waits this long for
  * the download to finish before it replies.
  */
 const stageWaitMs = 250;
@@ -18,58 +19,61 @@ const QuestionShape = Type.Object({ id: Type.String({ pattern: "^[0-9a-f]{16}$" 
 const ProgressShape = Type.Object({
   stagedBytes: Type.Number(),
   isStaged: Type.Boolean(),
-  /** Why the member could not fetch or store the snapshot file. */
+  /** Why the member could not fetch or store the staged file. */
   problem: Type.Optional(Type.String()),
   coordinates: Type.Boolean(),
+  /** Whether the member has the state from before the restore. */
   keepsAside: Type.Boolean(),
   firstLoggedIndex: Type.Number(),
 });
-export type Standing = Static<typeof ProgressShape>;
+type Progress = Static<typeof ProgressShape>;
 
-export class Standings {
-  /** The id of the restore that this member is coordinating. */
-  coordinated: string | undefined;
-  readonly #member: Member;
+export class RestoreProgress {
+  /** The ids of the restores that this member is coordinating. */
+  readonly coordinated = new Set<string>();
+  readonly #member: RestoreHost;
+  readonly #calls: RestoreCalls;
+  readonly #files: StagedFiles;
   #failed: { readonly id: string; readonly problem: string } | undefined;
 
-  constructor(member: Member) {
+  constructor(member: RestoreHost, calls: RestoreCalls, files: StagedFiles) {
     this.#member = member;
-    member.calls.answer(method, async (_from, body) =>
-      encodeJson(await this.#own(decodeJson(QuestionShape, body))),
-    );
+    this.#calls = calls;
+    this.#files = files;
+    calls.answer(method, async (_from, body) => encodeJson(await this.#own(decodeJson(QuestionShape, body))));
   }
 
   /**
    * Asks member `to` for its progress in the restore `id`. If `stage` is true, that member also starts fetching the
-   * snapshot file. Resolves with undefined if the member does not answer.
+   * staged file. Resolves with undefined if the member does not answer.
    */
-  ask(to: MemberId, id: string, stage = false): Promise<Standing | undefined> {
-    return this.#member
+  ask(to: MemberId, id: string, stage = false): Promise<Progress | undefined> {
+    return this.#calls
       .call(to, method, encodeJson({ id, stage }), timeoutMs)
       .then((answer) => decodeJson(ProgressShape, answer))
       .catch(() => undefined);
   }
 
-  async #own({ id, stage }: Static<typeof QuestionShape>): Promise<Standing> {
+  async #own({ id, stage }: Static<typeof QuestionShape>): Promise<Progress> {
     const member = this.#member;
-    const { staged } = member.snapshots;
+    const files = this.#files;
     const find = () => storedRestore(member.state.records, id)?.restore;
     if (stage && find() === undefined) await member.linearizable();
     const restore = find();
     if (stage && restore !== undefined && this.#failed?.id !== id) {
-      const fetched = staged
+      const fetched = files
         .fetch(restore)
-        .then(() => staged.checkFreeSpace(restore))
+        .then(() => files.checkFreeSpace(restore))
         .catch((error: unknown) => (this.#failed = { id, problem: messageOf(error) }));
       await Promise.race([fetched, member.pause(stageWaitMs)]);
     }
     return {
-      stagedBytes: restore === undefined ? 0 : staged.fetchedBytes(restore),
-      isStaged: staged.isDurable(id),
+      stagedBytes: restore === undefined ? 0 : files.fetchedBytes(restore),
+      isStaged: files.isDurable(id),
       ...(this.#failed?.id === id ? { problem: this.#failed.problem } : {}),
-      coordinates: this.coordinated === id,
-      keepsAside: staged.has(id, "before"),
-      firstLoggedIndex: member.snapshots.firstLoggedIndex,
+      coordinates: this.coordinated.has(id),
+      keepsAside: files.has(id, "before"),
+      firstLoggedIndex: member.log.firstIndex,
     };
   }
 }

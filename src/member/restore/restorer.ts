@@ -5,11 +5,11 @@
  */
 import { dirname } from "node:path";
 import type { LogIndex } from "../../base/ids";
-import type { Ports } from "../../ports";
+import type { DatabaseJobs, Ports } from "../../ports";
 import type { LoadingState } from "../../state/database/generation";
 import type { RestoreEntry } from "../../state/restore/graft";
-import { graft } from "../../storage/jobs/graft";
 import { DatabaseFullError } from "../../storage/jobs/job-thread";
+import type { CurrentDatabase } from "../snapshots/current-database";
 import {
   databasePathOf,
   discardGeneration,
@@ -19,15 +19,14 @@ import {
 } from "../snapshots/generations";
 import type { StagedFiles } from "./staged-files";
 
-interface RestorerParts {
+export interface RestorerParts {
   readonly ports: Ports;
   readonly dataDirectory: string;
   readonly files: StagedFiles;
-  readonly databasePath: () => string;
+  readonly database: Pick<CurrentDatabase, "path" | "replace">;
   /** Resolves when all applied entries are in the database file and the file is synced. */
   readonly checkpoint: () => Promise<void>;
-  /** Switches the member to the database at `path`, and moves the old database's folder to `aside`. */
-  readonly become: (loaded: LoadingState, path: string, aside: string) => Promise<void>;
+  readonly graft: DatabaseJobs["graft"];
   /** Wakes the member's loop, which then tries again to apply the restore's log entry. */
   readonly wake: () => void;
   readonly report: (level: "info" | "warn", message: string, fields?: Record<string, unknown>) => void;
@@ -70,11 +69,11 @@ export class Restorer {
   }
 
   async #try(entry: RestoreEntry): Promise<void> {
-    const { ports, dataDirectory, files, databasePath, become, report } = this.#parts;
+    const { ports, dataDirectory, database, report } = this.#parts;
     const { clock, disk } = ports;
     const fields = { restore: entry.restore.id, index: entry.index };
     const startedAtMs = clock.monotonicMs();
-    const next = generationOf(databasePath()) + 1;
+    const next = generationOf(database.path) + 1;
     let loaded: LoadingState;
     try {
       loaded = await this.#prepare(entry, next);
@@ -95,7 +94,7 @@ export class Restorer {
       this.#retryMs = Math.min(retryMsMax, 2 * this.#retryMs);
       return discardGeneration(dataDirectory, next, disk).catch(() => {});
     }
-    await become(loaded, databasePathOf(dataDirectory, next), files.pathOf(entry.restore.id, "before"));
+    await this.#switchTo(loaded, databasePathOf(dataDirectory, next), entry.restore.id);
     if (this.#stop.signal.aborted) return;
     this.#retryMs = firstRetryMs;
     report("info", "replaced the store with a snapshot", {
@@ -106,7 +105,7 @@ export class Restorer {
   }
 
   async #prepare(entry: RestoreEntry, next: number): Promise<LoadingState> {
-    const { ports, dataDirectory, files, databasePath, checkpoint } = this.#parts;
+    const { ports, dataDirectory, files, checkpoint, graft } = this.#parts;
     const { clock, disk } = ports;
     const { signal } = this.#stop;
     await files.fetch(entry.restore);
@@ -117,7 +116,7 @@ export class Restorer {
     const staged = files.pathOf(entry.restore.id, "db");
     const to = incomingPathOf(dataDirectory, next);
     disk.makeDirectory(dirname(to));
-    if ((await graft({ entry, staged, running: databasePath(), to }, signal)) !== "grafted") {
+    if ((await graft(entry, staged, to)) !== "grafted") {
       await disk.removeLater(staged);
       throw new Error(`${staged} was damaged, and is fetched again`);
     }
@@ -126,6 +125,23 @@ export class Restorer {
     await disk.syncDirectoryLater(dirname(path));
     signal.throwIfAborted();
     return loadInSlices(ports.openDatabase(path), clock, () => signal.throwIfAborted());
+  }
+
+  /**
+   * Switches to the restored state. Reads still running on the previous state fail.
+   *
+   * The previous database's folder must be renamed before log truncation resumes. Until then, a restart would open that
+   * database and replay the restore entry from the log.
+   */
+  #switchTo(loaded: LoadingState, path: string, id: string): Promise<void> {
+    const { ports, dataDirectory, files, database } = this.#parts;
+    const before = files.pathOf(id, "before");
+    return database.replace(loaded, path, (former) => {
+      former.state.refuseReaders();
+      former.database.close(true);
+      ports.disk.rename(dirname(former.path), before);
+      for (const folder of [dirname(before), dataDirectory]) ports.disk.syncDirectory(folder);
+    });
   }
 
   stop(): void {

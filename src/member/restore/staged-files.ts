@@ -20,23 +20,48 @@ interface Download {
 }
 
 export class StagedFiles {
-  readonly folder: string;
+  readonly #folder: string;
   readonly #ports: Pick<Ports, "clock" | "disk" | "peers">;
   readonly #others: () => readonly MemberId[];
   readonly #downloads = new Map<string, Download>();
 
   constructor(dataDirectory: string, ports: Ports, others: () => readonly MemberId[]) {
-    this.folder = join(dataDirectory, "restores");
+    this.#folder = join(dataDirectory, "restores");
     this.#ports = ports;
     this.#others = others;
   }
 
   pathOf(id: string, ending: "db" | "part" | "before"): string {
-    return join(this.folder, `${id}.${ending}`);
+    return join(this.#folder, `${id}.${ending}`);
   }
 
   has(id: string, ending: "db" | "part" | "before"): boolean {
-    return this.#ports.disk.list(this.folder).includes(`${id}.${ending}`);
+    return this.list().includes(`${id}.${ending}`);
+  }
+
+  list(): string[] {
+    return this.#ports.disk.list(this.#folder);
+  }
+
+  /** Removes one of the names that {@link list} returns. */
+  remove(name: string): Promise<void> {
+    return this.#ports.disk.removeTree(join(this.#folder, name));
+  }
+
+  /** On the coordinator: makes the state database at `path` the staged file, durably. */
+  async add(id: string, path: string): Promise<void> {
+    const { disk } = this.#ports;
+    const part = this.pathOf(id, "part");
+    disk.makeDirectory(this.#folder);
+    await disk.linkOrCopy(path, part);
+    const file = disk.open(part, "open");
+    try {
+      await file.sync();
+    } finally {
+      file.close();
+    }
+    disk.rename(part, this.pathOf(id, "db"));
+    await disk.syncDirectoryLater(this.#folder);
   }
 
   /**
@@ -63,15 +88,15 @@ export class StagedFiles {
     return this.#downloads.get(id)?.doneBytes ?? (this.has(id, "db") ? bytes : 0);
   }
 
-  /** Throws unless there is room for the staged file, and for the copy that becomes the database. */
+  /** Throws unless there is free space for the staged file, and for the copy that becomes the database. */
   checkFreeSpace({ id, bytes }: Restore): void {
     const { disk } = this.#ports;
-    disk.makeDirectory(this.folder);
+    disk.makeDirectory(this.#folder);
     const neededBytes = (this.has(id, "db") ? 1 : 2) * bytes + diskReserveBytes;
-    const freeBytes = disk.freeBytes(this.folder);
+    const freeBytes = disk.freeBytes(this.#folder);
     if (freeBytes < neededBytes) {
       throw new DatabaseFullError(
-        `${neededBytes} bytes have to be free in ${this.folder}, and ${freeBytes} are`,
+        `${neededBytes} bytes have to be free in ${this.#folder}, and ${freeBytes} are`,
       );
     }
   }
@@ -97,7 +122,7 @@ export class StagedFiles {
       try {
         await this.#download(restore, from);
         disk.rename(this.pathOf(id, "part"), this.pathOf(id, "db"));
-        return await disk.syncDirectoryLater(this.folder);
+        return await disk.syncDirectoryLater(this.#folder);
       } catch (error) {
         failures.add(String(error));
         await removePart();

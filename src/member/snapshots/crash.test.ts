@@ -29,7 +29,7 @@ function cutAfter(operations: number, seed: number): boolean {
   cluster.clock.settle(leader.write(put("last")));
   const { disk } = node.world;
   cluster.network.heal();
-  cluster.until(() => follower.snapshots.receiver.status !== undefined);
+  cluster.until(() => follower.transfers.receiver.status !== undefined);
   disk.cutPowerAfter(operations);
   // Waits for the installation and for the removal of the old state.
   for (let waited = 0; !disk.isCut && waited < 200; waited++) cluster.clock.run(5);
@@ -74,10 +74,10 @@ test("[P1] nothing becomes the state, and nothing is acknowledged, before the re
     return true;
   };
   cluster.network.heal();
-  cluster.until(() => follower.snapshots.receiver.status?.stage === "verifying");
+  cluster.until(() => follower.transfers.receiver.status?.stage === "verifying");
   const release = node.world.holdSyncs();
   cluster.clock.run(3_000);
-  expect(follower.snapshots.receiver.status?.stage).toBe("committing");
+  expect(follower.transfers.receiver.status?.stage).toBe("committing");
   expect(follower.state.appliedIndex).toBe(before);
   expect(acknowledged.filter((index) => index > before)).toEqual([]);
   release();
@@ -92,7 +92,7 @@ test("a member that is stopped while it installs starts again with what it had, 
     cluster.network.heal();
     const release = stage === "committing" ? holdAtCommit() : () => {};
     cluster.until(() => {
-      const { status } = follower.snapshots.receiver;
+      const { status } = follower.transfers.receiver;
       // Loading a small state takes no virtual time, so this stage may be over already.
       return status?.stage === stage || (stage === "reading" && lines(node, installed) === 1);
     });
@@ -106,7 +106,7 @@ test("a member that is stopped while it installs starts again with what it had, 
     expect(cluster.fatal()).toEqual([]);
 
     function holdAtCommit(): () => void {
-      cluster.until(() => follower.snapshots.receiver.status?.stage === "verifying");
+      cluster.until(() => follower.transfers.receiver.status?.stage === "verifying");
       return node.world.holdSyncs();
     }
   }

@@ -49,8 +49,11 @@ export class PinnedSnapshots {
     return snapshot.ready;
   }
 
-  /** Calls `read` with the database's path. Compaction removes no database rows until `read` has finished. */
-  async during<Outcome>(read: (path: string) => Promise<Outcome>): Promise<Outcome> {
+  /**
+   * Commits the open SQLite transaction, so that another connection sees all applied entries. Then calls `read` with
+   * the database's path. Compaction removes no rows until `read` has finished.
+   */
+  async whilePinned<Outcome>(read: (path: string) => Promise<Outcome>): Promise<Outcome> {
     while (this.#mustWait) await this.#pause();
     const pin = this.#commitAndPin();
     try {

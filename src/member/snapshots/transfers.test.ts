@@ -131,12 +131,12 @@ test("[#18055] two snapshots in quick succession, the second while the first is 
   const { cluster, leader, follower, node } = lagging();
   outrun(cluster, leader);
   cluster.network.heal();
-  cluster.until(() => follower.snapshots.receiver.status !== undefined);
-  const first = follower.snapshots.receiver.status!.index;
+  cluster.until(() => follower.transfers.receiver.status !== undefined);
+  const first = follower.transfers.receiver.status!.index;
   // While the snapshot is being installed, the leader announces the same one and another one.
   for (const index of [first, first + 1]) {
     const { configuration } = leader.status();
-    follower.snapshots.receive({
+    follower.transfers.receive({
       kind: "snapshot",
       from: leader.id,
       to: follower.id,
@@ -224,7 +224,7 @@ test("several followers share one copy, which goes away when nobody needs it", (
   const leading = cluster.node(leader.id);
   expect(lines(leading, "took a snapshot for members that lag")).toBe(1);
   cluster.clock.run(1_000);
-  expect(leader.snapshots.sender.succeeded).toBe(2);
+  expect(leader.transfers.sender.succeeded).toBe(2);
   cluster.clock.run(40_000);
   expect(leading.world.disk.list("/data").filter((name) => name.startsWith("snapshot"))).toEqual([]);
 });
@@ -233,7 +233,7 @@ test("a broken connection is resumed where it broke", () => {
   const { cluster, leader, follower, node } = lagging();
   outrun(cluster, leader, "k", 40 * 1_024);
   cluster.network.heal();
-  cluster.until(() => (follower.snapshots.receiver.status?.doneBytes ?? 0) > 0);
+  cluster.until(() => (follower.transfers.receiver.status?.doneBytes ?? 0) > 0);
   const others = cluster.running().filter((member) => member !== follower);
   cluster.network.part(
     [follower.id],
@@ -243,7 +243,7 @@ test("a broken connection is resumed where it broke", () => {
   cluster.network.heal();
   cluster.until(() => lines(node, installed) === 1);
   expect(lines(node, "receiving a snapshot from the leader")).toBe(1);
-  expect(follower.snapshots.receiver.receivedBytes).toBe(leader.snapshots.sender.sentBytes);
+  expect(follower.transfers.receiver.receivedBytes).toBe(leader.transfers.sender.sentBytes);
   sameState(follower, leader);
 });
 
@@ -251,7 +251,7 @@ test("the leader dies while it sends: the next one sends its own", () => {
   const { cluster, leader, follower, node } = lagging();
   outrun(cluster, leader, "k", 40 * 1_024);
   cluster.network.heal();
-  cluster.until(() => (follower.snapshots.receiver.status?.doneBytes ?? 0) > 0);
+  cluster.until(() => (follower.transfers.receiver.status?.doneBytes ?? 0) > 0);
   cluster.crash(cluster.node(leader.id));
   const next = cluster.leader();
   cluster.until(() => follower.state.appliedIndex === next.state.appliedIndex);
@@ -263,7 +263,7 @@ test("the leader dies while it sends: the next one sends its own", () => {
 test("a snapshot that rots on its way is refused, and another one is sent", () => {
   const { cluster, leader, follower, node } = lagging();
   outrun(cluster, leader, "k", 4 * 1_024);
-  const { sender } = leader.snapshots;
+  const { sender } = leader.transfers;
   const { readPiece } = sender;
   let rotten = 0;
   sender.readPiece = async (from, name, offset, bytesMax) => {
@@ -301,13 +301,13 @@ test("a disk that cannot say how full it is ends nothing while a snapshot is on 
   const { cluster, leader, follower } = lagging();
   outrun(cluster, leader, "k", 40 * 1_024);
   cluster.network.heal();
-  cluster.until(() => (follower.snapshots.receiver.status?.doneBytes ?? 0) > 0);
+  cluster.until(() => (follower.transfers.receiver.status?.doneBytes ?? 0) > 0);
   const { disk } = cluster.node(leader.id).world;
   const { freeBytes } = disk;
   disk.freeBytes = () => {
     throw new Error("ENOENT: no such file or directory, statfs '/data'");
   };
-  expect(leader.snapshots.keepFrom).toBeGreaterThan(0);
+  expect(leader.transfers.sender.keepFrom).toBeGreaterThan(0);
   cluster.clock.run(10_000);
   disk.freeBytes = freeBytes;
   cluster.until(() => follower.state.appliedIndex === leader.state.appliedIndex);
@@ -359,11 +359,11 @@ test(
     const { cluster, leader, follower } = lagging();
     outrun(cluster, leader, "k", 256 * 1024);
     cluster.network.heal();
-    cluster.until(() => follower.snapshots.receiver.status !== undefined);
+    cluster.until(() => follower.transfers.receiver.status !== undefined);
     const startedAtMs = cluster.clock.monotonicMs();
     cluster.until(() => follower.state.appliedIndex === leader.state.appliedIndex);
     const seconds = (cluster.clock.monotonicMs() - startedAtMs) / 1_000;
-    const bytes = leader.snapshots.sender.sentBytes;
+    const bytes = leader.transfers.sender.sentBytes;
     expect(bytes).toBeGreaterThan(16 * 1024 ** 2);
     expect(bytes / seconds).toBeLessThan(1.3 * snapshotBytesPerSecond);
     expect(bytes / seconds).toBeGreaterThan(0.5 * snapshotBytesPerSecond);

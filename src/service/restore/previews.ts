@@ -135,7 +135,7 @@ export class Previews {
    */
   async openBefore(id: string, call: Call): Promise<Preview> {
     const { restores, snapshots } = this.#parts;
-    const { holder, revision } = await restores.keptAside(id, call);
+    const { holder, revision } = await restores.findPreviousState(id, call);
     const fetch: Fetch = async (path, job) => {
       const info = await snapshots.take(holder, partOf(job, 0, 2), false, id);
       try {

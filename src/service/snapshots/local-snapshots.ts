@@ -39,10 +39,10 @@ export class LocalSnapshots {
         takenAtMs,
       };
     };
-    const { snapshots } = this.#member;
+    const { snapshots, restore } = this.#member;
     const onCancel = (listener: () => void) => context.onCancel(listener);
     const pin = () =>
-      before === undefined ? snapshots.pin(onCancel) : snapshots.pinBefore(before, onCancel);
+      before === undefined ? snapshots.pin(onCancel) : restore.pinPreviousState(before, onCancel);
     return (keep ? this.#folder : this.#temporary).take(pin, describe, context);
   }
 

@@ -236,7 +236,7 @@ export class OwnStatus {
         alarms: this.#alarms(),
         reached: new Set(Object.keys(this.#roundTrips())),
         compactedRevision: state.compactedRevision,
-        snapshotsInstalled: this.#member.snapshots.receiver.succeeded,
+        snapshotsInstalled: this.#member.transfers.receiver.succeeded,
         snapshotsTaken: this.#measures.snapshotsTaken(),
         quotaCompactions: this.#member.healer.done.compactions,
         stallMs,
@@ -350,10 +350,11 @@ export class OwnStatus {
   read(): MemberStatus {
     const member = this.#member;
     const measures = this.#measures;
-    const { state, hub, options, snapshots } = member;
+    const { state, hub, options, transfers } = member;
     const status = member.status();
     const sizes = state.sizes();
-    const { receiving, sending } = snapshots.status;
+    const receiving = transfers.receiver.status;
+    const sending = transfers.sender.status;
     const present = <Name extends string, Value>(name: Name, value: Value | undefined) =>
       (value === undefined ? {} : { [name]: value }) as { [Key in Name]?: Value };
     return {

@@ -1,5 +1,5 @@
 /**
- * The replicated status of each restore of a snapshot into the running cluster. `member/snapshots/README.md` describes
+ * The replicated status of each restore of a snapshot into the running cluster. `member/restore/README.md` describes
  * the steps.
  */
 import type { LogIndex, Revision } from "../../base/ids";

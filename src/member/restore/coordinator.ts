@@ -1,0 +1,152 @@
+/** Leads a restore through its steps, on the member that has the snapshot. `README.md` describes the steps. */
+import { GrpcCode, messageOf, refuse, StoreError } from "../../base/errors";
+import { hex16, type MemberId, type Revision } from "../../base/ids";
+import { type Restore, storedRestore, storedRestores } from "../../state/restore/restores";
+import { deleteRestore, type RestoreCaller, type RestoreHost, saveRestore } from "./host";
+import type { RestoreProgress } from "./progress";
+import type { StagedFiles } from "./staged-files";
+
+export type DoneRestore = Restore & Required<Pick<Restore, "done">>;
+export type RestoreRequest = Pick<Restore, "source" | "snapshotRevision" | "bytes" | "sha256" | "withUsers">;
+
+/** Who has asked for the restore, and follows its progress. */
+export interface RestoreJob {
+  readonly caller: RestoreCaller;
+  readonly canceled: boolean;
+  progress(done: number, total: number): void;
+}
+
+const retryMs = 250;
+
+export class RestoreCoordinator {
+  readonly #member: RestoreHost;
+  readonly #files: StagedFiles;
+  readonly #progress: RestoreProgress;
+
+  constructor(member: RestoreHost, files: StagedFiles, progress: RestoreProgress) {
+    this.#member = member;
+    this.#files = files;
+    this.#progress = progress;
+  }
+
+  /** Lists the completed restores that this member's state still has a named record for, newest first. */
+  list(): DoneRestore[] {
+    const all = storedRestores(this.#member.state.records).map(({ restore }) => restore);
+    return all.filter(isDone).sort((a, b) => b.done.index - a.done.index);
+  }
+
+  /**
+   * Replaces the store on all members with the state database at `path`. A rejection with the code ABORTED means that
+   * the store was not replaced, and never will be by this call.
+   */
+  async replace(path: string, request: RestoreRequest, job: RestoreJob): Promise<DoneRestore> {
+    const member = this.#member;
+    const { quotaBytes } = member.options;
+    if (quotaBytes > 0 && request.bytes > quotaBytes) {
+      throw unchanged(
+        `the snapshot needs ${request.bytes} bytes, and --quota-backend-bytes allows ${quotaBytes}`,
+      );
+    }
+    const id = hex16(member.randomId());
+    const restore: Restore = { id, coordinator: hex16(member.id), ...request };
+    this.#progress.coordinated.add(id);
+    try {
+      let version: number;
+      try {
+        version = await saveRestore(member, restore, 0, job.caller);
+        await this.#files.add(id, path);
+        await this.#stage(restore, job);
+      } catch (error) {
+        // `cleanup.ts` removes the named record and the files of an abandoned restore.
+        throw unchanged(messageOf(error));
+      }
+      return await this.#commit(id, version, job);
+    } finally {
+      this.#progress.coordinated.delete(id);
+    }
+  }
+
+  /** Waits until all reachable members have the staged file. Fails if one of them cannot store it. */
+  async #stage({ id, bytes }: Restore, job: RestoreJob): Promise<void> {
+    const member = this.#member;
+    for (; ; await member.pause(retryMs)) {
+      const members = await Promise.all(
+        member.state
+          .members()
+          .map(async (one) => ({ ...one, progress: await this.#progress.ask(one.ID, id, true) })),
+      );
+      if (job.canceled) throw refuse("canceled");
+      if (storedRestore(member.state.records, id) === undefined)
+        throw new Error("the leader lost sight of this member");
+      for (const { name, progress } of members) {
+        if (progress?.problem !== undefined)
+          throw new Error(`${name} cannot take the snapshot: ${progress.problem}`);
+      }
+      const voters = members.filter(({ isLearner }) => !isLearner);
+      const unreachable = voters.filter(({ progress }) => progress === undefined).map(({ name }) => name);
+      if (2 * unreachable.length >= voters.length)
+        throw new Error(`no answer from ${unreachable.join(", ")}`);
+      const answers = members.flatMap(({ progress }) => progress ?? []);
+      // Staging counts as the first half of the job, and applying the restore as the second.
+      job.progress(Math.min(...answers.map(({ stagedBytes }) => stagedBytes)), 2 * bytes);
+      if (answers.every(({ isStaged }) => isStaged)) return;
+    }
+  }
+
+  /** Proposes the restore's Raft entry and waits for the outcome, even while the cluster has no leader. */
+  async #commit(id: string, version: number, { caller }: RestoreJob): Promise<DoneRestore> {
+    const member = this.#member;
+    const failure = await member
+      .write({ case: "restore", value: { $typeName: "keelson.RestoreStore", id } }, "nothing", { caller })
+      .then(() => "", messageOf);
+    while (!member.stopping) {
+      const restore = storedRestore(member.state.records, id)?.restore;
+      if (isDone(restore)) return restore;
+      if (restore === undefined) throw unchanged(failure);
+      await deleteRestore(member, id, version).catch(() => member.pause(retryMs));
+    }
+    throw new Error("this member stops, and the store may have been replaced: see the list of restores");
+  }
+
+  async #find(id: string): Promise<{ readonly restore: DoneRestore; readonly version: number }> {
+    await this.#member.linearizable();
+    const { restore, version = 0 } = storedRestore(this.#member.state.records, id) ?? {};
+    if (!isDone(restore)) throw new StoreError(GrpcCode.notFound, "there is no such restore");
+    return { restore, version };
+  }
+
+  /** Confirms a restore, which lets all members delete their copy of the previous state. */
+  async confirm(id: string, caller: RestoreCaller): Promise<DoneRestore> {
+    const { restore, version } = await this.#find(id);
+    const confirmed: DoneRestore = { ...restore, confirmed: true };
+    if (!restore.confirmed) await saveRestore(this.#member, confirmed, version, caller);
+    return confirmed;
+  }
+
+  /**
+   * Finds a member that still has the state from before the restore `id`. A member that caught up by snapshot never
+   * applied the restore, so it has no such copy.
+   */
+  async findPreviousState(id: string): Promise<{ readonly holder: MemberId; readonly revision: Revision }> {
+    const member = this.#member;
+    const { confirmed, done } = (await this.#find(id)).restore;
+    if (confirmed)
+      throw new StoreError(
+        GrpcCode.failedPrecondition,
+        "the restore was confirmed, so the state from before is gone",
+      );
+    for (const holder of new Set([member.id, ...member.state.members().map(({ ID }) => ID)])) {
+      if ((await this.#progress.ask(holder, id))?.keepsAside)
+        return { holder, revision: done.revisionBefore };
+    }
+    throw new StoreError(GrpcCode.unavailable, "no member that has the state from before answers");
+  }
+}
+
+function isDone(restore: Restore | undefined): restore is DoneRestore {
+  return restore?.done !== undefined;
+}
+
+function unchanged(reason: string): StoreError {
+  return new StoreError(GrpcCode.aborted, `${reason}; the store was not replaced`);
+}

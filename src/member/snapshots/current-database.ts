@@ -1,0 +1,123 @@
+/** Knows which database holds the member's state, and replaces it with a received or restored one. */
+import type { Database } from "bun:sqlite";
+import { dirname } from "node:path";
+import { retiredStateMs } from "../../base/limits";
+import type { CancelTimer, Ports } from "../../ports";
+import type { LoadingState, RetiredState } from "../../state/database/generation";
+import type { StateMachine } from "../../state/state-machine";
+import type { WatchHub } from "../../watch/hub";
+import { generationOf, removeOpenGeneration } from "./generations";
+
+interface CurrentDatabaseParts {
+  readonly path: string;
+  readonly state: StateMachine;
+  readonly hub: Pick<WatchHub, "flush" | "reset">;
+  readonly ports: Pick<Ports, "clock" | "disk">;
+  /** Ends all background work on the database's files. */
+  readonly releaseJobs: (reason: string) => Promise<void>;
+  /** Closes the snapshots that clients are reading. */
+  readonly closeSnapshots: (reason: string) => void;
+  /** Lets the other parts of the member continue with the database at `path`. */
+  readonly replaced: (path: string) => void;
+  readonly report: (level: "warn", message: string, fields?: Record<string, unknown>) => void;
+}
+
+/** A state that was replaced. Its database is still open. */
+export interface FormerState {
+  readonly state: RetiredState;
+  readonly database: Database;
+  readonly path: string;
+}
+
+/** How often to check whether reads of the former state have finished. */
+const retiredPollMs = 100;
+const replacedReason = "a snapshot takes the place of the state";
+
+export class CurrentDatabase {
+  readonly #parts: CurrentDatabaseParts;
+  #path: string;
+  /** The former state that stays open for reads that are still running. */
+  #retired: (FormerState & { readonly cancel: CancelTimer }) | undefined;
+  #stopped = false;
+
+  constructor(parts: CurrentDatabaseParts) {
+    this.#parts = parts;
+    this.#path = parts.path;
+  }
+
+  get path(): string {
+    return this.#path;
+  }
+
+  /**
+   * Switches all parts of the member to the database at `path`, in one turn of the event loop. `switched` must close or
+   * {@link retire} the former state. It runs before entries are applied and the log is truncated again.
+   */
+  async replace(loaded: LoadingState, path: string, switched: (former: FormerState) => void): Promise<void> {
+    const { state, hub, releaseJobs, closeSnapshots, replaced } = this.#parts;
+    await releaseJobs(replacedReason);
+    if (this.#stopped) return loaded.generation.database.close();
+    closeSnapshots(replacedReason);
+    this.#removeRetired();
+    hub.flush();
+    const former = { database: state.database, path: this.#path, state: state.replace(loaded) };
+    this.#path = path;
+    hub.reset(state.history);
+    switched(former);
+    replaced(path);
+  }
+
+  /** Waits up to `retiredStateMs` for reads of the former state to finish, then removes its folder. */
+  retire(former: FormerState): void {
+    const { clock } = this.#parts.ports;
+    const deadlineMs = clock.monotonicMs() + retiredStateMs;
+    const poll = (): void => {
+      const cancel = clock.after(retiredPollMs, () => {
+        if (this.#stopped) return;
+        if (former.state.readers > 0 && clock.monotonicMs() < deadlineMs) return poll();
+        this.#removeRetired();
+      });
+      this.#retired = { ...former, cancel };
+    };
+    poll();
+  }
+
+  #takeRetired(): FormerState | undefined {
+    const retired = this.#retired;
+    this.#retired = undefined;
+    retired?.cancel();
+    return retired;
+  }
+
+  #removeRetired(): void {
+    const retired = this.#takeRetired();
+    if (retired !== undefined) void this.#remove(retired);
+  }
+
+  async #remove({ state, path }: FormerState): Promise<void> {
+    const { ports, report } = this.#parts;
+    // Make the remaining reads fail before the old database file is truncated. Otherwise they would report a corrupt
+    // database.
+    state.refuseReaders();
+    try {
+      await removeOpenGeneration(
+        dirname(dirname(path)),
+        generationOf(path),
+        ports.disk,
+        () => new Promise((resolve) => ports.clock.defer(resolve)),
+        () => state.close(),
+      );
+    } catch (error) {
+      if (this.#stopped) return;
+      report("warn", "could not remove the state that a snapshot replaced; the next start does", {
+        path,
+        error: String(error),
+      });
+    }
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    this.#takeRetired()?.state.close();
+  }
+}
