@@ -43,6 +43,26 @@ test("consensus, state and watch use no clock, randomness, timer or I/O", () => 
   expect(found).toEqual([]);
 });
 
+/** Why: the simulator can only run what goes through `ports.ts`. `member/system.ts` implements the real clock. */
+test("a member reaches files, Workers, clocks and random numbers only through its ports", () => {
+  const banned =
+    /\bDate\.now|\bnew (?:Date\(\)|Worker\(|Database\()|\bMath\.random|\bperformance\.now|\bset(?:Timeout|Interval|Immediate)\(|\bBun\.(?:sleep|file|write|spawn|nanoseconds)|\b(?:randomBytes|randomUUID|getRandomValues|openStateDatabase)\b/;
+  const modules = /^(?:node:)?(?:fs|net|tls|http2?|child_process|worker_threads|timers|os)(?:\/|$)/;
+  const realPorts = /^src\/(?:member\/system|storage\/(?:disk|commit-space|jobs\/(?!job-thread\.).*))\.ts$/;
+  const members = product.filter(({ path }) => path.startsWith("src/member/") && !realPorts.test(path));
+  expect(members.length).toBeGreaterThan(50);
+  const found = members.flatMap(({ path, text }) => [
+    ...(banned.test(text) ? [`${path}: ${banned.exec(text)![0]}`] : []),
+    ...imports(text)
+      .filter(
+        ({ from, typeOnly }) =>
+          !typeOnly && (modules.test(from) || realPorts.test(resolve(path, from) ?? "")),
+      )
+      .map(({ from }) => `${path}: imports ${from}`),
+  ]);
+  expect(found).toEqual([]);
+});
+
 /** A row of the table in src/README.md. */
 interface Folder {
   readonly name: string;
