@@ -5,18 +5,13 @@ import type { ValueError } from "@sinclair/typebox/errors";
 import { kindOf, quotesFix } from "../transport/http/byte-fields";
 import { Problem } from "../transport/http/problem";
 
-/**
- * Wraps a schema as a Standard Schema validator for Elysia, so that we can write our own error messages. It also
- * refuses a request twice as fast as Elysia's validation, which copies the whole invalid body into its error.
- */
-export function bodyCheck(schema: TSchema) {
-  let compiled: TypeCheck<TSchema> | undefined;
-  const validate = (value: unknown): { value: unknown } => {
-    compiled ??= TypeCompiler.Compile(schema);
-    if (compiled.Check(value)) return { value };
-    throw misfit(compiled.Errors(value).First());
-  };
-  return { "~standard": { version: 1, vendor: "keelson", types: undefined, validate } } as const;
+/** Each schema is compiled at its first use. */
+const compiled = new Map<TSchema, TypeCheck<TSchema>>();
+
+/** Throws a Problem unless `body` fits `schema`. */
+export function checkBody(schema: TSchema, body: unknown): void {
+  const check = compiled.getOrInsertComputed(schema, () => TypeCompiler.Compile(schema));
+  if (!check.Check(body)) throw misfit(check.Errors(body).First());
 }
 
 /** Builds the Problem for a body that violates its schema. The message gives the path of the first violation. */

@@ -23,14 +23,12 @@ const meaningfulHeaders = ["if-match", "if-none-match"] as const;
 export const idempotencyKeyPattern = /^[\x21-\x7e]{1,128}$/;
 const noBytes = new Uint8Array(0);
 
-/**
- * The router (Elysia) receives this object instead of a Fetch `Request`. That works because the router reads only
- * `method` and `url`. The path in `url` is exactly as the client sent it.
- */
 export class Exchange implements RestRequest<Record<string, unknown>, Record<string, unknown>, unknown> {
   readonly method: string;
-  readonly url: string;
-  readonly #rawPath: string;
+  /** The whole path, exactly as the client sent it. */
+  readonly rawPath: string;
+  /** The part of `rawPath` after {@link basePath}. */
+  readonly #relativePath: string;
   readonly #rawQuery: string;
   /** The operation that handles the request. */
   operation: Operation | undefined;
@@ -56,14 +54,12 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
   constructor(
     readonly plain: PlainRequest,
     readonly requestId: string,
-    /** Identifies the client that sent the request. Throws if the client is not allowed to use the API. */
-    readonly callerOf: () => Caller,
   ) {
     const { path, query } = rawTarget(plain.target) ?? { path: "", query: "" };
     // The response to a HEAD request gets the same headers as for GET. The listener leaves out the body.
     this.method = plain.method === "HEAD" ? "GET" : plain.method;
-    this.url = `http://keelson${path}`;
-    this.#rawPath = path.slice(basePath.length);
+    this.rawPath = path;
+    this.#relativePath = path.slice(basePath.length);
     this.#rawQuery = query;
   }
 
@@ -97,7 +93,7 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
    */
   async read(operation: Operation, bytesMax: number): Promise<void> {
     const { tail } = operation;
-    const rawTail = tail === undefined ? "" : this.#rawPath.slice(operation.path.indexOf("{"));
+    const rawTail = tail === undefined ? "" : this.#relativePath.slice(operation.path.indexOf("{"));
     if (tail === undefined) this.#readPath(operation);
     else this.tail = tail.read(rawTail);
     this.#readQuery(operation);
@@ -124,7 +120,7 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
 
   #readPath(operation: Operation): void {
     const wanted = operation.path.split("/");
-    const given = this.#rawPath.split("/");
+    const given = this.#relativePath.split("/");
     wanted.forEach((segment, at) => {
       if (!segment.startsWith("{")) return;
       const name = segment.slice(1, -1);
@@ -179,7 +175,7 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
       );
     }
     // Never change how this hash is computed: a retry may reach a member that runs another release.
-    const path = rawTail === "" ? this.#rawPath : `${this.#rawPath.slice(0, -rawTail.length)}_`;
+    const path = rawTail === "" ? this.#relativePath : `${this.#relativePath.slice(0, -rawTail.length)}_`;
     const hash = createHash("sha256");
     for (const part of [operation.id, path, rawTail, this.#rawQuery]) hash.update(`${part}\n`);
     for (const name of meaningfulHeaders) hash.update(`${name}:${this.header(name) ?? ""}\n`);

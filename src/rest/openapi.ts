@@ -1,16 +1,13 @@
-/** Creates the OpenAPI 3.0.3 document. Elysia's plugin writes it from the descriptions of the routes. */
+/** Creates the OpenAPI 3.0.3 document. Elysia's plugin writes it from the routes of the app. */
 import { isDeepStrictEqual } from "node:util";
 import type { TSchema } from "@sinclair/typebox";
-import { Elysia } from "elysia";
-import { basePath } from "../api/paths";
+import type { AnyElysia } from "elysia";
 import { assert } from "../base/assert";
 import { keelsonVersion } from "../base/version";
 import { idempotencyKeyPattern } from "./exchange";
 import type { Content, HeaderDescription, Operation, Parameters } from "./operation";
 import { type ProblemKind, problemKinds } from "../transport/http/problem";
 import { ProblemShape } from "./schemas";
-
-export const documentPath = "/openapi.json";
 
 const tags = [
   { name: "keys", description: "One key at a time: values are raw bodies, conditions are entity tags." },
@@ -27,17 +24,44 @@ type Json = Record<string, unknown>;
 /** The schemas in the document that have a name. */
 type Schemas = Record<string, object>;
 
-/** Returns the document as JSON text. */
-export async function openApiDocument(operations: readonly Operation[]): Promise<string> {
-  const { swagger } = await import("@elysiajs/swagger");
-  const schemas: Schemas = {};
-  // A separate Elysia app, only for the document. Routes of the real app have validator functions instead of body
-  // schemas, and the Swagger plugin cannot describe a function.
-  const app = new Elysia({ prefix: basePath }).use(
-    swagger({
-      // The plugin's own pages are not used, because they load scripts from other servers.
-      path: "/unused-explorer",
-      specPath: documentPath,
+/** The document of an app. Loading the plugin and converting the schemas would slow the start, so both wait for its first use. */
+export class OpenApiDocument {
+  readonly #schemas: Schemas = {};
+  #text: Promise<string> | undefined;
+
+  constructor(readonly app: AnyElysia) {}
+
+  /** Returns the `detail` of the operation's route. */
+  describe(operation: Operation): Json {
+    let messages: Messages | undefined;
+    const described = (): Messages => (messages ??= describeMessages(operation, this.#schemas));
+    return {
+      operationId: operation.id,
+      tags: [operation.tag],
+      summary: operation.summary,
+      description: operation.description,
+      get parameters() {
+        return described().parameters;
+      },
+      get requestBody() {
+        return described().requestBody;
+      },
+      get responses() {
+        return described().responses;
+      },
+      "x-permission": operation.rules.permission,
+      "x-examples": operation.examples,
+    };
+  }
+
+  /** Returns the document as JSON text. */
+  text(): Promise<string> {
+    return (this.#text ??= this.#write());
+  }
+
+  async #write(): Promise<string> {
+    const { swagger } = await import("@elysiajs/swagger");
+    const plugin = swagger({
       documentation: {
         info: {
           title: "Keelson",
@@ -50,7 +74,7 @@ export async function openApiDocument(operations: readonly Operation[]): Promise
         servers: [{ url: "/", description: "The member that served this document." }],
         tags: [...tags],
         components: {
-          schemas,
+          schemas: this.#schemas,
           securitySchemes: {
             adminToken: {
               type: "http",
@@ -62,14 +86,15 @@ export async function openApiDocument(operations: readonly Operation[]): Promise
         },
         security: [{}, { adminToken: [] }],
       },
-    }),
-  );
-  for (const operation of operations) {
-    const path = operation.path.replace(/\{(\w+)\}/g, ":$1");
-    app.route(operation.method, path, () => "", { config: {}, detail: describeRoute(operation, schemas) });
+    });
+    // The plugin describes the routes of the app that uses it. Its own routes are outside /api/v1, where clients do not
+    // reach them: its page loads scripts from other servers.
+    this.app.use(plugin);
+    const response = await plugin.handle(new Request("http://keelson/swagger/json"));
+    const text = await response.text();
+    if (!response.ok) throw new Error(`could not write the OpenAPI document: ${text}`);
+    return `${text}\n`;
   }
-  const response = await app.handle(new Request(`http://keelson${basePath}${documentPath}`));
-  return `${await response.text()}\n`;
 }
 
 /** The errors that every operation may return. */
@@ -164,8 +189,14 @@ function headersOf(headers: Readonly<Record<string, HeaderDescription>> = {}): J
   };
 }
 
-/** Builds the OpenAPI description of an operation, for Elysia's Swagger plugin. */
-function describeRoute(operation: Operation, schemas: Schemas): Json {
+/** The requests and responses of an operation, as OpenAPI describes them. */
+interface Messages {
+  readonly parameters: Json[];
+  readonly requestBody: Json | undefined;
+  readonly responses: Json;
+}
+
+function describeMessages(operation: Operation, schemas: Schemas): Messages {
   const { tail, body } = operation;
   const responses: Json = {};
   for (const [status, answer] of Object.entries(operation.answers)) {
@@ -186,10 +217,6 @@ function describeRoute(operation: Operation, schemas: Schemas): Json {
     };
   }
   return {
-    operationId: operation.id,
-    tags: [operation.tag],
-    summary: operation.summary,
-    ...(operation.description === undefined ? {} : { description: operation.description }),
     parameters: [
       ...(tail === undefined
         ? []
@@ -208,10 +235,8 @@ function describeRoute(operation: Operation, schemas: Schemas): Json {
       ...parametersOf("query", operation.query, schemas),
       ...headerParametersOf(operation),
     ],
-    ...(body === undefined ? {} : { requestBody: requestBodyOf(operation, schemas) }),
+    requestBody: body === undefined ? undefined : requestBodyOf(operation, schemas),
     responses,
-    "x-permission": operation.rules.permission,
-    "x-examples": operation.examples,
   };
 }
 

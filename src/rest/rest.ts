@@ -1,6 +1,4 @@
-/** The REST API at /api/v1. Elysia routes the requests to the operations. See README.md in this folder. */
-import { Elysia, type ElysiaAdapter, NotFoundError } from "elysia";
-import { WebStandardAdapter } from "elysia/adapter/web-standard";
+/** The REST API at /api/v1: admission, limits, audit and errors around its operations. See README.md in this folder. */
 import { ChurnMap } from "../base/churn-map";
 import { InvariantError } from "../base/assert";
 import { StoreError } from "../base/errors";
@@ -11,13 +9,12 @@ import { type AlarmMember, AlarmType } from "../proto/gen/etcd/rpc_pb";
 import { Admission } from "../api/admission";
 import type { HttpObserver } from "../api/observer";
 import { type Caller, nobody } from "../api/caller";
-import { type Answer, jsonBody, jsonHeaders } from "../transport/http/answer";
-import { bodyCheck } from "./body-checks";
+import { type Answer, jsonBody, type StreamedBody } from "../transport/http/answer";
 import { Exchange } from "./exchange";
 import type { PlainRequest } from "../transport/http/plain-request";
-import { documentPath, openApiDocument } from "./openapi";
 import type { Operation } from "./operation";
 import { operations } from "./operations/all";
+import { Router } from "./router";
 import { basePath } from "../api/paths";
 import { Problem, problemDocument, problemHeaders, problemOf } from "../transport/http/problem";
 import { whileLoggedIn } from "../transport/http/while-logged-in";
@@ -26,9 +23,9 @@ import type { Audit } from "../api/audit";
 import { deniesAccess, requestEvent } from "../transport/http/audit-event";
 
 /** The most requests that are handled at the same time, not counting streams. */
-const requestsMaxDefault = 4_096;
+const requestsMax = 4_096;
 /** The most watches and streamed lists at the same time. */
-const streamsMaxDefault = 4_096;
+const streamsMax = 4_096;
 
 interface RestOptions {
   readonly services: ApiServices;
@@ -40,8 +37,6 @@ interface RestOptions {
   readonly alarms?: () => readonly AlarmMember[];
   /** The size limit of a body, etcd's --max-request-bytes. */
   readonly requestBytesMax?: number;
-  readonly requestsMax?: number;
-  readonly streamsMax?: number;
   /** Prefix that makes request ids unique across processes. */
   readonly requestIdPrefix?: string;
   /** Called when an invariant is violated. The process must then exit. */
@@ -50,29 +45,21 @@ interface RestOptions {
   readonly answered?: HttpObserver;
 }
 
-/** Elysia must return the operation's response unchanged, and not convert it to a `Response`. */
-const asItIs = (answer: unknown): unknown => answer;
-const adapter: ElysiaAdapter = {
-  ...WebStandardAdapter,
-  handler: { mapResponse: asItIs, mapEarlyResponse: asItIs, mapCompactResponse: asItIs },
-};
-const exchangeOf = (request: Request): Exchange => request as unknown as Exchange;
+/** The operations on a single key, by path prefix and HTTP method. They need no routing or body validation. */
+const keyOperations = ["/kv/", "/kv64/"].map((prefix) => ({
+  prefix: basePath + prefix,
+  byMethod: new Map<string, Operation>(
+    operations
+      .filter(({ path }) => path === `${prefix}{key}`)
+      .map((operation) => [operation.method, operation]),
+  ),
+}));
 
-/** Converts a path to Elysia's form. A key in the path may contain slashes, so it becomes a wildcard. */
-function routeOf({ path, tail }: Operation): string {
-  return tail === undefined ? path.replace(/\{(\w+)\}/g, ":$1") : path.replace(/\{.*/, "*");
+function keyOperationOf({ rawPath, method }: Exchange): Operation | undefined {
+  for (const { prefix, byMethod } of keyOperations)
+    if (rawPath.startsWith(prefix)) return byMethod.get(method);
+  return undefined;
 }
-
-/**
- * The single-key operations, by HTTP method. They need no routing or body validation, so they bypass Elysia,
- * which saves 10 % of their CPU time.
- */
-const keyOperations: ReadonlyMap<string, Operation> = new Map(
-  operations
-    .filter((operation) => routeOf(operation) === "/kv/*")
-    .map((operation) => [operation.method, operation]),
-);
-const keyPath = `${basePath}/kv/`;
 
 function onlyReads({ method }: PlainRequest): boolean {
   return method === "GET" || method === "HEAD";
@@ -98,57 +85,26 @@ function isAudited({ audited, write, rules: { permission } }: Operation): boolea
 
 export class RestApi {
   readonly #options: RestOptions;
-  readonly #app: { fetch(request: Request): Response | Promise<Response> };
+  readonly #router: Router;
   readonly #admission: Admission;
   readonly #open = new ChurnMap<Exchange, true>();
   #streams = 0;
   #requests = 0;
   #stopping = false;
-  #document: Promise<string> | undefined;
 
   constructor(options: RestOptions) {
     this.#options = options;
     this.#admission = options.admission ?? new Admission();
-    const app = new Elysia({ prefix: basePath, strictPath: true, adapter })
-      .onRequest(({ request }) => {
-        const exchange = exchangeOf(request);
-        exchange.caller = exchange.callerOf();
-      })
-      .onError(({ request, error }) => this.#refusal(exchangeOf(request), error))
-      .get(documentPath, async () => ({ status: 200, headers: jsonHeaders, body: await this.document() }));
-    const methods = new Map<string, string[]>([[documentPath, ["GET"]]]);
-    for (const operation of operations) {
-      const { method, body } = operation;
-      const route = routeOf(operation);
-      methods.set(route, [...(methods.get(route) ?? []), method]);
-      app.route(method, route, ({ request }) => this.#answer(operation, exchangeOf(request)), {
-        config: {},
-        transform: async (context) => {
-          const exchange = exchangeOf(context.request);
-          await this.#read(operation, exchange);
-          context.body = exchange.body;
-        },
-        ...(body?.kind === "json" ? { body: bodyCheck(body.schema) } : {}),
-      });
-    }
-    for (const [route, taken] of methods) {
-      const allowed = ["GET", "HEAD", "PUT", "POST", "DELETE"].filter((method) =>
-        taken.includes(method === "HEAD" ? "GET" : method),
-      );
-      app.all(route, ({ request }) => {
-        const { method } = exchangeOf(request).plain;
-        throw new Problem("method-not-allowed", `${method} is not what this path takes.`, {
-          headers: { allow: allowed.join(", ") },
-        });
-      });
-    }
-    this.#app = app;
+    this.#router = new Router(operations, {
+      read: (operation, exchange) => this.#read(operation, exchange),
+      handle: (operation, exchange) => this.#answer(operation, exchange),
+      refuse: (exchange, error) => this.#refusal(exchange, error),
+    });
   }
 
   /** Returns the OpenAPI document as JSON text. */
   document(): Promise<string> {
-    this.#document ??= openApiDocument(operations);
-    return this.#document;
+    return this.#router.document();
   }
 
   /**
@@ -156,19 +112,18 @@ export class RestApi {
    * `callerOf` identifies the caller, and must throw to deny access.
    */
   async ask(plain: PlainRequest, callerOf: () => Caller = () => nobody): Promise<Answer> {
-    const exchange = new Exchange(plain, this.#requestId(plain), callerOf);
-    const ofKey = plain.target.startsWith(keyPath) ? keyOperations.get(exchange.method) : undefined;
+    const exchange = new Exchange(plain, this.#requestId(plain));
     let answer: Answer;
-    if (ofKey === undefined)
-      answer = (await this.#app.fetch(exchange as unknown as Request)) as unknown as Answer;
-    else {
-      try {
-        exchange.caller = callerOf();
-        await this.#read(ofKey, exchange);
-        answer = await this.#answer(ofKey, exchange);
-      } catch (error) {
-        answer = this.#refusal(exchange, error);
+    try {
+      exchange.caller = callerOf();
+      const keyOperation = keyOperationOf(exchange);
+      if (keyOperation === undefined) answer = await this.#router.answer(exchange);
+      else {
+        await this.#read(keyOperation, exchange);
+        answer = await this.#answer(keyOperation, exchange);
       }
+    } catch (error) {
+      answer = this.#refusal(exchange, error);
     }
     if (!exchange.streaming) {
       this.#open.delete(exchange);
@@ -211,7 +166,7 @@ export class RestApi {
     exchange.operation = operation;
     if (this.#stopping) throw new Problem("unavailable", "The server stops.");
     this.#admission.admit(operation.rules, exchange.caller, exchange.isSerializable(operation));
-    if (this.#open.size >= (this.#options.requestsMax ?? requestsMaxDefault) + this.#streams) {
+    if (this.#open.size >= requestsMax + this.#streams) {
       throw new Problem("too-many-requests", "Too many requests are being answered.");
     }
     this.#open.set(exchange, true);
@@ -219,10 +174,7 @@ export class RestApi {
   }
 
   async #answer(operation: Operation, exchange: Exchange): Promise<Answer> {
-    const answer = await operation.handle(
-      exchange as Parameters<Operation["handle"]>[0],
-      this.#options.services,
-    );
+    const answer = await operation.handle(exchange, this.#options.services);
     if (isAudited(operation)) this.#report(exchange);
     if (typeof answer.body !== "function") return answer;
     if (exchange.plain.method === "HEAD") {
@@ -232,41 +184,37 @@ export class RestApi {
     }
     // The stream limit applies only to reads. A write has already taken effect here, so it must not be
     // refused.
-    if (operation.write === "no" && this.#streams >= (this.#options.streamsMax ?? streamsMaxDefault)) {
+    if (operation.write === "no" && this.#streams >= streamsMax) {
       throw new Problem("too-many-requests", "Too many streams are open.");
     }
     exchange.streaming = true;
-    return this.#counted(answer, exchange, operation);
+    return { ...answer, body: this.#counted(answer.body, answer.status, exchange, operation) };
   }
 
-  /** Wraps a streamed response, so that it counts as an open stream until its body ends. */
-  #counted(answer: Answer, exchange: Exchange, operation: Operation): Answer {
-    const body = answer.body as Exclude<Answer["body"], string | Uint8Array | undefined>;
+  /** Wraps a streamed body, so that it counts as an open stream until it ends. */
+  #counted(body: StreamedBody, status: number, exchange: Exchange, operation: Operation): StreamedBody {
     this.#streams++;
     let ended = false;
     const end = (): void => {
       if (ended) return;
       ended = true;
-      this.#options.answered?.(operation.id, exchange, undefined, answer.status);
+      this.#options.answered?.(operation.id, exchange, undefined, status);
       this.#streams--;
       this.#open.delete(exchange);
     };
     exchange.plain.onClose(end);
-    return {
-      ...answer,
-      body: async (writer) => {
-        try {
-          // An endless stream is a watch, which the watch service ends.
-          await body(operation.endless === true ? writer : whileLoggedIn(writer, exchange.caller));
-        } catch (error) {
-          // The client only sees a broken connection, so the error is logged.
-          if (!(error instanceof StoreError || error instanceof Problem))
-            this.#unexpected(error, operation, exchange.requestId);
-          throw error;
-        } finally {
-          end();
-        }
-      },
+    return async (writer) => {
+      try {
+        // An endless stream is a watch, which the watch service ends.
+        await body(operation.endless === true ? writer : whileLoggedIn(writer, exchange.caller));
+      } catch (error) {
+        // The client only sees a broken connection, so the error is logged.
+        if (!(error instanceof StoreError || error instanceof Problem))
+          this.#unexpected(error, operation, exchange.requestId);
+        throw error;
+      } finally {
+        end();
+      }
     };
   }
 
@@ -283,8 +231,6 @@ export class RestApi {
     let problem: Problem;
     if (error instanceof Problem) problem = error;
     else if (error instanceof StoreError) problem = problemOf(error);
-    else if (error instanceof NotFoundError)
-      problem = new Problem("not-found", "This is no path of the API.");
     else {
       this.#unexpected(error, operation, requestId);
       problem = new Problem("internal", "The server met a fault of its own.");

@@ -70,3 +70,27 @@ test("a method that a path does not take is refused with those that it takes", a
     expect(await api.methodsOf(target)).toEqual([]);
   }
 });
+
+test("a path is not normalized on its way to an operation", async () => {
+  for (const [path, status, type] of [
+    ["/history/a/../../openapi.json", 400, "dot-segment"],
+    ["/history/%2e%2E/openapi.json", 400, "dot-segment"],
+    ["/leases/..", 400, "bad-parameter"],
+    ["/./openapi.json", 404, "not-found"],
+    ["/x\\..\\openapi.json", 404, "not-found"],
+    ["/openapi.json#x", 404, "not-found"],
+    ["/open\tapi.json", 404, "not-found"],
+    ["/../../swagger", 404, "not-found"],
+  ] as const) {
+    const answer = await ask("GET", `/api/v1${path}`);
+    const text = Buffer.from(answer.body as Uint8Array).toString();
+    expect([path, answer.status, text]).toEqual([path, status, expect.stringContaining(`:${type}"`)]);
+  }
+});
+
+test("the pages of the OpenAPI plugin are not served", async () => {
+  const fresh = new RestApi({ services: {} as ApiServices, log: new CapturingLogger() });
+  expect(await fresh.document()).toContain('"/api/v1/kv/{key}"');
+  for (const path of ["/swagger", "/swagger/json"])
+    expect(await fresh.methodsOf(`/api/v1${path}`)).toEqual([]);
+});

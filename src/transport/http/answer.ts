@@ -12,11 +12,14 @@ export interface BodyWriter {
   readonly over: boolean;
 }
 
+/** Writes a body piece by piece. If it rejects, the connection is reset. */
+export type StreamedBody = (writer: BodyWriter) => Promise<void>;
+
 export interface Answer {
   readonly status: number;
   readonly headers: Readonly<Record<string, string>>;
-  /** Absent if there is no body. A streamed body is a function; if the function rejects, the connection is reset. */
-  readonly body?: string | Uint8Array | ((writer: BodyWriter) => Promise<void>);
+  /** Absent if there is no body. */
+  readonly body?: string | Uint8Array | StreamedBody;
 }
 
 export const jsonHeaders = { "content-type": "application/json", "cache-control": "no-cache" } as const;

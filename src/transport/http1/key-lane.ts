@@ -24,7 +24,7 @@ const headPiecesMax = 4;
  * Limit on buffered request bytes, summed over all connections. Above the limit, requests go to Node's HTTP server,
  * which has its own memory limit for bodies.
  */
-const pendingBytesMaxDefault = 32 * 1024 * 1024;
+const pendingBytesMax = 32 * 1024 * 1024;
 
 /** A request with its whole body. */
 export interface LaneRequest {
@@ -62,7 +62,6 @@ interface KeyLaneOptions {
   readonly waiting: WaitingAnswers;
   /** Called with the status of each answer. */
   readonly answered: (status: number) => void;
-  readonly pendingBytesMax?: number;
 }
 
 type Emitter = Pick<Server, "emit">;
@@ -73,14 +72,12 @@ type Emitter = Pick<Server, "emit">;
 export class KeyLane {
   readonly deadlines: ConnectionDeadlines;
   pendingBytes = 0;
-  readonly pendingBytesMax: number;
 
   constructor(
     readonly server: Emitter,
     readonly options: KeyLaneOptions,
   ) {
     this.deadlines = options.deadlines;
-    this.pendingBytesMax = options.pendingBytesMax ?? pendingBytesMaxDefault;
   }
 
   emit(_event: "connection", socket: Duplex): boolean {
@@ -145,11 +142,7 @@ class LaneConnection {
     let head = this.#head;
     if (head === undefined) {
       const read = readHead(bytes, this.#block);
-      if (
-        read === "incomplete" &&
-        ++this.#headPieces < headPiecesMax &&
-        lane.pendingBytes <= lane.pendingBytesMax
-      )
+      if (read === "incomplete" && ++this.#headPieces < headPiecesMax && lane.pendingBytes <= pendingBytesMax)
         return;
       if (read === "incomplete" || read === "unusual" || !this.#takes(read)) {
         this.#handOver();
@@ -161,7 +154,7 @@ class LaneConnection {
     }
     const end = head.end + head.block.contentLength;
     if (bytes.length < end) {
-      if (lane.pendingBytes > lane.pendingBytesMax) {
+      if (lane.pendingBytes > pendingBytesMax) {
         this.#handOver();
         return;
       }

@@ -1,0 +1,140 @@
+/** The Elysia app: it routes a request to its operation, runs the steps of the request, and makes the response. */
+import { type Context, Elysia, NotFoundError } from "elysia";
+import { basePath } from "../api/paths";
+import { assert } from "../base/assert";
+import { type Answer, jsonHeaders } from "../transport/http/answer";
+import { Problem } from "../transport/http/problem";
+import { checkBody } from "./body-checks";
+import type { Exchange } from "./exchange";
+import { OpenApiDocument } from "./openapi";
+import type { Operation } from "./operation";
+
+/** What is done with a request once its operation is known. */
+export interface RequestSteps {
+  /** Admits the request and reads its input. */
+  read(operation: Operation, exchange: Exchange): Promise<void>;
+  handle(operation: Operation, exchange: Exchange): Promise<Answer>;
+  /** Converts an error of any step to a problem document. */
+  refuse(exchange: Exchange, error: unknown): Answer;
+}
+
+const documentPath = `${basePath}/openapi.json`;
+const methodsInOrder = ["GET", "HEAD", "PUT", "POST", "DELETE"];
+const undocumented = { config: {}, detail: { hide: true } };
+
+/**
+ * A URL parser resolves dot segments and backslashes, so `/history/a/../../keys` would reach another operation. No route
+ * has such characters outside its parameters, and parameters are read from the raw path. So they can be masked.
+ */
+const normalizable = /[^\w/.-]|(?<=\/)\./g;
+
+class RoutedRequest extends Request {
+  /** Set if the response has no complete body, which a `Response` could carry. See README.md. */
+  streamed: Answer | undefined;
+
+  constructor(readonly exchange: Exchange) {
+    super(`http://keelson${exchange.rawPath.replace(normalizable, "~")}`, {
+      // No route takes OPTIONS. It stands for all other methods, some of which a `Request` may not have.
+      method: methodsInOrder.includes(exchange.method) ? exchange.method : "OPTIONS",
+    });
+  }
+}
+
+function routed(request: Request): RoutedRequest {
+  assert(request instanceof RoutedRequest, "a request bypassed the router");
+  return request;
+}
+
+function respond(request: Request, set: Context["set"], answer: Answer): string | Uint8Array | undefined {
+  set.status = answer.status;
+  Object.assign(set.headers, answer.headers);
+  if (answer.body !== undefined && typeof answer.body !== "function") return answer.body;
+  routed(request).streamed = answer;
+  return undefined;
+}
+
+/**
+ * The routes of an operation in Elysia's syntax; the first is the documented one. A key may contain slashes, which only
+ * a wildcard matches, and OpenAPI has no wildcards.
+ */
+function routesOf({ path, tail }: Operation): string[] {
+  const named = basePath + path.replace(/\{(\w+)\}/g, ":$1");
+  return tail === undefined ? [named] : [named, basePath + path.replace(/\{.*/, "*")];
+}
+
+export class Router {
+  readonly #app = new Elysia({ strictPath: true });
+  readonly #document = new OpenApiDocument(this.#app);
+
+  constructor(operations: readonly Operation[], steps: RequestSteps) {
+    this.#app
+      .onError(({ request, set, error }) => {
+        const cause =
+          error instanceof NotFoundError ? new Problem("not-found", "This is no path of the API.") : error;
+        return respond(request, set, steps.refuse(routed(request).exchange, cause));
+      })
+      .get(
+        documentPath,
+        async () => new Response(await this.document(), { headers: jsonHeaders }),
+        undocumented,
+      );
+    const methods = new Map<string, string[]>([[documentPath, ["GET"]]]);
+    for (const operation of operations) {
+      for (const [position, route] of routesOf(operation).entries()) {
+        methods.set(route, [...(methods.get(route) ?? []), operation.method]);
+        this.#app.route(
+          operation.method,
+          route,
+          async ({ request, set }) =>
+            respond(request, set, await steps.handle(operation, routed(request).exchange)),
+          {
+            config: {},
+            detail: position === 0 ? this.#document.describe(operation) : undocumented.detail,
+            transform: async ({ request }) => {
+              await steps.read(operation, routed(request).exchange);
+            },
+            beforeHandle: ({ request }) => {
+              if (operation.body?.kind === "json")
+                checkBody(operation.body.schema, routed(request).exchange.body);
+            },
+          },
+        );
+      }
+    }
+    for (const [route, taken] of methods) this.#refuseOtherMethods(route, taken);
+  }
+
+  #refuseOtherMethods(route: string, taken: readonly string[]): void {
+    const allow = methodsInOrder
+      .filter((method) => taken.includes(method === "HEAD" ? "GET" : method))
+      .join(", ");
+    this.#app.all(
+      route,
+      ({ request }) => {
+        const { method } = routed(request).exchange.plain;
+        throw new Problem("method-not-allowed", `${method} is not what this path takes.`, {
+          headers: { allow },
+        });
+      },
+      undocumented,
+    );
+  }
+
+  /** Returns the OpenAPI document as JSON text. */
+  document(): Promise<string> {
+    return this.#document.text();
+  }
+
+  async answer(exchange: Exchange): Promise<Answer> {
+    const request = new RoutedRequest(exchange);
+    const response = await this.#app.fetch(request);
+    const { status, headers } = response;
+    return (
+      request.streamed ?? {
+        status,
+        headers: headers.toJSON(),
+        body: Buffer.from(await response.arrayBuffer()),
+      }
+    );
+  }
+}
