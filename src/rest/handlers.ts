@@ -5,7 +5,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { assert } from "../base/assert";
 import type { Denial } from "../transport/http/browser-access";
-import type { RestHandler } from "../transport/http/client-server";
+import type { PathHandler } from "../transport/http/path-handler";
 import { smallAnswerBytesMax, tooManyWaiting, type WaitingAnswers } from "../transport/http/waiting-answers";
 import type { LaneHandler, LaneRequest } from "../transport/http1/key-lane";
 import { type AdminAccess, visitorOf } from "../transport/http/admin-access";
@@ -22,7 +22,7 @@ import type { LaneAnswer } from "../transport/http1/answer-bytes";
 const denialKinds = { 403: "forbidden", 421: "misdirected", 429: "too-many-requests" } as const;
 
 /** Handles the requests that come from Node's HTTP server: REST, and the pages of the API explorer. */
-export class HttpRestHandler implements RestHandler, BodyBudget {
+export class HttpRestHandler implements PathHandler, BodyBudget {
   heldBytes = 0;
 
   constructor(
@@ -53,7 +53,7 @@ export class HttpRestHandler implements RestHandler, BodyBudget {
     await send(message, response, await unlessTooMuch(request, answer, this.api, this.waiting));
   }
 
-  async turnAway(message: IncomingMessage, response: ServerResponse, denial: Denial): Promise<void> {
+  async reject(message: IncomingMessage, response: ServerResponse, denial: Denial): Promise<void> {
     const [detail = "", ...fix] = denial.text.split("\n").filter((line) => line !== "");
     const problem = new Problem(denialKinds[denial.status], detail, {
       fix: fix.join(" ").replace(/\s+/g, " "),

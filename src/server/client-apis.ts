@@ -1,34 +1,29 @@
 /** Starts the APIs through which clients use a member, and stops them again. */
-import type { ServerOptions } from "../config/server-options";
-import { startBackgroundThreads } from "../storage/background-threads";
-import { startIdleCollector } from "./idle-collector";
-import { type Logger } from "../base/log";
-import { Member } from "../member/member";
+import { Admission } from "../api/admission";
+import type { MemberView } from "../api/member-view";
+import { hex16 } from "../base/ids";
+import type { Member } from "../member/member";
 import { ownName } from "../member/membership/publication";
 import { systemClock } from "../member/system";
-import { Histogram } from "../metrics/instruments";
-import { type Metrics } from "../metrics/metrics";
-import { startStallMonitor } from "../metrics/stall-monitor";
-import type { Measures } from "../service/status/member-status";
-import { type DirectoryLock } from "../storage/lock";
-import { Admission } from "../api/admission";
-import { createGateway } from "../transport/gateway/gateway";
-import { clientNameOf } from "../transport/tls/client-check";
-import { GrpcServer } from "../transport/grpc/server";
-import { createClientHttpServer } from "../transport/http/client-server";
-import { RestApi } from "../rest/rest";
-import { hex16 } from "../base/ids";
-import { hostOf, Sampler } from "../service/status/activity/sampler";
-import { slowRequestMs } from "../service/status/slowness";
-import { rpcMeter } from "./request-meter";
-import { SlowCallLog } from "./slow-calls";
-import { createHttpApis, type HttpApiBasics, httpApiBasics } from "./http-apis";
-import type { ServerPorts } from "./ports";
-import { createServices } from "./services";
-import type { MemberView } from "../api/member-view";
+import type { Histogram } from "../metrics/instruments";
+import type { RestApi } from "../rest/rest";
 import { AuditLog } from "../service/audit/audit-log";
 import { rpcEvent } from "../service/audit/audited-rpcs";
+import type { Access } from "../service/auth/access";
+import { Sampler } from "../service/status/activity/sampler";
+import type { Measures } from "../service/status/member-status";
+import { slowRequestMs } from "../service/status/slowness";
+import type { DirectoryLock } from "../storage/lock";
+import { createClientHttpServer } from "../transport/http/client-server";
+import { countClientErrors, openConnections, sampleClients } from "./client-metrics";
 import { exposureOf } from "./exposure";
+import { createHttpApis, type HttpApiBasics, httpApiBasics } from "./http-apis";
+import type { ServerPorts } from "./ports";
+import { type MeterParts, rpcMeter } from "./request-meter";
+import { createRpcApis } from "./rpc-apis";
+import { RuntimeMonitor } from "./runtime-monitor";
+import { createServices } from "./services";
+import { SlowCallLog } from "./slow-calls";
 import type { ServerEnds } from "./start-member";
 
 /** How long unary calls may take to finish when the server stops. The whole stop may take 10 s. */
@@ -56,148 +51,55 @@ export function openMetricsPort(parts: HttpApiBasics, ports: ServerPorts): void 
   ports.metrics?.open({ http: createClientHttpServer({ ...httpApiBasics(parts), metricsOnly: true }) });
 }
 
-export async function openClientApis(
-  options: ServerOptions,
-  log: Logger,
-  { fatal, auditOutput }: ServerEnds,
-  lock: DirectoryLock,
-  member: Member,
-  ports: ServerPorts,
-  metrics: Metrics,
-  requests: Histogram,
-  measures: Measures,
+interface ClientApiParts extends HttpApiBasics {
+  readonly ends: ServerEnds;
+  readonly lock: DirectoryLock;
+  readonly ports: ServerPorts;
+  /** Durations of the requests that read or write keys, through all APIs, in seconds. */
+  readonly latency: Histogram;
+  readonly measures: Measures;
   /** Resolves when the member has published itself to the cluster. Undefined if it already has. */
-  becomesReady: Promise<void> | undefined,
-): Promise<Server> {
-  const audit = new AuditLog({
-    clock: systemClock,
-    log,
-    output: auditOutput,
-    memberName: () => ownName(member),
-    isRoot: (user) => member.state.auth.refusalOfRoot({ user }) === undefined,
-  });
-  const { auth, services, methods, health, lease, access, logins } = createServices(
-    member,
-    options,
-    log,
-    audit,
-  );
+  readonly becomesReady: Promise<void> | undefined;
+}
+
+export async function openClientApis(parts: ClientApiParts): Promise<Server> {
+  const { options, log, member, metrics, ports, ends } = parts;
+  const audit = createAuditLog(parts);
+  const { auth, services, methods, health, access, logins } = createServices(member, options, log, audit);
   const exposure = exposureOf(options, access.enabled);
   if (exposure !== undefined) log.warn("this member is not protected from other machines", exposure);
-  const slowMs = Math.min(slowRequestMs, options.warningUnaryRequestMs);
-  const sampler = new Sampler({ member: hex16(member.id), slowMs, clock: systemClock });
-  const meter = {
-    sampler,
-    latency: requests,
-    slowCalls: new SlowCallLog(options.warningUnaryRequestMs, log),
-    needsLogin: () => access.enabled,
-  };
-  ports.onRejected((cause, remote) => sampler.outcomes.failed(cause, { client: hostOf(remote) }));
-  metrics.catalogue.series(
-    "keelson_client_errors_total",
-    "counter",
-    "Failed requests and connections of clients.",
-    () => Array.from(sampler.outcomes.totals, ([cause, value]) => ({ labels: { cause }, value })),
-  );
+
+  const meter = createMeter(parts, access);
+  countClientErrors(metrics, ports, meter.sampler);
   const observer = rpcMeter(metrics.grpc, meter);
-  const openConnections = (): number => ports.client.connections + (ports.http?.connections ?? 0);
-  let stallMs = 0;
-  const view: MemberView = {
-    leaderKnown: () => member.keepsUp,
-    isLearner: () => member.isLearner,
-    callers: access,
-    denied: (method, call, error, request) => audit.record(call, { ...rpcEvent(method, request), error }),
-    refusal: access.refusal.bind(access),
-  };
-  const admission = new Admission(view, observer);
-  const shared = {
-    methods,
-    admission,
-    electionTimeoutMs: options.electionTimeoutMs,
-    requestBytesMax: options.requestBytesMax,
-    observer,
-    onFatal: fatal,
-  };
-  const grpc = new GrpcServer({
-    ...shared,
-    ...(options.namesUsers ? { userOf: clientNameOf } : {}),
-    maxConcurrentStreams: options.concurrentStreamsMax,
-    keepaliveMinTimeMs: options.keepaliveMinimumIntervalMs,
-    keepaliveIntervalMs: options.keepaliveIntervalMs,
-    keepaliveTimeoutMs: options.keepaliveTimeoutMs,
-    log: (level, message, fields) => log[level](message, fields),
-  });
-  const gateway = options.gatewayEnabled
-    ? createGateway({ ...shared, log, namesClients: options.namesUsers })
-    : undefined;
+  const admission = new Admission(memberView(member, access, audit), observer);
+  const shared = { ...parts, fatal: ends.fatal, admission };
+  const { grpc, gateway } = createRpcApis({ ...shared, methods, observer });
+  const monitor = new RuntimeMonitor();
   const { http, rest, pages, backups } = createHttpApis({
-    options,
-    log,
-    fatal,
-    member,
-    admission,
+    ...shared,
     services,
     logins,
     auth,
     audit,
     gateway,
-    metrics,
     meter,
     activity: {
-      sampler,
+      sampler: meter.sampler,
       watchStreams: () => services.watch.streams,
       grpcConnections: () => grpc.connections(),
-      connections: openConnections,
-      takeStallMs() {
-        const takenMs = stallMs;
-        stallMs = 0;
-        return takenMs;
-      },
+      connections: () => openConnections(ports),
+      takeStallMs: () => monitor.takeStallMs(),
     },
-    measures,
     adminToken: ports.adminToken,
   });
 
-  if (options.listenClientEndpoints.some(({ port }) => port === 0)) {
-    // The system chose a free port, so the advertised URLs are replaced by the real ones.
-    const urls = options.advertiseClientUrls.map((url, position) => ports.client.urls[position] ?? url);
-    if (becomesReady === undefined) await member.publish(urls);
-    else becomesReady = becomesReady.then(() => member.publish(urls));
-  }
+  if (parts.becomesReady === undefined) await publishBoundUrls(parts);
+  else void publishWhenReady(parts);
   ports.client.open(ports.http === undefined ? { grpc, http } : { grpc });
   ports.http?.open({ http });
-  becomesReady?.then(
-    () => log.info("this member is known to its cluster now"),
-    (error: unknown) => {
-      if (!member.stopping)
-        log.warn("this member could not publish its client URLs", { error: String(error) });
-    },
-  );
-  metrics.onScrape(() => {
-    const counts = grpc.counts();
-    metrics.lease.renewed.value = lease.renewed;
-    metrics.keelson.connections.of("grpc").set(counts.connections);
-    metrics.keelson.connections.of("http").set(Math.max(0, openConnections() - counts.connections));
-    metrics.keelson.watchQueuedBytes.set(services.watch.queuedBytes);
-    metrics.keelson.responseBytesInFlight.set(
-      counts.responseBytesInFlight + (gateway?.counts().answerBytes ?? 0),
-    );
-    metrics.keelson.requestBufferedBytes.set(
-      counts.bufferedRequestBytes + (gateway?.counts().bufferedRequestBytes ?? 0),
-    );
-  });
-  const stopIdleCollector = startIdleCollector();
-  const stopBackgroundThreads = startBackgroundThreads();
-  const stallMonitor = startStallMonitor({
-    histogram: metrics.keelson.stall,
-    longest: metrics.keelson.longestStall,
-    // A leader that was blocked for longer than a heartbeat interval sent its heartbeats too late.
-    reportMs: options.heartbeatIntervalMs,
-    onStall: (lastedMs) => {
-      stallMs = Math.max(stallMs, lastedMs);
-      if (member.isLeader) metrics.server.heartbeatSendFailures.inc();
-    },
-  });
+  sampleClients(metrics, ports, { grpc, gateway }, services);
+  const stopMonitor = monitor.start(member, metrics, options.heartbeatIntervalMs);
   return {
     member,
     name: ownName(member),
@@ -208,9 +110,7 @@ export async function openClientApis(
       ports.stopAccepting();
       health.setServing(false);
       pages.stop();
-      stallMonitor.stop();
-      stopIdleCollector();
-      stopBackgroundThreads();
+      stopMonitor();
       const grace = new Promise<void>((resolve) => void systemClock.after(stopGraceMs, resolve));
       await Promise.all([
         grpc.stop(stopGraceMs),
@@ -220,7 +120,56 @@ export async function openClientApis(
       await backups.stop();
       await member.stop();
       await ports.close();
-      lock.release();
+      parts.lock.release();
     },
   };
+}
+
+function createAuditLog({ log, member, ends }: ClientApiParts): AuditLog {
+  return new AuditLog({
+    clock: systemClock,
+    log,
+    output: ends.auditOutput,
+    memberName: () => ownName(member),
+    isRoot: (user) => member.state.auth.refusalOfRoot({ user }) === undefined,
+  });
+}
+
+function createMeter({ options, log, member, latency }: ClientApiParts, access: Access): MeterParts {
+  const slowMs = Math.min(slowRequestMs, options.warningUnaryRequestMs);
+  return {
+    sampler: new Sampler({ member: hex16(member.id), slowMs, clock: systemClock }),
+    latency,
+    slowCalls: new SlowCallLog(options.warningUnaryRequestMs, log),
+    needsLogin: () => access.enabled,
+  };
+}
+
+function memberView(member: Member, access: Access, audit: AuditLog): MemberView {
+  return {
+    leaderKnown: () => member.keepsUp,
+    isLearner: () => member.isLearner,
+    callers: access,
+    denied: (method, call, error, request) => audit.record(call, { ...rpcEvent(method, request), error }),
+    refusal: access.refusal.bind(access),
+  };
+}
+
+/** If the system chose a free port, replaces the advertised URLs by the real ones. */
+async function publishBoundUrls({ options, member, ports }: ClientApiParts): Promise<void> {
+  if (!options.listenClientEndpoints.some(({ port }) => port === 0)) return;
+  await member.publish(
+    options.advertiseClientUrls.map((url, position) => ports.client.urls[position] ?? url),
+  );
+}
+
+async function publishWhenReady(parts: ClientApiParts): Promise<void> {
+  const { log, member } = parts;
+  try {
+    await parts.becomesReady;
+    await publishBoundUrls(parts);
+    log.info("this member is known to its cluster now");
+  } catch (error) {
+    if (!member.stopping) log.warn("this member could not publish its client URLs", { error: String(error) });
+  }
 }

@@ -85,8 +85,7 @@ async function startLocked(
 ): Promise<Server> {
   const metrics = createMetrics({ extensive: options.metrics === "extensive" });
   const opened: { member?: Member } = {};
-  /** Durations of the requests that read or write keys, through all APIs, in seconds. */
-  const requests = latencyHistogram();
+  const latency = latencyHistogram();
   const { fatal } = ends;
   const peers = openPeers(options, log, fatal, metrics, () => opened.member, tls);
   const progressed = () => ends.progressed?.();
@@ -140,19 +139,20 @@ async function startLocked(
     ]);
     const late = !known;
     if (late) log.warn("timed out waiting for the ready notification: serving what needs no leader");
-    const measures = consoleMeasures(options, metrics, disk, requests, (to) => peers.roundTripMs(to), tls);
-    const server = await openClientApis(
+    const measures = consoleMeasures(options, metrics, disk, latency, (to) => peers.roundTripMs(to), tls);
+    const becomesReady = late ? ready : undefined;
+    const server = await openClientApis({
       options,
       log,
+      member,
+      metrics,
       ends,
       lock,
-      member,
       ports,
-      metrics,
-      requests,
+      latency,
       measures,
-      late ? ready : undefined,
-    );
+      becomesReady,
+    });
     keepAddress(member, peerUrlsSaid(options), {
       ownUrls: () => dialableUrls(options.listenPeerEndpoints),
       isDialed: () => peers.isDialed,

@@ -73,7 +73,6 @@ export function createServices(
     services,
     methods: withAudit(withGuardedStreams(methods, member), audit),
     health,
-    lease,
     access,
     logins: new HttpLogins(member, access, options.namesUsers),
   };

@@ -198,7 +198,7 @@ describe("listen URLs", () => {
   });
 });
 
-describe("a port that has no doors yet", () => {
+describe("a port that has no handlers yet", () => {
   const http = () => createHttpServer((request, response) => response.end(`served ${request.url}`));
 
   test("lets clients wait, and serves them once they are there", async () => {

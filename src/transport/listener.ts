@@ -218,7 +218,7 @@ class ClientPorts implements BoundPorts, Listener, LimitedPort {
   }
 
   open(handlers: Handlers): Listener {
-    assert(this.#handlers === undefined, "a port has its doors already");
+    assert(this.#handlers === undefined, "a port has its handlers already");
     this.#handlers = handlers;
     for (const handOn of this.#early) handOn();
     return this;

@@ -26,7 +26,7 @@ test("too many requests of one address are 429 with Retry-After, keys and the re
   expect(keys.slice(0, 4)).toEqual([200, 200, 200, 200]);
   expect(keys).toContain(429);
   expect(await statuses(store, "/status", 20)).toContain(429);
-  // gRPC's and etcd's doors know no such limit.
+  // gRPC and the gateway have no such limit.
   for (let asked = 0; asked < 20; asked++) expect((await fetch(`${store.url}/version`)).status).toBe(200);
 });
 

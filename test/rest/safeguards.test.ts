@@ -1,4 +1,4 @@
-/** Writers, protected prefixes, moments, rollbacks and watchers on three members: through every door, and with users. */
+/** Writers, protected prefixes, moments, rollbacks and watchers on three members: through every API, and with users. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { join } from "node:path";
 import { GrpcCode, refusals } from "../../src/base/errors";
@@ -44,7 +44,7 @@ async function http(line: string, body?: object | string, headers: Record<string
   };
 }
 
-test("history names the writer, whichever door and member it used", async () => {
+test("history names the writer, whichever API and member it used", async () => {
   await client.call(KV.method.put, { key: bytes("who") });
   await http("PUT /kv/who", "rest");
   await http("POST /txn", { then: [{ put: { key: "who", value: "txn" } }] });
@@ -56,7 +56,7 @@ test("history names the writer, whichever door and member it used", async () => 
   }
 });
 
-test("a range in a protected prefix is deleted only with keelson-confirm, at every door", async () => {
+test("a range in a protected prefix is deleted only with keelson-confirm, in every API", async () => {
   expect((await http("PUT /protected/vault/")).status).toBe(204);
   const range = { key: bytes("vault/"), rangeEnd: bytes("vault0") };
   const text = `${refusals.protectedPrefix.text}: vault/`;
@@ -64,7 +64,7 @@ test("a range in a protected prefix is deleted only with keelson-confirm, at eve
     code: GrpcCode.failedPrecondition,
     text,
   });
-  const doors: ((metadata: Record<string, string>) => Promise<{ text: string }>)[] = [
+  const removals: ((metadata: Record<string, string>) => Promise<{ text: string }>)[] = [
     (metadata) => client.unary(KV.method.deleteRange, range, { metadata }).then(statusOfReply),
     (metadata) =>
       client
@@ -78,7 +78,7 @@ test("a range in a protected prefix is deleted only with keelson-confirm, at eve
     (headers) => http("DELETE /keys?prefix=v", undefined, headers),
     (headers) => http("POST /txn", { then: [{ delete: { prefix: "vault/k" } }] }, headers),
   ];
-  for (const remove of doors) {
+  for (const remove of removals) {
     await http("PUT /kv/vault/k", "v");
     expect((await remove({ "keelson-confirm": "other/" })).text).toContain(text);
     expect((await http("GET /kv/vault/k")).status).toBe(200);

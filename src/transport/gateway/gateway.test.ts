@@ -133,13 +133,13 @@ const services: Services = {
   },
 };
 
-let door: RunningHttpServer;
+let httpServer: RunningHttpServer;
 let learner = false;
 let leader = true;
 const fatal: Error[] = [];
 
 beforeAll(async () => {
-  door = await runHttpServer(
+  httpServer = await runHttpServer(
     services,
     { timeouts: { bodyMs: 300 } },
     {
@@ -149,7 +149,7 @@ beforeAll(async () => {
     },
   );
 });
-afterAll(() => door.close());
+afterAll(() => httpServer.close());
 
 interface Answered {
   readonly status: number;
@@ -162,7 +162,7 @@ async function post(
   path: string,
   body: unknown,
   headers: Record<string, string> = {},
-  url = door.url,
+  url = httpServer.url,
 ): Promise<Answered> {
   const text = typeof body === "string" ? body : JSON.stringify(body);
   const response = await fetch(url + path, { method: "POST", body: text, headers });
@@ -218,7 +218,7 @@ describe("calls with one answer", () => {
 
   test("[E5] other methods are not allowed, other paths not found", async () => {
     const status = async (method: string, path: string): Promise<readonly [number, unknown]> => {
-      const response = await fetch(door.url + path, { method });
+      const response = await fetch(httpServer.url + path, { method });
       return [response.status, await response.json()];
     };
     expect(await status("GET", "/v3/kv/range")).toEqual([501, { code: 12, message: "Method Not Allowed" }]);
@@ -393,7 +393,7 @@ describe("calls with one answer", () => {
   test("a client that leaves cancels its call", async () => {
     const before = canceledRanges;
     const controller = new AbortController();
-    const request = fetch(`${door.url}/v3/kv/range`, {
+    const request = fetch(`${httpServer.url}/v3/kv/range`, {
       method: "POST",
       body: JSON.stringify(key("never")),
       signal: controller.signal,
@@ -403,16 +403,16 @@ describe("calls with one answer", () => {
     await expect(request).rejects.toThrow();
     await settle(50);
     expect(canceledRanges).toBe(before + 1);
-    expect(door.gateway.counts().calls).toBe(0);
+    expect(httpServer.gateway.counts().calls).toBe(0);
   });
 
   test("a body that never ends is cut", async () => {
     const began = performance.now();
     await withinDeadline(2_500, () =>
-      door.raw("POST /v3/kv/range HTTP/1.1\r\nHost: x\r\nContent-Length: 10\r\n\r\n{"),
+      httpServer.raw("POST /v3/kv/range HTTP/1.1\r\nHost: x\r\nContent-Length: 10\r\n\r\n{"),
     );
     expect(performance.now() - began).toBeGreaterThan(250);
-    expect(door.gateway.counts().calls).toBe(0);
+    expect(httpServer.gateway.counts().calls).toBe(0);
   });
 });
 
@@ -486,11 +486,11 @@ describe("calls with a stream of answers", () => {
       { result: { header: headerJson, ID: "98", TTL: "5" } },
     ]);
     expect(answer.headers.get("content-type")).toBe("application/json");
-    expect((await fetch(`${door.url}/v3/lease/keepalive`, { method: "POST" })).status).toBe(200);
+    expect((await fetch(`${httpServer.url}/v3/lease/keepalive`, { method: "POST" })).status).toBe(200);
   });
 
   test("messages are answered as they arrive, however the body is cut", async () => {
-    const socket = await door.connect();
+    const socket = await httpServer.connect();
     let text = "";
     socket.on("data", (chunk: Buffer) => (text += chunk.toString()));
     socket.write("POST /v3/lease/keepalive HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n");
@@ -518,7 +518,7 @@ describe("calls with a stream of answers", () => {
 
   test("a watch stays open after its body ended, and ends with the connection", async () => {
     const before = canceledWatches;
-    const text = await door.raw(
+    const text = await httpServer.raw(
       `POST /v3/watch HTTP/1.1\r\nHost: x\r\nContent-Length: 33\r\n\r\n{"create_request":{"key":"Zm9v"}}`,
       "created",
     );
@@ -600,7 +600,7 @@ describe("calls with a stream of answers", () => {
   });
 
   test("a slow reader holds its service back instead of filling memory", async () => {
-    const socket = await door.connect();
+    const socket = await httpServer.connect();
     socket.pause();
     const body = `{"create_request":{"watch_id":"99"}}`;
     socket.write(`POST /v3/watch HTTP/1.1\r\nHost: x\r\nContent-Length: ${body.length}\r\n\r\n${body}`);
@@ -619,7 +619,7 @@ describe("calls with a stream of answers", () => {
     for (let looks = 0; looks < 400 && !goesOn(); looks++) await settle(10);
     expect(watchSends).toBeGreaterThan(sent);
     socket.destroy();
-    while (door.gateway.counts().calls > 0) await settle(10);
+    while (httpServer.gateway.counts().calls > 0) await settle(10);
   });
 
   test("long requests wait with the client while the service is busy", async () => {

@@ -10,21 +10,21 @@ import { FakeHealth, runHttpServer, type RunningHttpServer } from "./test-suppor
 import { splitTarget } from "./target";
 import { withinDeadline } from "../../../test/tools/deadline";
 
-let door: RunningHttpServer;
+let httpServer: RunningHttpServer;
 
 beforeAll(async () => {
-  door = await runHttpServer();
+  httpServer = await runHttpServer();
 });
-afterAll(() => door.close());
+afterAll(() => httpServer.close());
 afterEach(() => {
-  Object.assign(door.health, new FakeHealth());
+  Object.assign(httpServer.health, new FakeHealth());
 });
 
 async function get(
   path: string,
   init: RequestInit = {},
 ): Promise<{ status: number; body: string; headers: Headers }> {
-  const response = await fetch(door.url + path, init);
+  const response = await fetch(httpServer.url + path, init);
   return { status: response.status, body: await response.text(), headers: response.headers };
 }
 
@@ -36,14 +36,14 @@ describe("/health", () => {
   });
 
   test("names the alarm, unless it is excluded", async () => {
-    door.health.raised = [{ type: "NOSPACE", memberId: 1n }];
+    httpServer.health.raised = [{ type: "NOSPACE", memberId: 1n }];
     expect(await get("/health")).toMatchObject({
       status: 503,
       body: '{"health":"false","reason":"ALARM NOSPACE"}\n',
     });
     expect((await get("/health?exclude=CORRUPT")).status).toBe(503);
     expect((await get("/health?exclude=NOSPACE")).status).toBe(200);
-    door.health.raised = [
+    httpServer.health.raised = [
       { type: "NOSPACE", memberId: 1n },
       { type: "CORRUPT", memberId: 1n },
     ];
@@ -52,11 +52,11 @@ describe("/health", () => {
   });
 
   test("fails without a leader and when the read fails, but a serializable question asks neither", async () => {
-    door.health.leader = false;
+    httpServer.health.leader = false;
     expect((await get("/health")).body).toBe('{"health":"false","reason":"RAFT NO LEADER"}\n');
     expect((await get("/health?serializable=true")).status).toBe(200);
-    door.health.leader = true;
-    door.health.read = () => Promise.reject(new Error("etcdserver: request timed out"));
+    httpServer.health.leader = true;
+    httpServer.health.read = () => Promise.reject(new Error("etcdserver: request timed out"));
     expect((await get("/health")).body).toBe(
       '{"health":"false","reason":"RANGE ERROR:etcdserver: request timed out"}\n',
     );
@@ -75,8 +75,8 @@ describe("/livez and /readyz", () => {
   });
 
   test("list all checks when one fails", async () => {
-    door.health.raised = [{ type: "CORRUPT", memberId: 1n }];
-    door.health.learner = true;
+    httpServer.health.raised = [{ type: "CORRUPT", memberId: 1n }];
+    httpServer.health.learner = true;
     expect(await get("/readyz?exclude=linearizable_read")).toMatchObject({
       status: 503,
       body: "[-]data_corruption failed: alarm activated: CORRUPT\n[+]serializable_read ok\n[-]non_learner failed: not supported for learner\n\n",
@@ -86,7 +86,7 @@ describe("/livez and /readyz", () => {
   });
 
   test("a full store stays ready, so that probes do not kill it", async () => {
-    door.health.raised = [{ type: "NOSPACE", memberId: 1n }];
+    httpServer.health.raised = [{ type: "NOSPACE", memberId: 1n }];
     expect((await get("/readyz")).status).toBe(200);
   });
 
@@ -100,10 +100,10 @@ describe("/livez and /readyz", () => {
   });
 
   test("an unknown check to exclude only warns, and only once", async () => {
-    const before = door.log.lines.length;
+    const before = httpServer.log.lines.length;
     expect((await get("/readyz?exclude=zzz")).status).toBe(200);
     expect((await get("/readyz?exclude=zzz")).status).toBe(200);
-    expect(door.log.lines.slice(before).filter((line) => line.level === "warn")).toHaveLength(1);
+    expect(httpServer.log.lines.slice(before).filter((line) => line.level === "warn")).toHaveLength(1);
   });
 
   test("each check has a path, and only of its own kind", async () => {
@@ -116,7 +116,7 @@ describe("/livez and /readyz", () => {
   });
 });
 
-describe("the rest of the door", () => {
+describe("the other paths", () => {
   test("/version tells the three versions", async () => {
     const answer = await get("/version");
     expect(answer.headers.get("content-type")).toBe("application/json");
@@ -149,9 +149,9 @@ describe("the rest of the door", () => {
 
   test("by default only pages of the own origin are let in", async () => {
     const statusOf = async (headers: Record<string, string>, init: RequestInit = {}): Promise<number> =>
-      (await fetch(`${door.url}/version`, { ...init, headers })).status;
+      (await fetch(`${httpServer.url}/version`, { ...init, headers })).status;
     expect(await statusOf({})).toBe(200);
-    expect(await statusOf({ origin: door.url })).toBe(200);
+    expect(await statusOf({ origin: httpServer.url })).toBe(200);
     expect(await statusOf({ origin: "https://evil.example" })).toBe(403);
     expect(await statusOf({ origin: "null" })).toBe(403);
     expect(await statusOf({ origin: "https://evil.example" }, { method: "OPTIONS" })).toBe(403);
@@ -167,7 +167,7 @@ describe("the rest of the door", () => {
     expect(await statusOf(visit)).toBe(200);
     expect(await statusOf(visit, { method: "POST" })).toBe(403);
     expect(await statusOf({ ...visit, "sec-fetch-dest": "iframe" })).toBe(403);
-    const gateway = await fetch(`${door.url}/v3/kv/range`, {
+    const gateway = await fetch(`${httpServer.url}/v3/kv/range`, {
       method: "POST",
       headers: { origin: "https://evil.example" },
       body: "{}",
@@ -226,13 +226,15 @@ describe("the rest of the door", () => {
     const company = "Host: etcd1.example.com\r\nConnection: close\r\n";
     const page = `${company}Origin: http://etcd1.example.com\r\n`;
     for (const path of ["/health", "/livez", "/readyz", "/metrics", "/version"]) {
-      expect(await door.raw(`GET ${path} HTTP/1.1\r\n${company}\r\n`)).toStartWith("HTTP/1.1 200 ");
-      expect(await door.raw(`GET ${path} HTTP/1.1\r\n${page}\r\n`)).toStartWith("HTTP/1.1 421 ");
+      expect(await httpServer.raw(`GET ${path} HTTP/1.1\r\n${company}\r\n`)).toStartWith("HTTP/1.1 200 ");
+      expect(await httpServer.raw(`GET ${path} HTTP/1.1\r\n${page}\r\n`)).toStartWith("HTTP/1.1 421 ");
     }
     const call = "Content-Length: 2\r\n\r\n{}";
     // Status 501, because the test has no KV service. So the Host name was accepted.
-    expect(await door.raw(`POST /v3/kv/range HTTP/1.1\r\n${company}${call}`)).toStartWith("HTTP/1.1 501 ");
-    expect(await door.raw(`POST /v3/kv/range HTTP/1.1\r\n${page}${call}`)).toStartWith("HTTP/1.1 421 ");
+    expect(await httpServer.raw(`POST /v3/kv/range HTTP/1.1\r\n${company}${call}`)).toStartWith(
+      "HTTP/1.1 501 ",
+    );
+    expect(await httpServer.raw(`POST /v3/kv/range HTTP/1.1\r\n${page}${call}`)).toStartWith("HTTP/1.1 421 ");
   });
 
   test("a Host that is no name is refused, whatever it ends with", async () => {
@@ -243,24 +245,28 @@ describe("the rest of the door", () => {
       "a b",
       "x@y.local",
     ]) {
-      const answer = await door.raw(`GET /health HTTP/1.1\r\nHost: ${host}\r\nConnection: close\r\n\r\n`);
+      const answer = await httpServer.raw(
+        `GET /health HTTP/1.1\r\nHost: ${host}\r\nConnection: close\r\n\r\n`,
+      );
       expect(answer).toStartWith("HTTP/1.1 400 ");
       expect(answer).toContain("malformed Host header");
       expect(hostName(host)).toBeUndefined();
     }
     // Go's HTTP server accepts these names, but they are not private names.
     for (const host of ["evil.example;.local", "evil.example%2f.local", "[::1].evil.local", "[::1"]) {
-      const answer = await door.raw(`GET /debug/vars HTTP/1.1\r\nHost: ${host}\r\nConnection: close\r\n\r\n`);
+      const answer = await httpServer.raw(
+        `GET /debug/vars HTTP/1.1\r\nHost: ${host}\r\nConnection: close\r\n\r\n`,
+      );
       expect(answer).toStartWith("HTTP/1.1 421 ");
     }
   });
 
   test("a small answer leaves in one write, so that who reads once has it all", async () => {
     const http = createClientHttpServer({
-      health: door.health,
-      metrics: door.metrics,
-      log: door.log,
-      gateway: door.gateway,
+      health: httpServer.health,
+      metrics: httpServer.metrics,
+      log: httpServer.log,
+      gateway: httpServer.gateway,
     });
     for (const request of ["GET /health", "GET /version", "GET /nothing", "POST /v3/kv/range"]) {
       const writes: string[] = [];
@@ -335,18 +341,18 @@ describe("the rest of the door", () => {
   });
 
   test("/metrics is compressed for those who take it, and scrapes at once share one text", async () => {
-    const plain = await fetch(`${door.url}/metrics`, { headers: { "accept-encoding": "identity" } });
+    const plain = await fetch(`${httpServer.url}/metrics`, { headers: { "accept-encoding": "identity" } });
     expect(plain.headers.get("content-encoding")).toBeNull();
     const text = await plain.text();
     for (const refused of ["gzip;q=0", "br", "deflate, gzip; q=0.0"]) {
-      const answer = await fetch(`${door.url}/metrics`, { headers: { "accept-encoding": refused } });
+      const answer = await fetch(`${httpServer.url}/metrics`, { headers: { "accept-encoding": refused } });
       expect(answer.headers.get("content-encoding")).toBeNull();
     }
     let made = 0;
-    door.metrics.onScrape(() => void made++);
+    httpServer.metrics.onScrape(() => void made++);
     const answers = await Promise.all(
       Array.from({ length: 20 }, () =>
-        fetch(`${door.url}/metrics`, { headers: { "accept-encoding": "gzip" }, decompress: false }),
+        fetch(`${httpServer.url}/metrics`, { headers: { "accept-encoding": "gzip" }, decompress: false }),
       ),
     );
     for (const answer of answers) {
@@ -399,7 +405,7 @@ describe("the rest of the door", () => {
 
   test("OPTIONS tells the methods of a path", async () => {
     const allowed = async (path: string): Promise<string | null> => {
-      const answer = await fetch(`${door.url}${path}`, { method: "OPTIONS" });
+      const answer = await fetch(`${httpServer.url}${path}`, { method: "OPTIONS" });
       expect([answer.status, await answer.text()]).toEqual([200, ""]);
       return answer.headers.get("allow");
     };
@@ -445,7 +451,7 @@ describe("the rest of the door", () => {
 });
 
 describe("clients that misbehave", () => {
-  test("garbage gets a refusal, and the door stays open", async () => {
+  test("garbage gets a refusal, and the server keeps serving", async () => {
     const garbage: readonly string[] = [
       "GARBAGE\r\n\r\n",
       "\u0000\u0001\u0002\r\n\r\n",
@@ -456,8 +462,10 @@ describe("clients that misbehave", () => {
       "POST /v3/kv/range HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n",
       "POST /v3/kv/range HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
     ];
-    for (const bytes of garbage) expect(await door.raw(bytes)).toMatch(/^(HTTP\/1\.1 [45]\d\d |$)/);
-    const large = await door.raw(`GET /health HTTP/1.1\r\nHost: x\r\nA: ${"a".repeat(200_000)}\r\n\r\n`);
+    for (const bytes of garbage) expect(await httpServer.raw(bytes)).toMatch(/^(HTTP\/1\.1 [45]\d\d |$)/);
+    const large = await httpServer.raw(
+      `GET /health HTTP/1.1\r\nHost: x\r\nA: ${"a".repeat(200_000)}\r\n\r\n`,
+    );
     expect(large).toMatch(/^(HTTP\/1\.1 431 |$)/);
     expect((await get("/livez")).body).toBe("ok\n");
   });
@@ -478,7 +486,7 @@ describe("clients that misbehave", () => {
   });
 
   test("requests in a row are answered in order on one connection", async () => {
-    const answer = await door.raw(
+    const answer = await httpServer.raw(
       "GET /version HTTP/1.1\r\nHost: x\r\n\r\nGET /livez HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n",
     );
     expect(answer.indexOf("etcdserver")).toBeGreaterThan(0);
@@ -491,7 +499,7 @@ describe("what comes behind a request", () => {
 
   test("is no second request when its body cannot be told from it", async () => {
     for (const coding of ["gzip", "foo", "gzip, chunked", "identity"]) {
-      const answers = await door.raw(
+      const answers = await httpServer.raw(
         `POST /v3/kv/range ${head}Transfer-Encoding: ${coding}\r\n\r\nGET /health ${head}\r\n`,
       );
       expect(answers.match(/HTTP\/1\.1 /g)).toHaveLength(1);
@@ -527,12 +535,12 @@ describe("what comes behind a request", () => {
 
 describe("requests to switch protocols", () => {
   test("are answered over HTTP/1.1: a proposal may be declined", async () => {
-    const h2c = await door.raw(
+    const h2c = await httpServer.raw(
       "GET /version HTTP/1.1\r\nHost: x\r\nConnection: Upgrade, HTTP2-Settings, close\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABk\r\n\r\n",
       "etcdserver",
     );
     expect(h2c).toStartWith("HTTP/1.1 200 ");
-    const webSocket = await door.raw(
+    const webSocket = await httpServer.raw(
       "GET /version HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n",
       "etcdserver",
     );
@@ -566,7 +574,7 @@ test("a client that leaves is noticed, though it asked for a WebSocket behind th
 });
 
 test("an answer may take longer than a body, a body that does not come may not", async () => {
-  const door = await runHttpServer(
+  const httpServer = await runHttpServer(
     {},
     {
       timeouts: { headersMs: 250, idleMs: 250, bodyMs: 250 },
@@ -589,7 +597,7 @@ test("an answer may take longer than a body, a body that does not come may not",
     },
   );
   const ask = (head: string, body = ""): Promise<string> =>
-    door.raw(`${head} /a HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n${body}`);
+    httpServer.raw(`${head} /a HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n${body}`);
   const [without, withBody, withHalf] = await Promise.all([
     ask("GET", "\r\n"),
     ask("POST", "Content-Length: 2\r\n\r\nab"),
@@ -598,5 +606,5 @@ test("an answer may take longer than a body, a body that does not come may not",
   expect(without).toContain("done");
   expect(withBody).toContain("done");
   expect(withHalf).toBe("");
-  await door.close();
+  await httpServer.close();
 });

@@ -16,9 +16,9 @@ test("only a connection that asked nothing for long enough gives way, whoever ca
   deadlines.forget(served);
 });
 
-test("a door spares connections between requests, not one that waits for its answer", async () => {
+test("a server spares connections between requests, not one that waits for its answer", async () => {
   const asked: ServerResponse[] = [];
-  const door = await runHttpServer(
+  const httpServer = await runHttpServer(
     {},
     { rest: { owns: () => true, handle: async (_request, response) => void asked.push(response) } },
   );
@@ -27,13 +27,13 @@ test("a door spares connections between requests, not one that waits for its ans
     while (asked.length === 0) await Bun.sleep(5);
     return asked.shift()!;
   };
-  const answer = door.raw("GET /a HTTP/1.1\r\nHost: x\r\n\r\n");
+  const answer = httpServer.raw("GET /a HTTP/1.1\r\nHost: x\r\n\r\n");
   const response = await next();
-  expect(door.closeIdle(0)).toBe(false);
+  expect(httpServer.closeIdle(0)).toBe(false);
   const finished = new Promise((resolve) => response.on("close", resolve));
   response.end("late");
   await finished;
-  expect(door.closeIdle(0)).toBe(true);
+  expect(httpServer.closeIdle(0)).toBe(true);
   expect(await answer).toContain("late");
-  await door.close();
+  await httpServer.close();
 });

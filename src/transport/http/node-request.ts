@@ -31,7 +31,7 @@ export class NodeRequest implements PlainRequest {
   constructor(
     readonly message: IncomingMessage,
     readonly response: ServerResponse,
-    readonly door: BodyBudget,
+    readonly budget: BodyBudget,
   ) {}
 
   get method(): string {
@@ -55,20 +55,20 @@ export class NodeRequest implements PlainRequest {
   }
 
   readBody(bytesMax: number): Promise<Uint8Array> {
-    const { message, door } = this;
+    const { message, budget } = this;
     if (Number(message.headers["content-length"] ?? 0) > bytesMax) return Promise.reject(tooLarge(bytesMax));
     return new Promise((resolve, reject) => {
       const chunks: Buffer[] = [];
       let bytes = 0;
       const release = (): void => {
-        door.heldBytes -= bytes;
+        budget.heldBytes -= bytes;
         bytes = 0;
       };
       message.on("data", (chunk: Buffer) => {
         bytes += chunk.length;
-        door.heldBytes += chunk.length;
+        budget.heldBytes += chunk.length;
         chunks.push(chunk);
-        if (bytes <= bytesMax && door.heldBytes <= bodyBytesHeldMax) return;
+        if (bytes <= bytesMax && budget.heldBytes <= bodyBytesHeldMax) return;
         const problem =
           bytes > bytesMax
             ? tooLarge(bytesMax)

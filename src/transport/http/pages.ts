@@ -17,7 +17,7 @@ interface PageParts {
   readonly metricsOnly: boolean;
 }
 
-interface Page {
+export interface Page {
   /**
    * Whether the check of the Host header is skipped. Health probes and metrics scrapers need this, because they may
    * reach the machine under any name.

@@ -60,7 +60,7 @@ export interface RunningHttpServer {
 
 export async function runHttpServer(
   services: Services = {},
-  door: Partial<ClientHttpServerOptions> = {},
+  overrides: Partial<ClientHttpServerOptions> = {},
   gatewayOptions: Partial<GatewayOptions> = {},
 ): Promise<RunningHttpServer> {
   const health = new FakeHealth();
@@ -72,7 +72,7 @@ export async function runHttpServer(
     observer: metrics.grpc,
     ...gatewayOptions,
   });
-  const http = createClientHttpServer({ health, metrics, log, gateway, ...door });
+  const http = createClientHttpServer({ health, metrics, log, gateway, ...overrides });
   const sockets = new Set<Socket>();
   const listener = createServer((socket) => {
     sockets.add(socket);

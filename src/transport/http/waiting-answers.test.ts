@@ -51,7 +51,7 @@ test("the small end of a long answer is not counted: nobody tells when it was ta
 
 test("with too many of them reads are refused at once, probes are not, and all is well when they have gone", async () => {
   const value = Buffer.alloc(12 * 1024 ** 2);
-  const door = await runHttpServer(
+  const httpServer = await runHttpServer(
     {},
     {
       waiting: new WaitingAnswers(8 * 1024 ** 2),
@@ -65,16 +65,16 @@ test("with too many of them reads are refused at once, probes are not, and all i
   );
   const readers = [];
   for (let reader = 0; reader < 3; reader++) {
-    const socket = await door.connect();
+    const socket = await httpServer.connect();
     socket.pause();
     socket.write("GET /value HTTP/1.1\r\nHost: x\r\n\r\n");
     readers.push(socket);
   }
   const statusOf = async (path: string, method = "GET"): Promise<number> =>
-    (await fetch(door.url + path, { method })).status;
+    (await fetch(httpServer.url + path, { method })).status;
   for (let looks = 0; looks < 200 && (await statusOf("/value")) !== 429; looks++) await Bun.sleep(10);
   expect(await statusOf("/value")).toBe(429);
-  const range = await fetch(`${door.url}/v3/kv/range`, { method: "POST", body: "{}" });
+  const range = await fetch(`${httpServer.url}/v3/kv/range`, { method: "POST", body: "{}" });
   expect([range.status, await range.json()]).toEqual([
     429,
     { code: 8, message: "etcdserver: too many requests" },
@@ -85,5 +85,5 @@ test("with too many of them reads are refused at once, probes are not, and all i
   for (const socket of readers) socket.destroy();
   await Bun.sleep(100);
   expect(await statusOf("/value")).toBe(200);
-  await door.close();
+  await httpServer.close();
 });

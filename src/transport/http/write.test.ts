@@ -7,7 +7,7 @@ import { writePieces } from "./write";
 test("a client that takes nothing of a large answer is cut off; a slow one is not", async () => {
   const piece = "x".repeat(100_000);
   const ends: boolean[] = [];
-  const door = await runHttpServer(
+  const httpServer = await runHttpServer(
     {},
     {
       rest: {
@@ -26,7 +26,7 @@ test("a client that takes nothing of a large answer is cut off; a slow one is no
   );
   try {
     const open = async (): Promise<Socket> => {
-      const socket = await door.connect();
+      const socket = await httpServer.connect();
       socket.pause();
       socket.write("GET /a HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
       return socket;
@@ -48,6 +48,6 @@ test("a client that takes nothing of a large answer is cut off; a slow one is no
     slow.destroy();
     idle.destroy();
   } finally {
-    await door.close();
+    await httpServer.close();
   }
 });

@@ -5,7 +5,8 @@ import { admin } from "../../api/caller";
 import { SeededRng } from "../../base/rng";
 import { runHttpServer, type RunningHttpServer } from "../http/test-support";
 import { ConnectionDeadlines } from "../http/connection-deadlines";
-import type { ClientHttpServerOptions, RestHandler } from "../http/client-server";
+import type { ClientHttpServerOptions } from "../http/client-server";
+import type { PathHandler } from "../http/path-handler";
 import { WaitingAnswers } from "../http/waiting-answers";
 import { answerBytes } from "./answer-bytes";
 import { KeyLane, type LaneHandler } from "./key-lane";
@@ -52,7 +53,7 @@ class Lane implements LaneHandler {
 }
 
 /** The handler of Node's HTTP server, which answers in the same form. */
-const full: RestHandler = {
+const full: PathHandler = {
   owns: (target) => target.startsWith("/api/v1/"),
   async handle(request, response) {
     const chunks: Buffer[] = [];
@@ -314,8 +315,8 @@ describe("clients that hold or flood", () => {
   test("a client that asks and does not read is not answered without end", async () => {
     const slow = new Lane();
     slow.size = 60_000;
-    const door = await run({ keys: slow, timeouts: { ...timeouts, idleMs: 5_000 } });
-    const socket = await door.connect();
+    const httpServer = await run({ keys: slow, timeouts: { ...timeouts, idleMs: 5_000 } });
+    const socket = await httpServer.connect();
     socket.pause();
     socket.write(get().repeat(5_000));
     await new Promise((resolve) => setTimeout(resolve, 300));
@@ -332,7 +333,7 @@ describe("clients that hold or flood", () => {
     expect(slow.answered).toBe(5_000);
     expect(bytes).toBeGreaterThan(4_000 * 60_000);
     socket.destroy();
-    await door.close();
+    await httpServer.close();
   });
 
   test("a long body that is sent ahead in pieces is read to its end", async () => {
@@ -368,8 +369,8 @@ describe("clients that hold or flood", () => {
     const waiting = new Lane();
     const { promise, resolve } = Promise.withResolvers<void>();
     waiting.wait = promise;
-    const door = await run({ keys: waiting });
-    const socket = await door.connect();
+    const httpServer = await run({ keys: waiting });
+    const socket = await httpServer.connect();
     socket.write(get() + get());
     while (waiting.answered === 0) await new Promise((next) => setTimeout(next, 5));
     socket.destroy();
@@ -379,7 +380,7 @@ describe("clients that hold or flood", () => {
     resolve();
     await new Promise((next) => setTimeout(next, 20));
     expect(waiting.answered).toBe(1);
-    await door.close();
+    await httpServer.close();
   });
 });
 

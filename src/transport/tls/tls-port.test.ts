@@ -54,13 +54,13 @@ async function open(more: Partial<TlsSettings> = {}, urls = ["https://127.0.0.1:
   });
   const rejections = new Rejections(log, "client");
   const files = new TlsFiles(tlsSettings(authority.issue("server"), more), log);
-  const door = { files, rejections, protocols: ["http/1.1", "h2"] as const, handshakeTimeoutMs: 200 };
+  const settings = { files, rejections, protocols: ["http/1.1", "h2"] as const, handshakeTimeoutMs: 200 };
   const listener = await listen({
     urls,
     grpc,
     http,
     rejections,
-    tls: (secured) => new TlsAcceptor(door, secured),
+    tls: (secured) => new TlsAcceptor(settings, secured),
   });
   closers.push(
     () => grpc.stop(0),
@@ -397,14 +397,14 @@ test("when many come at once, other work goes on between their handshakes", asyn
       };
     },
   });
-  const door = new TlsAcceptor(
+  const acceptor = new TlsAcceptor(
     { files: counting, protocols: ["h2"], rejections: new Rejections(log, "client") },
     () => {},
   );
   begun.length = 0;
   const sockets = Array.from({ length: 40 }, () => new Socket());
   closers.push(() => sockets.forEach((socket) => void socket.destroy()));
-  for (const socket of sockets) door.accept(socket);
+  for (const socket of sockets) acceptor.accept(socket);
   while (begun.length < sockets.length) {
     await new Promise((resolve) => setImmediate(resolve));
     turn++;
