@@ -20,7 +20,7 @@ export interface RequestSteps {
 
 const documentPath = `${basePath}/openapi.json`;
 const methodsInOrder = ["GET", "HEAD", "PUT", "POST", "DELETE"];
-const undocumented = { config: {}, detail: { hide: true } };
+const hidden = { config: {}, detail: { hide: true } };
 
 /**
  * A URL parser resolves dot segments and backslashes, so `/history/a/../../keys` would reach another operation. No route
@@ -73,11 +73,7 @@ export class Router {
           error instanceof NotFoundError ? new Problem("not-found", "This is no path of the API.") : error;
         return respond(request, set, steps.refuse(routed(request).exchange, cause));
       })
-      .get(
-        documentPath,
-        async () => new Response(await this.document(), { headers: jsonHeaders }),
-        undocumented,
-      );
+      .get(documentPath, async () => new Response(await this.document(), { headers: jsonHeaders }), hidden);
     const methods = new Map<string, string[]>([[documentPath, ["GET"]]]);
     for (const operation of operations) {
       for (const [position, route] of routesOf(operation).entries()) {
@@ -89,7 +85,7 @@ export class Router {
             respond(request, set, await steps.handle(operation, routed(request).exchange)),
           {
             config: {},
-            detail: position === 0 ? this.#document.describe(operation) : undocumented.detail,
+            detail: position === 0 ? this.#document.describe(operation) : hidden.detail,
             transform: async ({ request }) => {
               await steps.read(operation, routed(request).exchange);
             },
@@ -116,7 +112,7 @@ export class Router {
           headers: { allow },
         });
       },
-      undocumented,
+      hidden,
     );
   }
 
