@@ -1,6 +1,7 @@
 /**
  * Formats JSON for reading. Only white space changes. Numbers, escapes and repeated names stay as written.
  */
+import { JsonTokens } from "../../transport/http/json-tokens";
 
 export function isJson(text: string): boolean {
   try {
@@ -17,7 +18,8 @@ export function jsonLayout(text: string): string | undefined {
   const out: string[] = [];
   let depth = 0;
   const newLine = (): void => void out.push("\n", "  ".repeat(Math.min(depth, 40)));
-  for (const [token] of text.matchAll(/"(?:[^"\\]|\\.)*"|[{}[\],:]|[^\s{}[\],:"]+/gs)) {
+  const tokens = new JsonTokens(Buffer.from(text));
+  for (let token = tokens.next(); token !== "end"; token = tokens.next()) {
     if (token === "{" || token === "[") {
       out.push(token);
       depth++;
@@ -33,7 +35,7 @@ export function jsonLayout(text: string): string | undefined {
       out.push(token);
       newLine();
     } else if (token === ":") out.push(": ");
-    else out.push(token);
+    else out.push(tokens.text());
   }
   return out.join("");
 }

@@ -2,6 +2,7 @@
  * Finds the first error in a text that is not valid JSON (RFC
  * 8259). Describes it for people who write JSON by hand.
  */
+import { JsonTokens } from "./json-tokens";
 
 interface JsonFault {
   /** Line number, from 1. */
@@ -10,142 +11,106 @@ interface JsonFault {
   readonly cause: string;
 }
 
-const number = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?(?![\w.+-])/y;
-const word = /[^\s,:[\]{}"]+/y;
+const number = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?(?![\w.+-])/;
+const literals = ["true", "false", "null"];
+/** Matches a valid escape, or else the single character that is not allowed in a string. */
+// oxlint-disable-next-line no-control-regex
+const escapeOrFault = /\\(?:["\\/bfnrt]|u[0-9a-fA-F]{4})|[\\\u0000-\u001f]/g;
 const closing = { "{": "}", "[": "]" } as const;
 
 /** The first error in a text that JSON.parse refused. Undefined when none is found. */
 export function jsonFault(text: string): JsonFault | undefined {
-  return new Walk(text).fault();
+  const tokens = new JsonTokens(Buffer.from(text));
+  const cause = firstFault(tokens);
+  return cause === undefined ? undefined : { line: tokens.line, cause };
+}
+
+/** Stops at the token that is wrong, and returns why. */
+function firstFault(tokens: JsonTokens): string | undefined {
+  const open: { readonly bracket: "{" | "["; readonly line: number }[] = [];
+  let before: "start" | "value" | "name" | "colon" | "comma" = "start";
+  for (;;) {
+    const token = tokens.next();
+    const inner = open.at(-1);
+    if (inner === undefined && before === "value")
+      return token === "end" ? undefined : `${shown(tokens)} follows behind the end`;
+    if (token === "end") {
+      if (inner === undefined) return "there is nothing";
+      return `the ${inner.bracket} of line ${inner.line} is not closed: it may have been cut off`;
+    }
+    const isString = token === "string" || token === "unclosed-string";
+    let fault: string | undefined;
+    if (before === "name") {
+      if (token !== ":") return "a colon is missing behind a name";
+      before = "colon";
+    } else if (inner !== undefined && token === closing[inner.bracket] && before !== "colon") {
+      if (before === "comma") return `a comma stands before ${token}: take it out`;
+      open.pop();
+      before = "value";
+    } else if (before === "value") {
+      if (token !== ",") return `a comma is missing before ${shown(tokens)}`;
+      before = "comma";
+    } else if (inner?.bracket === "{" && before !== "colon") {
+      if (!isString)
+        return lookalikeFault(tokens.text()[0]!) ?? `${shown(tokens)} is no name in double quotes`;
+      fault = stringFault(tokens);
+      before = "name";
+    } else if (token === "{" || token === "[") {
+      open.push({ bracket: token, line: tokens.line });
+      before = "start";
+    } else {
+      fault = isString ? stringFault(tokens) : scalarFault(tokens);
+      before = "value";
+    }
+    if (fault !== undefined) return fault;
+  }
+}
+
+/** The start of the current token, shortened for an error message. */
+function shown(tokens: JsonTokens): string {
+  const text = tokens.text();
+  const word = /^[^\s"]+/.exec(text)?.[0] ?? text[0]!;
+  return word.length > 20 ? `${word.slice(0, 20)}…` : word;
 }
 
 function codeOf(character: string): string {
   return `U+${character.codePointAt(0)!.toString(16).toUpperCase().padStart(4, "0")}`;
 }
 
-class Walk {
-  #at = 0;
-  /** Positions of the brackets that are still open. */
-  readonly #open: number[] = [];
+/** Explains characters that people or programs often write instead of a quote or a space. */
+function lookalikeFault(character: string): string | undefined {
+  if (character === "'") return "text stands in single quotes: JSON has double ones";
+  if (/[\u201c-\u201f\u2018-\u201b\u00ab\u00bb]/.test(character))
+    return `text stands in typographic quotes (${character}): JSON has "`;
+  if (character === "/" || character === "#") return "a comment stands here, which JSON does not have";
+  if (/[\s\u200b\u2060\ufeff]/.test(character))
+    return `a special space (${codeOf(character)}) stands here: write a plain one, or none`;
+  // oxlint-disable-next-line no-control-regex
+  if (/[\u0000-\u001f]/.test(character)) return `a control character (${codeOf(character)}) stands here`;
+  return undefined;
+}
 
-  constructor(readonly text: string) {}
-
-  fault(): JsonFault | undefined {
-    let before: "start" | "value" | "name" | "comma" = "start";
-    for (;;) {
-      this.#space();
-      const character = this.text[this.#at];
-      const bracket = this.text[this.#open.at(-1) ?? -1] as "{" | "[" | undefined;
-      if (bracket === undefined && before === "value") {
-        return character === undefined ? undefined : this.#here(`${this.#shown()} follows behind the end`);
-      }
-      if (character === undefined) return this.#brokenOff();
-      const closes = bracket !== undefined && character === closing[bracket];
-      if (closes && before === "comma") return this.#here(`a comma stands before ${character}: take it out`);
-      if (closes && before !== "name") {
-        this.#open.pop();
-        this.#at++;
-        before = "value";
-        continue;
-      }
-      if (before === "value") {
-        if (character !== ",") return this.#here(`a comma is missing before ${this.#shown()}`);
-        this.#at++;
-        before = "comma";
-        continue;
-      }
-      const named = bracket === "{" && before !== "name";
-      if (named) {
-        if (character !== '"')
-          return this.#here(this.#noText(character) ?? `${this.#shown()} is no name in double quotes`);
-        const problem = this.#string();
-        if (problem !== undefined) return problem;
-        this.#space();
-        if (this.text[this.#at] === undefined) return this.#brokenOff();
-        if (this.text[this.#at] !== ":") return this.#here("a colon is missing behind a name");
-        this.#at++;
-        before = "name";
-        continue;
-      }
-      if (character === "{" || character === "[") {
-        this.#open.push(this.#at++);
-        before = "start";
-        continue;
-      }
-      const problem = character === '"' ? this.#string() : this.#scalar(character);
-      if (problem !== undefined) return problem;
-      before = "value";
-    }
-  }
-
-  #here(cause: string, at = this.#at): JsonFault {
-    return { line: this.text.slice(0, at).split("\n").length, cause };
-  }
-
-  #brokenOff(): JsonFault {
-    const open = this.#open.at(-1);
-    if (open === undefined) return this.#here("there is nothing");
-    return this.#here(
-      `the ${this.text[open]} of line ${this.#here("", open).line} is not closed: it may have been cut off`,
-    );
-  }
-
-  #space(): void {
-    while (" \t\n\r".includes(this.text[this.#at] ?? "x")) this.#at++;
-  }
-
-  /** The word at the current position, shortened for an error message. */
-  #shown(): string {
-    word.lastIndex = this.#at;
-    const found = word.exec(this.text)?.[0] ?? this.text[this.#at]!;
-    return found.length > 20 ? `${found.slice(0, 20)}…` : found;
-  }
-
-  /** Explains characters that people or programs often write instead of a quote or a space. */
-  #noText(character: string): string | undefined {
-    if (character === "'") return "text stands in single quotes: JSON has double ones";
-    if (/[\u201c-\u201f\u2018-\u201b\u00ab\u00bb]/.test(character))
-      return `text stands in typographic quotes (${character}): JSON has "`;
-    if (character === "/" || character === "#") return "a comment stands here, which JSON does not have";
-    if (/[\s\u200b\u2060\ufeff]/.test(character))
-      return `a special space (${codeOf(character)}) stands here: write a plain one, or none`;
-    // oxlint-disable-next-line no-control-regex
-    if (/[\u0000-\u001f]/.test(character)) return `a control character (${codeOf(character)}) stands here`;
+function scalarFault(tokens: JsonTokens): string | undefined {
+  const word = shown(tokens);
+  const valid = number.exec(tokens.text())?.[0] ?? literals.find((literal) => literal === word);
+  if (valid !== undefined) {
+    // What follows without a space, such as a comment, is an error of its own.
+    tokens.truncate(valid.length);
     return undefined;
   }
+  const lower = word.toLowerCase();
+  if (literals.includes(lower)) return `${word} is written ${lower}`;
+  if (/^[-+.\d]/.test(word)) return `${word} is no number of JSON: write text in double quotes`;
+  return lookalikeFault(word[0]!) ?? `${word} is no value: write text in double quotes`;
+}
 
-  #scalar(character: string): JsonFault | undefined {
-    number.lastIndex = this.#at;
-    const found = number.exec(this.text)?.[0];
-    const shown = this.#shown();
-    if (found !== undefined || ["true", "false", "null"].includes(shown)) {
-      this.#at += found?.length ?? shown.length;
-      return undefined;
-    }
-    const lower = shown.toLowerCase();
-    if (["true", "false", "null"].includes(lower)) return this.#here(`${shown} is written ${lower}`);
-    if (/^[-+.\d]/.test(shown))
-      return this.#here(`${shown} is no number of JSON: write text in double quotes`);
-    return this.#here(this.#noText(character) ?? `${shown} is no value: write text in double quotes`);
+function stringFault(tokens: JsonTokens): string | undefined {
+  const text = tokens.text();
+  const unclosed = "a text has no closing quote on its line; a line end in it is written \\n";
+  for (const { 0: found, index } of text.matchAll(escapeOrFault)) {
+    if (found === "\r") return unclosed;
+    if (found === "\\") return `\\${text[index + 1] ?? ""} is no escape: a backslash is written \\\\`;
+    if (found.length === 1) return `a control character (${codeOf(found)}) stands in a text: escape it`;
   }
-
-  #string(): JsonFault | undefined {
-    const { text } = this;
-    const start = this.#at;
-    for (let at = start + 1; ; at++) {
-      const code = text.charCodeAt(at);
-      if (code === 0x22) {
-        this.#at = at + 1;
-        return undefined;
-      }
-      if (Number.isNaN(code) || code === 0x0a || code === 0x0d)
-        return this.#here("a text has no closing quote on its line; a line end in it is written \\n", start);
-      if (code < 0x20)
-        return this.#here(`a control character (${codeOf(text[at]!)}) stands in a text: escape it`, at);
-      if (code !== 0x5c) continue;
-      if (!/^(?:["\\/bfnrt]|u[0-9a-fA-F]{4})/.test(text.slice(at + 1, at + 6)))
-        return this.#here(`\\${text[at + 1] ?? ""} is no escape: a backslash is written \\\\`, at);
-      at++;
-    }
-  }
+  return tokens.token === "string" ? undefined : unclosed;
 }

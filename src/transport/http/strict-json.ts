@@ -2,6 +2,7 @@
 import { BadText, readSavedText } from "../../base/saved-text";
 import { utf8Text } from "../../base/bytes";
 import { jsonFault } from "./json-fault";
+import { JsonTokens } from "./json-tokens";
 import { Problem } from "./problem";
 
 const depthMax = 64;
@@ -37,9 +38,11 @@ export function parseJson(bytes: Uint8Array): unknown {
  * invalid, when an object has a name twice, or when the nesting is too deep.
  */
 export function readJson(bytes: Uint8Array): unknown {
-  const text = textOf(bytes);
+  const plain = plainText(bytes);
+  const text = plain ?? savedText(bytes);
+  const utf8 = plain === undefined ? Buffer.from(text) : bytes;
   // Checked before parsing, because the parser takes long for very deep nesting.
-  if (nestsDeeper(text, depthMax)) throw new BadJson(1, `it nests more than ${depthMax} deep`);
+  if (nestsTooDeeply(new JsonTokens(utf8))) throw new BadJson(1, `it nests more than ${depthMax} deep`);
   let value: unknown;
   try {
     value = JSON.parse(text);
@@ -49,16 +52,14 @@ export function readJson(bytes: Uint8Array): unknown {
     const { line, cause } = jsonFault(text) ?? { line: 1, cause: String(error) };
     throw new BadJson(line, cause);
   }
-  checkNames(text);
+  checkNames(new JsonTokens(utf8));
   return value;
 }
 
-function textOf(bytes: Uint8Array): string {
+/** Undefined unless the bytes are plain UTF-8 JSON: the first is ASCII, and neither of the first two is NUL. */
+function plainText(bytes: Uint8Array): string | undefined {
   const [first = 0x20, second = 0x20] = bytes;
-  // In plain UTF-8 JSON, the first byte is ASCII and neither of the first two is NUL. For any other input, `savedText`
-  // detects the encoding.
-  const plain = first !== 0 && first < 0x80 && second !== 0;
-  return (plain ? utf8Text(bytes) : undefined) ?? savedText(bytes);
+  return first !== 0 && first < 0x80 && second !== 0 ? utf8Text(bytes) : undefined;
 }
 
 function savedText(bytes: Uint8Array): string {
@@ -71,55 +72,27 @@ function savedText(bytes: Uint8Array): string {
   }
 }
 
-/** Whether brackets outside of strings are nested deeper than `most`. The text need not be valid JSON. */
-function nestsDeeper(text: string, most: number): boolean {
+/** The text need not be valid JSON. The parser stops at an unclosed string, so what follows does not matter. */
+function nestsTooDeeply(tokens: JsonTokens): boolean {
   let depth = 0;
-  for (let at = 0; at < text.length; at++) {
-    const character = text[at];
-    if (character === '"') at = endOfString(text, at) - 1;
-    else if (character === "{" || character === "[") {
-      if (++depth > most) return true;
-    } else if (character === "}" || character === "]") depth--;
+  for (let token = tokens.next(); token !== "end" && token !== "unclosed-string"; token = tokens.next()) {
+    if (token === "}" || token === "]") depth--;
+    else if ((token === "{" || token === "[") && ++depth > depthMax) return true;
   }
   return false;
 }
 
-/**
- * Throws when an object has a name twice, because parsers disagree about which value counts. The text has
- * already passed JSON.parse, so only strings, brackets and colons need to be recognised.
- */
-function checkNames(text: string): void {
+/** Throws when an object has a name twice, because parsers disagree about which value counts. The text must be valid JSON. */
+function checkNames(tokens: JsonTokens): void {
   const open: (Set<string> | undefined)[] = [];
-  let at = 0;
-  while (at < text.length) {
-    const character = text[at]!;
-    if (character === '"') {
-      const start = at;
-      at = endOfString(text, at);
-      const names = open[open.length - 1];
-      if (names === undefined) continue;
-      let behind = at;
-      while (/\s/.test(text[behind] ?? "")) behind++;
-      if (text[behind] !== ":") continue;
-      const name = JSON.parse(text.slice(start, at)) as string;
-      if (names.has(name))
-        throw new BadJson(text.slice(0, start).split("\n").length, `${JSON.stringify(name)} is there twice`);
-      names.add(name);
-      continue;
-    }
-    if (character === "{") open.push(new Set());
-    else if (character === "[") open.push(undefined);
-    else if (character === "}" || character === "]") open.pop();
-    at++;
+  for (let before = tokens.token; tokens.next() !== "end"; before = tokens.token) {
+    const { token } = tokens;
+    if (token === "{" || token === "[") open.push(token === "{" ? new Set() : undefined);
+    else if (token === "}" || token === "]") open.pop();
+    const names = open.at(-1);
+    if (token !== "string" || names === undefined || before === ":") continue;
+    const name = JSON.parse(tokens.text()) as string;
+    if (names.has(name)) throw new BadJson(tokens.line, `${JSON.stringify(name)} is there twice`);
+    names.add(name);
   }
-}
-
-/** The offset just after the JSON string that begins at `start`. Returns `text.length` if the string is not closed. */
-function endOfString(text: string, start: number): number {
-  for (let at = text.indexOf('"', start + 1); at !== -1; at = text.indexOf('"', at + 1)) {
-    let escapes = 0;
-    while (text[at - 1 - escapes] === "\\") escapes++;
-    if (escapes % 2 === 0) return at + 1;
-  }
-  return text.length;
 }
