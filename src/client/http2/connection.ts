@@ -21,7 +21,7 @@ import {
   windowBytesMax,
   writeFrameHeader,
 } from "../../proto/http2/protocol";
-import { encodeMetadata, type Metadata, RequestHeaderEncoder } from "./request-headers";
+import { encodeLiterals, type Metadata, RequestHeaderEncoder } from "./request-headers";
 import { messageOf } from "../../base/errors";
 
 const grpcPrefixBytes = 5;
@@ -284,7 +284,8 @@ export class Connection implements FrameSink {
     if (this.#nextId > streamIdMax) this.#goingAway = true;
     this.#calls.set(call.id, call);
     const usual = this.#encoder!.encode(path);
-    const block = metadata === undefined ? usual : Buffer.concat([usual, ...encodeMetadata(metadata)]);
+    const block =
+      metadata === undefined ? usual : Buffer.concat([usual, ...encodeLiterals(Object.entries(metadata))]);
     this.#frame(frameType.headers, flag.endHeaders, call.id, block.length);
     block.copy(this.#out, this.#outEnd);
     this.#outEnd += block.length;

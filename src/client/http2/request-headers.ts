@@ -1,4 +1,4 @@
-/** Encodes the request headers of a gRPC client with HPACK (RFC 7541). */
+/** Encodes request headers with HPACK (RFC 7541). */
 import {
   entryOverheadBytes,
   integerBytes,
@@ -11,6 +11,12 @@ import {
  * table is smaller than this, the encoder adds no entries at all.
  */
 const usableTableBytes = tableBytesDefault;
+
+/** Indexes in HPACK's static table. */
+const authorityName = 1;
+const methodIndex = { GET: 0x82, POST: 0x83 } as const;
+const pathName = 4;
+const schemeHttp = 0x86;
 
 /**
  * Encodes the request headers of the gRPC calls on one connection. As in other clients, the first call of a
@@ -50,8 +56,8 @@ export class RequestHeaderEncoder {
       this.#sizeUpdateDue = false;
     }
     parts.push(Buffer.of(0x83, this.secure ? 0x87 : 0x86));
-    const pathAt = this.#field(parts, 4, "", path, -1);
-    this.#authorityAt = this.#field(parts, 1, "", this.authority, this.#authorityAt);
+    const pathAt = this.#field(parts, pathName, "", path, -1);
+    this.#authorityAt = this.#field(parts, authorityName, "", this.authority, this.#authorityAt);
     this.#contentTypeAt = this.#field(parts, 31, "", "application/grpc", this.#contentTypeAt);
     this.#trailersAt = this.#field(parts, 0, "te", "trailers", this.#trailersAt);
     if (pathAt >= 0) {
@@ -91,9 +97,8 @@ export class RequestHeaderEncoder {
     const bytes = (name.length || 16) + value.length + entryOverheadBytes;
     const enter = this.#indexing && this.#enteredBytes + bytes <= usableTableBytes;
     parts.push(enter ? integerBytes(0x40, 6, nameIndex) : integerBytes(0, 4, nameIndex));
-    if (nameIndex === 0) parts.push(integerBytes(0, 7, name.length), Buffer.from(name, "latin1"));
-    const encoded = Buffer.from(value, "latin1");
-    parts.push(integerBytes(0, 7, encoded.length), encoded);
+    if (nameIndex === 0) parts.push(...literal(name));
+    parts.push(...literal(value));
     if (!enter) return -1;
     this.#enteredBytes += bytes;
     return this.#entered++;
@@ -103,12 +108,30 @@ export class RequestHeaderEncoder {
 /** Further headers of a call, with names in lower case. */
 export type Metadata = Readonly<Record<string, string>>;
 
-/** Encodes metadata as never-indexed HPACK literals, because it may contain a token. */
-export function encodeMetadata(metadata: Metadata): Buffer[] {
-  const literal = (text: string) => [integerBytes(0, 7, text.length), Buffer.from(text, "latin1")];
-  return Object.entries(metadata).flatMap(([name, value]) => [
-    Buffer.of(0x10),
-    ...literal(name),
-    ...literal(value),
+export type SentHeaders = readonly (readonly [name: string, value: string])[];
+
+/** Encodes headers as never-indexed HPACK literals, because they may contain a token. */
+export function encodeLiterals(headers: SentHeaders): Buffer[] {
+  return headers.flatMap(([name, value]) => [Buffer.of(0x10), ...literal(name), ...literal(value)]);
+}
+
+/** Encodes a request without compression, for connections that carry few requests. */
+export function encodePlainRequest(
+  method: "GET" | "POST",
+  path: string,
+  authority: string,
+  headers: SentHeaders,
+): Buffer {
+  return Buffer.concat([
+    Buffer.of(methodIndex[method], schemeHttp),
+    integerBytes(0, 4, pathName),
+    ...literal(path),
+    integerBytes(0, 4, authorityName),
+    ...literal(authority),
+    ...encodeLiterals(headers),
   ]);
+}
+
+function literal(text: string): Buffer[] {
+  return [integerBytes(0, 7, text.length), Buffer.from(text, "latin1")];
 }

@@ -4,7 +4,8 @@ import { createServer as createHttp2Server, type Http2Server, type ServerHttp2St
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { type WireFrame, wireFrames } from "../grpc/test-support";
 import { Http2ClientSession } from "./client-session";
-import type { ClientReceiver, ClientStream } from "./client-stream";
+import { type ClientReceiver, type ClientStream, ResponseHeaders } from "./client-stream";
+import { NodeSocket } from "./node-socket";
 import { OutputBudget } from "./output";
 import { errorCode, flag, frameType, preface, setting, writeFrameHeader } from "../../proto/http2/protocol";
 import { until } from "../../../test/tools/until";
@@ -23,7 +24,7 @@ afterEach(async () => {
 /** Records the answer to one request. Sends `body` as fast as flow control allows. */
 class Heard implements ClientReceiver {
   status = 0;
-  headers: ReadonlyMap<string, string> = new Map();
+  headers = new ResponseHeaders();
   bytes = 0;
   text = "";
   ended = false;
@@ -32,7 +33,7 @@ class Heard implements ClientReceiver {
 
   constructor(readonly body: Uint8Array = new Uint8Array(0)) {}
 
-  onHeaders(status: number, headers: ReadonlyMap<string, string>): void {
+  onHeaders(status: number, headers: ResponseHeaders): void {
     this.status = status;
     this.headers = headers;
   }
@@ -46,9 +47,9 @@ class Heard implements ClientReceiver {
   onAbandoned(reason: string): void {
     this.abandoned = reason;
   }
-  onRoom(stream: ClientStream): void {
+  onWritable(stream: ClientStream): void {
     this.sent += stream.write(this.body, this.sent, this.body.length);
-    if (this.sent < this.body.length) stream.wantRoom();
+    if (this.sent < this.body.length) stream.wantWritable();
   }
 }
 
@@ -65,7 +66,7 @@ async function clientOf(port: number): Promise<Client> {
   const client: Client = {
     closed: [],
     pings: 0,
-    session: new Http2ClientSession(socket, {
+    session: new Http2ClientSession(new NodeSocket(socket), {
       budget,
       authority: `127.0.0.1:${port}`,
       closed: (reason) => void client.closed.push(reason),
@@ -123,7 +124,7 @@ describe("with the runtime's server", () => {
       });
     }, 30_000);
     const heard = new Heard(Buffer.alloc(bytes, 7));
-    session.request("POST", "/", [], true, heard).wantRoom();
+    session.request("POST", "/", [], true, heard).wantWritable();
     await until("the end", () => heard.ended);
     expect([heard.sent, heard.bytes]).toEqual([bytes, bytes]);
   });
@@ -198,7 +199,7 @@ describe("with a raw server", () => {
         .reduce((sum, { payload }) => sum + payload.length, 0);
     await until("the settings", () => client.frames().some(({ flags }) => flags === flag.acknowledge));
     const heard = new Heard(Buffer.alloc(300_000));
-    client.session.request("POST", "/", [], true, heard).wantRoom();
+    client.session.request("POST", "/", [], true, heard).wantWritable();
     await until("the connection's window", () => sentBytes() === 65_535);
     client.there.write(frameOf(frameType.windowUpdate, 0, 0, uint32(1_000_000)));
     await until("the stream's window", () => sentBytes() === 100_000);
@@ -251,8 +252,11 @@ describe("with a raw server", () => {
     const client = await raw();
     const heard = new Heard();
     client.session.request("GET", "/", [], false, heard);
+    const ignored = new Heard();
+    client.session.request("GET", "/ignored", [], false, ignored);
     client.there.write(frameOf(frameType.goAway, 0, 0, uint32(1, errorCode.noError)));
     await until("it is told", () => !client.session.usable);
+    expect(ignored.abandoned).toBe("the server is going away");
     client.there.write(frameOf(frameType.headers, flag.endHeaders | flag.endStream, 1, ok));
     await until("the end", () => heard.ended);
     expect(client.closed).toEqual([]);
@@ -301,7 +305,7 @@ describe("with a raw server", () => {
     const client = await raw();
     await until("the settings", () => client.frames().some(({ flags }) => flags === flag.acknowledge));
     const heard = new Heard(Buffer.from("last words"));
-    client.session.request("POST", "/", [], true, heard).wantRoom();
+    client.session.request("POST", "/", [], true, heard).wantWritable();
     let ended = false;
     client.there.on("end", () => (ended = true));
     client.session.finish();

@@ -1,15 +1,13 @@
 /**
- * The client side of an HTTP/2 connection between members (RFC 9113), built for a few busy, long-lived streams and a
- * few simple requests. All frames of one event-loop turn are written together. Whatever the server sends, the session
- * never throws or uses unbounded memory.
+ * The client side of an HTTP/2 connection (RFC 9113), for gRPC calls and for connections between members. All frames of
+ * one turn are written together. Whatever the server sends, the session never throws or uses unbounded memory.
  */
-import type { Duplex } from "node:stream";
-import { ClientStream, type ClientReceiver, type SentHeaders } from "./client-stream";
+import { ClientStream, type ClientReceiver, ResponseHeaders } from "./client-stream";
 import { connectionWindowBytes, Http2Connection } from "./connection";
 import { ConnectionError } from "../../proto/http2/connection-error";
-import { writeReset, writeSettings, writeWindowUpdate } from "./control-frames";
-import { type HeaderField, HpackDecoder, integerBytes } from "../../proto/http2/hpack";
-import { type OutputBudget } from "./output";
+import { writePing, writeReset, writeSettings, writeWindowUpdate } from "./control-frames";
+import { HpackDecoder, tableBytesDefault } from "../../proto/http2/hpack";
+import { type OutputBudget, type OutputSocket } from "./output";
 import {
   errorCode,
   flag,
@@ -20,16 +18,27 @@ import {
   streamIdMax,
   windowBytesDefault,
 } from "../../proto/http2/protocol";
+import { encodePlainRequest, type SentHeaders } from "../../client/http2/request-headers";
 import { messageOf } from "../../base/errors";
 
-/** The flow-control window for receiving on each stream. */
-const streamWindowBytes = 4 * 1024 ** 2;
-const headerListBytesMax = 16 * 1024;
-/** Flood limit: how many frames without body data, such as PING or empty DATA, the server may send per `periodMs`. */
-const idleFramesMax = 20_000;
+const streamWindowBytesDefault = 4 * 1024 ** 2;
+const headerListBytesMaxDefault = 16 * 1024;
+const idleFramesMaxDefault = 20_000;
 /** Limit for the size of sent frames, so that streams take turns. */
 const sentFrameBytesMax = frameBytesDefault;
-const pingBytes = 8;
+
+export interface SocketEvents {
+  readonly received: (chunk: Buffer) => void;
+  readonly drained: () => void;
+  /** May be called more than once. */
+  readonly closed: (reason: string) => void;
+}
+
+/** What the session needs from a socket. */
+export interface ClientSocket extends OutputSocket {
+  listen(events: SocketEvents): void;
+  destroy(): void;
+}
 
 interface ClientSessionOptions {
   readonly budget: OutputBudget;
@@ -38,40 +47,58 @@ interface ClientSessionOptions {
   /** Called once when the connection closes, after all its open streams have been notified. */
   readonly closed: (reason: string) => void;
   /** Called when a ping sent by {@link Http2ClientSession.ping} was answered. */
-  readonly pinged: () => void;
+  readonly pinged?: () => void;
+  /** Called after each SETTINGS and GOAWAY frame, which may change `streamsMax` and `usable`. */
+  readonly limitsChanged?: () => void;
+  /** The flow-control window for receiving on each stream. */
+  readonly streamWindowBytes?: number;
+  readonly headerListBytesMax?: number;
+  /** Flood limit: how many frames without effect, such as PING or empty DATA, the server may send per `periodMs`. */
+  readonly idleFramesMax?: number;
 }
 
 export class Http2ClientSession extends Http2Connection<ClientStream> {
   readonly last = true;
   /** Set whenever bytes arrive. The session's owner clears it at each liveness check. */
   heard = false;
+  /** How many streams the server allows at the same time. The session's owner has to observe it. */
+  streamsMax = Infinity;
+  /** The size of the server's HPACK table. */
+  serverTableBytes = tableBytesDefault;
+  readonly #socket: ClientSocket;
   readonly #options: ClientSessionOptions;
   readonly #decoder = new HpackDecoder();
   #nextId = 1;
   #goingAway = false;
 
-  constructor(socket: Duplex, options: ClientSessionOptions) {
-    const { budget } = options;
-    super(socket, { budget, receivesFrom: "server", headerListBytesMax, streamWindowBytes, idleFramesMax });
+  constructor(socket: ClientSocket, options: ClientSessionOptions) {
+    super(socket, {
+      budget: options.budget,
+      receivesFrom: "server",
+      streamWindowBytes: options.streamWindowBytes ?? streamWindowBytesDefault,
+      headerListBytesMax: options.headerListBytesMax ?? headerListBytesMaxDefault,
+      idleFramesMax: options.idleFramesMax ?? idleFramesMaxDefault,
+    });
+    this.#socket = socket;
     this.#options = options;
   }
 
-  /** Takes over a connected socket and sends the preface. */
+  /** Takes over the socket and sends the preface. */
   start(): void {
-    const socket = this.socket;
-    socket.on("data", (chunk: Buffer) => this.#receive(chunk));
-    socket.on("drain", () => {
-      this.output.drained();
-      if (this.output.end > 0 || this.ready.length > 0) this.output.schedule();
+    this.#socket.listen({
+      received: (chunk) => this.#receive(chunk),
+      drained: () => {
+        if (this.closed) return;
+        this.output.drained();
+        if (this.output.end > 0 || this.ready.length > 0) this.output.schedule();
+      },
+      closed: (reason) => this.destroy(reason),
     });
-    socket.on("end", () => this.destroy("the connection was closed"));
-    socket.on("error", (error: Error) => this.destroy(error.message));
-    socket.on("close", () => this.destroy("the connection was closed"));
     this.output.reserve(preface.length);
     this.output.append(Buffer.from(preface, "latin1"));
     writeSettings(this.output, [
       [setting.enablePush, 0],
-      [setting.initialWindowSize, streamWindowBytes],
+      [setting.initialWindowSize, this.streamWindowBytes],
     ]);
     writeWindowUpdate(this.output, 0, connectionWindowBytes - windowBytesDefault);
   }
@@ -94,11 +121,15 @@ export class Http2ClientSession extends Http2Connection<ClientStream> {
     hasBody: boolean,
     receiver: ClientReceiver,
   ): ClientStream {
+    return this.open(encodePlainRequest(method, path, this.#options.authority, headers), hasBody, receiver);
+  }
+
+  /** Like {@link request}, with a header block that is already encoded. */
+  open(block: Uint8Array, hasBody: boolean, receiver: ClientReceiver): ClientStream {
     const stream = new ClientStream(this, this.#nextId, this.peerStreamWindow, receiver);
     this.#nextId += 2;
     this.byId.set(stream.id, stream);
     if (!hasBody) stream.localClosed = true;
-    const block = requestBlock(method, path, this.#options.authority, headers);
     const flags = flag.endHeaders | (hasBody ? 0 : flag.endStream);
     this.output.frame(block.length, frameType.headers, flags, stream.id);
     this.output.append(block);
@@ -107,15 +138,13 @@ export class Http2ClientSession extends Http2Connection<ClientStream> {
 
   /** Sends a ping, to find out whether the other side is alive. */
   ping(): void {
-    if (this.closed) return;
-    this.output.frame(pingBytes, frameType.ping, 0, 0);
-    this.output.append(Buffer.from("peer-rtt", "latin1"));
+    if (!this.closed) writePing(this.output);
   }
 
   /** Sends the queued data that flow control allows, then half-closes the socket. The server closes the other half. */
   finish(): void {
     if (this.closed) return;
-    for (const stream of this.ready.splice(0)) stream.receiver?.onRoom(stream);
+    for (const stream of this.ready.splice(0)) stream.receiver?.onWritable(stream);
     this.output.finish(() => {});
   }
 
@@ -129,7 +158,7 @@ export class Http2ClientSession extends Http2Connection<ClientStream> {
     this.cutter.close();
     this.block = undefined;
     this.ready = [];
-    this.socket.destroy();
+    this.#socket.destroy();
     const open = [...this.byId.values()];
     this.byId.clear();
     for (const stream of open) stream.abandon(reason);
@@ -139,9 +168,13 @@ export class Http2ClientSession extends Http2Connection<ClientStream> {
   // Methods that `ClientStream` calls.
 
   /** How many bytes the stream may send now, at most `bytes`. Flow control and the output buffer limit the amount. */
-  roomFor(stream: ClientStream, bytes: number): number {
-    if (this.output.blocked || !this.output.hasRoom()) return 0;
+  sendableBytes(stream: ClientStream, bytes: number): number {
+    if (this.output.blocked || !this.output.hasSpace()) return 0;
     return Math.min(bytes, stream.sendWindow, this.sendWindow, sentFrameBytesMax);
+  }
+
+  refill(stream: ClientStream): void {
+    if (!stream.paused && stream.receiver !== undefined) this.openWindow(stream);
   }
 
   reset(stream: ClientStream, code: number): void {
@@ -169,7 +202,7 @@ export class Http2ClientSession extends Http2Connection<ClientStream> {
       for (const stream of ready) {
         stream.listed = false;
         stream.waiting = false;
-        stream.receiver?.onRoom(stream);
+        stream.receiver?.onWritable(stream);
       }
     }
     this.output.flush();
@@ -193,33 +226,29 @@ export class Http2ClientSession extends Http2Connection<ClientStream> {
 
   protected onData(stream: ClientStream, last: boolean, bytes: Uint8Array, start: number, end: number): void {
     if (end > start) stream.receiver?.onData(bytes, start, end);
-    if (last) this.#ended(stream);
-    else this.openWindow(stream);
+    if (last) this.#ended(stream, undefined);
+    else this.refill(stream);
   }
 
   protected onBlock(id: number, last: boolean, bytes: Uint8Array, start: number, end: number): void {
-    const headers = new Map<string, string>();
-    let listBytes = 0;
-    this.#decoder.decode(bytes, start, end, {
-      header({ name, value, bytes: fieldBytes }: HeaderField) {
-        listBytes += fieldBytes;
-        if (listBytes <= headerListBytesMax) headers.set(name, value);
-      },
-    });
-    this.idle();
-    const stream = this.byId.get(id);
-    if (stream === undefined) return;
-    const status = Number(headers.get(":status"));
-    // Ignore informational 1xx responses (RFC 9110, section 15.2), and trailers, which have no status.
-    if (status >= 200) stream.receiver?.onHeaders(status, headers);
-    if (last) this.#ended(stream);
+    const headers = new ResponseHeaders(this.headerListBytesMax);
+    this.#decoder.decode(bytes, start, end, headers);
+    const stream = this.findStream(id);
+    if (stream === undefined) return this.idle();
+    // Informational 1xx responses are ignored (RFC 9110, section 15.2).
+    const status = stream.hasResponse ? 0 : Number(headers.get(":status"));
+    if (status >= 200) {
+      stream.hasResponse = true;
+      stream.receiver?.onHeaders(status, headers);
+    } else if (!last) this.idle();
+    if (last) this.#ended(stream, headers);
   }
 
-  #ended(stream: ClientStream): void {
-    if (this.byId.get(stream.id) !== stream) return;
+  #ended(stream: ClientStream, trailers: ResponseHeaders | undefined): void {
+    if (stream.receiver === undefined) return;
     this.forget(stream);
     if (!stream.localClosed) writeReset(this.output, stream.id, errorCode.noError);
-    stream.ended();
+    stream.ended(trailers);
   }
 
   protected onReset(id: number, code: number): void {
@@ -230,9 +259,28 @@ export class Http2ClientSession extends Http2Connection<ClientStream> {
     stream.abandon(`stream reset with code ${code}`);
   }
 
-  protected onGoAway(code: number, reason: Uint8Array): void {
+  protected override onSetting(name: number, value: number): void {
+    if (name === setting.maxConcurrentStreams) this.streamsMax = value;
+    else if (name === setting.headerTableSize) this.serverTableBytes = value;
+    else super.onSetting(name, value);
+  }
+
+  protected onSettingsApplied(): void {
+    this.#options.limitsChanged?.();
+  }
+
+  protected onGoAway(lastId: number, code: number, reason: Uint8Array): void {
     this.#goingAway = true;
-    if (code === errorCode.noError) return;
+    if (code === errorCode.noError) {
+      // The server ignores the streams above `lastId`.
+      for (const stream of this.byId.values()) {
+        if (stream.id <= lastId) continue;
+        this.forget(stream);
+        stream.abandon("the server is going away");
+      }
+      this.#options.limitsChanged?.();
+      return;
+    }
     const text = JSON.stringify(Buffer.from(reason.subarray(0, 200)).toString("latin1"));
     this.destroy(`the other side ended the connection with code ${code} ${text}`);
   }
@@ -243,7 +291,7 @@ export class Http2ClientSession extends Http2Connection<ClientStream> {
   }
 
   protected onPingAnswer(): void {
-    this.#options.pinged();
+    this.#options.pinged?.();
   }
 
   /** Frames on streams that are cancelled may still arrive, and are ignored. */
@@ -252,29 +300,4 @@ export class Http2ClientSession extends Http2Connection<ClientStream> {
   protected streamError(_: number, code: number, reason: string): void {
     throw new ConnectionError(code, reason);
   }
-}
-
-/** Indexes in HPACK's static table. */
-const caName = 1;
-const methodIndex = { GET: 0x82, POST: 0x83 } as const;
-const pathName = 4;
-const schemeHttp = 0x86;
-
-/**
- * Encodes the request headers without HPACK compression. A connection carries few requests, so compressing them would
- * save almost nothing.
- */
-function requestBlock(method: "GET" | "POST", path: string, authority: string, headers: SentHeaders): Buffer {
-  const text = (value: string): Buffer[] => [
-    integerBytes(0, 7, Buffer.byteLength(value, "latin1")),
-    Buffer.from(value, "latin1"),
-  ];
-  return Buffer.concat([
-    Buffer.of(methodIndex[method], schemeHttp),
-    integerBytes(0, 4, pathName),
-    ...text(path),
-    integerBytes(0, 4, caName),
-    ...text(authority),
-    ...headers.flatMap(([name, value]) => [Buffer.of(0), ...text(name), ...text(value)]),
-  ]);
 }

@@ -2,7 +2,6 @@
  * The base class for both ends of an HTTP/2 connection (RFC 9113). It validates received frames, reassembles header
  * blocks and tracks the flow-control windows. Throwing a {@link ConnectionError} ends the connection.
  */
-import type { Duplex } from "node:stream";
 import { ChurnMap } from "../../base/churn-map";
 import {
   ConnectionError,
@@ -11,11 +10,10 @@ import {
   requireStream,
 } from "../../proto/http2/connection-error";
 import { writeWindowUpdate } from "./control-frames";
-import type { TurnEnded } from "./end-of-turn";
 import { FrameCutter, type FrameSink } from "../../proto/http2/frame-cutter";
 import { FrequencyLimit } from "./frequency-limit";
 import { HeaderBlock } from "./header-block";
-import { Output, type OutputBudget } from "./output";
+import { Output, type OutputBudget, type OutputSocket, type TurnEnded } from "./output";
 import { readSettings } from "./peer-settings";
 import {
   errorCode,
@@ -25,6 +23,7 @@ import {
   frameType,
   readUint32,
   setting,
+  streamIdMax,
   windowBytesDefault,
   windowBytesMax,
 } from "../../proto/http2/protocol";
@@ -77,18 +76,15 @@ export abstract class Http2Connection<Stream extends ConnectedStream> implements
   protected settingsSeen = false;
   /** A header block whose last frame has not arrived yet. */
   protected block: HeaderBlock | undefined;
-  readonly #headerListBytesMax: number;
+  protected readonly headerListBytesMax: number;
   readonly #idleFrames: FrequencyLimit;
   readonly #settings = new FrequencyLimit(settingsMax, periodMs);
   #receivedBytes = 0;
 
-  constructor(
-    readonly socket: Duplex,
-    options: ConnectionOptions,
-  ) {
+  constructor(socket: OutputSocket, options: ConnectionOptions) {
     this.output = new Output(socket, options.budget, this);
     this.cutter = new FrameCutter(options.receivesFrom);
-    this.#headerListBytesMax = options.headerListBytesMax;
+    this.headerListBytesMax = options.headerListBytesMax;
     this.streamWindowBytes = options.streamWindowBytes;
     this.#idleFrames = new FrequencyLimit(options.idleFramesMax, periodMs);
   }
@@ -104,10 +100,11 @@ export abstract class Http2Connection<Stream extends ConnectedStream> implements
     end: number,
   ): void;
   protected abstract onReset(id: number, code: number): void;
-  protected abstract onGoAway(code: number, reason: Uint8Array): void;
+  protected abstract onGoAway(lastId: number, code: number, reason: Uint8Array): void;
   /** Called for each ping. Returns whether to answer it. */
   protected abstract onPing(): boolean;
   protected abstract onPingAnswer(): void;
+  protected abstract onSettingsApplied(): void;
   /** Called for a frame on a stream that is not open. Throws when that stream was never opened. */
   protected abstract onUnknownStream(id: number, what: string): void;
   /** Called when the other side has broken the protocol on one stream. */
@@ -143,7 +140,7 @@ export abstract class Http2Connection<Stream extends ConnectedStream> implements
         if ((flags & flag.endHeaders) !== 0) {
           this.onBlock(id, (flags & flag.endStream) !== 0, bytes, start, end);
         } else {
-          this.block = new HeaderBlock(id, flags, this.#headerListBytesMax);
+          this.block = new HeaderBlock(id, flags, this.headerListBytesMax);
           this.block.add(bytes, start, end);
         }
         break;
@@ -174,7 +171,11 @@ export abstract class Http2Connection<Stream extends ConnectedStream> implements
         requireNoStream(id, "GOAWAY");
         requireLength(end - start >= 8, "GOAWAY");
         this.idle();
-        this.onGoAway(readUint32(bytes, start + 4), bytes.subarray(start + 8, end));
+        this.onGoAway(
+          readUint32(bytes, start) & streamIdMax,
+          readUint32(bytes, start + 4),
+          bytes.subarray(start + 8, end),
+        );
         break;
       case frameType.pushPromise:
         throw new ConnectionError(errorCode.protocolError, "PUSH_PROMISE, which is not allowed");
@@ -212,7 +213,7 @@ export abstract class Http2Connection<Stream extends ConnectedStream> implements
     stream.receivedBytes = 0;
   }
 
-  #stream(id: number): Stream | undefined {
+  protected findStream(id: number): Stream | undefined {
     const { recent } = this;
     if (recent !== undefined && recent.id === id) return recent;
     const stream = this.byId.get(id);
@@ -244,7 +245,7 @@ export abstract class Http2Connection<Stream extends ConnectedStream> implements
     }
     const last = (flags & flag.endStream) !== 0;
     if (end === start && !last) this.idle();
-    const stream = this.#stream(id);
+    const stream = this.findStream(id);
     if (stream === undefined) {
       this.onUnknownStream(id, "DATA");
       return;
@@ -275,7 +276,7 @@ export abstract class Http2Connection<Stream extends ConnectedStream> implements
       if (this.ready.length > 0) this.output.schedule();
       return;
     }
-    const stream = this.#stream(id);
+    const stream = this.findStream(id);
     if (stream === undefined) {
       this.onUnknownStream(id, "WINDOW_UPDATE");
       return;
@@ -296,6 +297,7 @@ export abstract class Http2Connection<Stream extends ConnectedStream> implements
     this.settingsSeen = true;
     readSettings(bytes, start, end, (name, value) => this.onSetting(name, value));
     this.output.frame(0, frameType.settings, flag.acknowledge, 0);
+    this.onSettingsApplied();
   }
 
   protected onSetting(name: number, value: number): void {

@@ -1,14 +1,5 @@
-/**
- * Collects work during one turn of the event loop and does it at the end of the turn, for all connections.
- */
-export interface TurnEnded {
-  /**
-   * If true, this object's `turnEnded` runs after that of all objects without `last`. Outgoing peer connections set
-   * `last`, so that responses to clients are written first.
-   */
-  readonly last?: boolean;
-  turnEnded(): void;
-}
+/** Collects work during one turn of the event loop and does it at the end of the turn, for all connections. */
+import type { TurnEnded } from "./output";
 
 let due: TurnEnded[] = [];
 let dueLast: TurnEnded[] = [];

@@ -2,11 +2,30 @@
  * The output of one connection. Frames are collected in a buffer, which is written to the socket at the end
  * of the turn. A connection that has nothing to send has no buffer.
  */
-import type { Duplex } from "node:stream";
-import { isEncrypted } from "../is-encrypted";
-import { writeSocket } from "../write-socket";
-import { atEndOfTurn, type TurnEnded } from "./end-of-turn";
 import { frameBytesDefault, frameHeaderBytes, frameType, writeFrameHeader } from "../../proto/http2/protocol";
+
+export interface TurnEnded {
+  /**
+   * If true, this object's `turnEnded` runs after that of all objects without `last`. Outgoing peer connections set
+   * `last`, so that responses to clients are written first.
+   */
+  readonly last?: boolean;
+  turnEnded(): void;
+}
+
+/** What the output needs from a socket. */
+export interface OutputSocket {
+  /** Whether the socket references written bytes until the end of the tick, as a TLS socket of Node does. */
+  readonly retainsBytes: boolean;
+  /** Bytes that the kernel has not accepted yet. The socket references them meanwhile. */
+  readonly queuedBytes: number;
+  /** Writes the first `length` bytes. Returns false if the caller should wait until the socket has drained. */
+  write(bytes: Uint8Array, length: number): boolean;
+  /** Half-closes the socket, and calls `done` when everything has been sent. */
+  end(done: () => void): void;
+  /** Calls `owner.turnEnded` once, later. All frames until then are written together. */
+  atEndOfTurn(owner: TurnEnded): void;
+}
 
 const bufferBytes = 64 * 1024;
 /** How many unused buffers are kept for reuse. */
@@ -38,7 +57,6 @@ export class OutputBudget {
  * which prevents reusing the buffer. So small writes to a TLS socket are copied.
  */
 export class Output {
-  readonly #keepsBytes: boolean;
   buffer: Buffer = none;
   /** Where the next byte is written. */
   end = 0;
@@ -55,15 +73,13 @@ export class Output {
   #ended = false;
 
   constructor(
-    readonly socket: Duplex,
+    readonly socket: OutputSocket,
     readonly budget: OutputBudget,
     readonly owner: TurnEnded,
-  ) {
-    this.#keepsBytes = isEncrypted(socket);
-  }
+  ) {}
 
   /** Whether another DATA frame may be written now. */
-  hasRoom(): boolean {
+  hasSpace(): boolean {
     const highWater = this.budget.highWaterBytes();
     return this.end < highWater && this.turnBytes < highWater;
   }
@@ -72,17 +88,17 @@ export class Output {
   schedule(): void {
     if (this.#due) return;
     this.#due = true;
-    atEndOfTurn(this.owner);
+    this.socket.atEndOfTurn(this.owner);
   }
 
-  /** Makes room for this many bytes, which are sent at the end of the turn. */
+  /** Reserves space for this many bytes, which are sent at the end of the turn. */
   reserve(bytes: number): void {
     if (!this.#due) this.schedule();
     if (this.end + bytes > this.buffer.length) this.#grow(bytes);
   }
 
   /**
-   * Writes the header of a frame and makes room for its payload. The
+   * Writes the header of a frame and reserves space for its payload. The
    * caller writes the payload at `end` and advances `end`.
    */
   frame(payloadBytes: number, type: number, flags: number, id: number): void {
@@ -92,7 +108,7 @@ export class Output {
   }
 
   /**
-   * Makes room for DATA of a stream. The caller writes it at `end` and advances `end`. If the buffer ends
+   * Reserves space for DATA of a stream. The caller writes it at `end` and advances `end`. If the buffer ends
    * with a DATA frame of the same stream, that frame is extended.
    */
   data(id: number, payloadBytes: number): void {
@@ -167,14 +183,14 @@ export class Output {
 
   #write(): void {
     const socket = this.socket;
-    const isCopied = this.#keepsBytes && this.end <= copiedBytesMax;
+    const isCopied = socket.retainsBytes && this.end <= copiedBytesMax;
     const length = this.end;
     const bytes = isCopied ? Buffer.from(this.buffer.subarray(0, length)) : this.buffer;
     this.end = 0;
     this.#dataId = 0;
-    if (this.#ended || socket.destroyed) return;
-    const more = writeSocket(socket, bytes, length);
-    const waiting = socket.writableLength;
+    if (this.#ended) return;
+    const more = socket.write(bytes, length);
+    const waiting = socket.queuedBytes;
     // If the socket still references this buffer, later frames must use a different buffer.
     if (waiting > 0 && !isCopied) this.buffer = none;
     // The socket's buffer is full, so wait for "drain". Do not wait if all bytes were sent: "drain" may then not fire.

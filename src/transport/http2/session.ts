@@ -11,6 +11,7 @@ import { closeWhenEnded } from "./ended-sockets";
 import { ConnectionError } from "../../proto/http2/connection-error";
 import { writeGoAway, writePing, writeReset, writeSettings, writeWindowUpdate } from "./control-frames";
 import { FrequencyLimit } from "./frequency-limit";
+import { NodeSocket } from "./node-socket";
 import { type OutputBudget } from "./output";
 import { errorCode, setting, windowBytesDefault } from "../../proto/http2/protocol";
 import { RequestDecoder, type RequestHeaders } from "./request";
@@ -90,9 +91,18 @@ export class Http2Session extends Http2Connection<Http2Stream> implements Stream
   #linger: ReturnType<typeof setTimeout> | undefined;
   readonly #resets = new FrequencyLimit(resetsMax, periodMs);
 
-  constructor(socket: Duplex, options: SessionOptions) {
+  constructor(
+    readonly socket: Duplex,
+    options: SessionOptions,
+  ) {
     const { budget, headerListBytesMax, streamWindowBytes = streamWindowBytesDefault } = options;
-    super(socket, { budget, receivesFrom: "client", headerListBytesMax, streamWindowBytes, idleFramesMax });
+    super(new NodeSocket(socket), {
+      budget,
+      receivesFrom: "client",
+      headerListBytesMax,
+      streamWindowBytes,
+      idleFramesMax,
+    });
     this.#options = options;
     this.#decoder = new RequestDecoder(headerListBytesMax);
     this.answers = new AnswerHeaders(this.output);
@@ -165,7 +175,7 @@ export class Http2Session extends Http2Connection<Http2Stream> implements Stream
       bytes <= stream.sendWindow &&
       bytes <= this.peerFrameBytes &&
       bytes <= directBytesMax &&
-      this.output.hasRoom()
+      this.output.hasSpace()
     );
   }
 
@@ -308,6 +318,8 @@ export class Http2Session extends Http2Connection<Http2Stream> implements Stream
 
   protected onPingAnswer(): void {}
 
+  protected onSettingsApplied(): void {}
+
   protected override onSetting(name: number, value: number): void {
     if (name === setting.headerTableSize) this.answers.tableBytes(value);
     else super.onSetting(name, value);
@@ -353,7 +365,7 @@ export class Http2Session extends Http2Connection<Http2Stream> implements Stream
     const ready = this.ready;
     const output = this.output;
     // Each stream sends one frame. If it can send more, it is put at the end of the list.
-    while (ready.length > 0 && this.sendWindow > 0 && !output.blocked && output.hasRoom()) {
+    while (ready.length > 0 && this.sendWindow > 0 && !output.blocked && output.hasSpace()) {
       const stream = ready.shift()!;
       stream.listed = false;
       if (stream.pump(this.sendWindow, this.peerFrameBytes)) this.listStream(stream);
@@ -385,7 +397,7 @@ export class Http2Session extends Http2Connection<Http2Stream> implements Stream
    * output has drained.
    */
   #holdBack(): void {
-    if (this.closing || this.#readingPaused || !this.output.blocked || this.output.hasRoom()) return;
+    if (this.closing || this.#readingPaused || !this.output.blocked || this.output.hasSpace()) return;
     this.#readingPaused = true;
     this.socket.pause();
   }

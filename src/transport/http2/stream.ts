@@ -1,6 +1,6 @@
 /**
  * One HTTP/2 stream: a request and its response. A small gRPC message is written directly to the connection's output
- * buffer, if the buffer and the flow control windows have room. Other messages are queued in the stream. The connection
+ * buffer, if the buffer and the flow control windows have space. Other messages are queued in the stream. The connection
  * sends them frame by frame, alternating between the streams that have queued data.
  */
 import { flag, frameType, readUint32, writeUint32 } from "../../proto/http2/protocol";

@@ -4,7 +4,8 @@ import type { Duplex } from "node:stream";
 import { hexId, type MemberId } from "../../base/ids";
 import type { CancelTimer } from "../../ports";
 import { Http2ClientSession } from "../http2/client-session";
-import type { ClientReceiver, ClientStream } from "../http2/client-stream";
+import { type ClientReceiver, type ClientStream, ResponseHeaders } from "../http2/client-stream";
+import { NodeSocket } from "../http2/node-socket";
 import { type PeerContext, Silence } from "./context";
 import { dial, targetOf } from "./dial";
 import { checksumHeader, noPiece, pieceQuery, type PieceRequest } from "./files";
@@ -113,7 +114,7 @@ export class FileClient {
   }
 
   #begin(socket: Duplex, authority: string): Http2ClientSession {
-    const session = new Http2ClientSession(socket, {
+    const session = new Http2ClientSession(new NodeSocket(socket), {
       budget: this.context.budget,
       authority,
       closed: () => {
@@ -147,7 +148,7 @@ class PieceReceiver implements ClientReceiver {
   readonly #chunks: Uint8Array[] = [];
   #bytes = 0;
   #status = 0;
-  #headers: ReadonlyMap<string, string> = new Map();
+  #headers = new ResponseHeaders();
   #cancel: CancelTimer;
 
   constructor(
@@ -159,7 +160,7 @@ class PieceReceiver implements ClientReceiver {
     this.#cancel = this.#watch();
   }
 
-  onHeaders(status: number, headers: ReadonlyMap<string, string>): void {
+  onHeaders(status: number, headers: ResponseHeaders): void {
     this.#status = status;
     this.#headers = headers;
   }
@@ -199,7 +200,7 @@ class PieceReceiver implements ClientReceiver {
     this.events.reject(new Error(`member ${hexId(this.from)}: ${reason}`));
   }
 
-  onRoom(): void {}
+  onWritable(): void {}
 
   #watch(): CancelTimer {
     return this.context.options.clock.after(pieceIdleMs, () => this.#fail("no progress"));

@@ -6,7 +6,7 @@ import type { FeatureLevels } from "../../base/feature-level";
 import { type ClusterId, hexId, type MemberId } from "../../base/ids";
 import type { PeerIdentity } from "../../ports";
 import { keelsonVersion } from "../../base/version";
-import type { SentHeaders } from "../http2/client-stream";
+import type { SentHeaders } from "../../client/http2/request-headers";
 
 export const messagePaths = {
   urgent: "/keelson/peer/messages/urgent",

@@ -7,7 +7,8 @@ import { hexId, type MemberId } from "../../base/ids";
 import type { PeerMessage } from "../../member/requests/peer-message";
 import type { CancelTimer } from "../../ports";
 import { Http2ClientSession } from "../http2/client-session";
-import type { ClientReceiver, ClientStream } from "../http2/client-stream";
+import { type ClientReceiver, type ClientStream, ResponseHeaders } from "../http2/client-stream";
+import { NodeSocket } from "../http2/node-socket";
 import { ByteWriter } from "./bytes";
 import { encodeMessage } from "./codec";
 import { isEncrypted } from "../is-encrypted";
@@ -82,7 +83,7 @@ export class Lane implements ClientReceiver {
   /** The id of the peer's process run, from the handshake response. Undefined if the peer's release sends no id. */
   #incarnation: bigint | undefined;
   #status = 0;
-  #answer: ReadonlyMap<string, string> = new Map();
+  #answer = new ResponseHeaders();
   #answerBody = "";
   /** The encoded messages. The bytes before offset `#sentTo` have been sent. That offset may be inside a message. */
   #queue = new ByteWriter();
@@ -94,7 +95,7 @@ export class Lane implements ClientReceiver {
   #ends: number[] = [];
   #firstEnd = 0;
   #shifted = 0;
-  #roomWanted = false;
+  #writeWanted = false;
   #gone: (() => void) | undefined;
 
   constructor(
@@ -170,15 +171,15 @@ export class Lane implements ClientReceiver {
       return false;
     }
     this.#ends.push(this.#queue.end + this.#shifted);
-    if (this.#state !== "open" || this.#roomWanted) return true;
-    this.#roomWanted = true;
-    this.#stream!.wantRoom();
+    if (this.#state !== "open" || this.#writeWanted) return true;
+    this.#writeWanted = true;
+    this.#stream!.wantWritable();
     return true;
   }
 
   /** Sends the queued messages now, as far as flow control and the socket allow. */
   flush(): void {
-    if (this.#roomWanted) this.#session?.flush();
+    if (this.#writeWanted) this.#session?.flush();
   }
 
   /**
@@ -281,7 +282,7 @@ export class Lane implements ClientReceiver {
     this.#state = "greeting";
     this.#status = 0;
     this.#answerBody = "";
-    const session = new Http2ClientSession(socket, {
+    const session = new Http2ClientSession(new NodeSocket(socket), {
       budget,
       authority,
       closed: (reason) => {
@@ -305,7 +306,7 @@ export class Lane implements ClientReceiver {
     );
   }
 
-  onHeaders(status: number, headers: ReadonlyMap<string, string>): void {
+  onHeaders(status: number, headers: ResponseHeaders): void {
     this.#status = status;
     this.#answer = headers;
     if (status !== 200 || this.#state !== "greeting") return;
@@ -333,8 +334,8 @@ export class Lane implements ClientReceiver {
     this.#pingSentAtMs = this.#openedAtMs;
     this.#session?.ping();
     if (this.queuedBytes === 0) return;
-    this.#roomWanted = true;
-    this.#stream!.wantRoom();
+    this.#writeWanted = true;
+    this.#stream!.wantWritable();
   }
 
   onData(bytes: Uint8Array, start: number, end: number): void {
@@ -353,11 +354,11 @@ export class Lane implements ClientReceiver {
   }
 
   /**
-   * Writes queued bytes to the stream. The HTTP/2 session calls this after `wantRoom()`: at the end of the event-loop
+   * Writes queued bytes to the stream. The HTTP/2 session calls this after `wantWritable()`: at the end of the event-loop
    * turn, or later if flow control or the socket blocks sending.
    */
-  onRoom(stream: ClientStream): void {
-    this.#roomWanted = false;
+  onWritable(stream: ClientStream): void {
+    this.#writeWanted = false;
     const queue = this.#queue;
     const bytes = stream.write(queue.bytes, this.#sentTo, queue.end);
     if (bytes > 0) this.#events.sent(bytes);
@@ -367,8 +368,8 @@ export class Lane implements ClientReceiver {
       return;
     }
     this.#forgetSent();
-    this.#roomWanted = true;
-    stream.wantRoom();
+    this.#writeWanted = true;
+    stream.wantWritable();
   }
 
   #answeredByPeer(): boolean {
@@ -410,7 +411,7 @@ export class Lane implements ClientReceiver {
     this.#stream = undefined;
     this.#silence = undefined;
     this.#pingSentAtMs = undefined;
-    this.#roomWanted = false;
+    this.#writeWanted = false;
     session?.destroy("refused");
   }
 

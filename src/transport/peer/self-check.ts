@@ -1,5 +1,7 @@
 /** Checks whether a peer URL reaches this process. A member's registered URL may now point to another machine. */
+import type { Duplex } from "node:stream";
 import type { ClientReceiver } from "../http2/client-stream";
+import { NodeSocket } from "../http2/node-socket";
 import { Http2ClientSession } from "../http2/client-session";
 import type { PeerContext } from "./context";
 import { dial, targetOf } from "./dial";
@@ -11,10 +13,10 @@ export function leadsHere(context: PeerContext, url: string): Promise<boolean | 
   const target = targetOf(url);
   if (typeof target === "string") return Promise.resolve(false);
   return new Promise((resolve) => {
-    const connected = (socket: ConstructorParameters<typeof Http2ClientSession>[0]): void => {
+    const connected = (socket: Duplex): void => {
       let isHere = false;
       let isLate = false;
-      const session = new Http2ClientSession(socket, {
+      const session = new Http2ClientSession(new NodeSocket(socket), {
         budget,
         authority: target.authority,
         closed() {
@@ -23,7 +25,6 @@ export function leadsHere(context: PeerContext, url: string): Promise<boolean | 
           const tlsProblem = 'closed after the TLS handshake; see "rejected connection on peer endpoint"';
           resolve(isRejected ? { tlsProblem } : isHere);
         },
-        pinged() {},
       });
       const end = (): void => session.destroy("answered");
       const cancelTimer = options.clock.after(dialTimeoutMs, () => {
@@ -42,7 +43,7 @@ export function leadsHere(context: PeerContext, url: string): Promise<boolean | 
         onData() {},
         onEnd: end,
         onAbandoned: end,
-        onRoom() {},
+        onWritable() {},
       };
       session.start();
       session.request("GET", filePath, helloHeaders(identity, identity.memberId), false, receiver);

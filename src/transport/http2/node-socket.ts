@@ -1,0 +1,44 @@
+/** Runs an HTTP/2 connection over a socket of `node:net` or `node:tls`. */
+import type { Duplex } from "node:stream";
+import { isEncrypted } from "../is-encrypted";
+import { writeSocket } from "../write-socket";
+import type { ClientSocket, SocketEvents } from "./client-session";
+import { atEndOfTurn } from "./end-of-turn";
+import type { TurnEnded } from "./output";
+
+export class NodeSocket implements ClientSocket {
+  readonly retainsBytes: boolean;
+
+  constructor(private readonly socket: Duplex) {
+    this.retainsBytes = isEncrypted(socket);
+  }
+
+  get queuedBytes(): number {
+    return this.socket.writableLength;
+  }
+
+  write(bytes: Uint8Array, length: number): boolean {
+    return this.socket.destroyed || writeSocket(this.socket, bytes, length);
+  }
+
+  end(done: () => void): void {
+    this.socket.end(done);
+  }
+
+  atEndOfTurn(owner: TurnEnded): void {
+    atEndOfTurn(owner);
+  }
+
+  listen({ received, drained, closed }: SocketEvents): void {
+    const { socket } = this;
+    socket.on("data", received);
+    socket.on("drain", drained);
+    socket.on("end", () => closed("the connection was closed"));
+    socket.on("error", (error: Error) => closed(error.message));
+    socket.on("close", () => closed("the connection was closed"));
+  }
+
+  destroy(): void {
+    this.socket.destroy();
+  }
+}
