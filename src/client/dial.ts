@@ -1,6 +1,6 @@
 /** Finds a server that answers among several endpoints. */
 import { GrpcCode, messageOf, StoreError } from "../base/errors";
-import { Connection } from "./http2/connection";
+import { Connection } from "./grpc-connection";
 import { isSecure, serverAddressOf } from "./server-address";
 import type { ClientTls } from "./tls";
 

@@ -11,7 +11,7 @@ import { ByteWriter } from "../../src/transport/peer/bytes";
 import { encodeMessage } from "../../src/transport/peer/codec";
 import { TestMember } from "../../src/transport/peer/test-support";
 import { until } from "./until";
-import { OutputBudget } from "../../src/transport/http2/output";
+import { OutputBudget } from "../../src/proto/http2/output";
 import { Http2Session } from "../../src/transport/http2/session";
 import type { Http2Stream } from "../../src/transport/http2/stream";
 

@@ -20,7 +20,7 @@ import {
 import { freePorts, keelsonCommand } from "../../../test/tools/server";
 import { openLibrary } from "../../storage/libc";
 import { runBench } from "./bench";
-import { Connection } from "../../client/http2/connection";
+import { Connection } from "../../client/grpc-connection";
 import { benchKey } from "./requests";
 
 interface Behaviour {

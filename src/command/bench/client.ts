@@ -4,7 +4,7 @@ import { create, type DescMessage, fromBinary, type MessageShape, toBinary } fro
 import { grpcCodeNames } from "../../base/errors";
 import { RangeRequestSchema, RangeResponseSchema } from "../../proto/gen/etcd/rpc_pb";
 import type { Target } from "../../client/connect";
-import { Connection } from "../../client/http2/connection";
+import { Connection } from "../../client/grpc-connection";
 import { methodPaths } from "./requests";
 
 /** Thrown when a call ends with a gRPC error. */

@@ -10,7 +10,7 @@ import {
   LeaseRevokeResponseSchema,
 } from "../../proto/gen/etcd/rpc_pb";
 import { callOnce } from "./client";
-import type { CallHandler, Connection, Stream } from "../../client/http2/connection";
+import type { CallHandler, Connection, Stream } from "../../client/grpc-connection";
 import type { Measurement, Pace } from "./measurement";
 import { methodPaths } from "./requests";
 

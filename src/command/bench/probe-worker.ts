@@ -8,7 +8,7 @@ import { create, toBinary } from "@bufbuild/protobuf";
 
 import { RangeRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import type { Target } from "../../client/connect";
-import { Connection } from "../../client/http2/connection";
+import { Connection } from "../../client/grpc-connection";
 import type { ProbeReport } from "./probe";
 import { methodPaths } from "./requests";
 import { messageOf } from "../../base/errors";

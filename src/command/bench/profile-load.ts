@@ -15,7 +15,7 @@ import {
 } from "../../proto/gen/etcd/rpc_pb";
 import { SeededRng } from "../../base/rng";
 import { callOnce } from "./client";
-import type { Connection } from "../../client/http2/connection";
+import type { Connection } from "../../client/grpc-connection";
 import type { BenchOptions } from "./options";
 import type { Profile, Share } from "./profiles";
 import { benchValue, methodPaths } from "./requests";

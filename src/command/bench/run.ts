@@ -1,6 +1,6 @@
 /** Runs the benchmark: connects, prepares, measures and checks. */
 import { openConnections, storeRevision } from "./client";
-import type { Connection } from "../../client/http2/connection";
+import type { Connection } from "../../client/grpc-connection";
 import { runLeaseLoad } from "./lease-load";
 import { Measurement, Pace } from "./measurement";
 import type { BenchOptions } from "./options";

@@ -1,5 +1,5 @@
 /** The workloads of unary calls: put, range, txn-put and the profiles. */
-import type { CallHandler, Connection } from "../../client/http2/connection";
+import type { CallHandler, Connection } from "../../client/grpc-connection";
 import type { Measurement, Pace } from "./measurement";
 import type { RequestTemplate } from "./requests";
 

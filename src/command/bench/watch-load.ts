@@ -2,7 +2,7 @@
 import { create, toBinary } from "@bufbuild/protobuf";
 
 import { WatchRequestSchema } from "../../proto/gen/etcd/rpc_pb";
-import { type Connection, type Stream } from "../../client/http2/connection";
+import { type Connection, type Stream } from "../../client/grpc-connection";
 import { Histogram } from "./histogram";
 import { benchKey, methodPaths } from "./requests";
 import type { BenchOptions } from "./options";

@@ -4,7 +4,7 @@ import { connect } from "node:http2";
 import { type AddressInfo, createServer } from "node:net";
 import { HpackDecoder } from "./hpack";
 import { decodeHuffman } from "./huffman";
-import { OutputBudget } from "../../transport/http2/output";
+import { OutputBudget } from "./output";
 import { Http2Session } from "../../transport/http2/session";
 
 const hex = (text: string): Buffer => Buffer.from(text.replaceAll(" ", ""), "hex");

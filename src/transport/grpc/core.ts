@@ -1,6 +1,6 @@
 /** What all calls of a server share. */
 import { LeaderWatch } from "../../api/leader-watch";
-import { OutputBudget } from "../http2/output";
+import { OutputBudget } from "../../proto/http2/output";
 import { Deadlines } from "./deadlines";
 import { Gzip } from "./gzip";
 import type { Settings } from "./options";

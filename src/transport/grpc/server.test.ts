@@ -18,7 +18,7 @@ import { bindMethods } from "../../api/methods";
 import { ReflectionService } from "../../service/rpc/reflection";
 import { Admission } from "../../api/admission";
 import { nobody } from "../../api/caller";
-import { Output } from "../http2/output";
+import { Output } from "../../proto/http2/output";
 import type { Running } from "./test-support";
 import { grpcHeaders, message, raw, session, start, tcp, wireFrames } from "./test-support";
 import { until } from "../../../test/tools/until";

@@ -4,7 +4,7 @@
  * sent as literals.
  */
 import { integerBytes, tableBytesDefault } from "../../proto/http2/hpack";
-import type { Output } from "./output";
+import type { Output } from "../../proto/http2/output";
 import {
   flag,
   frameBytesDefault,

@@ -1,5 +1,5 @@
 /** Collects work during one turn of the event loop and does it at the end of the turn, for all connections. */
-import type { TurnEnded } from "./output";
+import type { TurnEnded } from "../../proto/http2/output";
 
 let due: TurnEnded[] = [];
 let dueLast: TurnEnded[] = [];

@@ -2,9 +2,9 @@
 import type { Duplex } from "node:stream";
 import { isEncrypted } from "../is-encrypted";
 import { writeSocket } from "../write-socket";
-import type { ClientSocket, SocketEvents } from "./client-session";
+import type { ClientSocket, SocketEvents } from "../../client/http2/client-session";
 import { atEndOfTurn } from "./end-of-turn";
-import type { TurnEnded } from "./output";
+import type { TurnEnded } from "../../proto/http2/output";
 
 export class NodeSocket implements ClientSocket {
   readonly retainsBytes: boolean;

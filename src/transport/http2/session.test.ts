@@ -3,7 +3,7 @@ import { createServer, type Server, type Socket } from "node:net";
 import fc from "fast-check";
 import { tcp, type WireFrame, wireFrames } from "../grpc/test-support";
 import { integerBytes } from "../../proto/http2/hpack";
-import { OutputBudget } from "./output";
+import { OutputBudget } from "../../proto/http2/output";
 import { errorCode, flag, frameType, preface, setting, writeFrameHeader } from "../../proto/http2/protocol";
 import type { RequestHeaders } from "./request";
 import { Http2Session, type SessionHandler } from "./session";

@@ -6,13 +6,19 @@
 import type { Duplex } from "node:stream";
 import { readSocket } from "../read-socket";
 import { AnswerHeaders } from "./answer-headers";
-import { connectionWindowBytes, Http2Connection, periodMs } from "./connection";
+import { connectionWindowBytes, Http2Connection, periodMs } from "../../proto/http2/connection";
 import { closeWhenEnded } from "./ended-sockets";
 import { ConnectionError } from "../../proto/http2/connection-error";
-import { writeGoAway, writePing, writeReset, writeSettings, writeWindowUpdate } from "./control-frames";
-import { FrequencyLimit } from "./frequency-limit";
+import {
+  writeGoAway,
+  writePing,
+  writeReset,
+  writeSettings,
+  writeWindowUpdate,
+} from "../../proto/http2/control-frames";
+import { FrequencyLimit } from "../../proto/http2/frequency-limit";
 import { NodeSocket } from "./node-socket";
-import { type OutputBudget } from "./output";
+import { type OutputBudget } from "../../proto/http2/output";
 import { errorCode, setting, windowBytesDefault } from "../../proto/http2/protocol";
 import { RequestDecoder, type RequestHeaders } from "./request";
 import { Http2Stream, type StreamSession } from "./stream";

@@ -5,7 +5,7 @@
  */
 import { flag, frameType, readUint32, writeUint32 } from "../../proto/http2/protocol";
 import type { AnswerHeaders } from "./answer-headers";
-import type { Output } from "./output";
+import type { Output } from "../../proto/http2/output";
 
 export type HeaderList = readonly (readonly [name: string, value: string])[];
 

@@ -6,7 +6,7 @@ import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { commonLevel } from "../../base/feature-level";
 import type { MemberId } from "../../base/ids";
-import { FrequencyLimit } from "../http2/frequency-limit";
+import { FrequencyLimit } from "../../proto/http2/frequency-limit";
 import { errorCode } from "../../proto/http2/protocol";
 import type { RequestHeaders } from "../http2/request";
 import { Http2Session, type SessionHandler } from "../http2/session";

@@ -3,7 +3,7 @@ import { OncePerMinute } from "../../base/log";
 import { CapturingLogger } from "../../base/test-support";
 import type { Clock } from "../../ports";
 import { SeededRng } from "../../base/rng";
-import { OutputBudget } from "../http2/output";
+import { OutputBudget } from "../../proto/http2/output";
 import type { PeerContext } from "./context";
 import { Lane } from "./lane";
 import { retryFirstMs } from "./limits";

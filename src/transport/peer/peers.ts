@@ -5,7 +5,7 @@ import { OncePerMinute } from "../../base/log";
 import type { PeerMessage } from "../../member/requests/peer-message";
 import type { CancelTimer, PeerAddress, PeerHandler, PeerIdentity } from "../../ports";
 import { reservedFor } from "../connection-limit";
-import { OutputBudget } from "../http2/output";
+import { OutputBudget } from "../../proto/http2/output";
 import { type Listener, listen } from "../listener";
 import { type PeerContext, timesOf, warnSeldom } from "./context";
 import { FileClient } from "./file-client";

@@ -5,7 +5,7 @@
 import type { Duplex } from "node:stream";
 import { commonLevel } from "../../base/feature-level";
 import { hexId, type MemberId } from "../../base/ids";
-import { OutputBudget } from "../http2/output";
+import { OutputBudget } from "../../proto/http2/output";
 import { type PeerContext, warnSeldom, withoutNumbers } from "./context";
 import { answerHeaders, type Hello, readHello, refusalBody, type RefusalReason, refusals } from "./handshake";
 import { IncomingConnection } from "./incoming";

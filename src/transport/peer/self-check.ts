@@ -1,8 +1,8 @@
 /** Checks whether a peer URL reaches this process. A member's registered URL may now point to another machine. */
 import type { Duplex } from "node:stream";
-import type { ClientReceiver } from "../http2/client-stream";
+import type { ClientReceiver } from "../../client/http2/client-stream";
 import { NodeSocket } from "../http2/node-socket";
-import { Http2ClientSession } from "../http2/client-session";
+import { Http2ClientSession } from "../../client/http2/client-session";
 import type { PeerContext } from "./context";
 import { dial, targetOf } from "./dial";
 import { filePath, helloHeaders, readId } from "./handshake";

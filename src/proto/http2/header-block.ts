@@ -1,6 +1,6 @@
 /** Collects a header block that arrives in several frames. */
-import { ConnectionError } from "../../proto/http2/connection-error";
-import { errorCode, frameBytesDefault } from "../../proto/http2/protocol";
+import { ConnectionError } from "./connection-error";
+import { errorCode, frameBytesDefault } from "./protocol";
 
 /** A block with more frames than this is refused. Only an attacker would send one. */
 const framesMax = 128;

@@ -5,10 +5,10 @@
  */
 import type { Socket } from "bun";
 
-import { connectionProblem } from "../connection-problem";
-import { openFastSocket, type Target } from "../fast-socket";
-import { FrameCutter, type FrameSink } from "../../proto/http2/frame-cutter";
-import { HpackDecoder, type HeaderField, type HeaderSink } from "../../proto/http2/hpack";
+import { connectionProblem } from "./connection-problem";
+import { openFastSocket, type Target } from "./fast-socket";
+import { FrameCutter, type FrameSink } from "../proto/http2/frame-cutter";
+import { HpackDecoder, type HeaderField, type HeaderSink } from "../proto/http2/hpack";
 import {
   flag,
   frameBytesDefault,
@@ -20,9 +20,9 @@ import {
   windowBytesDefault,
   windowBytesMax,
   writeFrameHeader,
-} from "../../proto/http2/protocol";
-import { encodeLiterals, type Metadata, RequestHeaderEncoder } from "./request-headers";
-import { messageOf } from "../../base/errors";
+} from "../proto/http2/protocol";
+import { encodeLiterals, type Metadata, RequestHeaderEncoder } from "./http2/request-headers";
+import { messageOf } from "../base/errors";
 
 const grpcPrefixBytes = 5;
 /** A WINDOW_UPDATE for the connection is sent each time this many bytes have been received. */

@@ -3,11 +3,11 @@
  * one turn are written together. Whatever the server sends, the session never throws or uses unbounded memory.
  */
 import { ClientStream, type ClientReceiver, ResponseHeaders } from "./client-stream";
-import { connectionWindowBytes, Http2Connection } from "./connection";
+import { connectionWindowBytes, Http2Connection } from "../../proto/http2/connection";
 import { ConnectionError } from "../../proto/http2/connection-error";
-import { writePing, writeReset, writeSettings, writeWindowUpdate } from "./control-frames";
+import { writePing, writeReset, writeSettings, writeWindowUpdate } from "../../proto/http2/control-frames";
 import { HpackDecoder, tableBytesDefault } from "../../proto/http2/hpack";
-import { type OutputBudget, type OutputSocket } from "./output";
+import { type OutputBudget, type OutputSocket } from "../../proto/http2/output";
 import {
   errorCode,
   flag,
@@ -18,7 +18,7 @@ import {
   streamIdMax,
   windowBytesDefault,
 } from "../../proto/http2/protocol";
-import { encodePlainRequest, type SentHeaders } from "../../client/http2/request-headers";
+import { encodePlainRequest, type SentHeaders } from "./request-headers";
 import { messageOf } from "../../base/errors";
 
 const streamWindowBytesDefault = 4 * 1024 ** 2;

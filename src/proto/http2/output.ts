@@ -2,7 +2,7 @@
  * The output of one connection. Frames are collected in a buffer, which is written to the socket at the end
  * of the turn. A connection that has nothing to send has no buffer.
  */
-import { frameBytesDefault, frameHeaderBytes, frameType, writeFrameHeader } from "../../proto/http2/protocol";
+import { frameBytesDefault, frameHeaderBytes, frameType, writeFrameHeader } from "./protocol";
 
 export interface TurnEnded {
   /**

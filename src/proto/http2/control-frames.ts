@@ -1,6 +1,6 @@
 /** Writes the frames that control a stream or the connection, such as SETTINGS and RST_STREAM. */
 import type { Output } from "./output";
-import { frameType, writeUint32 } from "../../proto/http2/protocol";
+import { frameType, writeUint32 } from "./protocol";
 
 const pingPayload = Buffer.from("keelson?", "latin1");
 

@@ -1,13 +1,6 @@
 /** Reads the content of SETTINGS frames. */
-import { ConnectionError } from "../../proto/http2/connection-error";
-import {
-  errorCode,
-  frameBytesDefault,
-  frameBytesMax,
-  readUint32,
-  setting,
-  windowBytesMax,
-} from "../../proto/http2/protocol";
+import { ConnectionError } from "./connection-error";
+import { errorCode, frameBytesDefault, frameBytesMax, readUint32, setting, windowBytesMax } from "./protocol";
 
 /**
  * Passes each setting in `bytes[start, end)` to `hear`. The caller has

@@ -2,11 +2,11 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { createServer as createHttp2Server, type Http2Server, type ServerHttp2Stream } from "node:http2";
 import { connect, createServer, type Server, type Socket } from "node:net";
-import { type WireFrame, wireFrames } from "../grpc/test-support";
+import { type WireFrame, wireFrames } from "../../transport/grpc/test-support";
 import { Http2ClientSession } from "./client-session";
 import { type ClientReceiver, type ClientStream, ResponseHeaders } from "./client-stream";
-import { NodeSocket } from "./node-socket";
-import { OutputBudget } from "./output";
+import { NodeSocket } from "../../transport/http2/node-socket";
+import { OutputBudget } from "../../proto/http2/output";
 import { errorCode, flag, frameType, preface, setting, writeFrameHeader } from "../../proto/http2/protocol";
 import { until } from "../../../test/tools/until";
 

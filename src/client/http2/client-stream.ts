@@ -1,5 +1,5 @@
 /** One request of a client session, and the receiver of its answer. */
-import type { Output } from "./output";
+import type { Output } from "../../proto/http2/output";
 import type { HeaderField, HeaderSink } from "../../proto/http2/hpack";
 import { errorCode, flag, frameType } from "../../proto/http2/protocol";
 

@@ -3,14 +3,9 @@
  * blocks and tracks the flow-control windows. Throwing a {@link ConnectionError} ends the connection.
  */
 import { ChurnMap } from "../../base/churn-map";
-import {
-  ConnectionError,
-  requireLength,
-  requireNoStream,
-  requireStream,
-} from "../../proto/http2/connection-error";
+import { ConnectionError, requireLength, requireNoStream, requireStream } from "./connection-error";
 import { writeWindowUpdate } from "./control-frames";
-import { FrameCutter, type FrameSink } from "../../proto/http2/frame-cutter";
+import { FrameCutter, type FrameSink } from "./frame-cutter";
 import { FrequencyLimit } from "./frequency-limit";
 import { HeaderBlock } from "./header-block";
 import { Output, type OutputBudget, type OutputSocket, type TurnEnded } from "./output";
@@ -26,7 +21,7 @@ import {
   streamIdMax,
   windowBytesDefault,
   windowBytesMax,
-} from "../../proto/http2/protocol";
+} from "./protocol";
 
 /** What a connection needs from its streams. */
 interface ConnectedStream {
