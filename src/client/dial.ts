@@ -2,9 +2,10 @@
 import { GrpcCode, messageOf, StoreError } from "../base/errors";
 import { Connection } from "./grpc-connection";
 import { isSecure, serverAddressOf } from "./server-address";
+import type { Names } from "./names";
 import type { ClientTls } from "./tls";
 
-/** If an endpoint has not answered within this time, the next one is dialed in parallel. */
+/** If an endpoint or address has not answered within this time, the next one is dialed in parallel. */
 const headStartMs = 150;
 const streamWindowBytes = 4 * 1024 ** 2;
 export const dialTimeoutDefaultMs = 2000;
@@ -22,6 +23,8 @@ export class Unreachable extends StoreError {
 export interface DialOptions {
   readonly tls?: ClientTls | undefined;
   readonly dialTimeoutMs?: number | undefined;
+  /** Resolves host names. Default: the runtime's resolver, which a running member must not use (`names.ts`). */
+  readonly names?: Pick<Names, "addresses">;
   /** Pings a server that is silent during a call, and closes the connection if the ping times out. */
   readonly keepAlive?: { readonly intervalMs: number; readonly timeoutMs: number } | undefined;
 }
@@ -31,54 +34,80 @@ export interface Dialed {
   readonly connection: Connection;
 }
 
-async function open(
-  endpoint: string,
-  { tls, dialTimeoutMs, keepAlive }: DialOptions,
-  signal: AbortSignal | undefined,
-) {
-  const secure = isSecure(endpoint);
-  const secured = secure ? { tls: (await import("./tls")).readClientTls(tls ?? {}) } : {};
-  const target = { host: "localhost", port: 0, ...serverAddressOf(endpoint), secure, ...secured };
-  return Connection.open(target, {
-    timeoutMs: dialTimeoutMs || dialTimeoutDefaultMs,
-    streamWindowBytes,
-    keepAlive,
-    signal,
-  });
-}
-
 /** Connects to the first endpoint that answers, or returns undefined. Calls `failed` for each that fails. */
-export function dial(
+export async function dial(
   endpoints: readonly string[],
   options: DialOptions,
   failed: (endpoint: string, cause: string) => void,
 ): Promise<Dialed | undefined> {
-  const { promise, resolve } = Promise.withResolvers<Dialed | undefined>();
-  const others = endpoints.length > 1 ? new AbortController() : undefined;
+  const first = await openFirst(
+    endpoints,
+    (endpoint, signal) => open(endpoint, options, signal),
+    (endpoint, error) =>
+      failed(endpoint, messageOf(error.message.startsWith("cannot connect") ? error.cause : error)),
+  );
+  return first && { endpoint: first.candidate, connection: first.connection };
+}
+
+async function open(
+  endpoint: string,
+  { tls, dialTimeoutMs, keepAlive, names }: DialOptions,
+  signal: AbortSignal | undefined,
+): Promise<Connection> {
+  const secure = isSecure(endpoint);
+  const secured = secure ? { tls: (await import("./tls")).readClientTls(tls ?? {}) } : {};
+  const target = { host: "localhost", port: 0, ...serverAddressOf(endpoint), secure, ...secured };
+  const options = { timeoutMs: dialTimeoutMs || dialTimeoutDefaultMs, streamWindowBytes, keepAlive };
+  if (names === undefined || "path" in target) return Connection.open(target, { ...options, signal });
+  const errors: Error[] = [];
+  const first = await openFirst(
+    await names.addresses(target.host),
+    ({ address }, lost) =>
+      Connection.open(
+        { ...target, address },
+        { ...options, signal: AbortSignal.any([signal, lost].filter((one) => one !== undefined)) },
+      ),
+    (_, error) => errors.push(error),
+  );
+  if (first !== undefined) return first.connection;
+  // A name such as localhost often has an address at which nothing listens. Any other error says more.
+  throw errors.find(({ message }) => !message.endsWith("connection refused")) ?? errors[0];
+}
+
+/** Tries the candidates in order, each with a head start, and aborts the other attempts when one succeeds. */
+function openFirst<Candidate>(
+  candidates: readonly Candidate[],
+  openOne: (candidate: Candidate, lost: AbortSignal | undefined) => Promise<Connection>,
+  failed: (candidate: Candidate, error: Error) => void,
+) {
+  const { promise, resolve } = Promise.withResolvers<
+    { candidate: Candidate; connection: Connection } | undefined
+  >();
+  const others = candidates.length > 1 ? new AbortController() : undefined;
   let timer: ReturnType<typeof setTimeout> | undefined;
   let begun = 0;
   let failures = 0;
   const tryNext = (): void => {
     clearTimeout(timer);
-    const endpoint = endpoints[begun++];
-    if (endpoint === undefined) return;
-    if (begun < endpoints.length) timer = setTimeout(tryNext, headStartMs);
-    open(endpoint, options, others?.signal).then(
+    const candidate = candidates[begun++];
+    if (candidate === undefined) return;
+    if (begun < candidates.length) timer = setTimeout(tryNext, headStartMs);
+    openOne(candidate, others?.signal).then(
       (connection) => {
         if (others?.signal.aborted) return connection.close();
         clearTimeout(timer);
         others?.abort();
-        resolve({ endpoint, connection });
+        resolve({ candidate, connection });
       },
       (error: Error) => {
         if (others?.signal.aborted) return;
-        failed(endpoint, messageOf(error.message.startsWith("cannot connect") ? error.cause : error));
-        if (++failures === endpoints.length) resolve(undefined);
+        failed(candidate, error);
+        if (++failures === candidates.length) resolve(undefined);
         else tryNext();
       },
     );
   };
-  if (endpoints.length === 0) resolve(undefined);
+  if (candidates.length === 0) resolve(undefined);
   tryNext();
   return promise;
 }

@@ -7,6 +7,8 @@ import type { SentCertificate } from "./x509/handshake";
 export interface Target {
   readonly host: string;
   readonly port: number;
+  /** An IP address of `host`. Default: the runtime resolves the name. */
+  readonly address?: string;
   /** A Unix socket, used instead of host and port. */
   readonly path?: string;
   readonly secure: boolean;
@@ -25,10 +27,10 @@ interface Handlers extends Omit<SocketHandler<undefined>, "handshake" | "error">
  * confidential may be written until then.
  */
 export async function openFastSocket(target: Target, handlers: Handlers) {
-  const { host, port, path, secure } = target;
+  const { host, address = host, port, path, secure } = target;
   const options = secure ? await secured(target, handlers) : { socket: handlers };
   return path === undefined
-    ? Bun.connect({ hostname: host, port, ...options })
+    ? Bun.connect({ hostname: address, port, ...options })
     : Bun.connect({ unix: path, ...options });
 }
 

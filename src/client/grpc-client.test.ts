@@ -1,9 +1,10 @@
 /** The client against a server on `node:http2` that misbehaves on purpose. test/terminal has it against real ones. */
 import { afterEach, expect, test } from "bun:test";
 import { createServer, type IncomingHttpHeaders, type ServerHttp2Stream } from "node:http2";
-import type { AddressInfo } from "node:net";
+import { type AddressInfo, createServer as createTcpServer } from "node:net";
 import { frame } from "../../test/tools/grpc-client";
 import { refusals } from "../base/errors";
+import { flag, frameType, writeFrameHeader } from "../proto/http2/protocol";
 import { encodeMessage } from "../proto/layout-codec";
 import { type ClientOptions, GrpcClient } from "./grpc-client";
 
@@ -96,4 +97,31 @@ test("a stream that is not read holds the server back, and other calls go on", a
   for (let calls = 0; calls < 100; calls++) await client.call("range", { key });
   expect(sent).toBeLessThan(12);
   expect(await Array.fromAsync(stream)).toHaveLength(32);
+});
+
+test("a server that violates HTTP/2 fails the call, with the reason", async () => {
+  const empty = (type: number, flags: number, id: number) => {
+    const bytes = Buffer.alloc(9);
+    writeFrameHeader(bytes, 0, 0, type, flags, id);
+    return bytes;
+  };
+  for (const [reason, bytes] of [
+    ["CONTINUATION of nothing", empty(frameType.continuation, flag.endHeaders, 1)],
+    ["DATA on stream 0", empty(frameType.data, 0, 0)],
+    ["PING of a wrong length", empty(frameType.ping, 0, 0)],
+  ] as const) {
+    const server = createTcpServer((socket) => {
+      socket.on("error", () => {}).write(empty(frameType.settings, 0, 0));
+      socket.on("data", (chunk: Buffer) => chunk.includes("KV/Put") && socket.write(bytes));
+    });
+    await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+    const client = new GrpcClient({
+      endpoints: [`http://127.0.0.1:${(server.address() as AddressInfo).port}`],
+    });
+    closers.push(
+      () => client.close(),
+      () => server.close(),
+    );
+    await expect(client.call("put", { key })).rejects.toThrow(`${reason}; the request may still take effect`);
+  }
 });

@@ -1,7 +1,7 @@
 /** The responses of one gRPC call, to be read with `for await`. */
 import { GrpcCode, messageOf, StoreError } from "../base/errors";
 import { decodeMessage, FieldCutter } from "../proto/layout-codec";
-import type { CallHandler, Stream } from "./grpc-connection";
+import type { CallHandler, Stream } from "./grpc-stream";
 
 const prefixBytes = 5;
 /** Above this many unread bytes, the stream's flow control window is no longer replenished. */

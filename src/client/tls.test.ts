@@ -6,9 +6,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { create, toBinary } from "@bufbuild/protobuf";
 import { type CertificatePair, makeCertificate } from "../base/certificate";
-import { KV, PutRequestSchema, PutResponseSchema } from "../proto/gen/etcd/rpc_pb";
+import { PutResponseSchema } from "../proto/gen/etcd/rpc_pb";
 import { fetchMember } from "./direct-fetch";
-import { callMember } from "./grpc-call";
+import { callOnce } from "./test-support";
 import { type ClientTls, readClientTls } from "./tls";
 
 let directory: string;
@@ -61,8 +61,7 @@ const tls = (more: ClientTls = {}): ClientTls => ({
   keyFile: file("client.key"),
   ...more,
 });
-const put = (url: string, settings: ClientTls) =>
-  callMember(url, KV.method.put, create(PutRequestSchema), 5_000, settings);
+const put = (url: string, settings: ClientTls) => callOnce(url, "put", {}, 5_000, settings);
 
 test("requests and calls show the client certificate and check the server's", async () => {
   expect(await (await fetchMember(`https://127.0.0.1:${port}`, "/", {}, tls())).text()).toBe("hello");

@@ -1,11 +1,9 @@
 import { afterAll, beforeAll, expect, mock, spyOn, test } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { create } from "@bufbuild/protobuf";
 import { Admission } from "../api/admission";
-import { callMember } from "../client/grpc-call";
+import { callOnce } from "../client/test-support";
 import { refuse, StoreError } from "../base/errors";
-import { KV, PutRequestSchema } from "../proto/gen/etcd/rpc_pb";
 import { RestHarness } from "../../test/rest/harness";
 import { scratchDir } from "../../test/tools/server";
 
@@ -39,12 +37,7 @@ async function asked(path: string, init: RequestInit = {}): Promise<string> {
 }
 
 test("every API asks the same admission, and says who calls", async () => {
-  const put = callMember(
-    server.url,
-    KV.method.put,
-    create(PutRequestSchema, { key: Buffer.from("a") }),
-    5_000,
-  );
+  const put = callOnce(server.url, "put", { key: Buffer.from("a") }, 5_000);
   const refused = await put.catch((error: unknown) => error as StoreError);
   expect(refused).toMatchObject({ message: refuse("permissionDenied").message });
   expect(judged.splice(0)).toEqual(["nobody write"]);

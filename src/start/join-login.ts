@@ -1,32 +1,50 @@
-/** Logs in for the RPCs that `--join` makes. If authentication is on, these RPCs need the root role. */
+/** Makes the RPCs of `--join`. If authentication is on, they need a login with the root role. */
 import { readFileSync } from "node:fs";
-import { create } from "@bufbuild/protobuf";
-import { callMember } from "../client/grpc-call";
+import { GrpcClient, Unreachable } from "../client/grpc-client";
+import { names } from "../client/names";
 import type { ClientTls } from "../client/tls";
-import { messageOf, refusals } from "../base/errors";
-import { Auth, AuthenticateRequestSchema } from "../proto/gen/etcd/rpc_pb";
+import { GrpcCode, messageOf, StoreError } from "../base/errors";
 import { readSavedText } from "../base/saved-text";
 import type { JoinLogin } from "../config/server-options";
 import type { JoinIo } from "./join";
 
-/** Returns a function that logs in before every RPC, because a token could expire while the join is waiting. */
-export function callsAs(login: JoinLogin | undefined, tls: ClientTls): JoinIo["call"] {
+const responseBytesMax = 4 * 1024 ** 2;
+
+/**
+ * Returns a function that connects and logs in for every RPC, because a token or a certificate could expire while the
+ * join is waiting.
+ */
+export function callsAs(joinLogin: JoinLogin | undefined, tls: ClientTls): JoinIo["call"] {
   let password: string | undefined;
   return async (url, method, request, timeoutMs) => {
-    let token: string | undefined;
-    if (login !== undefined) {
-      // Read the password file here rather than at startup, so that a member that has already joined can start without
-      // the file. Read it only once, because it may be a pipe.
-      password ??= passwordOf(login);
-      const credentials = create(AuthenticateRequestSchema, { name: login.user, password });
-      try {
-        ({ token } = await callMember(url, Auth.method.authenticate, credentials, timeoutMs, tls));
-      } catch (error) {
-        if (messageOf(error) !== refusals.authNotEnabled.text) throw error;
-      }
+    // Read the password file here rather than at startup, so that a member that has already joined can start without
+    // the file. Read it only once, because it may be a pipe.
+    const login = joinLogin && { name: joinLogin.user, password: (password ??= passwordOf(joinLogin)) };
+    const client = new GrpcClient({
+      endpoints: [url],
+      tls,
+      login,
+      names,
+      dialTimeoutMs: timeoutMs,
+      responseBytesMax,
+    });
+    try {
+      await client.logIn({ timeoutMs });
+      return await client.call(method, request, { timeoutMs });
+    } catch (error) {
+      throw asJoinError(error, url);
+    } finally {
+      client.close();
     }
-    return callMember(url, method, request, timeoutMs, tls, token);
   };
+}
+
+/** Anything but a status from the server is `unavailable`, so the join is retried. The log line has the URL already. */
+function asJoinError(error: unknown, url: string): unknown {
+  if (!(error instanceof StoreError)) return error;
+  const isOversized = error.code === GrpcCode.resourceExhausted && !error.definite;
+  if (!(error instanceof Unreachable) && !isOversized) return error;
+  return new StoreError(GrpcCode.unavailable, error.message.replace(`${url}: `, ""), false);
 }
 
 function passwordOf({ user, password, passwordFile }: JoinLogin): string {

@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
-import { create, type DescMethodUnary, type MessageInitShape, type MessageShape } from "@bufbuild/protobuf";
+import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { GrpcCode, refuse, StoreError } from "../base/errors";
+import type { RequestOf, ResponseOf } from "../client/grpc-client";
 import {
   type Member,
   type MemberAddRequest,
@@ -9,7 +10,7 @@ import {
   type MemberRemoveRequest,
   MemberSchema,
 } from "../proto/gen/etcd/rpc_pb";
-import { joinCluster, type JoinIo, type JoinWish } from "./join";
+import { joinCluster, type JoinIo, type JoinMethod, type JoinWish } from "./join";
 import type { PeerAnswer } from "./peer-pages";
 
 const wish: JoinWish = {
@@ -54,24 +55,24 @@ class FakeCluster implements JoinIo {
     this.members.push(create(MemberSchema, member));
   }
 
-  async call<Method extends DescMethodUnary>(
+  async call<Method extends JoinMethod>(
     url: string,
     method: Method,
-    request: MessageShape<Method["input"]>,
-  ): Promise<MessageShape<Method["output"]>> {
-    this.calls.push(`${method.name} ${url}`);
-    const count = this.calls.filter((call) => call.startsWith(method.name)).length;
-    const refused = this.before(method.name, count);
+    request: RequestOf<Method>,
+  ): Promise<ResponseOf<Method>> {
+    this.calls.push(`${method} ${url}`);
+    const count = this.calls.filter((call) => call.startsWith(method)).length;
+    const refused = this.before(method, count);
     if (refused !== undefined) throw refused;
-    const answer = this.#perform(method.name, request);
-    const lost = this.after(method.name, count);
+    const answer = this.#perform(method, request);
+    const lost = this.after(method, count);
     if (lost !== undefined) throw lost;
-    return answer as MessageShape<Method["output"]>;
+    return answer as ResponseOf<Method>;
   }
 
   #perform(method: string, request: unknown): unknown {
     switch (method) {
-      case "MemberAdd": {
+      case "memberAdd": {
         const { peerURLs, isLearner } = request as MemberAddRequest;
         this.add({ ID: this.#nextId++, peerURLs, isLearner });
         return create(MemberAddResponseSchema, {
@@ -80,7 +81,7 @@ class FakeCluster implements JoinIo {
           members: [...this.members],
         });
       }
-      case "MemberRemove": {
+      case "memberRemove": {
         const { ID } = request as MemberRemoveRequest;
         this.members.splice(
           this.members.findIndex((member) => member.ID === ID),
@@ -122,9 +123,9 @@ describe("a member that joins by itself", () => {
 
   test("asks another member when one cannot be reached", async () => {
     const cluster = new FakeCluster();
-    cluster.before = (method, count) => (method === "MemberList" && count === 1 ? gone() : undefined);
+    cluster.before = (method, count) => (method === "memberList" && count === 1 ? gone() : undefined);
     expect((await joinCluster(wish, cluster)).memberId).toBe(100n);
-    expect(cluster.calls.slice(0, 2)).toEqual(["MemberList http://a:2379", "MemberList http://b:2379"]);
+    expect(cluster.calls.slice(0, 2)).toEqual(["memberList http://a:2379", "memberList http://b:2379"]);
     expect(cluster.waits).toEqual(["waits to join the cluster: connect ECONNREFUSED"]);
   });
 
@@ -132,7 +133,7 @@ describe("a member that joins by itself", () => {
     for (const lost of [true, false]) {
       const cluster = new FakeCluster();
       const lose = (method: string, count: number) =>
-        method === "MemberAdd" && count === 1 ? refuse("timeout") : undefined;
+        method === "memberAdd" && count === 1 ? refuse("timeout") : undefined;
       if (lost) cluster.after = lose;
       else cluster.before = lose;
       expect((await joinCluster(wish, cluster)).memberId).toBe(100n);
@@ -143,7 +144,7 @@ describe("a member that joins by itself", () => {
   test("waits while another learner is in the way, the cluster is unhealthy, or has no leader", async () => {
     for (const name of ["tooManyLearners", "unhealthy", "noLeader", "memberNotEnoughStarted"] as const) {
       const cluster = new FakeCluster();
-      cluster.before = (method, count) => (method === "MemberAdd" && count < 4 ? refuse(name) : undefined);
+      cluster.before = (method, count) => (method === "memberAdd" && count < 4 ? refuse(name) : undefined);
       expect((await joinCluster(wish, cluster)).memberId).toBe(100n);
       expect(cluster.waits.length).toBe(3);
     }
@@ -169,7 +170,7 @@ describe("a member that joins by itself", () => {
     const refused = await joinCluster(wish, cluster).catch(String);
     expect(refused).toContain("it has been started before");
     expect(refused).toContain("etcdctl member remove 32");
-    expect(cluster.calls).toEqual(["MemberList http://a:2379"]);
+    expect(cluster.calls).toEqual(["memberList http://a:2379"]);
   });
 
   test("is refused when the cluster expects it at other URLs", async () => {
@@ -184,7 +185,7 @@ describe("a member that joins by itself", () => {
     const cluster = new FakeCluster();
     cluster.etcd = 7n;
     expect(await joinCluster(wish, cluster).catch(String)).toContain("etcd and of Keelson cannot mix");
-    expect(cluster.calls).toEqual(["MemberList http://a:2379"]);
+    expect(cluster.calls).toEqual(["memberList http://a:2379"]);
     // The etcd member is recorded at http://localhost:2380. On this machine, that
     // URL reaches a different member.
     const beside = new FakeCluster();
@@ -198,7 +199,7 @@ describe("a member that joins by itself", () => {
     cluster.silent = 2;
     expect((await joinCluster(wish, cluster)).memberId).toBe(100n);
     expect(cluster.waits).toEqual(Array(2).fill(expect.stringContaining("check --peer-cert-file")));
-    expect(cluster.calls.filter((call) => call.startsWith("MemberAdd"))).toHaveLength(1);
+    expect(cluster.calls.filter((call) => call.startsWith("memberAdd"))).toHaveLength(1);
   });
 
   test("gives up on what does not pass", async () => {

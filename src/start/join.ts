@@ -3,17 +3,11 @@
  * client API of any member. A MemberAdd can take effect despite a timeout or a lost leader. So each retry reads the
  * member list first, and the member is never added twice.
  */
-import { create, type DescMethodUnary, type MessageShape } from "@bufbuild/protobuf";
 import { GrpcCode, refusals, StoreError } from "../base/errors";
 import { type ClusterId, hexId, type MemberId } from "../base/ids";
+import type { RequestOf, ResponseOf } from "../client/grpc-client";
 import type { JoinPlan } from "../member/membership/join-plan";
-import {
-  Cluster,
-  type Member,
-  MemberAddRequestSchema,
-  MemberListRequestSchema,
-  MemberRemoveRequestSchema,
-} from "../proto/gen/etcd/rpc_pb";
+import type { Member } from "../proto/gen/etcd/rpc_pb";
 import type { PeerAnswer } from "./peer-pages";
 
 export interface JoinWish {
@@ -26,14 +20,16 @@ export interface JoinWish {
   readonly promote: boolean;
 }
 
+export type JoinMethod = "memberList" | "memberAdd" | "memberRemove";
+
 /** What joining needs from the rest of the program. */
 export interface JoinIo {
-  call<Method extends DescMethodUnary>(
+  call<Method extends JoinMethod>(
     url: string,
     method: Method,
-    request: MessageShape<Method["input"]>,
+    request: RequestOf<Method>,
     timeoutMs: number,
-  ): Promise<MessageShape<Method["output"]>>;
+  ): Promise<ResponseOf<Method>>;
   /** Asks which members run at these peer URLs. The result has only those that answered. */
   askPeers(urls: readonly string[], timeoutMs: number): Promise<readonly PeerAnswer[]>;
   pause(durationMs: number): Promise<void>;
@@ -95,8 +91,8 @@ export async function joinCluster(wish: JoinWish, io: JoinIo): Promise<JoinPlan>
         asked = true;
         const added = await io.call(
           url,
-          Cluster.method.memberAdd,
-          create(MemberAddRequestSchema, { peerURLs: [...wish.peerUrls], isLearner: true }),
+          "memberAdd",
+          { peerURLs: [...wish.peerUrls], isLearner: true },
           callTimeoutMs,
         );
         io.report("was added to the cluster as a learner", { memberId: hexId(added.member!.ID) });
@@ -110,12 +106,7 @@ export async function joinCluster(wish: JoinWish, io: JoinIo): Promise<JoinPlan>
       io.report("replaces a learner with these peer URLs that was added but never started", {
         memberId: hexId(own.ID),
       });
-      await io.call(
-        url,
-        Cluster.method.memberRemove,
-        create(MemberRemoveRequestSchema, { ID: own.ID }),
-        callTimeoutMs,
-      );
+      await io.call(url, "memberRemove", { ID: own.ID }, callTimeoutMs);
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
       if (!isTemporary(error))
@@ -154,12 +145,7 @@ export function cannotMix(url: string): string {
 
 /** Asks one member for the current list of members, with a linearizable read. */
 export async function listMembers(url: string, io: Pick<JoinIo, "call">, timeoutMs: number): Promise<View> {
-  const answer = await io.call(
-    url,
-    Cluster.method.memberList,
-    create(MemberListRequestSchema, { linearizable: true }),
-    timeoutMs,
-  );
+  const answer = await io.call(url, "memberList", { linearizable: true }, timeoutMs);
   if (answer.header === undefined) throw new StoreError(GrpcCode.unknown, "its answer has no header");
   return { clusterId: answer.header.clusterId, members: answer.members };
 }

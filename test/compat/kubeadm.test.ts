@@ -5,10 +5,9 @@
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { create, type DescMethodUnary, type MessageInitShape, type MessageShape } from "@bufbuild/protobuf";
-import { callMember } from "../../src/client/grpc-call";
+import type { MethodName, RequestOf } from "../../src/client/grpc-client";
+import { callOnce } from "../../src/client/test-support";
 import { messageOf, refusals } from "../../src/base/errors";
-import { Auth, Cluster, Maintenance } from "../../src/proto/gen/etcd/rpc_pb";
 import { ensureEtcd } from "../tools/etcd";
 import { issueCertificate } from "../tools/kubernetes";
 import { freePorts, keelsonCommand, scratchDir, Server, type ServerKind } from "../tools/server";
@@ -23,12 +22,8 @@ const tls = {
   keyFile: join(pki, "client.key"),
 };
 
-function call<Method extends DescMethodUnary>(
-  url: string,
-  method: Method,
-  request?: MessageInitShape<Method["input"]>,
-) {
-  return callMember(url, method, create(method.input, request) as MessageShape<Method["input"]>, 10_000, tls);
+function call<Name extends MethodName>(url: string, name: Name, request: RequestOf<Name>) {
+  return callOnce(url, name, request, 10_000, tls);
 }
 
 /** kubeadm repeats a change until the cluster is ready for it. */
@@ -55,14 +50,14 @@ async function grow(kind: ServerKind, servers: Server[]) {
     const [client, peer] = [`https://127.0.0.1:${clientPort}`, `https://127.0.0.1:${peerPort}`];
     const [first] = urls;
     const learner = { peerURLs: [peer], isLearner: true };
-    const added = first && (await repeated(() => call(first, Cluster.method.memberAdd, learner))).member!;
-    const promote = () => call(first!, Cluster.method.memberPromote, { ID: added ? added.ID : 0n });
+    const added = first && (await repeated(() => call(first, "memberAdd", learner))).member!;
+    const promote = () => call(first!, "memberPromote", { ID: added ? added.ID : 0n });
     if (added) {
       expect(added).toMatchObject({ ...learner, name: "" });
       // etcd makes ids of URL and second, so within that second it would complain of the id instead.
       await Bun.sleep(1_100);
       answers.push(
-        await call(first, Cluster.method.memberAdd, learner).catch(messageOf),
+        await call(first, "memberAdd", learner).catch(messageOf),
         await promote().catch(messageOf),
       );
     }
@@ -88,7 +83,7 @@ async function grow(kind: ServerKind, servers: Server[]) {
     await server.ready(60_000, "serving");
     if (added) await repeated(promote);
     await untilAnswered("the readiness probe passes", async () => (await fetch(`${server.url}/readyz`)).ok);
-    const statuses = await Promise.all(urls.map((url) => call(url, Maintenance.method.status)));
+    const statuses = await Promise.all(urls.map((url) => call(url, "status", {})));
     answers.push(
       statuses.map(({ version, isLearner, errors, leader }) => [
         version.slice(0, 3),
@@ -98,7 +93,7 @@ async function grow(kind: ServerKind, servers: Server[]) {
       ]),
     );
   }
-  const { members } = await call(urls[0]!, Cluster.method.memberList, { linearizable: true });
+  const { members } = await call(urls[0]!, "memberList", { linearizable: true });
   expect(members.map(({ name, peerURLs }) => `${name}=${peerURLs.join()}`).sort()).toEqual(initial);
   expect(members.flatMap(({ clientURLs }) => clientURLs).sort()).toEqual(urls.toSorted());
   return { url: urls[0]!, answers };
@@ -117,10 +112,9 @@ test("kubeadm grows three members and is answered as by etcd; its certificate is
     const [theirs, { url, answers }] = await Promise.all([grow("etcd", servers), grow("keelson", servers)]);
     expect(answers).toEqual(theirs.answers);
 
-    for (const name of ["root", checker])
-      await call(url, Auth.method.userAdd, { name, options: { noPassword: true } });
-    await call(url, Auth.method.userGrantRole, { user: "root", role: "root" });
-    await call(url, Auth.method.authEnable);
+    for (const name of ["root", checker]) await call(url, "userAdd", { name, options: { noPassword: true } });
+    await call(url, "userGrantRole", { user: "root", role: "root" });
+    await call(url, "authEnable", {});
     const status = async (file: string, path: string, headers = {}) => {
       const read = (name: string) => readFileSync(join(pki, name));
       const shown = { ca: read("ca.crt"), cert: read(`${file}.crt`), key: read(`${file}.key`) };

@@ -2,9 +2,7 @@
 import { afterEach, beforeAll, expect, test } from "bun:test";
 import { mkdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { create } from "@bufbuild/protobuf";
-import { callMember } from "../../src/client/grpc-call";
-import { KV, PutRequestSchema, RangeRequestSchema } from "../../src/proto/gen/etcd/rpc_pb";
+import { callOnce } from "../../src/client/test-support";
 import { TestCa } from "../../src/transport/tls/test-support";
 import { Cluster, type ClusterMember } from "../tools/cluster";
 import { scratchDir } from "../tools/server";
@@ -87,15 +85,9 @@ class SecureLoad {
         for (let count = 1; !this.#stop; count++) {
           const value = encoder.encode(String(count));
           try {
-            await callMember(
-              url,
-              KV.method.put,
-              create(PutRequestSchema, { key, value }),
-              10_000,
-              client.files,
-            );
-            const read = create(RangeRequestSchema, { key });
-            const { kvs } = await callMember(url, KV.method.range, read, 10_000, client.files);
+            await callOnce(url, "put", { key, value }, 10_000, client.files);
+            const read = { key };
+            const { kvs } = await callOnce(url, "range", read, 10_000, client.files);
             expect(Buffer.from(kvs[0]!.value).toString()).toBe(String(count));
             this.puts++;
           } catch (error) {
@@ -155,8 +147,8 @@ test("three members with mutual TLS renew all certificates and the authority und
 
   const stranger = new Volume("stranger", old);
   const url = secure(cluster.members[1]!.clientUrl);
-  const read = create(RangeRequestSchema, { key: encoder.encode("load/0") });
-  const asked = callMember(url, KV.method.range, read, 5_000, {
+  const read = { key: encoder.encode("load/0") };
+  const asked = callOnce(url, "range", read, 5_000, {
     ...stranger.files,
     caFile: client.files.caFile,
   });
@@ -199,8 +191,8 @@ test("a plain cluster moves to TLS member by member", async () => {
   for (const member of cluster.members) await restart(member, secure(member.listenPeerUrl));
   const { certFile, keyFile, caFile } = volumes[0]!.files;
   const url = secure(cluster.members[2]!.clientUrl);
-  const read = create(RangeRequestSchema, { key: encoder.encode("kept") });
-  const { count } = await callMember(url, KV.method.range, read, 10_000, { certFile, keyFile, caFile });
+  const read = { key: encoder.encode("kept") };
+  const { count } = await callOnce(url, "range", read, 10_000, { certFile, keyFile, caFile });
   expect(count).toBe(1n);
   await etcdctl.ok(["endpoint", "health"]);
 });
@@ -242,12 +234,12 @@ test("members and clients that check nobody use certificates that the members ma
   await Promise.all(cluster.members.map((member) => member.launch({ flags: flagsOf(member) })));
   await cluster.ready();
   const [one] = cluster.members;
-  const put = create(PutRequestSchema, { key: encoder.encode("a") });
-  const answer = await callMember(secure(one!.clientUrl), KV.method.put, put, 10_000, {
+  const put = { key: encoder.encode("a") };
+  const answer = await callOnce(secure(one!.clientUrl), "put", put, 10_000, {
     insecureSkipVerify: true,
   });
   expect(answer.header!.revision).toBe(2n);
-  await expect(callMember(secure(one!.clientUrl), KV.method.put, put, 10_000)).rejects.toThrow();
+  await expect(callOnce(secure(one!.clientUrl), "put", put, 10_000)).rejects.toThrow();
   rmSync(join(one!.dataDir, "fixtures"), { recursive: true });
   await one!.stop();
   await one!.start({ begin: [], flags: flagsOf(one!) });

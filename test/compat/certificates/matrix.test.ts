@@ -12,11 +12,9 @@ import {
   type Server as TlsServer,
   type TLSSocket,
 } from "node:tls";
-import { create } from "@bufbuild/protobuf";
 import { dial } from "../../../src/client/dial";
 import { fetchMember } from "../../../src/client/direct-fetch";
-import { callMember } from "../../../src/client/grpc-call";
-import { KV, RangeRequestSchema } from "../../../src/proto/gen/etcd/rpc_pb";
+import { callsAs } from "../../../src/start/join-login";
 import { badCertificateNotice } from "../../../src/transport/tls/rejections";
 import { killAtExit } from "../../tools/children";
 import { ensureEtcd } from "../../tools/etcd";
@@ -321,7 +319,6 @@ test("Keelson's commands verify servers, and send nothing to one that they rejec
     socket.pipe(plain).pipe(socket);
   });
   const tls = { caFile: saved(Buffer.from(cases.map((one) => one.trusted).join(""), "latin1")) };
-  const range = create(RangeRequestSchema, { key: Buffer.from("secret") });
   const succeeds = (call: Promise<unknown>) =>
     call.then(
       () => true,
@@ -333,7 +330,15 @@ test("Keelson's commands verify servers, and send nothing to one that they rejec
       dialed?.connection.close();
       return dialed !== undefined;
     },
-    join: (url: string) => succeeds(callMember(url, KV.method.range, range, 30_000, tls)),
+    join: (url: string) =>
+      succeeds(
+        callsAs({ user: "root", password: "secret", passwordFile: undefined }, tls)(
+          url,
+          "memberList",
+          {},
+          30_000,
+        ),
+      ),
     rest: (url: string) => succeeds(fetchMember(url, "/secret", {}, tls).then((answer) => answer.text())),
   };
   for (const [client, call] of Object.entries(clients)) {
