@@ -33,12 +33,7 @@ export function campaign(core: Core, kind: CampaignKind): void {
   // Vote requests are sent only after the log and the term are on disk. Voters judge a candidate by its last
   // entry, so a request must not claim entries that a crash could lose.
   const outbox = kind === "pre-vote" ? core.sendNow : core.sendAfterPersist;
-  for (const set of [core.voters.incoming, core.voters.outgoing]) {
-    for (const to of set) {
-      if (to !== core.id && !(set === core.voters.outgoing && core.voters.incoming.includes(to)))
-        outbox.push({ ...message, to });
-    }
-  }
+  for (const to of core.voters) if (to !== core.id) outbox.push({ ...message, to });
   if (kind === "pre-vote") count(core);
 }
 

@@ -3,7 +3,6 @@
  * configuration (thesis §4.1, §4.2.1).
  */
 import type { MemberId } from "../base/ids";
-import type { VoterSets } from "./quorum";
 import type { Configuration, ConfigurationChange } from "./types";
 
 /**
@@ -33,14 +32,6 @@ export function changed(
         learners: learners.filter((other) => other !== id),
       };
   }
-}
-
-/**
- * The voters in the form that `consensus/quorum.ts` takes. `outgoing` is always empty, because Keelson changes one
- * member at a time and does not use joint consensus.
- */
-export function voterSets(configuration: Configuration): VoterSets {
-  return { incoming: configuration.voters, outgoing: [] };
 }
 
 function withMember(members: readonly MemberId[], id: MemberId): readonly MemberId[] {

@@ -4,11 +4,10 @@
  */
 import { assert } from "../base/assert";
 import { noMember, type LogIndex, type MemberId, type Term } from "../base/ids";
-import { voterSets } from "./configuration";
 import type { Leadership } from "./leadership";
 import { Log } from "./log";
 import type { ConsensusOptions, InitialState, Role } from "./options";
-import { isAlone, isVoter, type VoterSets } from "./quorum";
+import { isAlone, isVoter, type Voters } from "./quorum";
 import type { Configuration, ConfirmedRead, HardState, Message, SnapshotPosition } from "./types";
 
 export class Core {
@@ -32,7 +31,6 @@ export class Core {
   votes = new Map<MemberId, boolean>();
 
   configuration: Configuration;
-  voters: VoterSets;
 
   /**
    * Ticks since a follower last heard from the leader, since a candidate began its campaign, or since a leader last
@@ -80,7 +78,6 @@ export class Core {
     this.term = behind ? this.log.lastTerm : hardState.term;
     this.vote = behind ? noMember : hardState.vote;
     this.configuration = configuration;
-    this.voters = voterSets(configuration);
     this.handedHardState = hardState;
     this.#drawElectionTimeout();
   }
@@ -107,9 +104,12 @@ export class Core {
     );
   }
 
+  get voters(): Voters {
+    return this.configuration.voters;
+  }
+
   setConfiguration(configuration: Configuration): void {
     this.configuration = configuration;
-    this.voters = voterSets(configuration);
   }
 
   restartElectionTimer(): void {

@@ -29,7 +29,7 @@ const successionTicks = 3;
 export function onLeaderEnded(core: Core): void {
   const { leader, options } = core;
   if (core.role !== "follower" || leader === noMember || !options.preVote) return;
-  const rank = core.voters.incoming.filter((id) => id !== leader && id < core.id).length;
+  const rank = core.voters.filter((id) => id !== leader && id < core.id).length;
   core.becomeFollower(core.term, noMember);
   // Advance `electionElapsed`, so that this member campaigns sooner. If the leader is alive after all, its next message
   // resets the counter, and the full timeout applies again.

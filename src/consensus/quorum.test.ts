@@ -1,41 +1,33 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import type { MemberId } from "../base/ids";
-import { isAlone, majority, quorumHolds, quorumIndex, voteResult, type VoterSets } from "./quorum";
+import { isAlone, majority, quorumHolds, quorumIndex, voteResult, type Voters } from "./quorum";
 
 // Slow second implementations to compare with, written as the definitions say.
 
-function naiveIndex(voters: VoterSets, match: ReadonlyMap<MemberId, number>): number {
-  const sets = [voters.incoming, voters.outgoing].filter((set) => set.length > 0);
-  if (sets.length === 0) return 0;
+function naiveIndex(voters: Voters, match: ReadonlyMap<MemberId, number>): number {
   let index = 0;
   const held = (candidate: number): boolean =>
-    sets.every((set) => set.filter((id) => match.get(id)! >= candidate).length > set.length / 2);
+    voters.filter((id) => match.get(id)! >= candidate).length > voters.length / 2;
   while (held(index + 1)) index++;
   return index;
 }
 
-function naiveResult(voters: VoterSets, votes: ReadonlyMap<MemberId, boolean>): string {
-  const ids = [...new Set([...voters.incoming, ...voters.outgoing])];
-  const open = ids.filter((id) => !votes.has(id));
+function naiveResult(voters: Voters, votes: ReadonlyMap<MemberId, boolean>): string {
+  const open = voters.filter((id) => !votes.has(id));
   const outcomes = new Set<boolean>();
   // Tries every possible answer of the voters that have not answered.
   for (let bits = 0; bits < 2 ** open.length; bits++) {
     const granted = (id: MemberId): boolean => votes.get(id) ?? (bits & (1 << open.indexOf(id))) !== 0;
-    const wins = (set: readonly MemberId[]): boolean => set.filter(granted).length > set.length / 2;
-    outcomes.add(wins(voters.incoming) && (voters.outgoing.length === 0 || wins(voters.outgoing)));
+    outcomes.add(voters.filter(granted).length > voters.length / 2);
   }
   return outcomes.size === 2 ? "pending" : outcomes.has(true) ? "won" : "lost";
 }
 
-const ids = fc.uniqueArray(fc.bigInt({ min: 1n, max: 7n }), { maxLength: 7 });
-const sets = fc.record({
-  incoming: fc.uniqueArray(fc.bigInt({ min: 1n, max: 7n }), { minLength: 1, maxLength: 7 }),
-  outgoing: ids,
-});
+const sets = fc.uniqueArray(fc.bigInt({ min: 1n, max: 7n }), { minLength: 1, maxLength: 7 });
 
 describe("quorum", () => {
-  test("the committed index is the highest that a majority of each set holds", () => {
+  test("the committed index is the highest that a majority holds", () => {
     const matches = fc.array(fc.nat(12), { minLength: 8, maxLength: 8 });
     fc.assert(
       fc.property(sets, matches, (voters, all) => {
@@ -56,14 +48,12 @@ describe("quorum", () => {
     );
   });
 
-  test("two quorums of the same sets always share a member", () => {
+  test("two quorums of the same voters always share a member", () => {
     fc.assert(
       fc.property(sets, fc.nat(255), fc.nat(255), (voters, a, b) => {
         const holds = (bits: number) => (id: MemberId) => (bits & (1 << Number(id))) !== 0;
         fc.pre(quorumHolds(voters, holds(a)) && quorumHolds(voters, holds(b)));
-        expect([...voters.incoming, ...voters.outgoing].some((id) => holds(a)(id) && holds(b)(id))).toBe(
-          true,
-        );
+        expect(voters.some((id) => holds(a)(id) && holds(b)(id))).toBe(true);
       }),
     );
   });
@@ -74,7 +64,7 @@ describe("quorum", () => {
   });
 
   test("nobody wins among no voters, and nothing is committed by them", () => {
-    const nobody = { incoming: [], outgoing: [] };
+    const nobody: Voters = [];
     expect(voteResult(nobody, () => true)).not.toBe("won");
     expect(quorumIndex(nobody, () => 9)).toBe(0);
     expect(isAlone(nobody, 1n)).toBe(false);

@@ -186,28 +186,24 @@ function run(seed: number, size: number): Run {
   return run;
 }
 
-test.each([3, 5])(
-  "[P1] [P18] %i members under faults tell the truth",
-  (size) => {
-    const told = { done: 0, never: 0, unknown: 0, pending: 0 };
-    let reads = 0;
-    const seeds = Number(process.env.KEELSON_SEEDS ?? 20);
-    for (let seed = 1; seed <= seeds; seed++) {
-      try {
-        const finished = run(seed, size);
-        reads += finished.reads;
-        for (const { outcome } of finished.writes) told[outcome]++;
-      } catch (error) {
-        throw new Error(`seed ${seed}: ${messageOf(error)}`, {
-          cause: error,
-        });
-      }
+test.each([3, 5])("[P1] [P18] %i members under faults tell the truth", (size) => {
+  const told = { done: 0, never: 0, unknown: 0, pending: 0 };
+  let reads = 0;
+  const seeds = Number(process.env.KEELSON_SEEDS ?? 20);
+  for (let seed = 1; seed <= seeds; seed++) {
+    try {
+      const finished = run(seed, size);
+      reads += finished.reads;
+      for (const { outcome } of finished.writes) told[outcome]++;
+    } catch (error) {
+      throw new Error(`seed ${seed}: ${messageOf(error)}`, {
+        cause: error,
+      });
     }
-    if (process.env.KEELSON_VERBOSE !== undefined) console.log({ size, ...told, reads });
-    // The test is only useful if it sees every kind of outcome.
-    expect(told.done).toBeGreaterThan(50 * seeds);
-    expect(told.unknown).toBeGreaterThan(0);
-    expect(reads).toBeGreaterThan(20 * seeds);
-  },
-  60_000,
-);
+  }
+  if (process.env.KEELSON_VERBOSE !== undefined) console.log({ size, ...told, reads });
+  // The test is only useful if it sees every kind of outcome.
+  expect(told.done).toBeGreaterThan(50 * seeds);
+  expect(told.unknown).toBeGreaterThan(0);
+  expect(reads).toBeGreaterThan(20 * seeds);
+});

@@ -123,7 +123,7 @@ describe("a whole member reaches the world only through its ports", () => {
       expect(acknowledged).toBeGreaterThan(20);
       expect(world.fatal).toEqual([]);
     }
-  }, 30_000);
+  });
 
   test("[R8] nothing is acknowledged, readable or watchable before the log is synced", () => {
     const world = new World();
@@ -297,7 +297,7 @@ describe("a whole member reaches the world only through its ports", () => {
     world.clock.run(3_000);
     world.clock.settle(member.write(put("after")));
     expect(keys(member)).toBe(acknowledged + 1);
-  }, 180_000);
+  });
 
   test("a full data disk ends nothing: reads and deletes go on in memory, puts are refused, room ends it by itself", () => {
     const world = new World();

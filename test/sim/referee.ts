@@ -2,7 +2,6 @@
  * Checks the rules of consensus (R1–R15) from outside. It sees the messages of the members, what their logs
  * report as durable, and their status after each event.
  */
-import { voterSets } from "../../src/consensus/configuration";
 import type { BriefStatus } from "../../src/consensus/raft";
 import { quorumHolds } from "../../src/consensus/quorum";
 import type { Entry, Ready } from "../../src/consensus/types";
@@ -421,7 +420,7 @@ export class Referee {
     const has = (id: MemberId): boolean => this.#byId.get(id)?.durable[commit] === entryTerm;
     // A membership change that was committed in this event may also have been applied in it.
     claim(
-      quorumHolds(voterSets(before.configuration), has) || quorumHolds(voterSets(configuration), has),
+      quorumHolds(before.configuration.voters, has) || quorumHolds(configuration.voters, has),
       () => `R8: ${host.name} calls ${commit} committed in term ${term} without a quorum of disks`,
     );
     this.counts.committed += commit - this.committed;

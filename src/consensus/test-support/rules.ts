@@ -4,7 +4,6 @@
  */
 import { assert } from "../../base/assert";
 import type { LogIndex, MemberId, Term } from "../../base/ids";
-import { voterSets } from "../configuration";
 import { quorumHolds } from "../quorum";
 import type { Status } from "../raft";
 import type { ConfirmedRead, Entry, Message, Ready } from "../types";
@@ -103,7 +102,7 @@ export class Referee {
     const index = status.commit;
     const term = this.#termAt(member, status, index);
     assert(
-      quorumHolds(voterSets(status.configuration), (id) => {
+      quorumHolds(status.configuration.voters, (id) => {
         const disk = this.#members.get(id)?.disk;
         return disk !== undefined && (disk.start.index >= index || disk.term(index) === term);
       }),

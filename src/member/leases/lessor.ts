@@ -29,7 +29,7 @@ const recoverySlice = 512;
 /** The most leases in one LeaseCheckpoint command. */
 const checkpointBatchMax = 1_000;
 /** Time between two checkpoints of a lease. This is etcd's default. */
-const checkpointIntervalMsDefault = 300_000;
+const checkpointIntervalMs = 300_000;
 
 /** A lease as all members store it. */
 export interface LeaseTiming {
@@ -66,7 +66,6 @@ export interface LessorOptions {
   readonly expired: (ids: readonly LeaseId[], term: Term) => void;
   /** Proposes a LeaseCheckpoint that is valid only in `term`. Absent if lease checkpoints are disabled. */
   readonly checkpoint?: (checkpoints: readonly LeaseCheckpoint[], term: Term) => void;
-  readonly checkpointIntervalMs?: number;
 }
 
 /**
@@ -126,7 +125,6 @@ export class Lessor {
   readonly #electionTimeoutMs: number;
   readonly #expired: LessorOptions["expired"];
   readonly #checkpoint: LessorOptions["checkpoint"];
-  readonly #checkpointIntervalMs: number;
 
   #term: Term | undefined;
   #recovery: Recovery | undefined;
@@ -150,7 +148,6 @@ export class Lessor {
     this.#electionTimeoutMs = options.electionTimeoutMs;
     this.#expired = options.expired;
     this.#checkpoint = options.checkpoint;
-    this.#checkpointIntervalMs = options.checkpointIntervalMs ?? checkpointIntervalMsDefault;
   }
 
   /** True between {@link promote} and {@link demote}. */
@@ -357,8 +354,8 @@ export class Lessor {
 
   #scheduleCheckpoint(lease: Lease, nowMs: number): void {
     if (this.#checkpoint === undefined) return;
-    if (lease.deadlineMs - nowMs <= this.#checkpointIntervalMs) return;
-    lease.checkpointAtMs = nowMs + this.#checkpointIntervalMs;
+    if (lease.deadlineMs - nowMs <= checkpointIntervalMs) return;
+    lease.checkpointAtMs = nowMs + checkpointIntervalMs;
     if (lease.checkpointAtMs >= lease.checkpointEntryAtMs) return;
     lease.checkpointEntryAtMs = lease.checkpointAtMs;
     this.#checkpoints.push(lease.checkpointAtMs, lease);

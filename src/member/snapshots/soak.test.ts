@@ -119,4 +119,4 @@ test(`${seeds} clusters that install snapshots all the time lose nothing and tel
   let installs = 0;
   for (let seed = first; seed < first + seeds; seed++) installs += run(seed);
   expect(installs).toBeGreaterThan(seeds);
-}, 60_000);
+});
