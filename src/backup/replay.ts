@@ -6,10 +6,8 @@ import { create } from "@bufbuild/protobuf";
 import { decodeCommand } from "../member/requests/command-codec";
 import type { ReportProgress } from "../ports";
 import { AlarmRequest_AlarmAction as AlarmAction, AlarmRequestSchema } from "../proto/gen/etcd/rpc_pb";
-import { RowSum } from "../base/row-sum";
-import { ClusterTable } from "../state/cluster-table";
 import { uncertaintyText } from "../state/history/clock-jumps";
-import { Journal } from "../state/database/position";
+import { Generation } from "../state/database/generation";
 import { StateMachine } from "../state/state-machine";
 import { BadSnapshot, snapshotToDatabase } from "../storage/snapshot-file";
 import { openStateDatabase } from "../storage/sqlite";
@@ -126,18 +124,17 @@ export async function replayOnto(
  * refused.
  */
 function raiseAlarms(database: Database, { alarms }: Backup): void {
-  const journal = new Journal(database);
-  const cluster = new ClusterTable(journal);
-  cluster.load(new RowSum());
+  const state = new Generation(database);
+  state.loadMetadata();
   for (const { member, type } of alarms)
-    cluster.alarm(
+    state.cluster.alarm(
       create(AlarmRequestSchema, {
         action: AlarmAction.ACTIVATE,
         memberID: BigInt(`0x${member}`),
         alarm: type,
       }),
     );
-  journal.commit();
+  state.journal.commit();
 }
 
 async function replay(

@@ -3,6 +3,7 @@ import { backupHealth } from "./health";
 import { parsePointInTime } from "./point-text";
 import { parseRetention, retained } from "./retention";
 import { checkSchedule, type ScheduleInput } from "./schedule";
+import { recordsOf } from "./test-support";
 import { parseTiming } from "./cron";
 
 const hourMs = 3_600_000;
@@ -73,15 +74,10 @@ test.each([
   ["90m", 1.5 * hourMs],
 ])("with the age %s, hourly backups are overdue after %d ms", (maxAge, limitMs) => {
   const stored = { schedule: checkSchedule({ when: "1h", to: ["/b"], maxAge }), setAtMs: 0 };
-  const progress = { doneUntilMs: 0, newest: { takenAtMs: 0 } };
-  const get = (kind: string, name: string) => ({
-    kind,
-    name,
-    version: 1,
-    value: JSON.stringify(name === "/b" ? progress : stored),
-  });
-  expect(backupHealth({ get }, limitMs)).toEqual({ newestAtMs: 0, overdue: false });
-  expect(backupHealth({ get }, limitMs + 1)).toEqual({ newestAtMs: 0, overdue: true });
+  const newest = { name: "a", takenAtMs: 0, revision: 1, bytes: 0, tookMs: 0 };
+  const records = recordsOf(stored, { series: "s", beganAtMs: 0, doneUntilMs: 0, newest });
+  expect(backupHealth(records, limitMs)).toEqual({ newestAtMs: 0, overdue: false });
+  expect(backupHealth(records, limitMs + 1)).toEqual({ newestAtMs: 0, overdue: true });
 });
 
 test("a moment needs a zone and a day that exists", () => {
@@ -97,9 +93,6 @@ test("a moment needs a zone and a day that exists", () => {
 });
 
 test("a stored schedule that this release cannot read raises the alarm", () => {
-  const value = JSON.stringify({
-    schedule: { when: "@fortnightly", to: ["/b"], maxAge: "auto" },
-    setAtMs: 0,
-  });
-  expect(backupHealth({ get: (kind, name) => ({ kind, name, version: 1, value }) }, 0)?.overdue).toBe(true);
+  const schedule = { ...checkSchedule({ when: "1h", to: ["/b"] }), when: "@fortnightly" };
+  expect(backupHealth(recordsOf({ schedule, setAtMs: 0 }), 0)?.overdue).toBe(true);
 });

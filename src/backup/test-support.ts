@@ -13,7 +13,12 @@ import { BackupError } from "./backup-error";
 import { Catalog } from "./catalog";
 import { type DestinationHealth, healthByDestination } from "./health";
 import type { Leader, Origin } from "./leader";
-import { type Progress, scheduleRecord } from "../state/backup-records";
+import {
+  backupScheduleKind,
+  type Progress,
+  type Records,
+  type StoredSchedule,
+} from "../state/backup-records";
 import { Runner } from "./runner";
 import { checkSchedule, type ScheduleInput } from "./schedule";
 import type { Store } from "./stores/store";
@@ -81,11 +86,7 @@ export class TestCluster {
       schedule: checkSchedule({ when: "1h", to: ["/memory"], logInterval: "1s" }),
       setAtMs: 0,
     };
-    const get = (kind: string, name: string) => {
-      const value = JSON.stringify(kind === scheduleRecord[0] ? stored : this.progress);
-      return { kind, name, version: 1, value };
-    };
-    return healthByDestination({ get }, this.nowMs)[0]!;
+    return healthByDestination(recordsOf(stored, this.progress), this.nowMs)[0]!;
   }
 
   contents() {
@@ -159,4 +160,14 @@ export class TestCluster {
       checkSchedule({ when: "1h", to: ["/memory"], ...schedule }),
     );
   }
+}
+
+/** The named records of a cluster with this schedule, and this progress for every destination. */
+export function recordsOf(stored: StoredSchedule, progress?: Progress): Records {
+  return {
+    get({ id, codec }, name) {
+      const value = id === backupScheduleKind.id ? stored : progress;
+      return value && { name, version: 1, value: codec.decode(JSON.stringify(value)) };
+    },
+  };
 }

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { join } from "node:path";
 import { scratchDir } from "../../test/tools/server";
-import { type ClockJump, clockJumpsRecord } from "../state/history/clock-jumps";
+import { type ClockJump, clockJumpsKind, clockJumpsName } from "../state/history/clock-jumps";
 import { buildDatabase } from "./replay";
 import { planRestore } from "./restore-plan";
 import { pathOf } from "./segment";
@@ -23,7 +23,7 @@ async function archiving() {
       cluster.nowMs -= offsetMs;
     },
     record(jumps: ClockJump[]) {
-      const [kind, name] = clockJumpsRecord;
+      const [kind, name] = [clockJumpsKind.id, clockJumpsName];
       cluster.apply({ operation: { case: "record", value: { kind, name, value: JSON.stringify(jumps) } } });
     },
     async revisionAt(timeMs: number) {

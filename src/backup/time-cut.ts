@@ -7,8 +7,7 @@ import { toleranceMs } from "../member/log-clock";
 import type { Command } from "../proto/gen/keelson/command_pb";
 import {
   type ClockJump,
-  clockJumpsRecord,
-  parseClockJumps,
+  clockJumpsKind,
   storedClockJumps,
   uncertainRevisions,
   type UncertainRevisions,
@@ -23,7 +22,7 @@ export class TimeCut {
   /** True from the first entry that is not part of the state at `timeMs`. */
   isReached = false;
   /** The newest record of clock jumps in the entries after the cut. */
-  #laterJumps: ClockJump[] | undefined;
+  #laterJumps: readonly ClockJump[] | undefined;
   #newestRevision: Revision = 0;
   /** The revision at the end of the last segment with a misdated write. 0 if that segment does not name it. */
   #misdatedUntil: Revision | undefined;
@@ -49,12 +48,9 @@ export class TimeCut {
     if (isWrite(command)) {
       this.isReached ||= atMs > this.timeMs;
       if (this.isReached) this.#inspect(atMs);
-    } else if (
-      this.isReached &&
-      operation.case === "record" &&
-      operation.value.kind === clockJumpsRecord[0]
-    ) {
-      this.#laterJumps = parseClockJumps(operation.value.value);
+    } else if (this.isReached && operation.case === "record" && operation.value.kind === clockJumpsKind.id) {
+      const { value } = operation.value;
+      this.#laterJumps = value === undefined ? [] : clockJumpsKind.codec.decode(value);
     }
     return !this.isReached;
   }
@@ -93,6 +89,6 @@ export class TimeCut {
 
 /** False for a member's bookkeeping. A starting member proposes that before it has checked its clock. */
 function isWrite({ operation }: Command): boolean {
-  if (operation.case === "record") return operation.value.kind !== clockJumpsRecord[0];
+  if (operation.case === "record") return operation.value.kind !== clockJumpsKind.id;
   return operation.case !== "publishMember" && operation.case !== "clusterVersion";
 }

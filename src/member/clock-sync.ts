@@ -3,15 +3,19 @@
  * leader compares its log time with the voters' wall clocks. Until a majority has confirmed it in the term, the leader
  * records its times as uncertain. Members ask each other only after a leader change, and while there is a disagreement.
  */
-import { create } from "@bufbuild/protobuf";
 import { emptyBytes } from "../base/bytes";
 import type { BriefStatus } from "../consensus/raft";
 import { recordsLevel } from "../base/feature-level";
 import { type MemberId, noMember, type Term } from "../base/ids";
 import { idempotencyRetentionMs } from "../base/limits";
 import type { Clock } from "../ports";
-import { type Command, RecordChangeSchema } from "../proto/gen/keelson/command_pb";
-import { type ClockJump, clockJumpsRecord, storedClockJumps } from "../state/history/clock-jumps";
+import type { Command } from "../proto/gen/keelson/command_pb";
+import {
+  type ClockJump,
+  clockJumpsKind,
+  clockJumpsName,
+  storedClockJumps,
+} from "../state/history/clock-jumps";
 import type { StateMachine } from "../state/state-machine";
 import { type LogClock, toleranceMs } from "./log-clock";
 import type { MemberEvents } from "./options";
@@ -248,10 +252,10 @@ export class ClockSync {
   #record(): void {
     const { member, logClock, propose } = this.#parts;
     const { records, revision, featureLevel } = member.state;
-    const record = records.get(...clockJumpsRecord);
+    const ifVersion = records.versionOf(clockJumpsKind, clockJumpsName);
     const hasNews = this.#open !== undefined || this.#ended.length > 0;
     if (this.#proposing || (hasNews && featureLevel < recordsLevel)) return;
-    if (record === undefined && !hasNews) return void (this.#recordedTerm = member.term);
+    if (ifVersion === 0 && !hasNews) return void (this.#recordedTerm = member.term);
     const stored = storedClockJumps(records);
     this.#ended = this.#ended.filter((jump) => !stored.some((other) => Bun.deepEquals(jump, other)));
     // An open jump of this member is replaced, or dropped if log time has proved right. The outcome of an earlier
@@ -262,17 +266,16 @@ export class ClockSync {
         ...jump,
         end: jump.end ?? { atMs: Math.max(logClock.nowMs(), member.state.timeMs), revision },
       }));
-    const wanted = [...kept, ...this.#ended, ...(this.#open ? [this.#open.jump] : [])];
-    const value = JSON.stringify(wanted.slice(-recordedJumpsMax));
-    if (value === (record?.value ?? "[]")) return void (this.#recordedTerm = member.term);
-    if (this.#open !== undefined) this.#opened.add(this.#open.jump.fromMs);
-    const [kind, name] = clockJumpsRecord;
-    const ifVersion = BigInt(record?.version ?? 0);
-    const change = { kind, name, ifVersion, byMember: true, ...(wanted.length > 0 && { value }) };
-    this.#proposing = true;
-    void propose({ case: "record", value: create(RecordChangeSchema, change) }).then(
-      () => (this.#proposing = false),
+    const wanted = [...kept, ...this.#ended, ...(this.#open ? [this.#open.jump] : [])].slice(
+      -recordedJumpsMax,
     );
+    const { codec } = clockJumpsKind;
+    if (codec.encode(wanted) === codec.encode(stored)) return void (this.#recordedTerm = member.term);
+    if (this.#open !== undefined) this.#opened.add(this.#open.jump.fromMs);
+    const value = wanted.length > 0 ? wanted : undefined;
+    const change = records.changeOf(clockJumpsKind, clockJumpsName, value, { ifVersion, byMember: true });
+    this.#proposing = true;
+    void propose({ case: "record", value: change }).then(() => (this.#proposing = false));
   }
 }
 

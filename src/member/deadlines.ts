@@ -8,7 +8,7 @@
  */
 import { create } from "@bufbuild/protobuf";
 import type { Clock } from "../ports";
-import { type Command, EndRollbackSchema, RecordChangeSchema } from "../proto/gen/keelson/command_pb";
+import { type Command, EndRollbackSchema } from "../proto/gen/keelson/command_pb";
 import { momentKind } from "../state/safeguards/moments";
 import type { StateMachine } from "../state/state-machine";
 import type { ClockSync } from "./clock-sync";
@@ -82,10 +82,10 @@ export class Deadlines {
     for (const { name, id, untilMs } of moments.list()) {
       if (!hasRunOut(`moment ${id} ${untilMs}`, untilMs - dateMs, () => graceMs) || untilMs > dateMs)
         continue;
-      const ifVersion = BigInt(records.get(momentKind, name)!.version);
+      const ifVersion = records.versionOf(momentKind, name);
       yield {
         case: "record",
-        value: create(RecordChangeSchema, { kind: momentKind, name, ifVersion, byMember: true }),
+        value: records.changeOf(momentKind, name, undefined, { ifVersion, byMember: true }),
       };
     }
   }

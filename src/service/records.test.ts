@@ -3,26 +3,27 @@ import { World } from "../../test/sim/world";
 import { ownCall } from "../api/plain-call";
 import { refusals } from "../base/errors";
 import { usersLevel } from "../base/feature-level";
+import { noteKind } from "../state/test-support";
 import { RecordService } from "./records";
 
 test("a record is put, read and deleted through the log", () => {
   const world = new World(1);
   const member = world.start();
   const records = new RecordService(member);
-  const version = world.clock.settle(records.put("k", "a", "1", ownCall, 0));
-  expect(world.clock.settle(records.get("k", "a"))).toEqual({ kind: "k", name: "a", value: "1", version });
-  expect(() => world.clock.settle(records.delete("k", "a", ownCall, version + 1))).toThrow(
+  const version = world.clock.settle(records.put(noteKind, "a", "1", ownCall, 0));
+  expect(world.clock.settle(records.get(noteKind, "a"))).toEqual({ name: "a", value: "1", version });
+  expect(() => world.clock.settle(records.delete(noteKind, "a", ownCall, version + 1))).toThrow(
     refusals.recordChanged.text,
   );
-  world.clock.settle(records.delete("k", "a", ownCall, version));
-  expect(world.clock.settle(records.list("k"))).toEqual([]);
+  world.clock.settle(records.delete(noteKind, "a", ownCall, version));
+  expect(world.clock.settle(records.list(noteKind))).toEqual([]);
   world.clock.settle(member.stop());
 });
 
 test("below their feature level, records are refused", () => {
   const world = new World(1);
   const member = world.start({ newestLevel: usersLevel });
-  expect(() => world.clock.settle(new RecordService(member).put("k", "a", "1", ownCall))).toThrow(
+  expect(() => world.clock.settle(new RecordService(member).put(noteKind, "a", "1", ownCall))).toThrow(
     refusals.olderMembers.text,
   );
   world.clock.settle(member.stop());

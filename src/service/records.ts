@@ -1,11 +1,9 @@
 /** Reads and writes named records: replicated values outside the key space (`state/database/named-records.ts`). */
 import type { Call } from "../api/call";
-import { refuse } from "../base/errors";
 import type { Member } from "../member/member";
 import { changeRecord } from "../member/requests/change-record";
+import type { RecordKind } from "../state/database/kinds";
 import type { NamedRecord } from "../state/database/named-records";
-
-export type { NamedRecord };
 
 /** Identifies who writes or deletes a named record. While authentication is on, only root and this member may do so. */
 type Changer = Pick<Call, "caller">;
@@ -19,17 +17,17 @@ export class RecordService {
   }
 
   /** Lists the named records of one kind, sorted by name. Reads local state, so it needs no leader but may be stale. */
-  local(kind: string): NamedRecord[] {
+  local<Value>(kind: RecordKind<Value>): NamedRecord<Value>[] {
     return this.#member.state.records.list(kind);
   }
 
   /** Like {@link local}, but linearizable. */
-  async list(kind: string): Promise<NamedRecord[]> {
+  async list<Value>(kind: RecordKind<Value>): Promise<NamedRecord<Value>[]> {
     await this.#member.linearizable();
     return this.local(kind);
   }
 
-  async get(kind: string, name: string): Promise<NamedRecord | undefined> {
+  async get<Value>(kind: RecordKind<Value>, name: string): Promise<NamedRecord<Value> | undefined> {
     await this.#member.linearizable();
     return this.#member.state.records.get(kind, name);
   }
@@ -39,14 +37,18 @@ export class RecordService {
    * have that version; 0 means that it must not exist. Rejects with `recordChanged`, `recordTooLarge`,
    * `tooManyRecords` or `olderMembers`.
    */
-  async put(kind: string, name: string, value: string, call: Changer, ifVersion?: number): Promise<number> {
-    if (this.#member.state.records.refusalOf(kind, name, value) === "recordTooLarge")
-      throw refuse("recordTooLarge");
+  put<Value>(
+    kind: RecordKind<Value>,
+    name: string,
+    value: NoInfer<Value>,
+    call: Changer,
+    ifVersion?: number,
+  ): Promise<number> {
     return changeRecord(this.#member, { kind, name, value }, call.caller, ifVersion);
   }
 
   /** Deleting a record that does not exist is no error, unless `ifVersion` expects one. */
-  async delete(kind: string, name: string, call: Changer, ifVersion?: number): Promise<void> {
+  async delete(kind: RecordKind<unknown>, name: string, call: Changer, ifVersion?: number): Promise<void> {
     await changeRecord(this.#member, { kind, name }, call.caller, ifVersion);
   }
 

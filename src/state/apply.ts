@@ -5,7 +5,7 @@
 import { assert } from "../base/assert";
 import { toBinaryString } from "../base/bytes";
 import type { RefusalName } from "../base/errors";
-import type { Term } from "../base/ids";
+import type { Revision, Term } from "../base/ids";
 import { leaseTtlSecondsMax } from "../base/limits";
 import {
   AlarmType,
@@ -23,13 +23,14 @@ import { refusalOfOperation } from "./auth/authorize";
 import type { ClusterTable } from "./cluster-table";
 import type { StoredResults } from "./idempotency/stored-results";
 import type { LeaseTable } from "./lease/lease-table";
-import { isMigrating, moveIn } from "./migration";
+import { type Migration, moveIn } from "./migration";
 import { SortedRuns } from "./mvcc/sorted-runs";
 import type { MvccStore } from "./mvcc/store";
 import type { Moments } from "./safeguards/moments";
 import { missingConfirmation } from "./safeguards/protected-prefixes";
 import type { Rollbacks } from "./safeguards/rollbacks";
-import type { RecordTable } from "./database/named-records";
+import type { NamedRecords } from "./database/named-records";
+import type { StoredValue } from "./database/settings-table";
 import { dueRestore } from "./restore/restores";
 import type { ApplyResult } from "./results";
 import { type Slice, spend, type Steps } from "./slices";
@@ -41,7 +42,9 @@ export interface ApplyContext {
   readonly leases: LeaseTable;
   readonly cluster: ClusterTable;
   readonly auth: AuthTable;
-  readonly records: RecordTable;
+  readonly namedRecords: NamedRecords;
+  readonly migration: Migration;
+  readonly bumps: StoredValue<readonly Revision[]>;
   readonly moments: Moments;
   readonly rollbacks: Rollbacks;
   readonly kept: StoredResults;
@@ -79,7 +82,7 @@ export function applyCommand(
 function deniedTo(context: ApplyContext, command: Command): RefusalName | undefined {
   if (!context.auth.enabled) return undefined;
   const refusal = refusalOfOperation(context, command, command.operation);
-  return refusal && (forbiddenBy(context.cluster, command.operation) ?? refusal);
+  return refusal && (forbiddenBy(context, command.operation) ?? refusal);
 }
 
 function* applyAndKeep(
@@ -105,9 +108,9 @@ function applyOperation(
     "a command of a known feature level says nothing that this build knows",
   );
   const { store, leases, cluster } = context;
-  const forbidden = forbiddenBy(cluster, operation);
+  const forbidden = forbiddenBy(context, operation);
   if (forbidden !== undefined) return refused(store, forbidden);
-  const detail = missingConfirmation(context.records, command);
+  const detail = missingConfirmation(context.namedRecords, command);
   if (detail !== undefined)
     return { kind: "refused", name: "protectedPrefix", revision: store.revision, detail };
   switch (operation.case) {
@@ -143,7 +146,7 @@ function applyOperation(
       return changeAuth(context, operation.value, command.version);
     case "restore":
       assert(
-        dueRestore(context.records, command) === undefined,
+        dueRestore(context.namedRecords, command) === undefined,
         "the store was replaced by a snapshot here, which a log alone cannot repeat",
       );
       return refused(store, "recordChanged");
@@ -155,7 +158,7 @@ function applyOperation(
       const refusal = context.moments.name(operation.value, command.user, Number(command.proposedAtMs));
       return orRefused(
         store,
-        refusal ?? { kind: "record", revision: store.revision, version: context.records.version },
+        refusal ?? { kind: "record", revision: store.revision, version: context.namedRecords.version },
       );
     }
     case "putWithRollback":
@@ -165,11 +168,11 @@ function applyOperation(
   }
 }
 
-function changeRecord({ store, records }: ApplyContext, change: RecordChange): ApplyResult {
-  const refusal = records.change(change);
-  if (refusal !== undefined) return refused(store, refusal);
-  const version = records.get(change.kind, change.name)?.version ?? 0;
-  return { kind: "record", revision: store.revision, version };
+function changeRecord({ store, namedRecords }: ApplyContext, change: RecordChange): ApplyResult {
+  const version = namedRecords.apply(change);
+  return typeof version === "string"
+    ? refused(store, version)
+    : { kind: "record", revision: store.revision, version };
 }
 
 function changeAuth({ store, auth, cluster }: ApplyContext, request: AuthChange, level: number): ApplyResult {
@@ -195,23 +198,26 @@ function refused(store: MvccStore, name: RefusalName): ApplyResult {
  * Returns the error if an active alarm or a live migration forbids the operation. All members get the same result
  * (E15).
  */
-function forbiddenBy(cluster: ClusterTable, operation: Command["operation"]): RefusalName | undefined {
+function forbiddenBy(
+  { cluster, migration }: ApplyContext,
+  operation: Command["operation"],
+): RefusalName | undefined {
   switch (operation.case) {
     case "put":
     case "putWithRollback":
     case "leaseGrant":
-      if (isMigrating(cluster.settings)) return "movingIn";
+      if (migration.isRunning) return "movingIn";
       if (cluster.isRaised(AlarmType.CORRUPT)) return "corrupt";
       return cluster.isRaised(AlarmType.NOSPACE) ? "noSpace" : undefined;
     case "txn":
-      if (isMigrating(cluster.settings)) return "movingIn";
+      if (migration.isRunning) return "movingIn";
       if (cluster.isRaised(AlarmType.CORRUPT)) return "corrupt";
       return cluster.isRaised(AlarmType.NOSPACE) && puts(operation.value) ? "noSpace" : undefined;
     case "deleteRange":
     case "compaction":
     case "endRollback":
     case "leaseRevoke":
-      if (isMigrating(cluster.settings)) return "movingIn";
+      if (migration.isRunning) return "movingIn";
       return cluster.isRaised(AlarmType.CORRUPT) ? "corrupt" : undefined;
     case "moveIn":
       return cluster.isRaised(AlarmType.CORRUPT) ? "corrupt" : undefined;

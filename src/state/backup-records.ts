@@ -1,82 +1,108 @@
-/** The backup schedule and its progress, stored as replicated named records. They contain no credentials. */
-import { backupProgressKind, type RecordTable } from "./database/named-records";
+/** The backup schedule and its progress, stored as named records. They contain no credentials. */
+import { Type } from "@sinclair/typebox";
+import { jsonCodec, type JsonOf, optional } from "./database/codecs";
+import { declareRecords } from "./database/kinds";
+import type { RecordReader } from "./database/named-records";
 
-export type Records = Pick<RecordTable, "get">;
+export type Records = Pick<RecordReader, "get">;
 
-export const scheduleRecord = ["backup", "schedule"] as const;
-
-/** A validated backup schedule. The values have the syntax of the flags. */
-export interface BackupSchedule {
-  readonly when: string;
-  readonly to: readonly string[];
-  readonly keep: string;
+const ScheduleShape = Type.Object({
+  when: Type.String(),
+  to: Type.Array(Type.String()),
+  keep: Type.String(),
   /** How often the Raft log is archived: a duration, or "off". */
-  readonly logInterval: string;
+  logInterval: Type.String(),
   /** A duration, or "auto". An alarm is raised when the newest good backup is older than this. */
-  readonly maxAge: string;
-}
+  maxAge: Type.String(),
+});
+/** A validated backup schedule. The values have the syntax of the flags. */
+export type BackupSchedule = JsonOf<typeof ScheduleShape>;
 
-export interface StoredSchedule {
+const StoredScheduleShape = Type.Object({
   /** Absent while backups are off. */
-  readonly schedule?: BackupSchedule | undefined;
-  readonly setAtMs: number;
+  schedule: optional(ScheduleShape),
+  setAtMs: Type.Number(),
   /**
    * The command-line backup flags that last set the schedule. A restart with the same flags does not overwrite the
    * schedule.
    */
-  readonly flags?: string | undefined;
-}
+  flags: optional(Type.String()),
+});
+export type StoredSchedule = JsonOf<typeof StoredScheduleShape>;
 
-/** The backups that a cluster has started to write. See `backup/ownership.ts`. */
-export interface Claims {
-  readonly recent: readonly { readonly name: string; readonly appliedIndex: number }[];
+/** The name of the only record of `backupScheduleKind`. */
+export const scheduleName = "schedule";
+
+export const backupScheduleKind = declareRecords({
+  id: "backup",
+  codec: jsonCodec(StoredScheduleShape),
+  restore: "from-cluster",
+  rebase: "keep",
+  export: "keep",
+});
+
+const ClaimsShape = Type.Object({
+  recent: Type.Array(Type.Object({ name: Type.String(), appliedIndex: Type.Number() })),
   /** The backups up to this log index are also the cluster's own. */
-  readonly olderUpToIndex: number;
-}
+  olderUpToIndex: Type.Number(),
+});
+/** The backups that a cluster has started to write. See `backup/ownership.ts`. */
+export type Claims = JsonOf<typeof ClaimsShape>;
 
-/** The status of the backups to one destination. The record's name is the destination. */
-export interface Progress {
+const ProgressShape = Type.Object({
   /** The id of this cluster's backup series, used in the file names. A restored cluster gets a new id. */
-  readonly series: string;
-  readonly beganAtMs: number;
+  series: Type.String(),
+  beganAtMs: Type.Number(),
   /** The log index at which the series started. Absent if a release before 0.3.0 started it. */
-  readonly beganAtIndex?: number | undefined;
+  beganAtIndex: optional(Type.Number()),
   /** Why this series has replaced another one. */
-  readonly notice?: string | undefined;
-  readonly claims?: Claims;
+  notice: optional(Type.String()),
+  claims: optional(ClaimsShape),
   /** The `Origin.directory` of the members that have written to the series, by member id. */
-  readonly directories?: Readonly<Record<string, string>> | undefined;
+  directories: optional(Type.Record(Type.String(), Type.String())),
   /** For a folder: the mount point of its file system at the last backup. */
-  readonly mountPoint?: string | undefined;
+  mountPoint: optional(Type.String()),
   /**
    * The schedule is fulfilled up to this time, so the next backup is due later. Absent before the schedule's first
    * backup.
    */
-  readonly doneUntilMs?: number;
-  readonly newest?: {
-    readonly name: string;
-    readonly takenAtMs: number;
-    readonly revision: number;
-    readonly bytes: number;
-    readonly tookMs: number;
-  };
+  doneUntilMs: optional(Type.Number()),
+  newest: optional(
+    Type.Object({
+      name: Type.String(),
+      takenAtMs: Type.Number(),
+      revision: Type.Number(),
+      bytes: Type.Number(),
+      tookMs: Type.Number(),
+    }),
+  ),
   /** Why the last backup, or the last attempt to archive the log, has failed. */
-  readonly backupProblem?: string | undefined;
-  readonly archiveProblem?: string | undefined;
+  backupProblem: optional(Type.String()),
+  archiveProblem: optional(Type.String()),
   /** Why the last check could not confirm that a restore would succeed. */
-  readonly checkProblem?: string | undefined;
+  checkProblem: optional(Type.String()),
   /** Why old files could not be removed after the last backup. */
-  readonly cleanupProblem?: string | undefined;
+  cleanupProblem: optional(Type.String()),
   /** A backup that a check found missing or damaged, or the log after it. It counts only while it is the newest. */
-  readonly lost?: { readonly name: string; readonly problem: string } | undefined;
-}
+  lost: optional(Type.Object({ name: Type.String(), problem: Type.String() })),
+});
+/** The status of the backups to one destination. */
+export type Progress = JsonOf<typeof ProgressShape>;
+
+/** One record for each destination, which is its name. */
+export const backupProgressKind = declareRecords({
+  id: "backup-progress",
+  codec: jsonCodec(ProgressShape),
+  restore: "from-cluster",
+  // A new cluster must not continue the old cluster's series.
+  rebase: "drop",
+  export: "keep",
+});
 
 export function storedSchedule(records: Records): StoredSchedule | undefined {
-  const record = records.get(...scheduleRecord);
-  return record && (JSON.parse(record.value) as StoredSchedule);
+  return records.get(backupScheduleKind, scheduleName)?.value;
 }
 
 export function storedProgress(records: Records, destination: string): Progress | undefined {
-  const record = records.get(backupProgressKind, destination);
-  return record && (JSON.parse(record.value) as Progress);
+  return records.get(backupProgressKind, destination)?.value;
 }

@@ -20,18 +20,44 @@ import {
 } from "../proto/gen/etcd/rpc_pb";
 import type { RefusalName } from "../base/errors";
 import type { PublishMember, UpdateMember } from "../proto/gen/keelson/command_pb";
+import { fieldsOf, textCodec } from "./database/codecs";
 import { DamagedStateError } from "./database/damage";
+import { declareValue } from "./database/kinds";
 import type { Journal } from "./database/position";
 import { type RowSum, rowChecksum } from "../base/row-sum";
 import { alarms, members } from "./database/schema";
-import { SettingsTable } from "./database/settings-table";
+import type { SettingsTable, StoredValue } from "./database/settings-table";
 
-const clusterVersionName = "cluster_version";
-/**
- * The name of the setting that stores "<feature level> <id of any member>". The member id ties the level to this
- * cluster. A new cluster that is restored from a snapshot does not know that id, so it ignores the stored level.
- */
-const featureLevelName = "feature_level";
+export const clusterVersionKind = declareValue({
+  name: "cluster_version",
+  codec: textCodec,
+  restore: "from-cluster",
+  rebase: "keep",
+  export: "keep",
+});
+
+interface StoredLevel {
+  readonly level: number;
+  /**
+   * The id of any member, which ties the level to this cluster. A new cluster that is restored from a snapshot does not
+   * know that id, so it ignores the stored level.
+   */
+  readonly member: MemberId;
+}
+
+export const featureLevelKind = declareValue<StoredLevel>({
+  name: "feature_level",
+  codec: {
+    encode: ({ level, member }) => `${level} ${hexId(member)}`,
+    decode(text) {
+      const [level, member] = fieldsOf(text, /^(\d+) ([\da-f]+)$/);
+      return { level: Number(level), member: BigInt(`0x${member}`) };
+    },
+  },
+  restore: "from-cluster",
+  rebase: "keep",
+  export: "keep",
+});
 
 interface MemberRow {
   readonly member: Member;
@@ -42,17 +68,22 @@ interface MemberRow {
 export class ClusterTable {
   readonly #members = new Map<MemberId, MemberRow>();
   #alarms: AlarmMember[] = [];
-  readonly settings: SettingsTable;
+  readonly #version: StoredValue<string>;
+  readonly #storedLevel: StoredValue<StoredLevel>;
   /** The highest version of commands and formats that all members support; see `base/feature-level.ts`. */
   featureLevel = firstLevel;
   readonly #tables: BunSQLiteDatabase;
 
-  constructor(readonly journal: Journal) {
+  constructor(
+    readonly journal: Journal,
+    settings: SettingsTable,
+  ) {
     this.#tables = drizzle({ client: journal.database });
-    this.settings = new SettingsTable(journal, this.#tables);
+    this.#version = settings.value(clusterVersionKind);
+    this.#storedLevel = settings.value(featureLevelKind);
   }
 
-  /** Reads and verifies the stored rows, and adds their checksums to `sum`. */
+  /** Reads and verifies the stored rows, and adds their checksums to `sum`. Load the `SettingsTable` first. */
   load(sum: RowSum): void {
     for (const row of this.#tables.select().from(members).all()) {
       check("a member", row.checksum, memberChecksum(row.member, row.removed), sum);
@@ -64,9 +95,8 @@ export class ClusterTable {
       this.#alarms.push(fromBinary(AlarmMemberSchema, row.alarm));
     }
     this.#sortAlarms();
-    this.settings.load(sum);
-    const [level, member] = (this.settings.get(featureLevelName) ?? "").split(" ");
-    if (member !== undefined && this.#members.has(BigInt(`0x${member}`))) this.featureLevel = Number(level);
+    const stored = this.#storedLevel.get();
+    if (stored !== undefined && this.#members.has(stored.member)) this.featureLevel = stored.level;
   }
 
   /** All members that were not removed, sorted by id. */
@@ -224,18 +254,18 @@ export class ClusterTable {
   }
 
   get version(): string | undefined {
-    return this.settings.get(clusterVersionName);
+    return this.#version.get();
   }
 
   setVersion(version: string): void {
-    this.settings.set(clusterVersionName, version);
+    this.#version.set(version);
   }
 
   /** Raises the cluster's feature level. A lower level changes nothing. */
   raiseLevel(level: number): void {
     if (level <= this.featureLevel) return;
     this.featureLevel = level;
-    this.settings.set(featureLevelName, `${level} ${hexId(this.members()[0]?.ID ?? noMember)}`);
+    this.#storedLevel.set({ level, member: this.members()[0]?.ID ?? noMember });
   }
 }
 

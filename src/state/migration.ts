@@ -1,87 +1,126 @@
 /**
- * A move (live migration) imports another store's history with its original revisions. Until it ends, this
+ * A live migration imports another store's history with its original revisions. Until it ends, this
  * store refuses all other writes, because they would use up those revisions.
  */
 import { fromBinary } from "@bufbuild/protobuf";
+import { emptyBytes } from "../base/bytes";
 import type { RefusalName } from "../base/errors";
-import type { ClusterId } from "../base/ids";
+import type { ClusterId, Revision } from "../base/ids";
 import { leaseTtlSecondsMax } from "../base/limits";
 import { type MoveBatch, MoveBatchSchema, type MoveInRequest } from "../proto/gen/keelson/move_pb";
 import type { AuthTable } from "./auth/auth-table";
 import type { ClusterTable } from "./cluster-table";
-import { bumpsOf, bumpsSetting } from "./mvcc/bumps";
+import { bigintCodec, bytesCodec, fieldsOf, numberCodec } from "./database/codecs";
+import { declareMap, declareValue } from "./database/kinds";
 import { kindOfRecord } from "./mvcc/foreign-record";
 import { parseRecord, RecordFields } from "./mvcc/record";
 import type { MvccStore } from "./mvcc/store";
 import type { ApplyResult } from "./results";
-import type { SettingsTable } from "./database/settings-table";
+import type { SettingsTable, StoredMap, StoredValue } from "./database/settings-table";
 import { type Slice, spend, type Steps } from "./slices";
 
 interface MigrationContext {
   readonly store: MvccStore;
   readonly cluster: ClusterTable;
   readonly auth: AuthTable;
+  readonly migration: Migration;
+  readonly bumps: StoredValue<readonly Revision[]>;
   readonly slice: Slice;
 }
 
-/** The name of the `settings` row that stores the source cluster's id. The row exists only during a migration. */
-const sourceSetting = "move source";
-/**
- * The setting that stores a migration's progress, as "step checksum [parts bytes]".
- * - `step` is the number of applied requests.
- * - `checksum` is the checksum of the last request. It detects retries.
- * - `parts` and `bytes` say how much has arrived of a batch that spans several requests.
- */
-const stepsSetting = "move steps";
-const partSetting = (part: number) => `move part ${part}`;
+interface Progress {
+  /** The number of applied requests. */
+  readonly step: number;
+  /** The checksum of the last request. It detects retries. */
+  readonly checksum: number;
+  /** `parts` and `bytes` say how much has arrived of a batch that spans several requests. */
+  readonly parts: number;
+  readonly bytes: number;
+}
+
+const migrationFates = { restore: "drop", rebase: "keep", export: "keep" } as const;
+
+/** The id of the source cluster. The row exists only during a migration. */
+export const migrationSourceKind = declareValue({
+  name: "move source",
+  codec: bigintCodec,
+  ...migrationFates,
+});
+
+export const migrationProgressKind = declareValue<Progress>({
+  name: "move steps",
+  codec: {
+    encode: ({ step, checksum, parts, bytes }) =>
+      [step, checksum, ...(parts > 0 ? [parts, bytes] : [])].join(" "),
+    decode(text) {
+      const [step, checksum, parts = 0, bytes = 0] = fieldsOf(text, /^(\d+) (\d+)(?: (\d+) (\d+))?$/);
+      return { step: Number(step), checksum: Number(checksum), parts: Number(parts), bytes: Number(bytes) };
+    },
+  },
+  ...migrationFates,
+});
+
+/** The parts of an incomplete batch, by their number. */
+export const migrationPartKind = declareMap({
+  prefix: "move part ",
+  key: numberCodec,
+  codec: bytesCodec,
+  ...migrationFates,
+});
 
 const batchBytesMax = 256 * 1024 ** 2;
 const revisionMax = 2n ** 52n;
 
-export function isMigrating(settings: SettingsTable): boolean {
-  return settings.get(sourceSetting) !== undefined;
-}
+/** The stored state of a live migration. */
+export class Migration {
+  readonly source: StoredValue<ClusterId>;
+  readonly progress: StoredValue<Progress>;
+  readonly parts: StoredMap<number, Uint8Array>;
 
-/** Reads the progress of a migration from the settings. `source` is 0 when none is running. */
-export function migrationOf(settings: SettingsTable) {
-  const [step = 0, checksum = 0, parts = 0, bytes = 0] =
-    settings.get(stepsSetting)?.split(" ").map(Number) ?? [];
-  const source: ClusterId = BigInt(settings.get(sourceSetting) ?? 0);
-  return { source, step, checksum, parts, bytes };
+  constructor(settings: SettingsTable) {
+    this.source = settings.value(migrationSourceKind);
+    this.progress = settings.value(migrationProgressKind);
+    this.parts = settings.map(migrationPartKind);
+  }
+
+  get isRunning(): boolean {
+    return this.source.exists();
+  }
+
+  /** `source` is 0 when no migration is running. */
+  status(): Progress & { readonly source: ClusterId } {
+    const progress = this.progress.get() ?? { step: 0, checksum: 0, parts: 0, bytes: 0 };
+    return { source: this.source.get() ?? 0n, ...progress };
+  }
 }
 
 export function* moveIn(context: MigrationContext, request: MoveInRequest): Steps<ApplyResult> {
-  const {
-    store,
-    cluster: { settings },
-  } = context;
+  const { store, migration } = context;
   const { data, part, hasMore } = request;
   const refused = (name: RefusalName): ApplyResult => ({ kind: "refused", name, revision: store.revision });
-  const move = migrationOf(settings);
+  const stored = migration.status();
   const checksum = Bun.hash.crc32(data, Bun.hash.crc32(`${request.source} ${part}`));
   const step = Number(request.step) + 1;
-  if (step === move.step && checksum === move.checksum)
+  if (step === stored.step && checksum === stored.checksum)
     return { kind: "move", revision: store.revision, batch: undefined };
-  const isOtherSource = request.source === 0n || (move.source !== 0n && move.source !== request.source);
-  if (isOtherSource || step !== move.step + 1 || (part > 0 && part !== move.parts))
+  const isOtherSource = request.source === 0n || (stored.source !== 0n && stored.source !== request.source);
+  if (isOtherSource || step !== stored.step + 1 || (part > 0 && part !== stored.parts))
     return refused("moveOutOfStep");
-  const bytes = data.length + (part > 0 ? move.bytes : 0);
+  const bytes = data.length + (part > 0 ? stored.bytes : 0);
   if (bytes > batchBytesMax) return refused("requestTooLarge");
   let batch: MoveBatch | undefined;
   if (!hasMore) {
-    const before = Array.from({ length: part }, (_, at) =>
-      Buffer.from(settings.get(partSetting(at)) ?? "", "base64"),
-    );
+    const before = Array.from({ length: part }, (_, at) => migration.parts.get(at) ?? emptyBytes);
     batch = decode(Buffer.concat([...before, data]));
     if (batch === undefined || !(yield* isValid(batch, context.slice))) return refused("badMove");
     if (batch.fromRevision !== BigInt(store.revision)) return refused("moveOutOfStep");
     yield* take(context, batch);
   }
-  if (!hasMore || part === 0) for (let at = 0; at < move.parts; at++) settings.remove(partSetting(at));
-  if (hasMore) settings.set(partSetting(part), data.toBase64());
-  settings.set(stepsSetting, [step, checksum, ...(hasMore ? [part + 1, bytes] : [])].join(" "));
-  if (batch?.isLast === true) settings.remove(sourceSetting);
-  else if (move.source === 0n) settings.set(sourceSetting, String(request.source));
+  if (!hasMore || part === 0) for (let at = 0; at < stored.parts; at++) migration.parts.remove(at);
+  if (hasMore) migration.parts.set(part, data);
+  migration.progress.set({ step, checksum, parts: hasMore ? part + 1 : 0, bytes: hasMore ? bytes : 0 });
+  if (batch?.isLast === true) migration.source.remove();
+  else if (stored.source === 0n) migration.source.set(request.source);
   return { kind: "move", revision: store.revision, batch };
 }
 
@@ -124,7 +163,7 @@ function* isValid(batch: MoveBatch, slice: Slice): Steps<boolean> {
   return lastMain <= revision;
 }
 
-function* take({ store, auth, cluster, slice }: MigrationContext, batch: MoveBatch): Steps<void> {
+function* take({ store, auth, cluster, bumps, slice }: MigrationContext, batch: MoveBatch): Steps<void> {
   const { leases } = store;
   for (const { id, ttlSeconds } of batch.leases) {
     const lease = leases.get(id);
@@ -144,12 +183,7 @@ function* take({ store, auth, cluster, slice }: MigrationContext, batch: MoveBat
   store.publishAdopted(Number(batch.revision));
   if (batch.compactedRevision > Math.max(0, store.compactedRevision))
     store.compact(Number(batch.compactedRevision));
-  if (batch.bumps.length > 0) {
-    cluster.settings.set(
-      bumpsSetting,
-      [...bumpsOf(cluster.settings.get(bumpsSetting)), ...batch.bumps].join(" "),
-    );
-  }
+  if (batch.bumps.length > 0) bumps.set([...(bumps.get() ?? []), ...batch.bumps.map(Number)]);
   if (batch.auth === undefined) return;
   // The imported users replace the existing ones. The auth revision must increase, so that tokens issued to the old
   // users become invalid.

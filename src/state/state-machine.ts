@@ -36,8 +36,6 @@ import type { Moments } from "./safeguards/moments";
 import type { KeyIndex } from "./mvcc/key-index";
 import type { Rollbacks } from "./safeguards/rollbacks";
 import type { Writer } from "./history/writers";
-import { isMigrating, migrationOf } from "./migration";
-import { bumpsOf, bumpsSetting } from "./mvcc/bumps";
 import { HashRun, type SlicedHash } from "./mvcc/hash-kv";
 import { keyRange } from "./mvcc/key-range";
 import { type ListingQuery, ListingRun, type SlicedListing } from "./mvcc/listing";
@@ -45,7 +43,7 @@ import { type RangeAnswer, RangeRun, readRevision, type SlicedRange } from "./mv
 import type { SweepStep } from "./mvcc/sweep";
 import { type KeyVersions, versionsOf } from "./mvcc/versions";
 import { Journal, type IsDiskFullError } from "./database/position";
-import type { RecordTable } from "./database/named-records";
+import type { RecordReader } from "./database/named-records";
 import type { Applied, ApplyResult } from "./results";
 import { txnLimits } from "./txn/response-limits";
 import { ResponseRecords } from "./txn/response-records";
@@ -103,7 +101,7 @@ export class StateMachine {
     this.#sliceKeys = options.sliceKeys ?? sliceKeysDefault;
     this.#newestLevel = options.newestLevel ?? newestLevel;
     this.#now = generation;
-    this.#recordsVersion = generation.records.version;
+    this.#recordsVersion = generation.namedRecords.version;
     this.#context = contextOf(generation, this.#sliceKeys);
   }
 
@@ -261,12 +259,12 @@ export class StateMachine {
     position.appliedIndex = index;
     position.appliedTerm = term;
     if (this.#now.journal.bytes >= applyCommitBytes) this.flush();
-    if (this.#now.records.version !== this.#recordsVersion) this.#recordsChanged();
+    if (this.#now.namedRecords.version !== this.#recordsVersion) this.#recordsChanged();
     return { pending: false, result, changes };
   }
 
   #recordsChanged(): void {
-    this.#recordsVersion = this.#now.records.version;
+    this.#recordsVersion = this.#now.namedRecords.version;
     for (const listener of this.#recordListeners) listener();
   }
 
@@ -436,8 +434,8 @@ export class StateMachine {
     return new HashRun(this.#now.store, revision === 0 ? this.revision : revision, this.#bumps, pin.release);
   }
 
-  get #bumps(): Revision[] {
-    return bumpsOf(this.#now.cluster.settings.get(bumpsSetting));
+  get #bumps(): readonly Revision[] {
+    return this.#now.bumps.get() ?? [];
   }
 
   /**
@@ -574,18 +572,18 @@ export class StateMachine {
   }
   /** True while a migration is importing another cluster's history; see `state/migration.ts`. */
   get isMigrating(): boolean {
-    return isMigrating(this.#now.cluster.settings);
+    return this.#now.migration.isRunning;
   }
   get move(): { readonly source: bigint; readonly step: number } {
-    return migrationOf(this.#now.cluster.settings);
+    return this.#now.migration.status();
   }
   /** Users, roles and permissions. Do not cache the result: a snapshot may replace the state. */
   get auth(): AuthTable {
     return this.#now.auth;
   }
-  /** Named records. Do not cache the result: a snapshot may replace the state. */
-  get records(): Pick<RecordTable, "version" | "get" | "count" | "list" | "refusalOf"> {
-    return this.#now.records;
+  /** Do not cache the result: a snapshot may replace the state. */
+  get records(): RecordReader {
+    return this.#now.namedRecords;
   }
   /** Calls `listener` when named records may have changed. The returned function removes it. */
   onRecordChange(listener: () => void): () => void {
@@ -602,10 +600,10 @@ export class StateMachine {
   }
   /** The highest version of commands and formats that all members support; see `base/feature-level.ts`. */
   get featureLevel(): number {
-    const { cluster, auth, records } = this.#now;
+    const { cluster, auth, namedRecords, bumps } = this.#now;
     // A restore resets the stored feature level, so the data may use features above that level. In that case, return
     // the level that the data needs. This locks out older releases, which would ignore users or named records.
-    if (this.isMigrating || cluster.settings.get(bumpsSetting) !== undefined || records.version > 0)
+    if (this.isMigrating || bumps.exists() || namedRecords.version > 0)
       return Math.max(cluster.featureLevel, recordsLevel);
     return auth.isEmpty ? cluster.featureLevel : Math.max(cluster.featureLevel, usersLevel);
   }
@@ -635,20 +633,7 @@ export class StateMachine {
 }
 
 function contextOf(generation: Generation, keys: number): ApplyContext {
-  const { store, leases, cluster, auth, records, moments, rollbacks, kept, times } = generation;
-  return {
-    store,
-    leases,
-    cluster,
-    auth,
-    records,
-    moments,
-    rollbacks,
-    kept,
-    times,
-    slice: { keys, left: keys },
-    isAwaited: true,
-  };
+  return { ...generation, slice: { keys, left: keys }, isAwaited: true };
 }
 
 function nothing(revision: Revision): ApplyResult {

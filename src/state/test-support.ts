@@ -3,6 +3,9 @@ import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { type RangeRequest, RangeRequestSchema, type TxnRequestSchema } from "../proto/gen/etcd/rpc_pb";
 import { type Command, CommandSchema } from "../proto/gen/keelson/command_pb";
 import type { Applied, ApplyResult } from "./results";
+import { textCodec } from "./database/codecs";
+import { declareRecords } from "./database/kinds";
+import { storedKinds } from "./stored-kinds";
 import type { Moment } from "./safeguards/moments";
 import { prefixEndOf } from "./mvcc/listing";
 import { StateMachine } from "./state-machine";
@@ -10,6 +13,16 @@ import type { HashAnswer } from "./mvcc/hash-kv";
 
 type Finished = Exclude<Applied, { pending: true }>;
 export type Operation = NonNullable<MessageInitShape<typeof CommandSchema>["operation"]>;
+
+/** A kind of named record for tests. */
+export const noteKind = declareRecords({
+  id: "note",
+  codec: textCodec,
+  restore: "from-cluster",
+  rebase: "keep",
+  export: "keep",
+});
+storedKinds.add(noteKind);
 
 export const bytes = (text: string): Uint8Array => Buffer.from(text, "latin1");
 

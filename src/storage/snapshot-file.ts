@@ -17,6 +17,8 @@ import {
 import { fromBinary } from "@bufbuild/protobuf";
 import { messageOf } from "../base/errors";
 import { MemberSchema } from "../proto/gen/etcd/rpc_pb";
+import { authStateKind, roleKind, userKind } from "../state/auth/auth-table";
+import { rowsOfKinds } from "../state/database/kinds";
 import { StateMachine } from "../state/state-machine";
 import { BadSnapshot } from "./bad-snapshot";
 import { boltMagic, metaOffsets } from "./etcd-files/bolt-layout";
@@ -171,6 +173,9 @@ function describeSqlite(path: string, file: WholeFile): SnapshotFacts {
 function olderContents(database: Database): Contents {
   const number = (sql: string): number =>
     Number((database.query<unknown, []>(sql).values()[0] as unknown[])[0]);
+  const auth = database
+    .query<{ value: string }, []>(`SELECT value FROM settings WHERE ${rowsOfKinds([authStateKind])}`)
+    .get();
   return {
     revision: number("SELECT revision FROM position"),
     compactedRevision: number("SELECT compacted_revision FROM position"),
@@ -180,9 +185,9 @@ function olderContents(database: Database): Contents {
     members: (
       database.query<unknown, []>("SELECT member FROM members WHERE removed = 0").values() as [Uint8Array][]
     ).map(([member]) => fromBinary(MemberSchema, member).name),
-    users: number("SELECT count(*) FROM settings WHERE name LIKE 'auth user %'"),
-    roles: number("SELECT count(*) FROM settings WHERE name LIKE 'auth role %'"),
-    authEnabled: number("SELECT count(*) FROM settings WHERE name = 'auth' AND value LIKE 'on %'") > 0,
+    users: number(`SELECT count(*) FROM settings WHERE ${rowsOfKinds([userKind])}`),
+    roles: number(`SELECT count(*) FROM settings WHERE ${rowsOfKinds([roleKind])}`),
+    authEnabled: auth !== null && authStateKind.codec.decode(auth.value).enabled,
     alarms: number("SELECT count(*) FROM alarms"),
   };
 }

@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, expect, spyOn, test } from "bun:test";
 import { readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { storedClockJumps } from "../../src/state/history/clock-jumps";
 import { backupStatus, momentBetween, untilArchived, untilBackedUp } from "../tools/backups";
 import { RestoreClient } from "../tools/restores";
 import { scratchDir } from "../tools/server";
@@ -32,7 +33,7 @@ async function preview(query: string): Promise<Record<string, unknown>> {
 test("a clock that is eight days ahead for a while deletes no moment and hides no write", async () => {
   await api.ok("PUT", "/moments/before", {});
   const readAt = (time: string) => api.send("GET", `/kv/during?time=${time}`);
-  const isRecorded = () => store.server.member.state.records.get("clock", "jumps") !== undefined;
+  const isRecorded = () => storedClockJumps(store.server.member.state.records).length > 0;
   const now = Date.now;
   const clock = spyOn(Date, "now").mockImplementation(() => now() + 8 * dayMs);
   try {

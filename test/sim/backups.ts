@@ -6,7 +6,7 @@ import { thisMember } from "../../src/api/caller";
 import { Catalog } from "../../src/backup/catalog";
 import { type DestinationHealth, healthByDestination } from "../../src/backup/health";
 import { parseFileName } from "../../src/backup/manifest";
-import { scheduleRecord, storedSchedule } from "../../src/state/backup-records";
+import { backupScheduleKind, scheduleName, storedSchedule } from "../../src/state/backup-records";
 import { checkSchedule } from "../../src/backup/schedule";
 import { FolderStore } from "../../src/backup/stores/folder-store";
 import { StoreError } from "../../src/base/errors";
@@ -84,7 +84,7 @@ export class SimulatedBackups {
     answerAsLeader(member, (ask) => scheduler.answer(ask));
     let version = 0;
     const follow = (): void => {
-      const stored = member.state.records.get(...scheduleRecord)?.version ?? 0;
+      const stored = member.state.records.versionOf(backupScheduleKind, scheduleName);
       if (stored !== version) scheduler.tick();
       version = stored;
     };
@@ -106,10 +106,10 @@ export class SimulatedBackups {
     if (member !== undefined && storedSchedule(member.state.records) !== undefined) return;
     simulation.clock.after(500, () => this.#setSchedule());
     if (member === undefined) return;
-    const value = JSON.stringify({ schedule: this.#schedule, setAtMs: simulation.clock.wallMs() });
+    const value = { schedule: this.#schedule, setAtMs: simulation.clock.wallMs() };
     host!.enter(host!.life, () => {
       new RecordService(member)
-        .put(...scheduleRecord, value, { caller: thisMember })
+        .put(backupScheduleKind, scheduleName, value, { caller: thisMember })
         .catch((error: unknown) => error instanceof StoreError || simulation.fail(error));
     });
   }

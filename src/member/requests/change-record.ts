@@ -2,10 +2,13 @@
 import { refuse } from "../../base/errors";
 import { recordsLevel } from "../../base/feature-level";
 import type { Command } from "../../proto/gen/keelson/command_pb";
+import type { RecordKind } from "../../state/database/kinds";
+import { isTooLarge, type RecordReader } from "../../state/database/named-records";
 import type { ApplyResult } from "../../state/results";
 import type { Author } from "./envelopes";
 
 export interface RecordWriter {
+  readonly state: { readonly records: RecordReader };
   reachesLevel(level: number): Promise<boolean>;
   write<Kind extends ApplyResult["kind"]>(
     operation: Command["operation"],
@@ -18,18 +21,21 @@ export interface RecordWriter {
  * Writes a record, or deletes it if it has no value. Resolves with its new version. If `ifVersion` is given, the record
  * must currently have that version; 0 means that it must not exist.
  */
-export async function changeRecord(
+export async function changeRecord<Value>(
   member: RecordWriter,
-  record: { readonly kind: string; readonly name: string; readonly value?: string },
+  {
+    kind,
+    name,
+    value,
+  }: { readonly kind: RecordKind<Value>; readonly name: string; readonly value?: NoInfer<Value> },
   caller: Author["caller"],
   ifVersion: number | undefined,
 ): Promise<number> {
-  if (!(await member.reachesLevel(recordsLevel))) throw refuse("olderMembers");
-  const value = {
-    $typeName: "keelson.RecordChange" as const,
-    ...record,
-    ...(ifVersion === undefined ? {} : { ifVersion: BigInt(ifVersion) }),
+  const change = member.state.records.changeOf(kind, name, value, {
+    ifVersion,
     byMember: caller.kind === "member",
-  };
-  return (await member.write({ case: "record", value }, "record", { caller })).version;
+  });
+  if (value !== undefined && isTooLarge(change)) throw refuse("recordTooLarge");
+  if (!(await member.reachesLevel(recordsLevel))) throw refuse("olderMembers");
+  return (await member.write({ case: "record", value: change }, "record", { caller })).version;
 }

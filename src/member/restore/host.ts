@@ -32,7 +32,7 @@ export function saveRestore(
   ifVersion: number,
   caller = thisMember,
 ): Promise<number> {
-  const record = { kind: restoreKind, name: restore.id, value: JSON.stringify(restore) };
+  const record = { kind: restoreKind, name: restore.id, value: restore };
   return changeRecord(member, record, caller, ifVersion);
 }
 

@@ -7,7 +7,7 @@ import type { RestorePoint } from "../../backup/restore-plan";
 import { TestCluster } from "../../backup/test-support";
 import { noMember } from "../../base/ids";
 import { encodeJson } from "../../member/requests/peer-json";
-import { backupProgressKind } from "../../state/database/named-records";
+import { backupProgressKind } from "../../state/backup-records";
 import { Backups } from "./backups";
 import type { SchedulerParts } from "./scheduler";
 
@@ -39,13 +39,13 @@ async function restore(point: RestorePoint, situation: Partial<typeof healthy>):
     ...situation,
   };
   const schedule = { to: [destination], logInterval };
-  const get = (kind: string) => ({
-    value: JSON.stringify(kind === backupProgressKind ? { series } : { schedule }),
+  const get = (kind: unknown) => ({
+    value: kind === backupProgressKind ? { series } : { schedule },
   });
   const member = {
     leader,
     revision,
-    state: { records: { get }, onRecordChange() {} },
+    state: { records: { get, versionOf: () => 0 }, onRecordChange() {} },
     housekeeping: { checkpointBytes },
     calls: { answer() {} },
     call: async () => encodeJson([{ destination, error: archiveError }]),

@@ -7,8 +7,10 @@ import type { Destinations, Listing } from "../../backup/destinations";
 import type { Fetched } from "../../backup/fetch-worker";
 import { type DestinationHealth, healthByDestination } from "../../backup/health";
 import {
+  backupProgressKind,
+  backupScheduleKind,
   type Progress,
-  scheduleRecord,
+  scheduleName,
   storedProgress,
   type StoredSchedule,
   storedSchedule,
@@ -21,7 +23,6 @@ import { hex16 } from "../../base/ids";
 import { systemRng } from "../../member/system";
 import type { ServerOptions } from "../../config/server-options";
 import type { BackupSchedule } from "../../backup/options";
-import { backupProgressKind } from "../../state/database/named-records";
 import type { JobContext } from "../jobs";
 import { RecordService } from "../records";
 import { previewFolderOf } from "../restore/previews";
@@ -312,7 +313,7 @@ export class Backups {
   }
 
   get #version(): number {
-    return this.parts.member.state.records.get(...scheduleRecord)?.version ?? 0;
+    return this.parts.member.state.records.versionOf(backupScheduleKind, scheduleName);
   }
 
   async #store(
@@ -323,7 +324,7 @@ export class Backups {
     const stored: StoredSchedule = { ...this.#stored, ...change, setAtMs: this.parts.member.logTimeMs() };
     const known = this.#stored?.schedule?.to ?? [];
     for (const to of stored.schedule?.to ?? []) if (!known.includes(to)) await this.#restart(to, call);
-    await this.#records.put(...scheduleRecord, JSON.stringify(stored), call, ifVersion);
+    await this.#records.put(backupScheduleKind, scheduleName, stored, call, ifVersion);
   }
 
   /**
@@ -333,7 +334,7 @@ export class Backups {
   async #restart(destination: string, call: Pick<Call, "caller">): Promise<void> {
     const { member } = this.parts;
     const record = member.state.records.get(backupProgressKind, destination);
-    const before = storedProgress(member.state.records, destination);
+    const before = record?.value;
     if (before?.claims === undefined) return;
     const { series, beganAtIndex, claims, directories } = before;
     const after = {
@@ -343,7 +344,7 @@ export class Backups {
       claims,
       directories,
     } satisfies Progress;
-    await this.#records.put(backupProgressKind, destination, JSON.stringify(after), call, record?.version);
+    await this.#records.put(backupProgressKind, destination, after, call, record?.version);
   }
 
   async #using<Result>(work: (destinations: Destinations) => Promise<Result>): Promise<Result> {

@@ -3,7 +3,7 @@ import { create } from "@bufbuild/protobuf";
 import { Cluster } from "../../../test/sim/cluster";
 import { thisMember } from "../../api/caller";
 import { Destinations } from "../../backup/destinations";
-import { scheduleRecord } from "../../state/backup-records";
+import { backupScheduleKind, scheduleName } from "../../state/backup-records";
 import { checkSchedule } from "../../backup/schedule";
 import { silentLogger } from "../../base/log";
 import { PutRequestSchema } from "../../proto/gen/etcd/rpc_pb";
@@ -19,9 +19,14 @@ test("a follower keeps the entries that the leader has not archived", () => {
   const member = cluster.followers()[0]!;
   const schedule = checkSchedule({ when: "1h", to: ["/unused"], logInterval: "1m" });
   clock.settle(
-    new RecordService(member).put(...scheduleRecord, JSON.stringify({ schedule, setAtMs: 0 }), {
-      caller: thisMember,
-    }),
+    new RecordService(member).put(
+      backupScheduleKind,
+      scheduleName,
+      { schedule, setAtMs: 0 },
+      {
+        caller: thisMember,
+      },
+    ),
   );
   let archivedIndex = 20;
   answerAsLeader(leader, async () => [{ destination: "/unused", archivedIndex }]);

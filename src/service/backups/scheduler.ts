@@ -7,14 +7,14 @@ import { thisMember } from "../../api/caller";
 import type { Destinations } from "../../backup/destinations";
 import { healthByDestination } from "../../backup/health";
 import type { Leader, Origin, SnapshotSource } from "../../backup/leader";
-import { storedProgress, storedSchedule } from "../../state/backup-records";
+import { backupProgressKind, storedProgress, storedSchedule } from "../../state/backup-records";
 import { Runner } from "../../backup/runner";
 import { messageOf, refuse } from "../../base/errors";
 import { hex16 } from "../../base/ids";
 import type { Logger } from "../../base/log";
 import type { Member } from "../../member/member";
 import type { CancelTimer, Clock, Rng } from "../../ports";
-import { backupProgressKind, recordLimits } from "../../state/database/named-records";
+import { recordLimits } from "../../state/database/named-records";
 import { RecordService } from "../records";
 import { type Activity, type Ask, askLeader } from "./leader-calls";
 
@@ -181,13 +181,12 @@ export class Scheduler {
       progress: () => storedProgress(state.records, destination),
       async save(progress) {
         if (!leader.isCurrent()) throw refuse("leaderChanged");
-        const version = state.records.get(backupProgressKind, destination)?.version ?? 0;
+        const version = state.records.versionOf(backupProgressKind, destination);
         if (version === 0) await forgetOldDestination(member);
-        const text = JSON.stringify(progress);
         await new RecordService(member).put(
           backupProgressKind,
           destination,
-          text,
+          progress,
           { caller: thisMember },
           version,
         );

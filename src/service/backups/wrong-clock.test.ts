@@ -5,7 +5,7 @@ import { create } from "@bufbuild/protobuf";
 import { Cluster } from "../../../test/sim/cluster";
 import { thisMember } from "../../api/caller";
 import { Catalog } from "../../backup/catalog";
-import { scheduleRecord } from "../../state/backup-records";
+import { backupScheduleKind, scheduleName } from "../../state/backup-records";
 import { replayOnto } from "../../backup/replay";
 import { planRestore } from "../../backup/restore-plan";
 import { checkSchedule } from "../../backup/schedule";
@@ -57,8 +57,10 @@ async function ledByWrongClock(skewMs: number) {
 
   const first = cluster.leader();
   const schedule = checkSchedule({ when: "@yearly", to: [store.destination], logInterval: "1s" });
-  const record = JSON.stringify({ schedule, setAtMs: 0 });
-  clock.settle(new RecordService(first).put(...scheduleRecord, record, { caller: thisMember }));
+  const record = { schedule, setAtMs: 0 };
+  clock.settle(
+    new RecordService(first).put(backupScheduleKind, scheduleName, record, { caller: thisMember }),
+  );
   await ask(first, "back-up");
   const [wrong, right, down] = [first, ...cluster.followers()].map(({ id }) => cluster.node(id));
   for (const node of [right!, down!]) cluster.crash(node);

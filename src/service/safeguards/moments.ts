@@ -124,13 +124,7 @@ export class MomentService {
   async keepUntil(name: string, untilMs: number, call: Call): Promise<MomentInfo> {
     this.#checkUntil(untilMs);
     const { value, version } = await this.#record(name);
-    await this.#records.put(
-      momentKind,
-      name,
-      JSON.stringify({ ...(JSON.parse(value) as Moment), untilMs }),
-      call,
-      version,
-    );
+    await this.#records.put(momentKind, name, { ...value, untilMs }, call, version);
     return this.get(name, call);
   }
 

@@ -1,8 +1,5 @@
-/**
- * Users, roles and permissions, with etcd's semantics. They are stored as name-value pairs in the `SettingsTable`, so
- * they need no SQLite tables of their own.
- */
-import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
+/** Users, roles and permissions, with etcd's semantics. */
+import { create } from "@bufbuild/protobuf";
 import { compareBytes } from "../../base/bytes";
 import type { RefusalName } from "../../base/errors";
 import { firstLevel, hardeningLevel } from "../../base/feature-level";
@@ -18,14 +15,65 @@ import {
 import type { AuthRoleGrantPermissionRequest } from "../../proto/gen/etcd/rpc_pb";
 import type { AuthChange } from "../../proto/gen/keelson/command_pb";
 import { type KeyRange, keyRange } from "../mvcc/key-range";
-import type { SettingsTable } from "../database/settings-table";
+import { bigintCodec, type Codec, fieldsOf, protobufCodec } from "../database/codecs";
+import { declareMap, declareValue } from "../database/kinds";
+import type { SettingsTable, StoredMap, StoredValue } from "../database/settings-table";
 import { PermittedRanges } from "./permitted-ranges";
 
 const rootName = "root";
-const stateName = "auth";
-const userPrefix = "auth user ";
-const rolePrefix = "auth role ";
-const passwordRevisionPrefix = "auth password revision ";
+
+type AuthState = Pick<AuthContents, "enabled" | "revision">;
+
+/** The state of a store that has no row of `authStateKind`. */
+export const initialAuthState: AuthState = { enabled: false, revision: 1n };
+
+export const authStateKind = declareValue<AuthState>({
+  name: "auth",
+  codec: {
+    encode: ({ enabled, revision }) => `${enabled ? "on" : "off"} ${revision}`,
+    decode(text) {
+      const [state, revision] = fieldsOf(text, /^(on|off) (\d+)$/);
+      return { enabled: state === "on", revision: BigInt(revision!) };
+    },
+  },
+  restore: "with-users",
+  rebase: "keep",
+  export: "translate",
+});
+
+/** The name of a user or role may contain any character. */
+const nameCodec: Codec<string> = {
+  encode: (name) => Buffer.from(name).toString("base64url"),
+  decode: (text) => textOf(Uint8Array.fromBase64(text, { alphabet: "base64url" })),
+};
+
+export const userKind = declareMap({
+  prefix: "auth user ",
+  key: nameCodec,
+  codec: protobufCodec(UserSchema),
+  restore: "with-users",
+  rebase: "keep",
+  export: "translate",
+});
+
+export const roleKind = declareMap({
+  prefix: "auth role ",
+  key: nameCodec,
+  codec: protobufCodec(RoleSchema),
+  restore: "with-users",
+  rebase: "keep",
+  export: "translate",
+});
+
+/** See {@link AuthTable.passwordRevisionOf}. */
+export const passwordRevisionKind = declareMap({
+  prefix: "auth password revision ",
+  key: nameCodec,
+  codec: bigintCodec,
+  restore: "with-users",
+  rebase: "keep",
+  export: "keep",
+});
 
 /** The user who makes a request, as recorded in the request's log entry. */
 export interface Identity {
@@ -61,36 +109,36 @@ export class AuthTable {
   enabled = false;
   /** The auth revision, which rises with each change. Tokens issued at an earlier revision are refused. */
   revision = 1n;
-  readonly #settings: SettingsTable;
+  readonly #storedState: StoredValue<AuthState>;
+  readonly #storedUsers: StoredMap<string, User>;
+  readonly #storedRoles: StoredMap<string, Role>;
+  readonly #passwordRevisions: StoredMap<string, bigint>;
   readonly #users = new Map<string, User>();
   readonly #roles = new Map<string, Role>();
   /** Cache of each user's permissions, rebuilt on demand after a change. */
   readonly #rights = new Map<string, Rights>();
 
   constructor(settings: SettingsTable) {
-    this.#settings = settings;
+    this.#storedState = settings.value(authStateKind);
+    this.#storedUsers = settings.map(userKind);
+    this.#storedRoles = settings.map(roleKind);
+    this.#passwordRevisions = settings.map(passwordRevisionKind);
   }
 
   /** Reads users and roles from the `SettingsTable`. Load that table first. */
   load(): void {
-    const [state, revision] = (this.#settings.get(stateName) ?? "off 1").split(" ");
-    this.enabled = state === "on";
-    this.revision = BigInt(revision!);
-    for (const value of this.#settings.valuesOf(userPrefix)) {
-      const user = fromBinary(UserSchema, Buffer.from(value, "base64"));
-      this.#users.set(textOf(user.name), user);
-    }
-    for (const value of this.#settings.valuesOf(rolePrefix)) {
-      const role = fromBinary(RoleSchema, Buffer.from(value, "base64"));
-      this.#roles.set(textOf(role.name), role);
-    }
+    const { enabled, revision } = this.#storedState.get() ?? initialAuthState;
+    this.enabled = enabled;
+    this.revision = revision;
+    for (const user of this.#storedUsers.values()) this.#users.set(textOf(user.name), user);
+    for (const role of this.#storedRoles.values()) this.#roles.set(textOf(role.name), role);
   }
 
   /** Replaces all users, roles and auth settings with those imported from another store. */
   replace({ enabled, revision, users, roles }: AuthContents, level = firstLevel): void {
     if (level >= hardeningLevel) this.#inheritPasswordRevisions(this, users, revision);
-    for (const name of this.#users.keys()) this.#settings.remove(rowName(userPrefix, name));
-    for (const name of this.#roles.keys()) this.#settings.remove(rowName(rolePrefix, name));
+    for (const name of this.#users.keys()) this.#storedUsers.remove(name);
+    for (const name of this.#roles.keys()) this.#storedRoles.remove(name);
     for (const known of [this.#users, this.#roles, this.#rights]) known.clear();
     for (const user of users) this.#storeUser(user);
     for (const role of roles) this.#saveRole(role);
@@ -99,9 +147,15 @@ export class AuthTable {
     this.#saveState();
   }
 
-  /** Called when a restore has replaced the users of `previous` with these. Ends the logins whose password differs. */
-  succeed(previous: AuthTable): void {
-    this.#inheritPasswordRevisions(previous, [...this.#users.values()], this.revision);
+  /**
+   * Called when a restore has replaced the users of `previous` with these. Raises the auth revision above both, which
+   * invalidates all earlier tokens. From feature level 5 on, also ends the logins of users whose password differs.
+   */
+  succeed(previous: AuthTable, level: number): void {
+    if (previous.revision > this.revision) this.revision = previous.revision;
+    this.#changed();
+    if (level >= hardeningLevel)
+      this.#inheritPasswordRevisions(previous, [...this.#users.values()], this.revision);
   }
 
   #inheritPasswordRevisions(previous: AuthTable, users: readonly User[], revision: bigint): void {
@@ -111,8 +165,8 @@ export class AuthTable {
       const isSame = before !== undefined && compareBytes(before, user.password) === 0;
       return [name, isSame ? previous.passwordRevisionOf(name) : revision] as const;
     });
-    for (const name of this.#users.keys()) this.#settings.remove(rowName(passwordRevisionPrefix, name));
-    for (const [name, setAt] of inherited) this.#setPasswordRevision(name, setAt);
+    for (const name of this.#users.keys()) this.#passwordRevisions.remove(name);
+    for (const [name, setAt] of inherited) this.#passwordRevisions.set(name, setAt);
   }
 
   /**
@@ -120,11 +174,7 @@ export class AuthTable {
    * 0 if that happened below feature level 5.
    */
   passwordRevisionOf(name: string): bigint {
-    return BigInt(this.#settings.get(rowName(passwordRevisionPrefix, name)) ?? 0);
-  }
-
-  #setPasswordRevision(name: string, revision: bigint): void {
-    this.#settings.set(rowName(passwordRevisionPrefix, name), String(revision));
+    return this.#passwordRevisions.get(name) ?? 0n;
   }
 
   /** True while there are neither users nor roles. */
@@ -208,9 +258,8 @@ export class AuthTable {
     const refusal = this.#change(change);
     if (refusal !== undefined || level < hardeningLevel) return refusal;
     if (change.case === "userAdd" || change.case === "userChangePassword")
-      this.#setPasswordRevision(change.value.name, this.revision);
-    if (change.case === "userDelete")
-      this.#settings.remove(rowName(passwordRevisionPrefix, change.value.name));
+      this.#passwordRevisions.set(change.value.name, this.revision);
+    if (change.case === "userDelete") this.#passwordRevisions.remove(change.value.name);
     return undefined;
   }
 
@@ -237,7 +286,7 @@ export class AuthTable {
         const { name } = change.value;
         if (this.enabled && name === rootName) return "invalidAuthMgmt";
         if (!this.#users.delete(name)) return "userNotFound";
-        this.#settings.remove(rowName(userPrefix, name));
+        this.#storedUsers.remove(name);
         return this.#changed();
       }
       case "userChangePassword": {
@@ -273,7 +322,7 @@ export class AuthTable {
         const { role } = change.value;
         if (this.enabled && role === rootName) return "invalidAuthMgmt";
         if (!this.#roles.delete(role)) return "roleNotFound";
-        this.#settings.remove(rowName(rolePrefix, role));
+        this.#storedRoles.remove(role);
         for (const user of this.#users.values()) {
           if (user.roles.includes(role)) this.#storeUser(without(user, role));
         }
@@ -292,7 +341,7 @@ export class AuthTable {
       case "login":
         if (!this.enabled) return "authNotEnabled";
         return this.#users.has(change.value.name) ? undefined : "authFailed";
-      default:
+      case undefined:
         return undefined;
     }
   }
@@ -330,15 +379,13 @@ export class AuthTable {
   #storeUser(user: User): void {
     const name = textOf(user.name);
     this.#users.set(name, user);
-    const value = Buffer.from(toBinary(UserSchema, user)).toString("base64");
-    this.#settings.set(rowName(userPrefix, name), value);
+    this.#storedUsers.set(name, user);
   }
 
   #saveRole(role: Role): undefined {
     const name = textOf(role.name);
     this.#roles.set(name, role);
-    const value = Buffer.from(toBinary(RoleSchema, role)).toString("base64");
-    this.#settings.set(rowName(rolePrefix, name), value);
+    this.#storedRoles.set(name, role);
     return this.#changed();
   }
 
@@ -349,7 +396,7 @@ export class AuthTable {
   }
 
   #saveState(): void {
-    this.#settings.set(stateName, `${this.enabled ? "on" : "off"} ${this.revision}`);
+    this.#storedState.set({ enabled: this.enabled, revision: this.revision });
   }
 }
 
@@ -375,11 +422,6 @@ function without(user: User, role: string): User {
 function hashOf(text: string): Uint8Array | undefined {
   const valid = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/.test(text);
   return valid ? Buffer.from(text, "base64") : undefined;
-}
-
-/** The settings key of a user or role. The name is base64url-encoded, because it may contain any character. */
-function rowName(prefix: string, name: string): string {
-  return prefix + Buffer.from(name).toString("base64url");
 }
 
 function textOf(name: Uint8Array): string {

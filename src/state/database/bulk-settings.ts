@@ -1,17 +1,13 @@
 /**
  * Bulk settings are the rows of the `settings` table whose names begin with "~". There may be millions, so they are
- * read on demand instead of being held in memory.
- *
- * They have no table of their own, because adding one would change the database format. Members of earlier releases
- * could then not install this release's snapshots.
+ * read on demand instead of being held in memory. Only the `SettingsTable` uses this class.
  */
 import type { Statement } from "bun:sqlite";
 import { type RowSum, rowChecksum } from "../../base/row-sum";
 import { DamagedStateError } from "./damage";
+import { bulkPrefix } from "./kinds";
 import type { Journal } from "./position";
 
-/** Every bulk setting's name begins with this character, so bulk settings sort after all other settings. */
-export const bulkPrefix = "~";
 /** Upper bound for prefix scans: it sorts after every character allowed in a name. */
 const lastCharacter = "\x7f";
 const pageRows = 256;

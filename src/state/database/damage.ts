@@ -4,7 +4,7 @@
 export class DamagedStateError extends Error {
   override readonly name = "DamagedStateError";
 
-  constructor(what: string) {
+  constructor(readonly what: string) {
     super(
       `the state database is damaged: ${what}. Nothing was answered from it. Check the disk, then restore this ` +
         "member from a snapshot, or remove it from the cluster and add it anew",

@@ -13,7 +13,12 @@ import { type History, MvccHistory } from "../mvcc/history";
 import { MvccStore } from "../mvcc/store";
 import { Sweep } from "../mvcc/sweep";
 import { Journal } from "./position";
-import { RecordTable } from "./named-records";
+import { NamedRecords } from "./named-records";
+import { SettingsTable, type StoredValue } from "./settings-table";
+import { Migration } from "../migration";
+import { bumpsKind } from "../mvcc/bumps";
+import { storedKinds } from "../stored-kinds";
+import type { Revision } from "../../base/ids";
 import { Rollbacks } from "../safeguards/rollbacks";
 import { RowSum } from "../../base/row-sum";
 import { TimeMarks } from "../history/time-marks";
@@ -24,10 +29,13 @@ const steppedBackMs = 2 * 3_600_000;
 
 export class Generation {
   readonly journal: Journal;
+  readonly settings: SettingsTable;
   readonly leases: LeaseTable;
   readonly cluster: ClusterTable;
   readonly auth: AuthTable;
-  readonly records: RecordTable;
+  readonly namedRecords: NamedRecords;
+  readonly migration: Migration;
+  readonly bumps: StoredValue<readonly Revision[]>;
   readonly kept: StoredResults;
   readonly times: TimeMarks;
   readonly store: MvccStore;
@@ -40,17 +48,20 @@ export class Generation {
 
   constructor(readonly database: Database) {
     this.journal = new Journal(database);
+    const settings = new SettingsTable(this.journal, storedKinds);
+    this.settings = settings;
     this.leases = new LeaseTable(this.journal);
-    this.cluster = new ClusterTable(this.journal);
-    this.auth = new AuthTable(this.cluster.settings);
-    this.records = new RecordTable(this.cluster.settings);
+    this.cluster = new ClusterTable(this.journal, settings);
+    this.auth = new AuthTable(settings);
+    this.namedRecords = new NamedRecords(settings, storedKinds);
+    this.migration = new Migration(settings);
+    this.bumps = settings.value(bumpsKind);
     this.kept = new StoredResults(this.journal);
     this.times = new TimeMarks(this.journal);
     this.store = new MvccStore(this.journal, this.leases);
-    const { settings } = this.cluster;
-    this.writers = new Writers(settings.bulk, this.store);
-    this.moments = new Moments(this.records, settings, this.store);
-    this.rollbacks = new Rollbacks(this.records, settings.bulk, this.store);
+    this.writers = new Writers(settings, this.store);
+    this.moments = new Moments(this.namedRecords, settings, this.store);
+    this.rollbacks = new Rollbacks(this.namedRecords, settings, this.store);
     const sweep = new Sweep(this.store, this.moments, this.writers);
     this.sweep = sweep;
     this.history = new MvccHistory(this.store, () => sweep.reached);
@@ -85,6 +96,15 @@ export class Generation {
     return Number(row?.[0] ?? 0);
   }
 
+  /** Reads members, alarms and the settings that are held in memory. Adds their checksums to `found`. */
+  loadMetadata(found = new RowSum()): void {
+    this.settings.load(found);
+    this.cluster.load(found);
+    this.auth.load();
+    this.namedRecords.load();
+    this.moments.load();
+  }
+
   /**
    * Reads all rows, in slices of a few milliseconds. Checks each row, the number of rows and the sum of their
    * checksums.
@@ -92,11 +112,8 @@ export class Generation {
   *load(): Generator<void, void> {
     const found = new RowSum();
     yield* this.leases.load(found);
-    this.cluster.load(found);
-    this.auth.load();
-    this.records.load();
-    this.moments.load();
-    yield* this.cluster.settings.bulk.load(found, (name) => this.writers.found(name));
+    this.loadMetadata(found);
+    yield* this.settings.loadBulk(found, (name) => this.writers.found(name));
     yield* this.kept.load(found);
     yield* this.times.load(found);
     yield* this.store.load(found);

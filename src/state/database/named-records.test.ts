@@ -3,9 +3,14 @@ import { recordsLevel } from "../../base/feature-level";
 import { openStateDatabase } from "../../storage/sqlite";
 import { recordLimits } from "./named-records";
 import { StateMachine } from "../state-machine";
-import { apply } from "../test-support";
+import { apply, noteKind } from "../test-support";
 
-function change(state: StateMachine, name: string, more: { value?: string; ifVersion?: bigint }, kind = "k") {
+function change(
+  state: StateMachine,
+  name: string,
+  more: { value?: string; ifVersion?: bigint },
+  kind = noteKind.id,
+) {
   const { result } = apply(state, { case: "record", value: { kind, name, ...more } });
   return result.kind === "refused" ? result.name : result.kind === "record" && result.version;
 }
@@ -21,7 +26,7 @@ test("a guard holds only for the version that was read, also after a deletion an
   expect([changes, state.revision]).toEqual([3, 1]);
   state.flush();
   const again = StateMachine.open(state.database);
-  expect(again.records.list("k")).toEqual([{ kind: "k", name: "b\0é", value: "", version: 2 }]);
+  expect(again.records.list(noteKind)).toEqual([{ name: "b\0é", value: "", version: 2 }]);
   expect(again.featureLevel).toBe(recordsLevel);
   expect(change(again, "a", { value: "3" })).toBe(4);
   expect(change(again, "a", { ifVersion: 1n })).toBe("recordChanged");

@@ -1,15 +1,21 @@
 /**
  * Named records: replicated values outside the key space, such as protected prefixes. They have no revisions, and
- * etcd's clients do not see them. Each record is stored as one row of the `SettingsTable`.
+ * etcd's clients do not see them. Each is one row of the `SettingsTable`.
+ *
+ * A value is validated before it is proposed and whenever it is read, but not when its change is applied. Otherwise
+ * members whose releases have different codecs would diverge.
  */
+import { create } from "@bufbuild/protobuf";
+import { Type } from "@sinclair/typebox";
 import type { RefusalName } from "../../base/errors";
-import type { RecordChange } from "../../proto/gen/keelson/command_pb";
-import type { SettingsTable } from "./settings-table";
+import { type RecordChange, RecordChangeSchema } from "../../proto/gen/keelson/command_pb";
+import { jsonCodec, type JsonOf, numberCodec } from "./codecs";
+import { type Catalog, declareMap, declareValue, decodeStored, type RecordKind, recordPrefix } from "./kinds";
+import type { SettingsTable, StoredMap, StoredValue } from "./settings-table";
 
-export interface NamedRecord {
-  readonly kind: string;
+export interface NamedRecord<Value> {
   readonly name: string;
-  readonly value: string;
+  readonly value: Value;
   /** Increases with each change. A version is never reused, even after the record is deleted. */
   readonly version: number;
 }
@@ -20,88 +26,180 @@ export interface NamedRecord {
  */
 export const recordLimits = { nameBytes: 1_024, valueBytes: 64 * 1_024, perKind: 256 } as const;
 
-/**
- * The `kind` of the records that track backup progress. `state/restore/rebase.ts` drops these records when a new cluster is
- * created from a snapshot.
- */
-export const backupProgressKind = "backup-progress";
+const RowShape = Type.Object({
+  kind: Type.String(),
+  name: Type.String(),
+  value: Type.String(),
+  version: Type.Integer(),
+});
+type Row = JsonOf<typeof RowShape>;
 
-const rowPrefix = "record:";
-const versionName = "record_version";
+/** The rows of all named records. These fates apply to the kinds of records that only a newer release knows. */
+export const recordRowKind = declareMap({
+  prefix: recordPrefix,
+  // JSON escapes the characters that SQLite text cannot hold.
+  key: jsonCodec(Type.Tuple([Type.String(), Type.String()])),
+  codec: jsonCodec(RowShape),
+  restore: "from-cluster",
+  rebase: "keep",
+  export: "keep",
+});
 
-export class RecordTable {
+export const recordVersionKind = declareValue({
+  name: "record_version",
+  codec: numberCodec,
+  restore: "from-cluster",
+  rebase: "keep",
+  export: "keep",
+});
+
+/** The read-only part of {@link NamedRecords}. */
+export type RecordReader = Pick<
+  NamedRecords,
+  "version" | "get" | "versionOf" | "count" | "list" | "changeOf"
+>;
+
+interface ChangeOptions {
+  /** The version that the record must have. 0 means that it must not exist. */
+  readonly ifVersion?: number | undefined;
+  readonly byMember: boolean;
+}
+
+export class NamedRecords {
   /** A counter that each change of any record increments. The changed record gets it as its version. */
   version = 0;
-  readonly #settings: SettingsTable;
-  readonly #kinds = new Map<string, Map<string, NamedRecord>>();
+  readonly #catalog: Catalog;
+  readonly #rows: StoredMap<readonly [kind: string, name: string], Row>;
+  readonly #storedVersion: StoredValue<number>;
+  readonly #byKind = new Map<string, Map<string, Row>>();
 
-  constructor(settings: SettingsTable) {
-    this.#settings = settings;
+  constructor(settings: SettingsTable, catalog: Catalog) {
+    this.#catalog = catalog;
+    this.#rows = settings.map(recordRowKind);
+    this.#storedVersion = settings.value(recordVersionKind);
   }
 
   /** Reads the records from the `SettingsTable`. The caller must load that table first. */
   load(): void {
-    this.version = Number(this.#settings.get(versionName) ?? 0);
-    for (const row of this.#settings.valuesOf(rowPrefix)) this.#remember(JSON.parse(row) as NamedRecord);
+    this.version = this.#storedVersion.get() ?? 0;
+    for (const row of this.#rows.values()) this.#remember(row);
   }
 
-  get(kind: string, name: string): NamedRecord | undefined {
-    return this.#kinds.get(kind)?.get(name);
+  /** @throws {DamagedStateError} if the record's value is not valid. */
+  get<Value>(kind: RecordKind<Value>, name: string): NamedRecord<Value> | undefined {
+    const row = this.#rowsOf(kind)?.get(name);
+    return row && decodeRecord(kind, row);
   }
 
-  count(kind: string): number {
-    return this.#kinds.get(kind)?.size ?? 0;
+  /** 0 if the record does not exist. */
+  versionOf(kind: RecordKind<unknown>, name: string): number {
+    return this.#rowsOf(kind)?.get(name)?.version ?? 0;
   }
 
-  /** The records of one kind, sorted by name. */
-  list(kind: string): NamedRecord[] {
-    return [...(this.#kinds.get(kind)?.values() ?? [])].sort((a, b) => (a.name < b.name ? -1 : 1));
+  count(kind: RecordKind<unknown>): number {
+    return this.#rowsOf(kind)?.size ?? 0;
   }
 
-  /** Sets or deletes a record, or returns the reason for refusing the change. */
-  change({ kind, name, value, ifVersion }: RecordChange): RefusalName | undefined {
-    if (ifVersion !== undefined && ifVersion !== BigInt(this.get(kind, name)?.version ?? 0))
-      return "recordChanged";
-    if (value === undefined) return void this.remove(kind, name);
-    return this.refusalOf(kind, name, value) ?? void this.put(kind, name, value);
+  /** The records of one kind, sorted by name. @throws {DamagedStateError} */
+  list<Value>(kind: RecordKind<Value>): NamedRecord<Value>[] {
+    return [...(this.#rowsOf(kind)?.values() ?? [])]
+      .sort((a, b) => (a.name < b.name ? -1 : 1))
+      .map((row) => decodeRecord(kind, row));
+  }
+
+  /**
+   * Builds the command that sets a record, or deletes it if `value` is undefined. Throws if the value could not be read
+   * back, for example because it contains NaN.
+   */
+  changeOf<Value>(
+    kind: RecordKind<Value>,
+    name: string,
+    value: Value | undefined,
+    { ifVersion, byMember }: ChangeOptions,
+  ): RecordChange {
+    this.#catalog.require(kind);
+    const change = create(RecordChangeSchema, { kind: kind.id, name, byMember });
+    if (ifVersion !== undefined) change.ifVersion = BigInt(ifVersion);
+    if (value === undefined) return change;
+    change.value = kind.codec.encode(value);
+    kind.codec.decode(change.value);
+    return change;
+  }
+
+  /** Applies a change from the log. Returns the record's new version (0 after a deletion), or the refusal. */
+  apply({ kind, name, value, ifVersion }: RecordChange): number | RefusalName {
+    const version = this.#byKind.get(kind)?.get(name)?.version ?? 0;
+    if (ifVersion !== undefined && ifVersion !== BigInt(version)) return "recordChanged";
+    if (value !== undefined) return this.#refusalOf(kind, name, value) ?? this.#put(kind, name, value);
+    this.#remove(kind, name);
+    return 0;
   }
 
   /** The error if storing this record would exceed `recordLimits`; otherwise undefined. */
-  refusalOf(kind: string, name: string, value: string): RefusalName | undefined {
-    if (
-      Buffer.byteLength(name) > recordLimits.nameBytes ||
-      Buffer.byteLength(value) > recordLimits.valueBytes
-    ) {
-      return "recordTooLarge";
-    }
-    const isFull = this.count(kind) >= recordLimits.perKind;
-    return isFull && this.get(kind, name) === undefined ? "tooManyRecords" : undefined;
+  refusalOf<Value>(kind: RecordKind<Value>, name: string, value: Value): RefusalName | undefined {
+    return this.#refusalOf(kind.id, name, kind.codec.encode(value));
   }
 
-  put(kind: string, name: string, value: string): void {
-    const record = { kind, name, value, version: this.#nextVersion() };
-    this.#settings.set(rowName(kind, name), JSON.stringify(record));
-    this.#remember(record);
+  put<Value>(kind: RecordKind<Value>, name: string, value: Value): void {
+    this.#catalog.require(kind);
+    this.#put(kind.id, name, kind.codec.encode(value));
   }
 
-  remove(kind: string, name: string): void {
-    if (this.#kinds.get(kind)?.delete(name) !== true) return;
+  remove(kind: RecordKind<unknown>, name: string): void {
+    this.#remove(kind.id, name);
+  }
+
+  removeAll(kind: RecordKind<unknown>): void {
+    for (const name of this.#rowsOf(kind)?.keys() ?? []) this.#remove(kind.id, name);
+  }
+
+  #rowsOf(kind: RecordKind<unknown>): ReadonlyMap<string, Row> | undefined {
+    this.#catalog.require(kind);
+    return this.#byKind.get(kind.id);
+  }
+
+  #refusalOf(kind: string, name: string, value: string): RefusalName | undefined {
+    if (isTooLarge({ name, value })) return "recordTooLarge";
+    const rows = this.#byKind.get(kind);
+    const isFull = rows !== undefined && rows.size >= recordLimits.perKind;
+    return isFull && !rows.has(name) ? "tooManyRecords" : undefined;
+  }
+
+  #put(kind: string, name: string, value: string): number {
+    const row = { kind, name, value, version: this.#nextVersion() };
+    this.#rows.set([kind, name], row);
+    this.#remember(row);
+    return row.version;
+  }
+
+  #remove(kind: string, name: string): void {
+    if (this.#byKind.get(kind)?.delete(name) !== true) return;
     this.#nextVersion();
-    this.#settings.remove(rowName(kind, name));
+    this.#rows.remove([kind, name]);
   }
 
   #nextVersion(): number {
-    this.#settings.set(versionName, String(++this.version));
+    this.#storedVersion.set(++this.version);
     return this.version;
   }
 
-  #remember(record: NamedRecord): void {
-    const ofKind = this.#kinds.get(record.kind) ?? new Map<string, NamedRecord>();
-    this.#kinds.set(record.kind, ofKind.set(record.name, record));
+  #remember(row: Row): void {
+    const ofKind = this.#byKind.get(row.kind) ?? new Map<string, Row>();
+    this.#byKind.set(row.kind, ofKind.set(row.name, row));
   }
 }
 
-/** The name of the setting that stores a record. JSON encoding escapes characters that SQLite text cannot hold. */
-function rowName(kind: string, name: string): string {
-  return rowPrefix + JSON.stringify([kind, name]);
+export function isTooLarge({ name, value = "" }: Pick<RecordChange, "name" | "value">): boolean {
+  return (
+    Buffer.byteLength(name) > recordLimits.nameBytes || Buffer.byteLength(value) > recordLimits.valueBytes
+  );
+}
+
+/** Validates a row of the `settings` table that holds a record of this kind. @throws {DamagedStateError} */
+export function validateRecordRow(kind: RecordKind<unknown>, name: string, text: string): void {
+  decodeRecord(kind, decodeStored(recordRowKind.codec, name, text));
+}
+
+function decodeRecord<Value>(kind: RecordKind<Value>, { name, value, version }: Row): NamedRecord<Value> {
+  return { name, value: decodeStored(kind.codec, kind.prefix + name, value), version };
 }

@@ -1,74 +1,158 @@
-/**
- * Stores named values, such as the cluster version. Older releases ignore unknown settings, so adding a setting does
- * not change the database format.
- */
+/** Typed access to the `settings` table. A row can only be read or written through its kind (`kinds.ts`). */
 import { eq, lt } from "drizzle-orm";
-import type { BunSQLiteDatabase } from "drizzle-orm/bun-sqlite";
+import { type BunSQLiteDatabase, drizzle } from "drizzle-orm/bun-sqlite";
 import type { RowSum } from "../../base/row-sum";
-import { bulkPrefix, BulkSettings, checked, settingChecksum } from "./bulk-settings";
+import { BulkSettings, checked, settingChecksum } from "./bulk-settings";
+import type { Codec } from "./codecs";
+import { bulkPrefix, type Catalog, decodeStored, type KeyedKind, keyOf, owns, type ValueKind } from "./kinds";
 import type { Journal } from "./position";
 import { settings } from "./schema";
 
-export class SettingsTable {
-  readonly bulk: BulkSettings;
-  readonly #values = new Map<string, string>();
+export interface StoredValue<Value> {
+  exists(): boolean;
+  get(): Value | undefined;
+  set(value: Value): void;
+  remove(): void;
+}
 
-  constructor(
-    readonly journal: Journal,
-    readonly tables: BunSQLiteDatabase,
-  ) {
-    this.bulk = new BulkSettings(journal);
+interface KeyedRows<Key, Value> {
+  get(key: Key): Value | undefined;
+  set(key: Key, value: Value): void;
+  remove(key: Key): void;
+}
+
+export interface StoredMap<Key, Value> extends KeyedRows<Key, Value> {
+  values(): Value[];
+}
+
+export interface StoredBulk<Key, Value> extends KeyedRows<Key, Value> {
+  /** Returns rows in the order of their encoded keys. {@link BulkSettings.page} explains the parameters. */
+  page(prefix: string, from: string, rowsMax: number, to?: string): { key: Key; value: Value }[];
+}
+
+/** Every read throws a `DamagedStateError` if the row's codec rejects it. */
+export class SettingsTable {
+  readonly #journal: Journal;
+  readonly #catalog: Catalog;
+  readonly #tables: BunSQLiteDatabase;
+  readonly #bulk: BulkSettings;
+  /** The encoded values of all rows except the bulk ones. */
+  readonly #texts = new Map<string, string>();
+
+  constructor(journal: Journal, catalog: Catalog) {
+    this.#journal = journal;
+    this.#catalog = catalog;
+    this.#tables = drizzle({ client: journal.database });
+    this.#bulk = new BulkSettings(journal);
   }
 
-  /** Loads all settings except the {@link bulk} ones. Verifies each checksum and adds it to `sum`. */
+  /** Loads and validates all rows except the bulk ones, and adds their checksums to `sum`. */
   load(sum: RowSum): void {
-    for (const row of this.tables.select().from(settings).where(lt(settings.name, bulkPrefix)).all()) {
+    for (const row of this.#tables.select().from(settings).where(lt(settings.name, bulkPrefix)).all()) {
       const { name, value, checksum } = checked(row);
+      this.#validate(name, value);
       sum.add(checksum);
-      this.#values.set(name, value);
+      this.#texts.set(name, value);
     }
   }
 
-  get(name: string): string | undefined {
-    return this.#values.get(name);
+  /** Adds the checksums of the bulk rows to `sum`, and calls `found` with each name. Yields between pages. */
+  loadBulk(sum: RowSum, found: (name: string) => void): Generator<void, void> {
+    return this.#bulk.load(sum, found);
   }
 
-  /** The values of all settings whose name begins with `prefix`. */
-  *valuesOf(prefix: string): Generator<string, void> {
-    for (const [name, value] of this.#values) if (name.startsWith(prefix)) yield value;
+  /** Stores a row of an exported snapshot unchanged, even one of an unknown kind. @throws {DamagedStateError} */
+  import(name: string, text: string): void {
+    this.#validate(name, text);
+    this.#set(name, text);
   }
 
-  set(name: string, value: string): void {
-    if (name.startsWith(bulkPrefix)) return this.bulk.set(name, value);
+  value<Value>(kind: ValueKind<Value>): StoredValue<Value> {
+    this.#catalog.require(kind);
+    const { name, codec } = kind;
+    return {
+      exists: () => this.#texts.has(name),
+      get: () => this.#get(codec, name),
+      set: (value) => this.#set(name, codec.encode(value)),
+      remove: () => this.#remove(name),
+    };
+  }
+
+  map<Key, Value>(kind: KeyedKind<Key, Value, "map">): StoredMap<Key, Value> {
+    return {
+      ...this.#keyed(kind),
+      values: () =>
+        [...this.#texts]
+          .filter(([name]) => owns(kind, name))
+          .map(([name, text]) => decodeStored(kind.codec, name, text)),
+    };
+  }
+
+  bulk<Key, Value>(kind: KeyedKind<Key, Value, "bulk">): StoredBulk<Key, Value> {
+    return {
+      ...this.#keyed(kind),
+      page: (prefix, from, rowsMax, to) =>
+        this.#bulk.page(kind.prefix + prefix, from, rowsMax, to).map(({ name, value }) => ({
+          key: keyOf(kind, name),
+          value: decodeStored(kind.codec, name, value),
+        })),
+    };
+  }
+
+  #keyed<Key, Value>(kind: KeyedKind<Key, Value>): KeyedRows<Key, Value> {
+    this.#catalog.require(kind);
+    const nameOf = (key: Key) => kind.prefix + kind.key.encode(key);
+    return {
+      get: (key) => this.#get(kind.codec, nameOf(key)),
+      set: (key, value) => this.#set(nameOf(key), kind.codec.encode(value)),
+      remove: (key) => this.#remove(nameOf(key)),
+    };
+  }
+
+  /** Rows of unknown kinds pass, because a newer release wrote them. `NamedRecords` validates named records. */
+  #validate(name: string, text: string): void {
+    const kind = this.#catalog.kindOf(name);
+    if (kind === undefined || kind.layout === "record") return;
+    if (kind.layout !== "value") keyOf(kind, name);
+    decodeStored(kind.codec, name, text);
+  }
+
+  #get<Value>(codec: Codec<Value>, name: string): Value | undefined {
+    const text = name.startsWith(bulkPrefix) ? this.#bulk.get(name) : this.#texts.get(name);
+    return text === undefined ? undefined : decodeStored(codec, name, text);
+  }
+
+  #set(name: string, value: string): void {
+    if (name.startsWith(bulkPrefix)) return this.#bulk.set(name, value);
     this.#forget(name);
     const checksum = settingChecksum(name, value);
-    this.journal.position.rows.add(checksum);
-    this.journal.write(value.length + 32);
+    this.#journal.position.rows.add(checksum);
+    this.#journal.write(value.length + 32);
     const row = { name, value, checksum };
     this.#write(
-      this.tables.insert(settings).values(row).onConflictDoUpdate({ target: settings.name, set: row }),
+      this.#tables.insert(settings).values(row).onConflictDoUpdate({ target: settings.name, set: row }),
     );
-    this.#values.set(name, value);
+    this.#texts.set(name, value);
   }
 
-  remove(name: string): void {
-    if (name.startsWith(bulkPrefix)) return this.bulk.remove(name);
+  #remove(name: string): void {
+    if (name.startsWith(bulkPrefix)) return this.#bulk.remove(name);
     if (!this.#forget(name)) return;
-    this.journal.write(32);
-    this.#write(this.tables.delete(settings).where(eq(settings.name, name)));
-    this.#values.delete(name);
+    this.#journal.write(32);
+    this.#write(this.#tables.delete(settings).where(eq(settings.name, name)));
+    this.#texts.delete(name);
   }
 
   /** Subtracts a setting's checksum from the database's checksum total. False if the setting does not exist. */
   #forget(name: string): boolean {
-    const before = this.#values.get(name);
+    const before = this.#texts.get(name);
     if (before === undefined) return false;
-    this.journal.position.rows.subtract(settingChecksum(name, before));
+    this.#journal.position.rows.subtract(settingChecksum(name, before));
     return true;
   }
 
   #write(statement: { run(): unknown }): void {
     statement.run();
-    this.journal.kept?.wrote(() => void statement.run());
+    this.#journal.kept?.wrote(() => void statement.run());
   }
 }

@@ -3,21 +3,34 @@
  * the two is right, so the times of the revisions written meanwhile are uncertain. A lookup by time that depends on
  * them is refused. The leader maintains the record (`member/clock-sync.ts`).
  */
+import { Type } from "@sinclair/typebox";
 import type { Revision } from "../../base/ids";
-import type { RecordTable } from "../database/named-records";
+import { jsonCodec, type JsonOf } from "../database/codecs";
+import { declareRecords } from "../database/kinds";
+import type { RecordReader } from "../database/named-records";
 
-export const clockJumpsRecord = ["clock", "jumps"] as const;
-
-export interface ClockJump {
+const ClockJumpShape = Type.Object({
   /** Start of the uncertain period: the earlier of the two clocks' readings when they began to disagree. */
-  readonly fromMs: number;
+  fromMs: Type.Number(),
   /** The last revision before the clocks began to disagree. */
-  readonly fromRevision: Revision;
+  fromRevision: Type.Number(),
   /** The wall clock minus log time. 0 if too few voters have answered to tell. */
-  readonly offsetMs: number;
+  offsetMs: Type.Number(),
   /** Absent while the clocks still disagree. `atMs` is the later of their last two readings. */
-  readonly end?: { readonly atMs: number; readonly revision: Revision };
-}
+  end: Type.Optional(Type.Object({ atMs: Type.Number(), revision: Type.Number() })),
+});
+export type ClockJump = JsonOf<typeof ClockJumpShape>;
+
+/** The name of the only record of `clockJumpsKind`. */
+export const clockJumpsName = "jumps";
+
+export const clockJumpsKind = declareRecords({
+  id: "clock",
+  codec: jsonCodec(Type.Array(ClockJumpShape)),
+  restore: "from-cluster",
+  rebase: "keep",
+  export: "keep",
+});
 
 /** The state at some time is that of a revision in this range, but it is unknown which. */
 export interface UncertainRevisions {
@@ -25,12 +38,8 @@ export interface UncertainRevisions {
   readonly until: Revision;
 }
 
-export function parseClockJumps(value: string | undefined): ClockJump[] {
-  return JSON.parse(value ?? "[]") as ClockJump[];
-}
-
-export function storedClockJumps(records: Pick<RecordTable, "get">): ClockJump[] {
-  return parseClockJumps(records.get(...clockJumpsRecord)?.value);
+export function storedClockJumps(records: Pick<RecordReader, "get">): readonly ClockJump[] {
+  return records.get(clockJumpsKind, clockJumpsName)?.value ?? [];
 }
 
 /**

@@ -4,10 +4,13 @@
  * updated in memory and saved at each SQLite commit. A revision's writer is kept at least until compaction has removed
  * every key version of that revision.
  */
+import { Type } from "@sinclair/typebox";
 import { recordsLevel } from "../../base/feature-level";
 import type { Revision } from "../../base/ids";
 import type { Command } from "../../proto/gen/keelson/command_pb";
-import type { BulkSettings } from "../database/bulk-settings";
+import { jsonCodec, type JsonOf, numberCodec } from "../database/codecs";
+import { declareBulk, keyOf, owns } from "../database/kinds";
+import type { SettingsTable, StoredBulk } from "../database/settings-table";
 import type { MvccStore } from "../mvcc/store";
 
 export interface Writer {
@@ -15,10 +18,9 @@ export interface Writer {
   readonly user: string;
   /** The client's IP address, or "unix". Empty for writes of the cluster itself. */
   readonly address: string;
-  readonly by: "client" | "admin-token" | "lease-expiry" | "rollback";
+  readonly by: JsonOf<typeof CauseShape>;
 }
 
-export const writersPrefix = "~writers:";
 const blockRevisions = 512;
 /** Longer user names are cut, which limits the size of a block. */
 const userCharactersMax = 128;
@@ -28,12 +30,31 @@ const userCharactersMax = 128;
  */
 const thinnedRowsMax = 1_024;
 
-type StoredWriter = [user: string, address: string, by: Writer["by"]];
+const CauseShape = Type.Union([
+  Type.Literal("client"),
+  Type.Literal("admin-token"),
+  Type.Literal("lease-expiry"),
+  Type.Literal("rollback"),
+]);
+/** User, address and cause. */
+const WriterShape = Type.Tuple([Type.String(), Type.String(), CauseShape]);
+type StoredWriter = JsonOf<typeof WriterShape>;
 /**
- * `runs` is a flat list of pairs: a 1-based index into `writers` (0 if unknown), then a count of revisions. For
- * example, [2, 5] means that the second writer wrote five consecutive revisions.
+ * Writers and runs. The runs are a flat list of pairs: a 1-based index into the writers (0 if unknown), then a count of
+ * revisions. For example, [2, 5] means that the second writer wrote five consecutive revisions.
  */
-type StoredBlock = [writers: StoredWriter[], runs: number[]];
+const BlockShape = Type.Tuple([Type.Array(WriterShape), Type.Array(Type.Integer({ minimum: 0 }))]);
+type StoredBlock = JsonOf<typeof BlockShape>;
+
+/** The key is the number of the block. */
+export const writerBlockKind = declareBulk({
+  prefix: "~writers:",
+  key: { ...numberCodec, encode: (block: number) => String(block).padStart(10, "0") },
+  codec: jsonCodec(BlockShape),
+  restore: "drop",
+  rebase: "keep",
+  export: "keep",
+});
 
 class Block {
   readonly writers: StoredWriter[];
@@ -42,16 +63,15 @@ class Block {
 
   constructor(
     readonly number: number,
-    stored: string | undefined,
+    [writers, runs]: StoredBlock = [[], []],
   ) {
-    const [writers, runs] = stored === undefined ? [[], []] : (JSON.parse(stored) as StoredBlock);
-    this.writers = writers;
+    this.writers = [...writers];
     for (let run = 0, at = 0; run < runs.length; run += 2)
       this.slots.fill(runs[run]!, at, (at += runs[run + 1]!));
   }
 
-  /** Serializes the block as a `StoredBlock`, without the writers that no revision refers to any more. */
-  encode(): string {
+  /** Omits the writers that no revision refers to any more. */
+  encode(): StoredBlock {
     const { slots } = this;
     const writers: StoredWriter[] = [];
     const runs: number[] = [];
@@ -62,12 +82,12 @@ class Block {
       while (at < blockRevisions && slots[at] === writer) at++;
       runs.push((renumbered[writer] ??= writers.push(this.writers[writer - 1]!)), at - first);
     }
-    return JSON.stringify([writers, runs] satisfies StoredBlock);
+    return [writers, runs];
   }
 }
 
 export class Writers {
-  readonly #rows: BulkSettings;
+  readonly #rows: StoredBulk<number, StoredBlock>;
   readonly #store: MvccStore;
   /** The block of the newest write. */
   #open: Block | undefined;
@@ -77,16 +97,16 @@ export class Writers {
   /** The numbers of the blocks that `thin` must check. Compaction has removed key versions in their revision ranges. */
   readonly #stale = new Set<number>();
 
-  constructor(rows: BulkSettings, store: MvccStore) {
-    this.#rows = rows;
+  constructor(settings: SettingsTable, store: MvccStore) {
+    this.#rows = settings.bulk(writerBlockKind);
     this.#store = store;
   }
 
-  /** Called at startup for each `settings` row whose name begins with "~". Finds the blocks that may need pruning. */
+  /** Called at startup with the name of each bulk setting. Finds the blocks that may need pruning. */
   found(name: string): void {
-    if (!name.startsWith(writersPrefix)) return;
+    if (!owns(writerBlockKind, name)) return;
     // The member may have stopped after a compaction but before it pruned this block. So check the block again.
-    const number = Number(name.slice(writersPrefix.length));
+    const number = keyOf(writerBlockKind, name);
     if (number <= blockOf(this.#store.compactedRevision)) this.#stale.add(number);
   }
 
@@ -121,7 +141,7 @@ export class Writers {
   save(): void {
     if (!this.#unsaved) return;
     this.#unsaved = false;
-    this.#rows.set(nameOf(this.#open!.number), this.#open!.encode());
+    this.#rows.set(this.#open!.number, this.#open!.encode());
   }
 
   /** The writer of a revision, or undefined if unknown. */
@@ -163,21 +183,17 @@ export class Writers {
     for (const revision of stored) block.slots[revision - first] = before[revision - first]!;
     if (before.every((writer, at) => writer === block.slots[at])) return;
     if (block === this.#open) this.#unsaved = false;
-    if (stored.length === 0) this.#rows.remove(nameOf(block.number));
-    else this.#rows.set(nameOf(block.number), block.encode());
+    if (stored.length === 0) this.#rows.remove(block.number);
+    else this.#rows.set(block.number, block.encode());
   }
 
   #read(number: number): Block {
-    return this.#open?.number === number ? this.#open : new Block(number, this.#rows.get(nameOf(number)));
+    return this.#open?.number === number ? this.#open : new Block(number, this.#rows.get(number));
   }
 }
 
 function blockOf(revision: Revision): number {
   return Math.floor(revision / blockRevisions);
-}
-
-function nameOf(block: number): string {
-  return writersPrefix + String(block).padStart(10, "0");
 }
 
 function causeOf({ operation, byAdminToken, version }: Command): Writer["by"] {

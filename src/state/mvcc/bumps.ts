@@ -3,10 +3,17 @@
  * When Keelson imports such data, it remembers the revisions of these records so that it computes the same hash.
  */
 import type { Revision } from "../../base/ids";
+import { numberCodec } from "../database/codecs";
+import { declareValue } from "../database/kinds";
 
-export const bumpsSetting = "bumps";
-
-/** Parses the stored list of bumped revisions, which is in ascending order. */
-export function bumpsOf(value: string | undefined): Revision[] {
-  return value === undefined ? [] : value.split(" ").map(Number);
-}
+/** The bumped revisions, in ascending order. The row exists only if there is at least one. */
+export const bumpsKind = declareValue<readonly Revision[]>({
+  name: "bumps",
+  codec: {
+    encode: (revisions) => revisions.join(" "),
+    decode: (text) => text.split(" ").map((revision) => numberCodec.decode(revision)),
+  },
+  restore: "drop",
+  rebase: "keep",
+  export: "translate",
+});

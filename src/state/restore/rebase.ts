@@ -2,11 +2,10 @@
 import type { Database } from "bun:sqlite";
 import type { ConfigurationChange } from "../../consensus/types";
 import type { LogIndex, Revision, Term } from "../../base/ids";
-import { ClusterTable } from "../cluster-table";
-import { Journal } from "../database/position";
-import { backupProgressKind, RecordTable } from "../database/named-records";
-import { restoreKind } from "./restores";
-import { RowSum } from "../../base/row-sum";
+import { Generation } from "../database/generation";
+import { rowsOfKinds } from "../database/kinds";
+import { storedKinds } from "../stored-kinds";
+import { removeRows } from "./rows";
 
 interface RebaseOptions {
   /** The membership changes that add the founding members of the new cluster. */
@@ -27,28 +26,21 @@ interface RebaseOptions {
 
 /**
  * Rewrites a database for a new cluster, in one transaction: replaces the members, removes alarms and resets the
- * applied index. Keys and leases stay. Nobody else may have the database open. Returns the new revision.
+ * applied index. Keys and leases stay, and settings follow their declarations. Nobody else may have the database open.
+ * Returns the new revision.
  */
 export function rebaseState(database: Database, options: RebaseOptions): Revision {
-  const journal = new Journal(database);
+  const state = new Generation(database);
+  const { journal } = state;
   const { position } = journal;
   journal.write(0);
-  for (const table of ["members", "alarms"]) {
-    const rows = database.query<unknown, []>(`DELETE FROM ${table} RETURNING checksum`).values() as [
-      number,
-    ][];
-    for (const [checksum] of rows) position.rows.subtract(checksum);
-  }
-  const cluster = new ClusterTable(journal);
-  // The new cluster keeps the old settings, so load them. `load` adds their checksums to a `RowSum`. It gets a
-  // throwaway one, because `position.rows` already includes these checksums.
-  cluster.load(new RowSum());
-  for (const founder of options.founders) cluster.change(founder);
-  // Drops the records of backup progress and restores, which refer to files of the old cluster.
-  const records = new RecordTable(cluster.settings);
-  records.load();
-  for (const { kind, name } of records.list(backupProgressKind)) records.remove(kind, name);
-  for (const { name } of records.list(restoreKind)) records.remove(restoreKind, name);
+  for (const table of ["members", "alarms"]) removeRows(journal, table);
+  const dropped = storedKinds.where((kind) => kind.rebase === "drop");
+  removeRows(journal, "settings", rowsOfKinds(dropped.filter((kind) => kind.layout !== "record")));
+  state.loadMetadata();
+  for (const founder of options.founders) state.cluster.change(founder);
+  // Removing a named record also raises the version counter of records.
+  for (const kind of dropped) if (kind.layout === "record") state.namedRecords.removeAll(kind);
   position.revision += options.bumpRevision;
   if (options.markCompacted) position.compactedRevision = position.revision;
   position.appliedIndex = options.index;

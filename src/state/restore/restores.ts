@@ -2,55 +2,66 @@
  * The replicated status of each restore of a snapshot into the running cluster. `member/restore/README.md` describes
  * the steps.
  */
-import type { LogIndex, Revision } from "../../base/ids";
+import { Type } from "@sinclair/typebox";
 import type { Command } from "../../proto/gen/keelson/command_pb";
-import type { RecordTable } from "../database/named-records";
+import { jsonCodec, type JsonOf } from "../database/codecs";
+import { declareRecords } from "../database/kinds";
+import type { RecordReader } from "../database/named-records";
 
-export const restoreKind = "restore";
-
-export interface Restore {
-  readonly id: string;
+const RestoreShape = Type.Object({
+  id: Type.String(),
   /** Hex id of the member that serves the snapshot's database to the others and proposes the restore. */
-  readonly coordinator: string;
+  coordinator: Type.String(),
   /** A human-readable description of where the snapshot came from. */
-  readonly source: string;
-  readonly snapshotRevision: Revision;
+  source: Type.String(),
+  snapshotRevision: Type.Number(),
   /** Size and SHA-256 of the staged file, which is the snapshot as a state database. */
-  readonly bytes: number;
-  readonly sha256: string;
+  bytes: Type.Number(),
+  sha256: Type.String(),
   /** Whether users, roles and the auth-enabled setting are restored too. */
-  readonly withUsers: boolean;
+  withUsers: Type.Boolean(),
   /** Set once the restore's log entry is applied and has replaced the store. */
-  readonly done?: {
-    readonly index: LogIndex;
-    readonly revisionBefore: Revision;
-    readonly revision: Revision;
-    readonly atMs: number;
-  };
+  done: Type.Optional(
+    Type.Object({
+      index: Type.Number(),
+      revisionBefore: Type.Number(),
+      revision: Type.Number(),
+      atMs: Type.Number(),
+    }),
+  ),
   /** Set once the finished restore is confirmed as final. Members then delete their copy of the previous state. */
-  readonly confirmed?: true;
+  confirmed: Type.Optional(Type.Literal(true)),
   /** Set once no member's log contains the restore entry, so the staged file can be deleted. */
-  readonly released?: true;
-}
+  released: Type.Optional(Type.Literal(true)),
+});
+export type Restore = JsonOf<typeof RestoreShape>;
+
+/** The name of a record is the id of the restore. */
+export const restoreKind = declareRecords({
+  id: "restore",
+  codec: jsonCodec(RestoreShape),
+  restore: "from-cluster",
+  // The records refer to files of the old cluster.
+  rebase: "drop",
+  export: "keep",
+});
 
 export interface StoredRestore {
   readonly restore: Restore;
-  /** The version of the restore's record in the `RecordTable`, for compare-and-swap updates. */
+  /** The version of the restore's named record, for compare-and-swap updates. */
   readonly version: number;
 }
 
-export function storedRestores(records: Pick<RecordTable, "list">): StoredRestore[] {
-  return records
-    .list(restoreKind)
-    .map(({ value, version }) => ({ restore: JSON.parse(value) as Restore, version }));
+export function storedRestores(records: Pick<RecordReader, "list">): StoredRestore[] {
+  return records.list(restoreKind).map(({ value, version }) => ({ restore: value, version }));
 }
 
-export function storedRestore(records: Pick<RecordTable, "list">, id: string): StoredRestore | undefined {
+export function storedRestore(records: Pick<RecordReader, "list">, id: string): StoredRestore | undefined {
   return storedRestores(records).find(({ restore }) => restore.id === id);
 }
 
 /** Returns the pending restore that a "restore" command refers to. Undefined if it was abandoned or is done. */
-export function dueRestore(records: Pick<RecordTable, "list">, { operation }: Command): Restore | undefined {
+export function dueRestore(records: Pick<RecordReader, "list">, { operation }: Command): Restore | undefined {
   const restore =
     operation.case === "restore" ? storedRestore(records, operation.value.id)?.restore : undefined;
   return restore?.done === undefined ? restore : undefined;

@@ -5,20 +5,18 @@
  *
  * The list of moments is replicated. The copies differ between members, because each compacts at its own pace.
  */
+import { type Static, Type } from "@sinclair/typebox";
 import { toBinaryString } from "../../base/bytes";
 import { type RefusalName, refuse } from "../../base/errors";
 import type { Revision } from "../../base/ids";
 import type { NameMoment } from "../../proto/gen/keelson/command_pb";
 import { open, seal } from "../../base/seal";
 import type { MvccStore } from "../mvcc/store";
-import type { RecordTable } from "../database/named-records";
-import type { SettingsTable } from "../database/settings-table";
+import { bytesCodec, fieldsOf, jsonCodec, type JsonOf, numberCodec } from "../database/codecs";
+import { declareBulk, declareMap, declareRecords } from "../database/kinds";
+import type { NamedRecords } from "../database/named-records";
+import type { SettingsTable, StoredBulk, StoredMap } from "../database/settings-table";
 
-export const momentKind = "moment";
-/** Each version saved for a moment is a row of the `settings` table, named `~moment:<moment id>:<key in hex>`. */
-export const keptVersionPrefix = "~moment:";
-/** Name prefix of the `settings` rows that store each moment's space usage. */
-export const momentUsagePrefix = "moment:";
 /** The number of moments is limited, because compaction may have to copy each removed version for every moment. */
 export const momentsMax = 32;
 
@@ -28,24 +26,58 @@ const sliceBytes = 1024 ** 2;
 const rowOverheadBytes = 20;
 const pageBytes = 4_096;
 
-export interface Moment {
-  readonly name: string;
+const MomentShape = Type.Object({
+  name: Type.String(),
   /** Unique id. A moment that reuses the name of a deleted one gets a new id. */
-  readonly id: number;
-  readonly revision: Revision;
+  id: Type.Number(),
+  revision: Type.Number(),
   /** Only keys with this prefix belong to the moment. The string has one character per byte. */
-  readonly prefix: string;
-  readonly user: string;
-  readonly namedAtMs: number;
-  readonly untilMs: number;
+  prefix: Type.String(),
+  user: Type.String(),
+  namedAtMs: Type.Number(),
+  untilMs: Type.Number(),
+});
+export type Moment = JsonOf<typeof MomentShape>;
+
+const UsageShape = Type.Object({
+  id: Type.Number(),
+  bytes: Type.Number(),
+  /** True if the moment was dropped because the saved versions exceeded their size limit. */
+  lost: Type.Boolean(),
+});
+type Usage = Static<typeof UsageShape>;
+
+interface VersionKey {
+  /** The id of the moment. */
+  readonly id: number;
+  readonly key: string;
 }
 
-interface Usage {
-  readonly id: number;
-  bytes: number;
-  /** True if the moment was dropped because the saved versions exceeded their size limit. */
-  lost: boolean;
-}
+const momentFates = { restore: "drop", rebase: "keep", export: "keep-unless-compacted" } as const;
+
+export const momentKind = declareRecords({ id: "moment", codec: jsonCodec(MomentShape), ...momentFates });
+
+/** The space that each moment uses, by its id. */
+export const momentUsageKind = declareMap({
+  prefix: "moment:",
+  key: numberCodec,
+  codec: jsonCodec(UsageShape),
+  ...momentFates,
+});
+
+/** The sealed key versions that compaction has saved for moments. */
+export const momentVersionKind = declareBulk<VersionKey, Uint8Array>({
+  prefix: "~moment:",
+  key: {
+    encode: ({ id, key }) => versionsOf(id) + hexOf(key),
+    decode(text) {
+      const [id, hex] = fieldsOf(text, /^(\d+):([\da-f]*)$/);
+      return { id: Number(id), key: toBinaryString(Uint8Array.fromHex(hex!)) };
+    },
+  },
+  codec: bytesCodec,
+  ...momentFates,
+});
 
 interface MomentSlice {
   /** Encoded mvccpb.KeyValue messages, in key order. */
@@ -57,31 +89,30 @@ interface MomentSlice {
 export class Moments {
   /** Limit for the size of the saved versions of all moments together. */
   bytesMax = Infinity;
-  readonly #records: RecordTable;
-  readonly #settings: SettingsTable;
+  readonly #namedRecords: NamedRecords;
+  readonly #storedUsage: StoredMap<number, Readonly<Usage>>;
+  readonly #versions: StoredBulk<VersionKey, Uint8Array>;
   readonly #store: MvccStore;
   readonly #usage = new Map<number, Usage>();
   readonly #unsaved = new Set<Usage>();
   #parsed: { readonly version: number; readonly moments: readonly Moment[] } | undefined;
 
-  constructor(records: RecordTable, settings: SettingsTable, store: MvccStore) {
-    this.#records = records;
-    this.#settings = settings;
+  constructor(namedRecords: NamedRecords, settings: SettingsTable, store: MvccStore) {
+    this.#namedRecords = namedRecords;
+    this.#storedUsage = settings.map(momentUsageKind);
+    this.#versions = settings.bulk(momentVersionKind);
     this.#store = store;
   }
 
   /** Reads each moment's space usage from the `settings` table. That table must be loaded first. */
   load(): void {
-    for (const row of this.#settings.valuesOf(momentUsagePrefix)) {
-      const usage = JSON.parse(row) as Usage;
-      this.#usage.set(usage.id, usage);
-    }
+    for (const usage of this.#storedUsage.values()) this.#usage.set(usage.id, { ...usage });
   }
 
   list(): readonly Moment[] {
-    const { version } = this.#records;
+    const { version } = this.#namedRecords;
     if (this.#parsed?.version !== version) {
-      const moments = this.#records.list(momentKind).map(({ value }) => JSON.parse(value) as Moment);
+      const moments = this.#namedRecords.list(momentKind).map(({ value }) => value);
       this.#parsed = { version, moments };
     }
     return this.#parsed.moments;
@@ -94,24 +125,25 @@ export class Moments {
   /** Creates a moment, or returns the reason for refusing the request. */
   name(request: NameMoment, user: string, nowMs: number): RefusalName | undefined {
     const { name } = request;
-    const records = this.#records;
+    const namedRecords = this.#namedRecords;
     const revision = request.revision > 0n ? Number(request.revision) : this.#store.revision;
-    if (records.get(momentKind, name) !== undefined) return "momentExists";
+    if (namedRecords.get(momentKind, name) !== undefined) return "momentExists";
     if (revision > this.#store.revision) return "futureRev";
     if (revision < this.#store.compactedRevision) return "compacted";
-    if (records.count(momentKind) >= momentsMax) return "tooManyRecords";
+    if (namedRecords.count(momentKind) >= momentsMax) return "tooManyRecords";
     const prefix = toBinaryString(request.prefix);
     const moment: Moment = {
       name,
-      id: records.version + 1,
+      id: namedRecords.version + 1,
       revision,
       prefix,
       user,
       namedAtMs: nowMs,
       untilMs: Number(request.untilMs),
     };
-    const value = JSON.stringify(moment);
-    return records.refusalOf(momentKind, name, value) ?? void records.put(momentKind, name, value);
+    return (
+      namedRecords.refusalOf(momentKind, name, moment) ?? void namedRecords.put(momentKind, name, moment)
+    );
   }
 
   /**
@@ -120,18 +152,17 @@ export class Moments {
    */
   keep(key: string, sequence: number, from: Revision, to: Revision): number {
     let copies = 0;
-    let value: string | undefined;
+    let sealed: Uint8Array | undefined;
     for (const { id, revision, prefix } of this.list()) {
       if (revision < from || revision >= to || !key.startsWith(prefix)) continue;
       const usage = this.#usage.get(id) ?? { id, bytes: 0, lost: false };
       if (usage.lost) continue;
       this.#usage.set(id, usage);
       this.#unsaved.add(usage);
-      const name = rowsOf(id) + hexOf(key);
-      value ??= seal(this.#store.rows.read(sequence)).toBase64();
-      const bytes = storedBytes(name, value);
-      if (!this.#makeRoom(usage, bytes)) continue;
-      this.#settings.bulk.set(name, value);
+      sealed ??= seal(this.#store.rows.read(sequence));
+      const bytes = storedBytes({ id, key }, sealed);
+      if (!this.#freeSpace(usage, bytes)) continue;
+      this.#versions.set({ id, key }, sealed);
       usage.bytes += bytes;
       copies++;
     }
@@ -139,10 +170,10 @@ export class Moments {
   }
 
   /**
-   * Makes room for `bytes` more bytes in the moment `growing`. Drops the largest moments until the total fits within
+   * Frees space for `bytes` more bytes in the moment `growing`. Drops the largest moments until the total fits within
    * `bytesMax`. Returns false if `growing` itself was dropped.
    */
-  #makeRoom(growing: Usage, bytes: number): boolean {
+  #freeSpace(growing: Usage, bytes: number): boolean {
     const sizeOf = (usage: Usage) => usage.bytes + (usage === growing ? bytes : 0);
     while (!growing.lost) {
       let total = 0;
@@ -162,8 +193,7 @@ export class Moments {
   /** Writes each changed `Usage` to the `settings` table. Call this before each database commit. */
   save(): void {
     if (this.#unsaved.size === 0) return;
-    for (const usage of this.#unsaved)
-      this.#settings.set(momentUsagePrefix + usage.id, JSON.stringify(usage));
+    for (const usage of this.#unsaved) this.#storedUsage.set(usage.id, usage);
     this.#unsaved.clear();
   }
 
@@ -184,11 +214,10 @@ export class Moments {
   removeLeftovers(rowsMax: number): void {
     const usage = this.#leftover();
     if (usage === undefined) return;
-    const { bulk } = this.#settings;
-    const rows = bulk.page(rowsOf(usage.id), "", rowsMax);
-    for (const { name, value } of rows) {
-      bulk.remove(name);
-      usage.bytes -= storedBytes(name, value);
+    const rows = this.#versions.page(versionsOf(usage.id), "", rowsMax);
+    for (const { key, value } of rows) {
+      this.#versions.remove(key);
+      usage.bytes -= storedBytes(key, value);
     }
     this.#unsaved.add(usage);
     if (rows.length > 0) return;
@@ -196,7 +225,7 @@ export class Moments {
     if (this.#exists(usage.id)) return;
     this.#unsaved.delete(usage);
     this.#usage.delete(usage.id);
-    this.#settings.remove(momentUsagePrefix + usage.id);
+    this.#storedUsage.remove(usage.id);
   }
 
   /**
@@ -207,11 +236,10 @@ export class Moments {
     if (!this.#exists(moment.id)) throw refuse("momentNotFound");
     if (this.usageOf(moment).lost) throw refuse("momentLost");
     const { index, rows } = this.#store;
-    const prefix = rowsOf(moment.id);
     // Keys come from two sources: the key index and the saved versions. Each scan has a size limit. A scan that hits
     // its limit lowers `end` to the key where it stopped, because the merged list is complete only below that key.
     let end = high;
-    const found: [key: string, source: string | number][] = [];
+    const found: [key: string, source: Uint8Array | number][] = [];
     let visits = 0;
     index.walk(low, end, (key, entry) => {
       if (visits++ === sliceKeys) {
@@ -222,13 +250,11 @@ export class Moments {
       if (sequence > 0) found.push([key, sequence]);
       return true;
     });
-    for (const { name, value } of this.#settings.bulk.page(
-      prefix,
-      hexOf(low),
-      sliceKeys,
-      end && hexOf(end),
-    )) {
-      const key = Buffer.from(name.slice(prefix.length), "hex").toString("latin1");
+    const saved = this.#versions.page(versionsOf(moment.id), hexOf(low), sliceKeys, end && hexOf(end));
+    for (const {
+      key: { key },
+      value,
+    } of saved) {
       found.push([key, value]);
       end = `${key}\0`;
     }
@@ -237,8 +263,7 @@ export class Moments {
     for (const [key, source] of found.sort(([a], [b]) => (a < b ? -1 : 1))) {
       if (end !== undefined && key >= end) break;
       if (bytes >= sliceBytes) return { records, next: key };
-      const record =
-        typeof source === "number" ? rows.readSome([source], 0)[0]! : open(Uint8Array.fromBase64(source));
+      const record = typeof source === "number" ? rows.readSome([source], 0)[0]! : open(source);
       records.push(record);
       bytes += record.length;
     }
@@ -246,8 +271,9 @@ export class Moments {
   }
 }
 
-function rowsOf(id: number): string {
-  return `${keptVersionPrefix}${id}:`;
+/** How the encoded keys of a moment's saved versions begin. */
+function versionsOf(id: number): string {
+  return `${id}:`;
 }
 
 /** Encodes a key for a row name. Hex preserves the sort order of the bytes. */
@@ -259,10 +285,12 @@ function hexOf(key: string): string {
  * Estimates the disk space of a `settings` row. SQLite also stores the row's name in an index. The size of that index
  * entry is doubled, because index pages may be half empty.
  */
-function storedBytes(name: string, value: string): number {
-  const rowBytes = name.length + value.length + rowOverheadBytes;
+function storedBytes(key: VersionKey, sealed: Uint8Array): number {
+  const nameBytes = momentVersionKind.prefix.length + momentVersionKind.key.encode(key).length;
+  const base64Bytes = 4 * Math.ceil(sealed.length / 3);
+  const rowBytes = nameBytes + base64Bytes + rowOverheadBytes;
   const restBytes = (rowBytes % pageBytes) + (rowBytes < pageBytes ? 0 : pageBytes / 8);
   // The space at a page's end that is too small for another row is wasted. Each row is charged a share of that space.
   const pages = Math.floor(rowBytes / pageBytes) + 1 / Math.max(1, Math.floor(pageBytes / restBytes));
-  return Math.ceil(pages * pageBytes) + 2 * (name.length + rowOverheadBytes);
+  return Math.ceil(pages * pageBytes) + 2 * (nameBytes + rowOverheadBytes);
 }

@@ -1,15 +1,24 @@
 /**
  * Protected prefixes. A range delete that overlaps such a prefix is refused, unless the request explicitly confirms the
- * prefix. Each prefix is stored as the name of a record in the `RecordTable`.
+ * prefix. Each prefix is stored as the name of a named record.
  */
 import type { DeleteRangeRequest, TxnRequest } from "../../proto/gen/etcd/rpc_pb";
 import type { Command } from "../../proto/gen/keelson/command_pb";
 import { type KeyRange, keyRange } from "../mvcc/key-range";
-import type { RecordTable } from "../database/named-records";
+import { textCodec } from "../database/codecs";
+import { declareRecords } from "../database/kinds";
+import type { RecordReader } from "../database/named-records";
 
-export const protectedKind = "protected";
+/** The values are empty. */
+export const protectedKind = declareRecords({
+  id: "protected",
+  codec: textCodec,
+  restore: "from-cluster",
+  rebase: "keep",
+  export: "keep",
+});
 
-type Records = Pick<RecordTable, "count" | "list">;
+type Records = Pick<RecordReader, "count" | "list">;
 
 /** The protected prefixes that overlap a range to delete. Deleting a single key is always allowed. */
 export function protectedIn(records: Records, { low, high }: KeyRange): string[] {

@@ -1,51 +1,70 @@
 /**
- * Puts that are rolled back unless somebody confirms them in time. Each pending rollback is stored in the `RecordTable`
- * under the put's revision. The key's previous version is copied to `BulkSettings`, where compaction cannot remove it.
+ * Puts that are rolled back unless somebody confirms them in time. Each pending rollback is a named record. The key's
+ * previous version is copied to a bulk setting, where compaction cannot remove it.
  */
+import { Type } from "@sinclair/typebox";
 import { fromBinaryString, toBinaryString } from "../../base/bytes";
 import type { RefusalName } from "../../base/errors";
 import type { Revision } from "../../base/ids";
 import type { EndRollback, PutWithRollback } from "../../proto/gen/keelson/command_pb";
 import { open, seal } from "../../base/seal";
-import type { BulkSettings } from "../database/bulk-settings";
+import { bytesCodec, jsonCodec, type JsonOf, numberCodec } from "../database/codecs";
+import { declareBulk, declareRecords } from "../database/kinds";
+import type { NamedRecords } from "../database/named-records";
+import type { SettingsTable, StoredBulk } from "../database/settings-table";
 import { parseRecord, recordValue } from "../mvcc/record";
 import type { MvccStore } from "../mvcc/store";
-import type { NamedRecord, RecordTable } from "../database/named-records";
 import type { ApplyResult } from "../results";
 import { resolvePut } from "../txn/txn";
 
-export const rollbackKind = "rollback";
-export const rollbackPrefix = "~rollback:";
-
-export interface Rollback {
+const RollbackShape = Type.Object({
   /** The revision of the put. */
-  readonly revision: Revision;
+  revision: Type.Number(),
   /** The key of the put, as a binary string (one character per byte). */
-  readonly key: string;
+  key: Type.String(),
   /** When the put is rolled back, by the leader's clock as recorded in log entries. */
-  readonly untilMs: number;
+  untilMs: Type.Number(),
   /** The revision of the version to restore. 0 if the key did not exist; the rollback then deletes it. */
-  readonly previousRevision: Revision;
-}
+  previousRevision: Type.Number(),
+});
+export type Rollback = JsonOf<typeof RollbackShape>;
+
+/** The name of a record is the revision of the put. */
+export const rollbackKind = declareRecords({
+  id: "rollback",
+  codec: jsonCodec(RollbackShape),
+  restore: "drop",
+  rebase: "keep",
+  export: "keep",
+});
+
+/** The sealed key version that a rollback restores, by the revision of the put. */
+export const rollbackVersionKind = declareBulk({
+  prefix: "~rollback:",
+  key: numberCodec,
+  codec: bytesCodec,
+  restore: "drop",
+  rebase: "keep",
+  export: "keep",
+});
 
 export class Rollbacks {
-  readonly #records: RecordTable;
-  readonly #rows: BulkSettings;
+  readonly #namedRecords: NamedRecords;
+  readonly #versions: StoredBulk<Revision, Uint8Array>;
   readonly #store: MvccStore;
 
-  constructor(records: RecordTable, rows: BulkSettings, store: MvccStore) {
-    this.#records = records;
-    this.#rows = rows;
+  constructor(namedRecords: NamedRecords, settings: SettingsTable, store: MvccStore) {
+    this.#namedRecords = namedRecords;
+    this.#versions = settings.bulk(rollbackVersionKind);
     this.#store = store;
   }
 
   get(revision: Revision): Rollback | undefined {
-    const record = this.#records.get(rollbackKind, String(revision));
-    return record && rollbackOf(record);
+    return this.#namedRecords.get(rollbackKind, String(revision))?.value;
   }
 
   list(): Rollback[] {
-    return this.#records.list(rollbackKind).map(rollbackOf);
+    return this.#namedRecords.list(rollbackKind).map(({ value }) => value);
   }
 
   /** Whether the put is still the key's newest version. A rollback must never overwrite a later write. */
@@ -66,17 +85,16 @@ export class Rollbacks {
     const earlier = this.get(currentRevision);
     const revision = store.revision + 1;
     const previousRevision = earlier?.previousRevision ?? currentRevision;
-    const value = JSON.stringify({
-      revision,
-      key,
-      untilMs: nowMs + seconds * 1_000,
-      previousRevision,
-    } satisfies Rollback);
-    const refusal = this.#records.refusalOf(rollbackKind, String(earlier?.revision ?? revision), value);
+    const rollback: Rollback = { revision, key, untilMs: nowMs + seconds * 1_000, previousRevision };
+    const refusal = this.#namedRecords.refusalOf(
+      rollbackKind,
+      String(earlier?.revision ?? revision),
+      rollback,
+    );
     if (refusal !== undefined) return refusal;
     const previous = earlier === undefined ? store.record(key, store.revision) : this.#take(earlier);
-    if (previous !== undefined) this.#rows.set(rollbackPrefix + revision, seal(previous).toBase64());
-    this.#records.put(rollbackKind, String(revision), value);
+    if (previous !== undefined) this.#versions.set(revision, seal(previous));
+    this.#namedRecords.put(rollbackKind, String(revision), rollback);
     const version = store.put(key, request.key, resolved.value, resolved.lease);
     return { kind: "put", revision, version, previous: resolved.previous };
   }
@@ -93,10 +111,10 @@ export class Rollbacks {
 
   /** Removes a rollback. Returns the key's saved previous version, or undefined if the key did not exist. */
   #take({ revision }: Rollback): Uint8Array | undefined {
-    const stored = this.#rows.get(rollbackPrefix + revision);
-    this.#rows.remove(rollbackPrefix + revision);
-    this.#records.remove(rollbackKind, String(revision));
-    return stored === undefined ? undefined : open(Uint8Array.fromBase64(stored));
+    const stored = this.#versions.get(revision);
+    this.#versions.remove(revision);
+    this.#namedRecords.remove(rollbackKind, String(revision));
+    return stored === undefined ? undefined : open(stored);
   }
 
   #restore(key: string, previous: Uint8Array | undefined): void {
@@ -108,8 +126,4 @@ export class Rollbacks {
     if (id !== 0n && lease === undefined) store.delete(key);
     else store.put(key, fromBinaryString(key), recordValue(previous), lease);
   }
-}
-
-function rollbackOf({ value }: NamedRecord): Rollback {
-  return JSON.parse(value) as Rollback;
 }

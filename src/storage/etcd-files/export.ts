@@ -1,14 +1,20 @@
 /** Exports a state database as an etcd bbolt file. The member may keep writing to the database during the export. */
 import type { Database } from "bun:sqlite";
-import { fromBinary } from "@bufbuild/protobuf";
+import { fromBinary, toBinary } from "@bufbuild/protobuf";
+import { assert } from "../../base/assert";
 import { emptyBytes } from "../../base/bytes";
 import type { Revision } from "../../base/ids";
+import { RoleSchema, UserSchema } from "../../proto/gen/etcd/auth_pb";
 import { type AlarmMember, AlarmMemberSchema, MemberSchema } from "../../proto/gen/etcd/rpc_pb";
 import { rowChecksum } from "../../base/row-sum";
+import { authStateKind, initialAuthState, roleKind, userKind } from "../../state/auth/auth-table";
+import { checked, type Setting } from "../../state/database/bulk-settings";
 import { DamagedStateError } from "../../state/database/damage";
-import { bumpsOf, bumpsSetting } from "../../state/mvcc/bumps";
+import { decodeStored, type KeyedKind, keyOf, owns, type ValueKind } from "../../state/database/kinds";
+import { bumpsKind } from "../../state/mvcc/bumps";
 import { encodeInt64 } from "../../state/mvcc/record";
 import { Journal } from "../../state/database/position";
+import { storedKinds } from "../../state/stored-kinds";
 import { bucketOf, type BucketSource, type Entry, type FilePart, planBoltFile } from "./bolt-writer";
 import { authKeys, buckets, metaKeys } from "./buckets";
 import { KeyBucket, revisionKey } from "./key-bucket";
@@ -36,7 +42,6 @@ export interface MemberEntries {
 }
 
 type LeaseRow = [id: Uint8Array, granted: number, remaining: number, checksum: number];
-type SettingRow = [name: string, value: string, checksum: number];
 
 /**
  * Plans the export of the committed state as a bbolt file. Only the layout is computed here. The caller builds the
@@ -54,10 +59,9 @@ export function planExport(
   journal.endsTransactionAfterRead = true;
   const { appliedIndex, appliedTerm, revision, compactedRevision, sweptRevision, rows } = journal.position;
   const facts = { appliedIndex, appliedTerm, revision, compactedRevision, members };
-  const named = new Map(settings.map(checkedSetting));
-  const keys = new KeyBucket(journal, bumpsOf(named.get(bumpsSetting)), step);
-  named.delete(bumpsSetting);
-  const auth = takeAuth(named);
+  const exported = new ExportedSettings(settings);
+  const keys = new KeyBucket(journal, exported.takeValue(bumpsKind) ?? [], step);
+  const auth = authBuckets(exported);
   const parts = planBoltFile([
     keys,
     metaBucket(compactedRevision, sweptRevision, added.meta),
@@ -68,7 +72,7 @@ export function planExport(
     ownBucket({
       facts: { ...facts, versions: sums.reduce((left, table) => left - table[0], rows.count) },
       results: results.map(checkedResult),
-      settings: named,
+      settings: exported.kept(),
       times: timesUpTo(database, revision, step),
     }),
   ]);
@@ -90,7 +94,7 @@ function copyChangingRows(database: Database) {
   return {
     journal: new Journal(database),
     leases: all<LeaseRow>("SELECT * FROM leases"),
-    settings: all<SettingRow>("SELECT * FROM settings"),
+    settings: database.query<Setting, []>("SELECT * FROM settings").all(),
     results: all<ResultRow>("SELECT * FROM kept_results"),
     members: all<[Uint8Array]>("SELECT member FROM members WHERE removed = 0 ORDER BY id").map(
       ([member]) => fromBinary(MemberSchema, member).name,
@@ -112,9 +116,40 @@ function checkedResult(row: ResultRow): ResultRow {
   throw new DamagedStateError("a kept result does not match its checksum");
 }
 
-function checkedSetting([name, value, checksum]: SettingRow): [string, string] {
-  if (rowChecksum(Buffer.from(`${name}\0${value}`), 0) === checksum) return [name, value];
-  throw new DamagedStateError(`the row of the setting ${name} does not match its checksum`);
+/** Divides the settings by the `export` fate of their kinds. Rows of unknown kinds are kept. */
+class ExportedSettings {
+  readonly #kept: Setting[] = [];
+  readonly #untranslated = new Map<string, string>();
+
+  constructor(rows: readonly Setting[]) {
+    for (const row of rows) {
+      const fate = storedKinds.kindOf(checked(row).name)?.export;
+      if (fate === "translate") this.#untranslated.set(row.name, row.value);
+      else if (fate !== "drop") this.#kept.push(row);
+    }
+  }
+
+  takeValue<Value>({ name, codec }: ValueKind<Value>): Value | undefined {
+    const text = this.#untranslated.get(name);
+    this.#untranslated.delete(name);
+    return text === undefined ? undefined : decodeStored(codec, name, text);
+  }
+
+  takeEntries<Value>(kind: KeyedKind<string, Value>, encode: (value: Value) => Uint8Array): Entry[] {
+    return [...this.#untranslated]
+      .filter(([name]) => owns(kind, name))
+      .map(([name, text]) => {
+        this.#untranslated.delete(name);
+        return [Buffer.from(keyOf(kind, name)), encode(decodeStored(kind.codec, name, text))];
+      });
+  }
+
+  /** The rows for the bucket "keelson". Call this after all rows with the fate "translate" have been taken. */
+  kept(): [name: string, value: string][] {
+    const [forgotten] = this.#untranslated.keys();
+    assert(forgotten === undefined, `the export does not translate the setting ${forgotten}`);
+    return this.#kept.map(({ name, value }) => [name, value]);
+  }
 }
 
 /** etcd 3.4 and 3.5 ignore the storage version, 3.7 upgrades this one, and 3.6 would refuse any later one. */
@@ -145,29 +180,24 @@ function leaseEntry([id, granted, remaining, checksum]: LeaseRow): Entry {
   return [id, Uint8Array.from(fields.flatMap((value, at) => [(at + 1) << 3, ...encodeInt64(BigInt(value))]))];
 }
 
-/**
- * Removes users, roles and the auth state from `settings`, and returns them as etcd's buckets. Users and roles are
- * already stored in etcd's protobuf encoding.
- */
-function takeAuth(settings: Map<string, string>): BucketSource[] {
-  const take = (prefix: string): Entry[] =>
-    [...settings]
-      .filter(([name]) => name.startsWith(prefix))
-      .map(([name, value]) => {
-        settings.delete(name);
-        return [Buffer.from(name.slice(prefix.length), "base64url"), Buffer.from(value, "base64")];
-      });
-  const [state, number = "1"] = (settings.get("auth") ?? "off").split(" ");
-  settings.delete("auth");
+/** Translates users, roles and the auth state into etcd's buckets. */
+function authBuckets(settings: ExportedSettings): BucketSource[] {
+  const state = settings.takeValue(authStateKind) ?? initialAuthState;
   const revision = Buffer.alloc(8);
-  revision.writeBigUInt64BE(BigInt(number));
+  revision.writeBigUInt64BE(state.revision);
   return [
     bucketOf(buckets.auth, [
-      [Buffer.from(authKeys.enabled), Uint8Array.of(state === "on" ? 1 : 0)],
+      [Buffer.from(authKeys.enabled), Uint8Array.of(state.enabled ? 1 : 0)],
       [Buffer.from(authKeys.revision), revision],
     ]),
-    bucketOf(buckets.users, take("auth user ")),
-    bucketOf(buckets.roles, take("auth role ")),
+    bucketOf(
+      buckets.users,
+      settings.takeEntries(userKind, (user) => toBinary(UserSchema, user)),
+    ),
+    bucketOf(
+      buckets.roles,
+      settings.takeEntries(roleKind, (role) => toBinary(RoleSchema, role)),
+    ),
   ];
 }
 

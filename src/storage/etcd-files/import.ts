@@ -2,7 +2,6 @@
 import type { Database } from "bun:sqlite";
 import type { Revision } from "../../base/ids";
 import { Generation } from "../../state/database/generation";
-import { bumpsSetting } from "../../state/mvcc/bumps";
 import { parseRecord } from "../../state/mvcc/record";
 import type { EtcdDatabase, EtcdRow } from "./database";
 import { ownFacts, restoreOwnBucket } from "./own-bucket";
@@ -75,7 +74,8 @@ export function importEtcdDatabase(
   progress: Progress,
   { withOwnBucket = true } = {},
 ): Contents {
-  const { journal, store, leases, auth, cluster } = new Generation(database);
+  const state = new Generation(database);
+  const { journal, store, leases, auth } = state;
   const { position } = journal;
   journal.write(0);
   let written = 0;
@@ -87,7 +87,7 @@ export function importEtcdDatabase(
       written = main;
     }
   });
-  if (bumps.length > 0) cluster.settings.set(bumpsSetting, bumps.join(" "));
+  if (bumps.length > 0) state.bumps.set(bumps);
   for (const { id, ttlSeconds, remainingTtlSeconds } of source.leases()) {
     leases.grant(id, Math.max(1, Number(ttlSeconds)));
     if (remainingTtlSeconds > 0n) leases.checkpoint(leases.get(id)!, Number(remainingTtlSeconds));
@@ -98,7 +98,7 @@ export function importEtcdDatabase(
   // If etcd had not finished its last physical compaction, this makes Keelson finish it.
   position.sweptRevision = source.sweptRevision;
   const own = ownFacts(source.bolt, written);
-  if (own !== undefined && withOwnBucket) restoreOwnBucket(source.bolt, own, journal, cluster.settings);
+  if (own !== undefined && withOwnBucket) restoreOwnBucket(source.bolt, own, journal, state.settings);
   position.appliedIndex = contents.appliedIndex;
   journal.commit();
   return contents;

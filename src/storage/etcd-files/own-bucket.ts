@@ -4,13 +4,16 @@
  *
  *     facts        {format, appliedIndex, appliedTerm, revision, compactedRevision, members: [name], versions}
  *     results/N    [[key, timeMs, requestHash, result, checksum]], bytes in base64
- *     settings/N   [[name, value]], without users and roles
+ *     settings/N   [[name, value]], the rows whose kind has the export fate "keep" or "keep-unless-compacted"
  *     times/N      [[revision, timeMs]], each as the difference from the one before
  */
 import type { LogIndex, Revision, Term } from "../../base/ids";
+import { DamagedStateError } from "../../state/database/damage";
+import { validateRecordRow } from "../../state/database/named-records";
 import type { Journal } from "../../state/database/position";
 import type { SettingsTable } from "../../state/database/settings-table";
 import { TimeMarks } from "../../state/history/time-marks";
+import { storedKinds } from "../../state/stored-kinds";
 import { BadSnapshot } from "../bad-snapshot";
 import type { BoltReader } from "./bolt-reader";
 import { bucketOf, type BucketSource, type Entry } from "./bolt-writer";
@@ -113,11 +116,11 @@ export function restoreOwnBucket(
   position.appliedTerm = facts.appliedTerm;
   const times = new TimeMarks(journal);
   const addResult = database.query("INSERT INTO kept_results VALUES (?1, ?2, ?3, ?4, ?5)");
-  // Moments (named revisions) are dropped if etcd has compacted this file, because their key versions may be gone.
+  // Some settings, such as moments, need key versions that are gone if etcd has compacted this file.
   // There are two signs of such a compaction. If etcd began it, the compacted revision has changed. If Keelson began it
   // and etcd finished it, the file has fewer key versions than `facts.versions`.
   const lacksRows = position.nextSequence - 1 < (facts.versions ?? 0);
-  const hasMoments = position.compactedRevision === facts.compactedRevision && !lacksRows;
+  const wasCompacted = position.compactedRevision !== facts.compactedRevision || lacksRows;
   let [revision, timeMs] = [0, 0];
   for (const { key, value } of reader.entries(bucketName)) {
     const [kind] = key.toString().split("/");
@@ -126,7 +129,7 @@ export function restoreOwnBucket(
         times.written((revision += step[0]), (timeMs += step[1]), -1);
     } else if (kind === "settings") {
       for (const [name, text] of rowsOf(reader, value, "", "")) {
-        if (hasMoments || !momentSetting.test(name)) settings.set(name, text);
+        importSetting(reader, settings, name, text, wasCompacted);
       }
     } else if (kind === "results") {
       for (const [name, atMs, hash, result, checksum] of rowsOf(reader, value, "", 0, "", "", 0)) {
@@ -144,7 +147,23 @@ export function restoreOwnBucket(
   }
 }
 
-const momentSetting = /^(?:~?moment:|record:\["moment",)/;
+function importSetting(
+  reader: BoltReader,
+  settings: SettingsTable,
+  name: string,
+  text: string,
+  wasCompacted: boolean,
+): void {
+  const kind = storedKinds.kindOf(name);
+  if (wasCompacted && kind?.export === "keep-unless-compacted") return;
+  try {
+    if (kind?.layout === "record") validateRecordRow(kind, name, text);
+    settings.import(name, text);
+  } catch (error) {
+    if (!(error instanceof DamagedStateError)) throw error;
+    throw new BadSnapshot(`${reader.path} is damaged: ${error.what}`);
+  }
+}
 
 /** Parses `value` as a JSON array of rows. Each cell must have the same type as the matching cell of `example`. */
 function rowsOf<Row extends unknown[]>(reader: BoltReader, value: Buffer, ...example: Row): Row[] {

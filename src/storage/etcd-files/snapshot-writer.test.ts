@@ -7,7 +7,7 @@ import fc from "fast-check";
 import { CommandSchema } from "../../proto/gen/keelson/command_pb";
 import { rebaseState } from "../../state/restore/rebase";
 import { StateMachine } from "../../state/state-machine";
-import { apply, bytes, compact, hashOf, put, remove } from "../../state/test-support";
+import { apply, bytes, compact, hashOf, noteKind, put, remove } from "../../state/test-support";
 import { checkSnapshot, snapshotToDatabase } from "../snapshot-file";
 import { openStateDatabase } from "../sqlite";
 import { BoltReader } from "./bolt-reader";
@@ -140,7 +140,7 @@ test("a file with format 1 of the own bucket is read for ever", () => {
     back.appliedIndex,
     back.timeOf(3),
     back.newestKeptMs,
-    back.records.get("note", "a")?.value,
+    back.records.get(noteKind, "a")?.value,
   ]).toEqual([9, 10_000, 15_000, "ü"]);
   expect(hashOf(back)).toEqual(hashOf(richState()));
 });

@@ -1,0 +1,43 @@
+/**
+ * All kinds of data in the `settings` table. Restore, rebase and export follow this list, in every thread. A kind that
+ * is missing here cannot be read or written.
+ */
+import { authStateKind, passwordRevisionKind, roleKind, userKind } from "./auth/auth-table";
+import { backupProgressKind, backupScheduleKind } from "./backup-records";
+import { clusterVersionKind, featureLevelKind } from "./cluster-table";
+import { Catalog } from "./database/kinds";
+import { recordRowKind, recordVersionKind } from "./database/named-records";
+import { clockJumpsKind } from "./history/clock-jumps";
+import { writerBlockKind } from "./history/writers";
+import { migrationPartKind, migrationProgressKind, migrationSourceKind } from "./migration";
+import { bumpsKind } from "./mvcc/bumps";
+import { restoreKind } from "./restore/restores";
+import { momentKind, momentUsageKind, momentVersionKind } from "./safeguards/moments";
+import { protectedKind } from "./safeguards/protected-prefixes";
+import { rollbackKind, rollbackVersionKind } from "./safeguards/rollbacks";
+
+export const storedKinds = new Catalog([
+  authStateKind,
+  backupProgressKind,
+  backupScheduleKind,
+  bumpsKind,
+  clockJumpsKind,
+  clusterVersionKind,
+  featureLevelKind,
+  migrationPartKind,
+  migrationProgressKind,
+  migrationSourceKind,
+  momentKind,
+  momentUsageKind,
+  momentVersionKind,
+  passwordRevisionKind,
+  protectedKind,
+  recordRowKind,
+  recordVersionKind,
+  restoreKind,
+  roleKind,
+  rollbackKind,
+  rollbackVersionKind,
+  userKind,
+  writerBlockKind,
+]);
