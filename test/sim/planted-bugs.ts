@@ -3,7 +3,17 @@
  * implementations. The last ones are mistakes that Keelson's own design makes easy.
  */
 import type { SimulationOptions } from "./options";
-import type { PlantedBug } from "./planted";
+
+export interface PlantedBug {
+  readonly name: string;
+  /** A short description of the bug. */
+  readonly what: string;
+  /** A seed that has found the bug. It is tried first. */
+  readonly seed: number;
+  /** Seeds whose options do not pass this are left out of the search. */
+  readonly needs?: (options: SimulationOptions) => boolean;
+  readonly patches: readonly { readonly file: string; readonly find: string; readonly replace: string }[];
+}
 
 function grantsLeases({ workload }: SimulationOptions): boolean {
   return workload.weights.leaseGrant > 0;

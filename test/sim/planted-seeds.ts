@@ -1,6 +1,6 @@
 /** Chooses the seeds in which a planted bug is looked for. */
 import { drawOptions } from "./options";
-import type { PlantedBug } from "./planted";
+import type { PlantedBug } from "./planted-bugs";
 import type { SeedRequest } from "./worker";
 
 /** The seed that has found the bug before, then those up to `lastSeed` that have what the bug needs. */

@@ -6,19 +6,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { plugin } from "bun";
-import type { SimulationOptions } from "./options";
-import { plantedBugs } from "./planted-bugs";
-
-export interface PlantedBug {
-  readonly name: string;
-  /** A short description of the bug. */
-  readonly what: string;
-  /** A seed that has found the bug. It is tried first. */
-  readonly seed: number;
-  /** Seeds whose options do not pass this are left out of the search. */
-  readonly needs?: (options: SimulationOptions) => boolean;
-  readonly patches: readonly { readonly file: string; readonly find: string; readonly replace: string }[];
-}
+import { type PlantedBug, plantedBugs } from "./planted-bugs";
 
 const root = join(import.meta.dir, "..", "..");
 
