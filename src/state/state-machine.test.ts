@@ -13,7 +13,7 @@ import { CommandSchema } from "../proto/gen/keelson/command_pb";
 import { openStateDatabase } from "../storage/sqlite";
 import { DamagedStateError } from "./database/damage";
 import { StateMachine } from "./state-machine";
-import { apply, bytes, compact, hashOf, put, rangeOf, remove, txn } from "./test-support";
+import { apply, bytes, compact, hashOf, put, rangeOf, readTxn, remove, txn } from "./test-support";
 
 let database: Database;
 let state: StateMachine;
@@ -222,7 +222,7 @@ describe("transactions", () => {
       request: { case: "requestRange" as const, value: { key: bytes("k"), rangeEnd: bytes("l") } },
     };
     const request = create(TxnRequestSchema, { success: [read] });
-    const answer = state.readTxn(request).responses[0]!.response;
+    const answer = readTxn(state, request).responses[0]!.response;
     expect(answer.case === "responseRange" ? answer.value.count : -1n).toBe(300n);
     expect(() => state.flush()).toThrow("no commit may fall inside an entry");
     expect(() => state.apply(302, 1, command)).toThrow("still being applied");

@@ -19,21 +19,13 @@ import {
 } from "../base/feature-level";
 import type { LeaseId, LogIndex, MemberId, Revision, Term } from "../base/ids";
 import { applyCommitBytes } from "../base/limits";
-import type {
-  AlarmMember,
-  AlarmType,
-  Member,
-  RangeRequest,
-  TxnRequest,
-  TxnResponse,
-} from "../proto/gen/etcd/rpc_pb";
+import type { AlarmMember, AlarmType, Member, RangeRequest, TxnRequest } from "../proto/gen/etcd/rpc_pb";
 import type { Command } from "../proto/gen/keelson/command_pb";
 import type { AuthTable, Identity } from "./auth/auth-table";
 import { refusalOfLease, refusalOfOperation } from "./auth/authorize";
 import { type ApplyContext, applyCommand } from "./apply";
 import { Generation, LoadingState, RetiredState } from "./database/generation";
 import type { Moments } from "./safeguards/moments";
-import type { KeyIndex } from "./mvcc/key-index";
 import type { Rollbacks } from "./safeguards/rollbacks";
 import type { Writer } from "./history/writers";
 import { HashRun, type SlicedHash } from "./mvcc/hash-kv";
@@ -149,7 +141,10 @@ export class StateMachine {
   get history(): History {
     return this.#now.history;
   }
-  /** The MVCC store, for reading only. Do not keep it across an `await`: a snapshot may replace it. */
+  /**
+   * The MVCC store, for reading only. Its key index may reflect a partly applied entry.
+   * Do not keep it across an `await`: a snapshot may replace it.
+   */
   get store(): Generation["store"] {
     return this.#now.store;
   }
@@ -371,11 +366,6 @@ export class StateMachine {
     return limited ? Math.min(keys, Number(request.limit)) : keys;
   }
 
-  /** An upper bound for the size of any stored KeyValue. A range reads at most this size times {@link rangeCost}. */
-  get longestRecordBytes(): number {
-    return this.#now.store.rows.longestBytes;
-  }
-
   /** Answers a range in slices, at a pinned revision. Throws the refusals `compacted` and `futureRev`. */
   rangeSliced(request: RangeRequest): SlicedRange {
     const at = readRevision(this.#now.store, request.revision, this.revision);
@@ -399,16 +389,7 @@ export class StateMachine {
     };
   }
 
-  /** Runs a read-only Txn at the current revision. Throws if the Txn is refused. */
-  readTxn(request: TxnRequest): TxnResponse {
-    const run = this.readTxnSliced(request);
-    for (;;) {
-      const response = run.next();
-      if (response !== undefined) return response;
-    }
-  }
-
-  /** Like `readTxn`, in slices at a pinned revision. */
+  /** Runs a read-only Txn in slices, at a pinned revision. `next` throws if the Txn is refused. */
   readTxnSliced(request: TxnRequest): SlicedTxn {
     const { keys } = this.#context.slice;
     const run = new TxnRun(this.#now.store, request, this.revision, { keys, left: keys }, "read");
@@ -517,10 +498,6 @@ export class StateMachine {
   /** Who wrote a revision. Undefined when that is not known. */
   writerOf(revision: Revision): Writer | undefined {
     return this.#now.writers.of(revision);
-  }
-  /** The key index, for space statistics. It may reflect a partly applied entry. */
-  get keyIndex(): Pick<KeyIndex, "usage" | "walk" | "countEntries"> {
-    return this.#now.store.index;
   }
   /** Named moments. Do not cache the result: a snapshot may replace the state. */
   get moments(): Pick<Moments, "list" | "usageOf" | "read" | "bytesMax"> {

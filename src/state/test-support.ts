@@ -1,6 +1,12 @@
 /** Help for tests of the state: short ways to make requests and apply them. */
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
-import { type RangeRequest, RangeRequestSchema, type TxnRequestSchema } from "../proto/gen/etcd/rpc_pb";
+import {
+  type RangeRequest,
+  RangeRequestSchema,
+  type TxnRequest,
+  type TxnRequestSchema,
+  type TxnResponse,
+} from "../proto/gen/etcd/rpc_pb";
 import { type Command, CommandSchema } from "../proto/gen/keelson/command_pb";
 import type { Applied, ApplyResult } from "./results";
 import { textCodec } from "./database/codecs";
@@ -50,6 +56,14 @@ export function remove(state: StateMachine, key: string, rangeEnd = ""): ApplyRe
 
 export function txn(state: StateMachine, value: MessageInitShape<typeof TxnRequestSchema>): ApplyResult {
   return apply(state, { case: "txn", value }).result;
+}
+
+export function readTxn(state: StateMachine, request: TxnRequest): TxnResponse {
+  const run = state.readTxnSliced(request);
+  for (;;) {
+    const response = run.next();
+    if (response !== undefined) return response;
+  }
 }
 
 export function compact(state: StateMachine, revision: number): ApplyResult {

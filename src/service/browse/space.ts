@@ -72,7 +72,7 @@ export class SpaceService {
   /** The exact space usage of the keys under `prefix` (a string with one character per byte). Takes microseconds. */
   usage(prefix: string, call: Call): Usage {
     checkReadPrefix(this.#member, call, prefix);
-    return this.#member.state.keyIndex.usage(prefix, prefixEndOf(prefix));
+    return this.#member.state.store.index.usage(prefix, prefixEndOf(prefix));
   }
 
   /** The sizes and the growth of this member's database. */
@@ -149,10 +149,10 @@ export class SpaceService {
     wantedMs: number,
   ): Promise<SpaceSurvey> {
     const member = this.#member;
-    const { revision, keyIndex } = member.state;
+    const { revision, store } = member.state;
     const [atMs, stamp] = [this.#wallMs(), this.#stamp()];
     const { since, recentMs } = this.#recent(atMs, wantedMs);
-    const run = new Survey(keyIndex, { prefix, since, compactAt: compactAt ?? revision });
+    const run = new Survey(store.index, { prefix, since, compactAt: compactAt ?? revision });
     for (let workedMs = 0, steps = 0; ; await member.pause(pauseMs)) {
       if (member.stopping) throw refuse("stopped");
       const beganMs = member.monotonicMs();

@@ -167,7 +167,7 @@ export class KvService {
     if (request.rangeEnd.length === 0) return state.range(request);
     const keys = state.rangeCost(request);
     if (keys > rangeAtOnceKeysMax) return undefined;
-    if (keys * state.longestRecordBytes <= rangeAtOnceBytesMax) return state.range(request);
+    if (keys * state.store.rows.longestBytes <= rangeAtOnceBytesMax) return state.range(request);
     // The store has some large values, so the range may exceed the byte limit. Read up to that limit to find
     // out.
     const sliced = state.rangeSliced(request);

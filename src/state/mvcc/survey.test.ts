@@ -6,7 +6,7 @@ import { compactFully, put, rangeOf, remove, reopened } from "../test-support";
 import { type Findings, Survey, type SurveyQuery } from "./survey";
 
 function survey(state: StateMachine, query: Partial<SurveyQuery> = {}): Findings {
-  const run = new Survey(state.keyIndex, { prefix: "", since: 0, compactAt: state.revision, ...query });
+  const run = new Survey(state.store.index, { prefix: "", since: 0, compactAt: state.revision, ...query });
   for (;;) {
     const findings = run.next(97);
     if (findings !== undefined) return findings;
@@ -32,9 +32,9 @@ test("counters and surveys agree with the rows, and say what a compaction remove
     const { total, groups, compactable } = survey(state, { compactAt });
     const [rows, bytes] = stored();
     expect([total.versions, total.bytes + total.historyBytes, groups.length]).toEqual([rows, bytes, 30]);
-    expect(total).toMatchObject({ ...state.keyIndex.usage("", undefined) });
+    expect(total).toMatchObject({ ...state.store.index.usage("", undefined) });
     const { records } = state.range(rangeOf("p1", "p35"));
-    expect(state.keyIndex.usage("p1", "p35")).toMatchObject({
+    expect(state.store.index.usage("p1", "p35")).toMatchObject({
       keys: records.length,
       bytes: Buffer.concat(records).length,
     });

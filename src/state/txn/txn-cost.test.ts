@@ -26,6 +26,7 @@ import {
   type Operation,
   put,
   rangeOf,
+  readTxn,
   remove,
   reopened,
 } from "../test-support";
@@ -65,7 +66,7 @@ describe("from the hardening level on", () => {
       expect(result).toMatchObject({ kind: "refused", name: "responseTooLarge" });
     }
     expect([isMarked(state), reads.mock.calls.length]).toEqual([false, 0]);
-    expect(() => state.readTxn(create(TxnRequestSchema, { success: times(128, get()) }))).toThrow(
+    expect(() => readTxn(state, create(TxnRequestSchema, { success: times(128, get()) }))).toThrow(
       "response is too large",
     );
   });
