@@ -4,7 +4,7 @@
  * the library's. Unknown fields are skipped.
  */
 import { messageLayouts } from "./gen/etcd/layouts";
-import { varint64Size, writeVarint64 } from "./wire";
+import { encodeInt64, readVarint, readVarint64, varintBytesMax, varintEnd } from "./wire";
 
 export interface FieldLayout {
   readonly number: number;
@@ -65,11 +65,8 @@ export function presentValue(message: object, { property, oneof }: FieldLayout):
   return !value || (value as { length?: number }).length === 0 ? undefined : value;
 }
 
-function varint(value: unknown): Buffer {
-  const whole = BigInt(value as bigint | number | boolean);
-  const bytes = Buffer.allocUnsafe(varint64Size(whole));
-  writeVarint64(bytes, 0, whole);
-  return bytes;
+function varint(value: unknown): Uint8Array {
+  return encodeInt64(BigInt(value as bigint | number | boolean));
 }
 
 export function encodeMessage(typeName: string, message: object): Buffer {
@@ -100,13 +97,10 @@ class Reader {
 
   /** A varint, exact up to 53 bits. */
   number(): number {
-    let value = 0;
-    for (let weight = 1; weight <= 2 ** 63; weight *= 128) {
-      const byte = this.bytes[this.at++] ?? 0;
-      value += (byte & 127) * weight;
-      if (byte < 128) return value;
-    }
-    throw new Error("a number has more than 64 bits");
+    const start = this.at;
+    this.at = varintEnd(this.bytes, start);
+    if (this.at - start > varintBytesMax) throw new Error("a number has more than 64 bits");
+    return readVarint(this.bytes, start, this.at);
   }
 
   scalar(type: string): bigint | number | boolean {
@@ -114,10 +108,7 @@ class Reader {
     const rough = this.number();
     if (type === "bool") return rough !== 0;
     if (type === "enum" || type === "uint32") return rough;
-    if (rough <= Number.MAX_SAFE_INTEGER) return BigInt(rough);
-    let value = 0n;
-    for (let at = this.at - 1; at >= start; at--) value = (value << 7n) | BigInt((this.bytes[at] ?? 0) & 127);
-    return type === "int64" ? BigInt.asIntN(64, value) : BigInt.asUintN(64, value);
+    return readVarint64(this.bytes, start, this.at, type === "int64" ? "int64" : "uint64");
   }
 
   skip(wire: number): void {

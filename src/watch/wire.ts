@@ -1,48 +1,23 @@
 /** Builds encoded WatchResponse messages directly from stored bytes. The fields are encoded as in etcd. */
+import { encodeField, varint64Size, varintSize, writeVarint, writeVarint64 } from "../proto/wire";
 
 const createdField = Uint8Array.of(0x18, 1);
 const canceledField = Uint8Array.of(0x20, 1);
 /** The encoded field `fragment: true`. */
 export const fragmentField: Uint8Array = Uint8Array.of(0x38, 1);
 
-/** The size in bytes of `value` as a varint. `value` must be non-negative and below 2^53. */
-function varintSize(value: number): number {
-  let size = 1;
-  for (let rest = value; rest >= 0x80; rest = Math.floor(rest / 0x80)) size++;
-  return size;
-}
-
-/** Writes `value` as a varint, and returns the offset of the next byte. `value` must be below 2^53. */
-function putVarint(target: Uint8Array, offset: number, value: number): number {
-  let rest = value;
-  let at = offset;
-  while (rest >= 0x80) {
-    target[at++] = (rest % 0x80) | 0x80;
-    rest = Math.floor(rest / 0x80);
-  }
-  target[at++] = rest;
-  return at;
-}
-
 /** Encodes an int64 field. Negative numbers take ten bytes. Zero is omitted, as usual in proto3. */
 function int64Field(field: number, value: bigint): Uint8Array {
   if (value === 0n) return new Uint8Array(0);
-  const bytes = [(field << 3) | 0];
-  let rest = BigInt.asUintN(64, value);
-  while (rest >= 0x80n) {
-    bytes.push(Number(rest & 0x7fn) | 0x80);
-    rest >>= 7n;
-  }
-  bytes.push(Number(rest));
-  return Uint8Array.from(bytes);
+  const bytes = new Uint8Array(1 + varint64Size(value));
+  bytes[0] = field << 3;
+  writeVarint64(bytes, 1, value);
+  return bytes;
 }
 
 /** Encodes a length-delimited field. Field numbers stay below 16, so the tag is one byte. */
 function bytesField(field: number, value: Uint8Array): Uint8Array {
-  const out = new Uint8Array(1 + varintSize(value.length) + value.length);
-  out[0] = (field << 3) | 2;
-  out.set(value, putVarint(out, 1, value.length));
-  return out;
+  return encodeField((field << 3) | 2, value);
 }
 
 /** The `watch_id` field. */
@@ -67,18 +42,18 @@ export function eventField(
   const eventSize = typeSize + recordSize + previousSize;
   const out = new Uint8Array(1 + varintSize(eventSize) + eventSize);
   out[0] = (11 << 3) | 2;
-  let at = putVarint(out, 1, eventSize);
+  let at = writeVarint(out, 1, eventSize);
   if (type === "delete") {
     out[at++] = 0x08;
     out[at++] = 1;
   }
   out[at++] = (2 << 3) | 2;
-  at = putVarint(out, at, record.length);
+  at = writeVarint(out, at, record.length);
   out.set(record, at);
   at += record.length;
   if (previous !== undefined) {
     out[at++] = (3 << 3) | 2;
-    at = putVarint(out, at, previous.length);
+    at = writeVarint(out, at, previous.length);
     out.set(previous, at);
   }
   return out;

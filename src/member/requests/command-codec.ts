@@ -3,7 +3,7 @@ import { fromBinary } from "@bufbuild/protobuf";
 import { decodeUsual } from "../../proto/codec/decode";
 import { Encoder } from "../../proto/codec/encode";
 import { type Command, CommandSchema } from "../../proto/gen/keelson/command_pb";
-import { writeVarint } from "../../proto/wire";
+import { readVarint, varintEnd, writeVarint } from "../../proto/wire";
 
 /** The nesting limit for decoding. A request may be 100 levels deep, and its `Command` wrapper adds a few more. */
 const commandDepthMax = 128;
@@ -33,27 +33,16 @@ export function replaceTimestamp(bytes: Uint8Array, leaderMs: number): Uint8Arra
   while (at < bytes.length && bytes[at] !== timeTag) {
     const wireType = bytes[at]! & 7;
     if (bytes[at]! >= 0x80 || (wireType !== 0 && wireType !== 2)) return bytes;
-    const [value, end] = readVarint(bytes, at + 1);
-    at = wireType === 0 ? end : end + value;
+    const end = varintEnd(bytes, at + 1);
+    at = wireType === 0 ? end : end + readVarint(bytes, at + 1, end);
   }
   if (at >= bytes.length) return bytes;
-  const [proposedAtMs, end] = readVarint(bytes, at + 1);
+  const end = Math.min(varintEnd(bytes, at + 1), bytes.length);
+  const proposedAtMs = readVarint(bytes, at + 1, end);
   if (proposedAtMs <= leaderMs && proposedAtMs >= leaderMs - behindMsMax) return bytes;
   const stamped = Buffer.allocUnsafe(bytes.length + 10);
   stamped.set(bytes.subarray(0, at + 1));
   const behind = writeVarint(stamped, at + 1, Math.max(0, Math.round(leaderMs)));
   stamped.set(bytes.subarray(end), behind);
   return stamped.subarray(0, behind + bytes.length - end);
-}
-
-/** Reads a varint. Returns its value and the offset after it. Values of more than 53 bits are not exact. */
-function readVarint(bytes: Uint8Array, offset: number): [value: number, end: number] {
-  let value = 0;
-  let at = offset;
-  for (let factor = 1; at < bytes.length; factor *= 128) {
-    const byte = bytes[at++]!;
-    value += (byte & 127) * factor;
-    if (byte < 128) break;
-  }
-  return [value, at];
 }

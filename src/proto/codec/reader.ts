@@ -3,6 +3,7 @@
  * the protobuf library decodes the message instead.
  */
 import { emptyBytes } from "../../base/bytes";
+import { readVarint, readVarint64, varintBytesMax, varintEnd } from "../wire";
 import { unusual } from "./fields";
 
 const utf8 = new TextDecoder("utf-8", { fatal: true });
@@ -14,16 +15,11 @@ export class Reader {
 
   /** Reads a tag, a length or a small number. */
   int31(): number {
-    const first = this.source[this.at++]!;
-    if (first < 0x80) return first;
-    let value = first & 0x7f;
-    for (let shift = 7; shift < 28; shift += 7) {
-      const byte = this.source[this.at++]!;
-      value |= (byte & 0x7f) << shift;
-      // Past the end of the input, `byte` is undefined and this test fails. So truncated input throws below.
-      if (byte < 0x80) return value;
-    }
-    throw unusual;
+    const start = this.at;
+    const first = this.source[start]!;
+    if (!(first < 0x80)) return readVarint(this.source, start, this.#skipVarint(4));
+    this.at++;
+    return first;
   }
 
   bool(): boolean {
@@ -31,13 +27,11 @@ export class Reader {
   }
 
   int64(): bigint {
-    this.#varint64();
-    return word.getBigInt64(0, true);
+    return readVarint64(this.source, this.at, this.#skipVarint(varintBytesMax), "int64");
   }
 
   uint64(): bigint {
-    this.#varint64();
-    return word.getBigUint64(0, true);
+    return readVarint64(this.source, this.at, this.#skipVarint(varintBytesMax), "uint64");
   }
 
   fixed32(): number {
@@ -70,21 +64,11 @@ export class Reader {
     return utf8.decode(bytes);
   }
 
-  /** Reads a 64-bit varint into the scratch buffer `word`, as two 32-bit halves to avoid bigint arithmetic. */
-  #varint64(): void {
-    let low = 0;
-    let high = 0;
-    for (let shift = 0; shift < 70; shift += 7) {
-      const byte = this.source[this.at++]!;
-      if (shift < 32) low |= (byte & 0x7f) << shift;
-      if (shift === 28) high = (byte & 0x7f) >> 4;
-      else if (shift > 32) high |= (byte & 0x7f) << (shift - 32);
-      if (byte < 0x80) {
-        word.setInt32(0, low, true);
-        word.setInt32(4, high, true);
-        return;
-      }
-    }
-    throw unusual;
+  /** Advances past a varint of at most `bytesMax` bytes. Returns the new offset. */
+  #skipVarint(bytesMax: number): number {
+    const limit = Math.min(this.source.length, this.at + bytesMax);
+    this.at = varintEnd(this.source, this.at, limit);
+    if (this.at > limit) throw unusual;
+    return this.at;
   }
 }

@@ -4,10 +4,10 @@
  * than encoding them.
  * For a rare or out-of-range value, the writer throws `unusual`. The protobuf library then encodes the message.
  */
+import { varintBytesMax, varintHalvesSize, writeVarintHalves } from "../wire";
 import { unusual } from "./fields";
 
 const sharedBytes = 16 * 1024;
-const varintBytesMax = 10;
 /** Extra bytes allocated when the buffer grows, so that small fields next to a large value fit without another copy. */
 const spareBytes = 512;
 const int64Min = -(2n ** 63n);
@@ -85,15 +85,8 @@ export class Writer {
 
   #varint(low: number, high: number): void {
     if (this.#at < varintBytesMax) this.#grow(varintBytesMax);
-    const bits = high === 0 ? 32 - Math.clz32(low | 1) : 64 - Math.clz32(high);
-    const last = this.#at - 1;
-    this.#at -= ((bits + 6) / 7) | 0;
-    for (let at = this.#at; at < last; at++) {
-      this.#buffer[at] = low | 0x80;
-      low = (low >>> 7) | (high << 25);
-      high >>>= 7;
-    }
-    this.#buffer[last] = low;
+    this.#at -= varintHalvesSize(low, high);
+    writeVarintHalves(this.#buffer, this.#at, low, high);
   }
 
   /** Moves the current message to the end of a new buffer, leaving at least `bytes` free bytes before the message. */

@@ -5,7 +5,9 @@
  */
 import { assert } from "../../base/assert";
 import { emptyBytes } from "../../base/bytes";
-import { varintSize, writeVarint } from "../../proto/wire";
+import { readVarint, readVarint64, varintEnd, varintSize, writeVarint } from "../../proto/wire";
+
+export { encodeInt64 } from "../../proto/wire";
 
 const keyTag = 0x0a;
 const createTag = 0x10;
@@ -27,20 +29,7 @@ export class RecordFields {
   lease = 0n;
 }
 
-/** Encodes an int64 as a protobuf varint. Used for lease ids: each lease caches the result for later puts. */
-export function encodeInt64(value: bigint): Uint8Array {
-  const bytes: number[] = [];
-  for (let rest = BigInt.asUintN(64, value); ; rest >>= 7n) {
-    const low = Number(rest & 0x7fn);
-    if (rest < 0x80n) {
-      bytes.push(low);
-      return Uint8Array.from(bytes);
-    }
-    bytes.push(low | 0x80);
-  }
-}
-
-/** Encodes one version of a key. `lease` is the lease id as encoded by {@link encodeInt64}, or undefined. */
+/** Encodes one version of a key. `lease` is the lease id as encoded by `encodeInt64`, or undefined. */
 export function encodeRecord(
   key: Uint8Array,
   create: number,
@@ -89,28 +78,6 @@ export function encodeTombstone(key: Uint8Array, mod: number): Uint8Array {
   return record;
 }
 
-/** The value last decoded by {@link readVarint}, which itself returns only the next offset. */
-let readValue = 0;
-function readVarint(bytes: Uint8Array, offset: number): number {
-  let at = offset;
-  let byte = bytes[at++]!;
-  readValue = byte & 0x7f;
-  for (let unit = 0x80; byte >= 0x80; unit *= 0x80) {
-    byte = bytes[at++]!;
-    readValue += (byte & 0x7f) * unit;
-  }
-  return at;
-}
-
-function readInt64(bytes: Uint8Array, offset: number): bigint {
-  let value = 0n;
-  for (let at = offset, shift = 0n; ; shift += 7n) {
-    const byte = bytes[at++]!;
-    value |= BigInt(byte & 0x7f) << shift;
-    if (byte < 0x80) return BigInt.asIntN(64, value);
-  }
-}
-
 /** Parses the record that runs from `start` to the end of `record`. The encoding is assumed to be valid. */
 export function parseRecord(
   record: Uint8Array,
@@ -118,39 +85,46 @@ export function parseRecord(
   start = 0,
 ): RecordFields {
   assert(record[start] === keyTag, "a record begins with its key");
-  let at = readVarint(record, start + 1);
-  fields.keyStart = at;
-  at += readValue;
+  fields.keyStart = varintEnd(record, start + 1);
+  let at = fields.keyStart + readVarint(record, start + 1, fields.keyStart);
   fields.keyEnd = at;
   fields.create = 0;
   fields.version = 0;
   fields.valueStart = fields.valueEnd = record.length;
   fields.lease = 0n;
   if (record[at] === createTag) {
-    at = readVarint(record, at + 1);
-    fields.create = readValue;
+    const end = varintEnd(record, at + 1);
+    fields.create = readVarint(record, at + 1, end);
+    at = end;
   }
   assert(record[at] === modTag, "a record has a mod revision");
-  at = readVarint(record, at + 1);
-  fields.mod = readValue;
+  const modEnd = varintEnd(record, at + 1);
+  fields.mod = readVarint(record, at + 1, modEnd);
+  at = modEnd;
   if (record[at] === versionTag) {
-    at = readVarint(record, at + 1);
-    fields.version = readValue;
+    const end = varintEnd(record, at + 1);
+    fields.version = readVarint(record, at + 1, end);
+    at = end;
   }
   if (record[at] === valueTag) {
-    at = readVarint(record, at + 1);
-    fields.valueStart = at;
-    at += readValue;
+    fields.valueStart = varintEnd(record, at + 1);
+    at = fields.valueStart + readVarint(record, at + 1, fields.valueStart);
     fields.valueEnd = at;
   }
-  if (record[at] === leaseTag) fields.lease = readInt64(record, at + 1);
+  if (record[at] === leaseTag)
+    fields.lease = readVarint64(record, at + 1, varintEnd(record, at + 1), "int64");
   assert(at <= record.length, "a record is complete");
   return fields;
 }
 
+function keyEndOf(record: Uint8Array): number {
+  const keyStart = varintEnd(record, 1);
+  return keyStart + readVarint(record, 1, keyStart);
+}
+
 /** True for the record of a delete. */
 export function isTombstone(record: Uint8Array): boolean {
-  return record[readVarint(record, 1) + readValue] !== createTag;
+  return record[keyEndOf(record)] !== createTag;
 }
 
 /** The value inside a record, without copying it. */
@@ -174,5 +148,5 @@ export function withoutValue(record: Uint8Array): Uint8Array {
 
 /** The bytes that etcd stores for a delete: a KeyValue with nothing but the key. */
 export function storedTombstone(record: Uint8Array): Uint8Array {
-  return record.subarray(0, readVarint(record, 1) + readValue);
+  return record.subarray(0, keyEndOf(record));
 }

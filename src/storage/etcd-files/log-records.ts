@@ -5,6 +5,7 @@ import { fromBinary } from "@bufbuild/protobuf";
 import { crc32c } from "../../base/checksum";
 import type { LogIndex } from "../../base/ids";
 import { type LogRecord, LogRecordSchema } from "../../proto/gen/etcd/files_pb";
+import { readVarint, varintEnd } from "../../proto/wire";
 import { BadSnapshot } from "../bad-snapshot";
 import { systemDisk } from "../disk";
 
@@ -109,12 +110,9 @@ function isTorn(bytes: Buffer, start: number, length: number): boolean {
   let at = start;
   let value = 0;
   for (let field = 0; field < 3; field++) {
-    value = 0;
-    at++;
-    for (let unit = 1, byte = 0x80; byte >= 0x80; unit *= 0x80) {
-      byte = bytes[at++] ?? 0;
-      value += (byte & 0x7f) * unit;
-    }
+    const valueStart = at + 1;
+    at = varintEnd(bytes, valueStart);
+    value = readVarint(bytes, valueStart, at);
   }
   if (!isZero(bytes.subarray(at + value === end ? end : at))) return false;
   for (let from = start; from < end;) {

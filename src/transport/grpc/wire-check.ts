@@ -4,6 +4,7 @@
  */
 import type { DescField, DescMessage } from "@bufbuild/protobuf";
 import { ScalarType } from "@bufbuild/protobuf";
+import { readVarint, varintBytesMax, varintEnd } from "../../proto/wire";
 
 const varint = 0;
 const fixed64 = 1;
@@ -12,6 +13,8 @@ const fixed32 = 5;
 
 /** Limit for nested messages. Real requests have only a few levels. */
 const nestingMax = 100;
+const tagBytesMax = 5;
+const lengthBytesMax = 6;
 
 interface FieldRule {
   readonly name: string;
@@ -92,17 +95,11 @@ function problemIn(
   if (depth > nestingMax) return "proto: exceeded max recursion depth";
   let at = start;
   while (at < end) {
-    let tag = bytes[at++]!;
-    if (tag > 0x7f) {
-      tag &= 0x7f;
-      for (let shift = 7; ; shift += 7) {
-        if (at >= end) return "unexpected EOF";
-        if (shift > 28) return "proto: integer overflow";
-        const byte = bytes[at++]!;
-        tag += (byte & 0x7f) * 2 ** shift;
-        if (byte < 0x80) break;
-      }
-    }
+    const tagStart = at;
+    at = varintEnd(bytes, at, end);
+    const tagProblem = varintProblem(tagStart, at, end, tagBytesMax);
+    if (tagProblem !== undefined) return tagProblem;
+    const tag = readVarint(bytes, tagStart, at);
     const wireType = tag & 7;
     const number = Math.floor(tag / 8);
     if (number <= 0 || number > 0x1fff_ffff)
@@ -117,10 +114,9 @@ function problemIn(
     }
     switch (wireType) {
       case varint: {
-        const last = at + 10;
-        while (at < end && at < last && bytes[at]! > 0x7f) at++;
-        if (at >= last) return "proto: integer overflow";
-        at++;
+        const valueStart = at;
+        at = varintEnd(bytes, at, end);
+        if (at - valueStart > varintBytesMax) return "proto: integer overflow";
         break;
       }
       case fixed64:
@@ -130,14 +126,11 @@ function problemIn(
         at += 4;
         break;
       case lengthDelimited: {
-        let length = 0;
-        for (let shift = 0; ; shift += 7) {
-          if (at >= end) return "unexpected EOF";
-          if (shift > 35) return "proto: integer overflow";
-          const byte = bytes[at++]!;
-          length += (byte & 0x7f) * 2 ** shift;
-          if (byte < 0x80) break;
-        }
+        const lengthStart = at;
+        at = varintEnd(bytes, at, end);
+        const lengthProblem = varintProblem(lengthStart, at, end, lengthBytesMax);
+        if (lengthProblem !== undefined) return lengthProblem;
+        const length = readVarint(bytes, lengthStart, at);
         if (length > end - at) return "unexpected EOF";
         if (rule?.message !== undefined) {
           const problem = problemIn(rule.message, bytes, at, at + length, depth + 1);
@@ -153,4 +146,10 @@ function problemIn(
     if (at > end) return "unexpected EOF";
   }
   return undefined;
+}
+
+/** Checks the varint in `[start, end)`, which must end within its message and have at most `bytesMax` bytes. */
+function varintProblem(start: number, end: number, messageEnd: number, bytesMax: number): string | undefined {
+  if (Math.min(end, messageEnd) - start > bytesMax) return "proto: integer overflow";
+  return end > messageEnd ? "unexpected EOF" : undefined;
 }

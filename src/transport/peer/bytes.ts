@@ -1,4 +1,8 @@
 /** Reads and writes the basic values of the binary peer protocol. Numbers are varints. 64-bit ids take eight bytes. */
+import { readVarint, varintEnd, writeVarint } from "../../proto/wire";
+
+/** Enough for 53 bits. */
+const varintBytesMax = 8;
 
 /** Thrown when received bytes violate the protocol. The stream that carried them is then closed. */
 export class Malformed extends Error {
@@ -14,7 +18,7 @@ export class ByteWriter {
     this.bytes = Buffer.allocUnsafeSlow(initialBytes);
   }
 
-  /** Makes room for this many further bytes. */
+  /** Reserves space for this many further bytes. */
   reserve(bytes: number): void {
     if (this.end + bytes <= this.bytes.length) return;
     const grown = Buffer.allocUnsafeSlow(Math.max(2 * this.bytes.length, this.end + bytes));
@@ -34,15 +38,8 @@ export class ByteWriter {
   /** Writes a number from 0 to 2^53 - 1. */
   varint(value: number): void {
     if (!Number.isSafeInteger(value) || value < 0) throw new RangeError(`${value} is no counter`);
-    this.reserve(8);
-    const bytes = this.bytes;
-    let rest = value;
-    while (rest >= 0x80) {
-      bytes[this.end++] = (rest % 0x80) | 0x80;
-      // Bit shifts only work on 32 bits.
-      rest = rest < 2 ** 31 ? rest >>> 7 : Math.floor(rest / 0x80);
-    }
-    bytes[this.end++] = rest;
+    this.reserve(varintBytesMax);
+    this.end = writeVarint(this.bytes, this.end, value);
   }
 
   /** Writes an unsigned 64-bit number. */
@@ -81,19 +78,15 @@ export class ByteReader {
   }
 
   varint(): number {
-    let value = 0;
-    let scale = 1;
-    for (;;) {
-      const byte = this.byte();
-      value += (byte & 0x7f) * scale;
-      if (byte < 0x80) {
-        if (byte === 0 && scale > 1) throw new Malformed("a number is longer than it need be");
-        if (value > Number.MAX_SAFE_INTEGER) throw new Malformed("a number is too large");
-        return value;
-      }
-      scale *= 0x80;
-      if (scale > 2 ** 49) throw new Malformed("a number is too long");
-    }
+    const { bytes, at: start } = this;
+    const end = varintEnd(bytes, start, this.end);
+    if (end - start > varintBytesMax) throw new Malformed("a number is too long");
+    if (end > this.end) throw new Malformed("message too short");
+    if (end - start > 1 && bytes[end - 1] === 0) throw new Malformed("a number is longer than it need be");
+    const value = readVarint(bytes, start, end);
+    if (value > Number.MAX_SAFE_INTEGER) throw new Malformed("a number is too large");
+    this.at = end;
+    return value;
   }
 
   fixed64(): bigint {
