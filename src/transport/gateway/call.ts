@@ -14,7 +14,7 @@ import { certificateNameOf } from "../http/admin-access";
 import { type Caller, type Credentials, tokenIn, unauthenticated } from "../../api/caller";
 import { Cancelable } from "../../api/cancelable";
 import type { LeaderWatch } from "../../api/leader-watch";
-import type { Deadlines } from "../grpc/deadlines";
+import type { Deadlines } from "../../api/deadlines";
 import type { GrpcObserver, HandledCall } from "../../api/observer";
 import type { BoundMethod } from "../../api/methods";
 import { httpStatus, metadataOf, parseGatewayTimeout } from "./headers";

@@ -3,7 +3,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { GrpcCode, refuse, StoreError } from "../../base/errors";
 import { requestBytesMaxDefault, unreadRangeBytesMax } from "../../base/limits";
 import type { Logger } from "../../base/log";
-import { Deadlines } from "../grpc/deadlines";
+import { Deadlines } from "../../api/deadlines";
 import { Admission } from "../../api/admission";
 import { LeaderWatch } from "../../api/leader-watch";
 import type { GrpcObserver } from "../../api/observer";

@@ -1,7 +1,7 @@
 /** What all calls of a server share. */
 import { LeaderWatch } from "../../api/leader-watch";
 import { OutputBudget } from "../../proto/http2/output";
-import { Deadlines } from "./deadlines";
+import { Deadlines } from "../../api/deadlines";
 import { Gzip } from "./gzip";
 import type { Settings } from "./options";
 

@@ -7,7 +7,7 @@ import type { WatchRequestSchema, WatchResponseSchema } from "../../proto/gen/et
 import type { ServerStream } from "../../api/call";
 import { EncodedMessage } from "../../proto/encoded-message";
 import { bindMethods } from "../../api/methods";
-import { Deadlines } from "./deadlines";
+import { Deadlines } from "../../api/deadlines";
 import { FrameReader, frame } from "./frames";
 import { encodeGrpcMessage, grpcContentType, parseTimeoutMs } from "./metadata";
 import { PingPolicy } from "./pings";

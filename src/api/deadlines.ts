@@ -2,7 +2,7 @@
  * Tracks the deadlines of many calls with one timer. Nearly every call has a deadline but few expire, so adding and
  * removing one must be cheap. Calls are grouped by deadline into buckets of `tickMs`.
  */
-import { ChurnMap } from "../../base/churn-map";
+import { ChurnMap } from "../base/churn-map";
 
 interface Expiring {
   expire(): void;
