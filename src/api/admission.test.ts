@@ -58,11 +58,9 @@ test("what a caller may do is judged by the table's permission, and by who it is
   expect(asked).toEqual(["nobody read", "admin root"]);
 });
 
-test("clients cannot grow the metric of their versions without bound", () => {
-  const labels = new Set<string>();
-  const admission = new Admission(undefined, { clientRequest: (_type, version) => labels.add(version) });
-  for (let i = 0; i < 1_000; i++)
-    admission.admitRpc(range, nobody, { ...plain, version: `made-up-${i}` }, false);
-  expect(labels.size).toBe(65);
-  expect(labels).toContain("unknown");
+test("the client's version is reported for the metric", () => {
+  const reported: unknown[] = [];
+  const admission = new Admission(undefined, { clientRequest: (_type, version) => reported.push(version) });
+  for (const version of ["3.6", undefined]) admission.admitRpc(range, nobody, { ...plain, version }, false);
+  expect(reported).toEqual(["3.6", undefined]);
 });

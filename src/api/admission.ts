@@ -17,16 +17,12 @@ export interface ClientMetadata {
   readonly hasLeader: boolean;
 }
 
-/** At most this many client versions get their own metric label. Further versions are counted as "unknown". */
-const versionLabelsMax = 64;
-
 /** The default when the member has no authentication: every caller is anonymous. */
 const everybody: Identification = { enabled: false, identify: () => nobody, settle: () => undefined };
 
 const loneVoter: MemberView = { leaderKnown: () => true, isLearner: () => false };
 
 export class Admission {
-  readonly #versions = new Set<string>();
   readonly callers: Identification;
 
   constructor(
@@ -60,7 +56,7 @@ export class Admission {
   ): void {
     this.#judgeLearner(method, serializable);
     if (!client.versionIsUtf8) throw refuse("invalidClientAPIVersion");
-    this.observer.clientRequest?.(kind, this.#versionLabel(client.version));
+    this.observer.clientRequest?.(kind, client.version);
     if (client.hasLeader && !this.member.leaderKnown()) throw refuse("noLeader");
     this.#judgeCaller(method, caller);
   }
@@ -82,13 +78,5 @@ export class Admission {
   #judgeCaller({ permission }: Rules, caller: Caller): void {
     const refusal = this.member.refusal?.(caller, permission);
     if (refusal !== undefined) throw refusal;
-  }
-
-  #versionLabel(version: string | undefined): string {
-    if (version === undefined) return "unknown";
-    if (this.#versions.has(version)) return version;
-    if (this.#versions.size >= versionLabelsMax) return "unknown";
-    this.#versions.add(version);
-    return version;
   }
 }

@@ -72,12 +72,8 @@ export interface GrpcObserver {
   received?(method: Method, bytes: number, stream?: TracedCall): void;
   /** A message was passed to the connection. `bytes` does not include the five-byte prefix. */
   sent?(method: Method, bytes: number): void;
-  /**
-   * For the metric `etcd_server_client_requests_total`, with its labels `type` and `client_api_version`. The
-   * version is "unknown" if the client sent none. At most 64 different versions are reported, so that clients
-   * cannot make the metric grow without limit.
-   */
-  clientRequest?(type: "unary" | "stream", clientApiVersion: string): void;
+  /** For the metric `etcd_server_client_requests_total`. `clientApiVersion` is any text that the client sent. */
+  clientRequest?(type: "unary" | "stream", clientApiVersion: string | undefined): void;
   /** A stream ended because reading from the client, or writing to it, failed. */
   streamFailed?(method: Method, direction: "receive" | "send"): void;
 }

@@ -20,7 +20,7 @@ const handlingBounds = Float64Array.of(0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5,
 
 /**
  * Limit on distinct `client-api-version` label values, because clients can send any text. Values beyond the limit are
- * counted as "other".
+ * counted as "unknown", like calls without a version.
  */
 const clientVersionsMax = 64;
 
@@ -146,12 +146,12 @@ export class GrpcMetrics implements Required<GrpcObserver> {
     this.sentBytes.value += bytes;
   }
 
-  clientRequest(type: "unary" | "stream", clientApiVersion: string): void {
+  clientRequest(type: "unary" | "stream", clientApiVersion = "unknown"): void {
     const known = this.#clientVersions[type];
     let counter = known.get(clientApiVersion);
     if (counter === undefined) {
       if (known.size >= clientVersionsMax) {
-        counter = this.#clientRequests.of(type, "other");
+        counter = this.#clientRequests.of(type, "unknown");
       } else {
         counter = this.#clientRequests.of(type, clientApiVersion);
         known.set(clientApiVersion, counter);

@@ -1,45 +1,26 @@
-/**
- * What unary and streaming calls over HTTP/1.1 have in
- * common: metadata, deadline, limits and the final status.
- */
+/** What unary and streaming calls over HTTP/1.1 have in common: metadata, limits and the final status. */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { DescMethod } from "@bufbuild/protobuf";
 import { InvariantError } from "../../base/assert";
-import { GrpcCode, refuse, StoreError } from "../../base/errors";
+import { GrpcCode, StoreError } from "../../base/errors";
 import { grpcOverheadBytes } from "../../base/limits";
 import type { Logger } from "../../base/log";
-import type { Admission, ClientMetadata } from "../../api/admission";
-import type { Call } from "../../api/call";
+import type { ClientMetadata } from "../../api/admission";
+import { RpcCall, type RpcCore } from "../../api/rpc-call";
 import { certificateNameOf } from "../http/admin-access";
 import { type Caller, type Credentials, tokenIn, unauthenticated } from "../../api/caller";
-import { Cancelable } from "../../api/cancelable";
-import type { LeaderWatch } from "../../api/leader-watch";
-import type { Deadlines } from "../../api/deadlines";
-import type { GrpcObserver, HandledCall } from "../../api/observer";
 import type { BoundMethod } from "../../api/methods";
 import { httpStatus, metadataOf, parseGatewayTimeout } from "./headers";
 import { JsonSyntaxError } from "./json-scanner";
-import { isDenial } from "../../api/audit";
-import { Trace } from "../../base/trace";
 import { remoteAddress } from "../remote-address";
 
 /** What all calls of a gateway share. */
-export interface GatewayCore {
-  readonly admission: Admission;
+export interface GatewayCore extends RpcCore {
   readonly namesClients: boolean;
   readonly requestBytesMax: number;
-  readonly observer: GrpcObserver;
   readonly log: Logger;
   readonly onFatal: (error: Error) => void;
-  readonly deadlines: Deadlines;
   readonly calls: Set<GatewayCall>;
-  /** When there is no leader, this cancels the streams that were opened with the `hasleader` header. */
-  readonly leaderWatch: LeaderWatch;
-  /**
-   * Bytes of received requests that are incomplete or wait for their handler. Limited by `bufferedBytesMax`.
-   */
-  bufferedBytes: number;
-  readonly bufferedBytesMax: number;
   /** Bytes of large answers that are being written. Limited by `answerBytesMax`. */
   answerBytes: number;
   readonly answerBytesMax: number;
@@ -85,27 +66,18 @@ function statusOf(error: unknown, core: GatewayCore, method: DescMethod): StoreE
   return new StoreError(GrpcCode.unknown, problem.message, false);
 }
 
-export abstract class GatewayCall extends Cancelable implements Call, ClientMetadata, Credentials {
-  deadlineAtMs: number | undefined;
-  /** Set once the status of the call is decided. Nothing is sent after that. */
-  protected over = false;
-  readonly trace = new Trace(performance.now());
-  #answeredAtMs: number | undefined;
-  #deadlineTicket = 0;
-  #caller: Caller | undefined;
-  #held = 0;
-
+export abstract class GatewayCall extends RpcCall<GatewayCore> implements ClientMetadata, Credentials {
   constructor(
-    protected readonly core: GatewayCore,
-    readonly bound: BoundMethod,
+    core: GatewayCore,
+    bound: BoundMethod,
     protected readonly request: IncomingMessage,
     protected readonly response: ServerResponse,
   ) {
-    super();
+    super(core, bound, performance.now());
   }
 
-  get method(): DescMethod {
-    return this.bound.method.desc;
+  protected get client(): this {
+    return this;
   }
 
   get userAgent(): string | undefined {
@@ -120,26 +92,15 @@ export abstract class GatewayCall extends Cancelable implements Call, ClientMeta
     return remoteAddress(this.request.socket);
   }
 
-  /** Details for metrics and logs. Only unary calls have them. */
-  protected get handled(): HandledCall | undefined {
-    return undefined;
-  }
-
   metadata(name: string): string | undefined {
     return metadataOf(this.request.headers, name);
   }
 
-  /** The authenticated caller. Not cached for streams, because a token may expire while the stream is open. */
-  get caller(): Caller {
-    const { admission } = this.core;
-    if (!admission.callers.enabled) {
-      // The gateway never logs a client in by its certificate, so the name must not look like that user's.
-      const name = this.core.namesClients ? certificateNameOf(this.request) : undefined;
-      return unauthenticated(name && `${name} (gateway)`);
-    }
-    if (this.bound.kind === "stream") return admission.callerOf(this);
-    this.#caller ??= admission.callerOf(this);
-    return this.#caller;
+  override get caller(): Caller {
+    if (this.core.admission.callers.enabled) return super.caller;
+    // The gateway never logs a client in by its certificate, so the name must not look like that user's.
+    const name = this.core.namesClients ? certificateNameOf(this.request) : undefined;
+    return unauthenticated(name && `${name} (gateway)`);
   }
 
   /** The call's auth token. As in etcd, the gateway does not authenticate users by client certificate. */
@@ -178,9 +139,9 @@ export abstract class GatewayCall extends Cancelable implements Call, ClientMeta
   start(): void {
     this.core.calls.add(this);
     this.core.observer.started?.(this.bound.method);
-    this.response.on("close", () => this.#clientLeft());
-    this.response.on("error", () => this.#clientLeft());
-    this.request.on("error", () => this.#clientLeft());
+    this.response.on("close", () => this.abandon());
+    this.response.on("error", () => this.abandon());
+    this.request.on("error", () => this.abandon());
     const given = this.request.headers["grpc-timeout"];
     if (given !== undefined) {
       const text = String(given);
@@ -190,27 +151,11 @@ export abstract class GatewayCall extends Cancelable implements Call, ClientMeta
         return;
       }
       if (timeoutMs !== undefined) {
-        this.deadlineAtMs = this.trace.startedAtMs + timeoutMs;
-        if (timeoutMs < 0.001) {
-          this.expire();
-          return;
-        }
-        this.#deadlineTicket = this.core.deadlines.arm(this, this.deadlineAtMs);
+        if (timeoutMs < 0.001) return this.expire();
+        this.startDeadline(timeoutMs);
       }
     }
     this.read();
-  }
-
-  /** Called when the deadline has passed. */
-  expire(): void {
-    this.cancelWith(new StoreError(GrpcCode.deadlineExceeded, "context deadline exceeded", false));
-  }
-
-  /** Ends the call from the server's side. Both the client and the handler are notified. */
-  cancelWith(status: StoreError): void {
-    if (this.over) return;
-    this.fail(status);
-    this.cancel();
   }
 
   /** Begins to read the body. */
@@ -225,8 +170,7 @@ export abstract class GatewayCall extends Cancelable implements Call, ClientMeta
   protected fail(error: unknown): void {
     if (this.over) return;
     const status = this.statusOf(error);
-    if (isDenial(status))
-      this.core.admission.member.denied?.(this.bound.method, this, status, this.handled?.request);
+    this.auditDenial(status);
     this.close(status.code, status);
     this.writeFailure(status);
     // Discards the rest of the body. Otherwise the connection's next request could not be read.
@@ -238,58 +182,27 @@ export abstract class GatewayCall extends Cancelable implements Call, ClientMeta
    * that reads slowly affects neither.
    */
   protected answered(): void {
-    this.#answeredAtMs = performance.now();
-    if (this.#deadlineTicket !== 0) this.core.deadlines.disarm(this, this.#deadlineTicket);
+    this.answeredAtMs = performance.now();
+    this.stopDeadline();
   }
 
-  /**
-   * Ends the call: removes it from all counters, and reports its status to the observer. Returns false if the call had
-   * already ended.
-   */
-  protected close(code: GrpcCode, error?: StoreError): boolean {
-    if (this.over) return false;
-    this.over = true;
-    this.hold(0);
+  protected release(): void {
     this.core.calls.delete(this);
-    this.core.leaderWatch.delete(this);
-    if (this.#deadlineTicket !== 0) this.core.deadlines.disarm(this, this.#deadlineTicket);
-    const durationMs = (this.#answeredAtMs ?? performance.now()) - this.trace.startedAtMs;
-    this.core.observer.handled?.(this.bound.method, code, durationMs, this.handled, this, error);
-    return true;
   }
 
   /**
    * Records how much memory this call's requests use, and throws if a limit is exceeded. `bytes` is the size of the
    * request that is being read. `waitingBytes` is the size of the requests queued for the handler.
    */
-  protected hold(bytes: number, waitingBytes = 0): void {
-    const more = bytes + waitingBytes - this.#held;
-    this.#held += more;
-    this.core.bufferedBytes += more;
-    if (more <= 0) return;
-    if (bytes > bodyBytesMax(this.core)) {
+  protected override hold(bytes: number, waitingBytes = 0): void {
+    if (bytes > bodyBytesMax(this.core) && bytes + waitingBytes > this.heldBytes) {
       const bytesMax = this.core.requestBytesMax + grpcOverheadBytes;
       throw new StoreError(
         GrpcCode.resourceExhausted,
         `grpc: received message larger than max (${bytes} vs. ${bytesMax})`,
       );
     }
-    if (this.core.bufferedBytes > this.core.bufferedBytesMax) {
-      throw refuse("overloaded");
-    }
-  }
-
-  /** Throws if admission control refuses the call. `serializable` is the flag of that name in a Range request. */
-  protected admit(serializable: boolean): void {
-    this.core.admission.admitRpc(this.bound, this.caller, this, serializable);
-    if (this.bound.kind === "stream" && this.hasLeader) this.core.leaderWatch.add(this);
-  }
-
-  /** Called when the connection closes. Cancels the call if it has not ended yet. */
-  #clientLeft(): void {
-    if (this.over) return;
-    this.close(GrpcCode.canceled);
-    this.cancel();
+    super.hold(bytes + waitingBytes);
   }
 
   /**

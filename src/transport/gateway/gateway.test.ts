@@ -317,7 +317,7 @@ describe("calls with one answer", () => {
     await watched.close();
   });
 
-  test("large ranges that nobody takes leave room for everything else, and further ones are refused", async () => {
+  test("large ranges that nobody takes leave memory for everything else, and further ones are refused", async () => {
     const bounded = await runHttpServer(services, {}, { answerBytesMax: 60_000_000 });
     try {
       const body = JSON.stringify({ key: Buffer.from("huge").toString("base64") });

@@ -31,7 +31,7 @@ class RequestQueue<Item> implements AsyncIterable<Item> {
   #onEnd: (() => void) | undefined;
   #wake: (() => void) | undefined;
 
-  constructor(private readonly onRoom: () => void) {}
+  constructor(private readonly onTaken: () => void) {}
 
   /** How full the queue is, as a fraction of its limits. At 1 or more, the caller should stop adding requests. */
   get share(): number {
@@ -65,7 +65,7 @@ class RequestQueue<Item> implements AsyncIterable<Item> {
       const next = this.#items.shift();
       if (next !== undefined) {
         this.bytes -= next.bytes;
-        this.onRoom();
+        this.onTaken();
         yield next.item;
         continue;
       }

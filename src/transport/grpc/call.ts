@@ -1,32 +1,24 @@
-/** What unary and streaming calls have in common: metadata, deadline, limits and the final status. */
-import type { DescMessage, DescMethod, MessageShape } from "@bufbuild/protobuf";
+/** What unary and streaming gRPC calls have in common: encoding, the limits of their connection and the final status. */
+import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
 import { fromBinary } from "@bufbuild/protobuf";
 import { InvariantError } from "../../base/assert";
 import { GrpcCode, messageOf, refuse, StoreError } from "../../base/errors";
-import type { Answer, Call } from "../../api/call";
-import type { Caller } from "../../api/caller";
-import { Cancelable } from "../../api/cancelable";
+import type { Answer } from "../../api/call";
+import { RpcCall } from "../../api/rpc-call";
 import { EncodedMessage } from "../../proto/encoded-message";
 import type { Http2Session } from "../http2/session";
 import type { HeaderList, Http2Stream, StreamReceiver } from "../http2/stream";
-import type { BoundMethod, Method } from "../../api/methods";
+import type { BoundMethod } from "../../api/methods";
 import type { CallHead } from "./call-head";
 import type { ServerCore } from "./core";
-import type { HandledCall } from "../../api/observer";
 import type { FrameReader } from "./frames";
 import { decodeUsual } from "../../proto/codec/decode";
 import { Encoder } from "../../proto/codec/encode";
 import { encodeGrpcMessage } from "./metadata";
 import { wireProblem } from "./wire-check";
-import { isDenial } from "../../api/audit";
-import { Trace } from "../../base/trace";
 
 const ignoreUnknownFields = { readUnknownFields: false } as const;
 const encoder = new Encoder();
-
-export function deadlineExceeded(): StoreError {
-  return new StoreError(GrpcCode.deadlineExceeded, "context deadline exceeded", false);
-}
 
 /** An encoded answer in chunks, and its total length. */
 export interface Encoded {
@@ -78,41 +70,22 @@ export interface CallConnection {
   callClosed(atMs: number): void;
 }
 
-export abstract class GrpcCall extends Cancelable implements Call, StreamReceiver {
-  deadlineAtMs: number | undefined;
-  protected readonly core: ServerCore;
-  readonly trace: Trace;
-  /** Set once the status of the call is decided. Nothing is sent after that. */
-  protected over = false;
+export abstract class GrpcCall extends RpcCall<ServerCore> implements StreamReceiver {
   protected reader: FrameReader | undefined;
-  /**
-   * The time at which the response was queued for a slow client. Metrics use it as the end of the call, so that waiting
-   * for the client does not count as server latency.
-   */
-  protected answeredAtMs: number | undefined;
-  #deadlineTicket = 0;
-  #caller: Caller | undefined;
-  #accounted = 0;
   /** `queuedBytes` of the stream when `giveUpUnread` last ran. */
   #unreadBefore = 0;
 
   constructor(
     readonly connection: CallConnection,
     readonly stream: Http2Stream,
-    readonly bound: BoundMethod,
+    bound: BoundMethod,
     readonly head: CallHead,
   ) {
-    super();
-    this.core = connection.core;
-    this.trace = new Trace(connection.session.chunkAtMs);
+    super(connection.core, bound, connection.session.chunkAtMs);
   }
 
-  get method(): DescMethod {
-    return this.bound.method.desc;
-  }
-
-  get row(): Method {
-    return this.bound.method;
+  protected get client(): CallHead {
+    return this.head;
   }
 
   get confirm(): string | undefined {
@@ -127,47 +100,12 @@ export abstract class GrpcCall extends Cancelable implements Call, StreamReceive
     return this.connection.userAgent;
   }
 
-  /** Details for metrics and logs. Only unary calls have them. */
-  protected get handled(): HandledCall | undefined {
-    return undefined;
-  }
-
-  /** The authenticated caller. Not cached for streams, because a token may expire while the stream is open. */
-  get caller(): Caller {
-    const { admission } = this.core.settings;
-    if (!admission.callers.enabled || this.bound.kind === "stream") return admission.callerOf(this.head);
-    this.#caller ??= admission.callerOf(this.head);
-    return this.#caller;
-  }
-
   /** Counts the call as active and starts its deadline. */
   open(): void {
     this.connection.activeCalls++;
-    this.core.settings.observer.started?.(this.row);
+    this.core.observer.started?.(this.row);
     const { timeoutMs } = this.head;
-    if (timeoutMs !== undefined) {
-      this.deadlineAtMs = this.trace.startedAtMs + timeoutMs;
-      this.#deadlineTicket = this.core.deadlines.arm(this, this.deadlineAtMs);
-    }
-  }
-
-  /** Called when the deadline has passed. */
-  expire(): void {
-    this.cancelWith(deadlineExceeded());
-  }
-
-  /** Called when the client has reset the stream or the connection is closed. */
-  abandon(): void {
-    if (this.over) return;
-    this.close(GrpcCode.canceled);
-    this.cancel();
-  }
-
-  /** Ends the call from the server's side. Both the client and the handler are notified. */
-  cancelWith(status: StoreError): void {
-    if (this.over) return;
-    this.fail(status);
-    this.cancel();
+    if (timeoutMs !== undefined) this.startDeadline(timeoutMs);
   }
 
   /**
@@ -191,18 +129,17 @@ export abstract class GrpcCall extends Cancelable implements Call, StreamReceive
 
   /** Called when the whole response has been sent. Records status OK, unless the call has already failed. */
   onFinished(): void {
-    if (!this.over) this.close(GrpcCode.ok);
+    this.close(GrpcCode.ok);
   }
 
   /**
    * Throws if admission control refuses the call, or if the client has left too many response bytes unread on this
    * connection. etcd has no limit on unread bytes.
    */
-  protected admit(serializable: boolean): void {
-    const { admission, connectionAnswerBytesMax } = this.core.settings;
-    if (this.connection.session.queuedBytes > connectionAnswerBytesMax) throw refuse("overloaded");
-    admission.admitRpc(this.bound, this.caller, this.head, serializable);
-    if (this.head.hasLeader && this.bound.kind === "stream") this.core.leaderWatch.add(this);
+  protected override admit(serializable: boolean): void {
+    if (this.connection.session.queuedBytes > this.core.settings.connectionAnswerBytesMax)
+      throw refuse("overloaded");
+    super.admit(serializable);
   }
 
   /**
@@ -238,33 +175,25 @@ export abstract class GrpcCall extends Cancelable implements Call, StreamReceive
     }
   }
 
-  /** Sets how many bytes of requests this call has in memory. Throws when that exceeds a limit. */
-  protected hold(bytes: number): void {
-    const more = bytes - this.#accounted;
-    this.#accounted = bytes;
+  /** Also counts the bytes against the limit of the connection. */
+  protected override hold(bytes: number): void {
+    const more = bytes - this.heldBytes;
     this.connection.bufferedBytes += more;
-    this.core.bufferedBytes += more;
-    if (more <= 0) return;
-    const { connectionBufferedBytesMax, bufferedBytesMax } = this.core.settings;
-    if (
-      this.connection.bufferedBytes > connectionBufferedBytesMax ||
-      this.core.bufferedBytes > bufferedBytesMax
-    ) {
+    super.hold(bytes);
+    if (more > 0 && this.connection.bufferedBytes > this.core.settings.connectionBufferedBytesMax)
       throw refuse("overloaded");
-    }
   }
 
   /** Ends the call after its handler threw `error`. An InvariantError is fatal even if the call has already ended. */
   protected failWith(error: unknown): void {
     if (error instanceof StoreError) {
-      const { member } = this.core.settings.admission;
-      if (isDenial(error)) member.denied?.(this.row, this, error, this.handled?.request);
+      this.auditDenial(error);
       this.fail(error);
       return;
     }
     if (error instanceof InvariantError) {
       // After a broken invariant the member's state cannot be trusted, so the client gets no response.
-      if (!this.over) this.close(GrpcCode.internal);
+      this.close(GrpcCode.internal);
       this.core.settings.onFatal(error);
       return;
     }
@@ -273,31 +202,15 @@ export abstract class GrpcCall extends Cancelable implements Call, StreamReceive
     this.fail(new StoreError(GrpcCode.unknown, text, false));
   }
 
-  /** Ends the call with an error status. */
   protected fail(status: StoreError): void {
-    if (this.over) return;
-    this.close(status.code, status);
+    if (!this.close(status.code, status)) return;
     endWithStatus(this.stream, this.head.contentType, status);
     this.connection.wrote();
   }
 
-  /** Removes the call from all counters and reports its status to the observer. */
-  protected close(code: GrpcCode, error?: StoreError): void {
-    this.over = true;
-    if (this.head.hasLeader) this.core.leaderWatch.delete(this);
-    const endedAtMs = this.answeredAtMs ?? performance.now();
+  protected release(endedAtMs: number): void {
     this.connection.callClosed(endedAtMs);
-    if (this.#deadlineTicket !== 0) this.core.deadlines.disarm(this, this.#deadlineTicket);
-    if (this.#accounted !== 0) this.hold(0);
     this.reader = undefined;
-    this.core.settings.observer.handled?.(
-      this.row,
-      code,
-      endedAtMs - this.trace.startedAtMs,
-      this.handled,
-      this,
-      error,
-    );
   }
 
   protected override listenerFailed(error: unknown): void {

@@ -39,7 +39,7 @@ export class StreamCall extends GrpcCall implements ServerStream<DescMessage, De
   #queue: { readonly request: Request; readonly bytes: number }[] = [];
   #queuedBytes = 0;
   #waiting: { resolve(result: Done): void; reject(error: unknown): void } | undefined;
-  #waitingForRoom: (() => void)[] = [];
+  #drainWaiters: (() => void)[] = [];
 
   constructor(...args: ConstructorParameters<typeof GrpcCall>) {
     super(...args);
@@ -62,7 +62,7 @@ export class StreamCall extends GrpcCall implements ServerStream<DescMessage, De
    */
   begin(): void {
     try {
-      this.#settled = this.core.settings.admission.settle(this.head);
+      this.#settled = this.core.admission.settle(this.head);
       // `#run` handles a rejection of `#settled`, but may never be called. This avoids an unhandled rejection.
       this.#settled?.catch(() => {});
       if (this.#settled === undefined) this.#admit();
@@ -116,7 +116,7 @@ export class StreamCall extends GrpcCall implements ServerStream<DescMessage, De
     const encoded = encodeAnswer(this.method.output, answer);
     const { chunks, bytes } = encoded;
     this.respond();
-    this.core.settings.observer.sent?.(this.row, bytes);
+    this.core.observer.sent?.(this.row, bytes);
     this.connection.wrote();
     if (!this.head.compressesAnswers) return this.stream.send(chunks, bytes);
     const before = this.#compressing;
@@ -140,18 +140,18 @@ export class StreamCall extends GrpcCall implements ServerStream<DescMessage, De
   async drained(): Promise<void> {
     await this.#compressing;
     if (this.over || !this.stream.waiting) return;
-    await new Promise<void>((resolve) => this.#waitingForRoom.push(resolve));
+    await new Promise<void>((resolve) => this.#drainWaiters.push(resolve));
   }
 
   override onDrain(): void {
-    if (this.#waitingForRoom.length === 0) return;
-    const waiting = this.#waitingForRoom;
-    this.#waitingForRoom = [];
+    if (this.#drainWaiters.length === 0) return;
+    const waiting = this.#drainWaiters;
+    this.#drainWaiters = [];
     for (const resolve of waiting) resolve();
   }
 
   override abandon(): void {
-    if (!this.over) this.core.settings.observer.streamFailed?.(this.row, "receive");
+    if (!this.over) this.core.observer.streamFailed?.(this.row, "receive");
     super.abandon();
   }
 
@@ -177,9 +177,10 @@ export class StreamCall extends GrpcCall implements ServerStream<DescMessage, De
     super.fail(status);
   }
 
-  protected override close(code: GrpcCode, error?: StoreError): void {
-    super.close(code, error);
+  protected override close(code: GrpcCode, error?: StoreError): boolean {
+    const wasOpen = super.close(code, error);
     this.onDrain();
+    return wasOpen;
   }
 
   #finish(): void {
@@ -240,7 +241,7 @@ export class StreamCall extends GrpcCall implements ServerStream<DescMessage, De
   }
 
   #receive(message: Uint8Array): void {
-    this.core.settings.observer.received?.(this.row, message.length, this);
+    this.core.observer.received?.(this.row, message.length, this);
     const request = decodeRequest(this.method.input, message, "failed to unmarshal the received message");
     const single = this.row.kind === "server_streaming";
     if (this.#waiting !== undefined) {
@@ -319,7 +320,7 @@ export class StreamCall extends GrpcCall implements ServerStream<DescMessage, De
     this.#queuedBytes = 0;
     const waiting = this.#waiting;
     this.#waiting = undefined;
-    this.core.settings.observer.streamFailed?.(this.row, "receive");
+    this.core.observer.streamFailed?.(this.row, "receive");
     this.cancelWith(error);
     waiting?.reject(error);
   }

@@ -6,7 +6,8 @@ import type { DescMessage, Message } from "@bufbuild/protobuf";
 import { GrpcCode, StoreError } from "../../base/errors";
 import { KV } from "../../proto/gen/etcd/rpc_pb";
 import type { Answer, UnaryHandler } from "../../api/call";
-import { deadlineExceeded, decodeRequest, encodeAnswer, type Encoded, GrpcCall } from "./call";
+import { deadlineExceeded } from "../../api/rpc-call";
+import { decodeRequest, encodeAnswer, type Encoded, GrpcCall } from "./call";
 import { FrameReader, messageEnd, compressedFlag, prefixBytes } from "./frames";
 import type { HandledCall } from "../../api/observer";
 
@@ -80,11 +81,11 @@ export class UnaryCall extends GrpcCall implements HandledCall {
   }
 
   #dispatch(message: Uint8Array): void {
-    this.core.settings.observer.received?.(this.row, message.length);
+    this.core.observer.received?.(this.row, message.length);
     this.requestBytes = message.length;
     const request = decodeRequest(this.method.input, message, "error unmarshalling request");
     this.request = request;
-    const settled = this.core.settings.admission.settle(this.head);
+    const settled = this.core.admission.settle(this.head);
     if (settled === undefined) this.#handle(request);
     else settled.then(() => this.#handle(request)).catch((error: unknown) => this.failWith(error));
   }
@@ -113,7 +114,7 @@ export class UnaryCall extends GrpcCall implements HandledCall {
       const { bytes } = encoded;
       // Only a Range may be refused after its handler ran. Other methods may already have changed the store.
       if (bytes >= largeAnswerBytes && this.method === KV.method.range) this.refuseBesideUnread(bytes);
-      this.core.settings.observer.sent?.(this.row, bytes);
+      this.core.observer.sent?.(this.row, bytes);
       this.connection.wrote();
       this.answer = answer;
       this.answerBytes = bytes;

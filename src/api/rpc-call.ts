@@ -1,0 +1,148 @@
+/** The bookkeeping of one RPC, over gRPC or the JSON gateway: caller, deadline, admission, memory and metrics. */
+import type { DescMethod } from "@bufbuild/protobuf";
+import { GrpcCode, refuse, StoreError } from "../base/errors";
+import { Trace } from "../base/trace";
+import type { Admission, ClientMetadata } from "./admission";
+import { isDenial } from "./audit";
+import type { Call } from "./call";
+import type { Caller, Credentials } from "./caller";
+import { Cancelable } from "./cancelable";
+import type { Deadlines } from "./deadlines";
+import type { LeaderWatch } from "./leader-watch";
+import type { BoundMethod, Method } from "./methods";
+import type { GrpcObserver, HandledCall } from "./observer";
+
+/** What all calls of one server share. */
+export interface RpcCore {
+  readonly admission: Admission;
+  readonly observer: GrpcObserver;
+  readonly deadlines: Deadlines;
+  /** When there is no leader, this cancels the streams that were opened with the `hasleader` header. */
+  readonly leaderWatch: LeaderWatch;
+  /** Bytes of received requests that are incomplete or wait for their handler. */
+  bufferedBytes: number;
+  readonly bufferedBytesMax: number;
+}
+
+export function deadlineExceeded(): StoreError {
+  return new StoreError(GrpcCode.deadlineExceeded, "context deadline exceeded", false);
+}
+
+export abstract class RpcCall<Core extends RpcCore> extends Cancelable implements Call {
+  deadlineAtMs: number | undefined;
+  readonly trace: Trace;
+  /** Set once the status of the call is decided. Nothing is sent after that. */
+  protected over = false;
+  /**
+   * The time at which the response was queued for a slow client. Metrics use it as the end of the call, so that waiting
+   * for the client does not count as server latency.
+   */
+  protected answeredAtMs: number | undefined;
+  /** This call's part of `core.bufferedBytes`. */
+  protected heldBytes = 0;
+  #deadlineTicket = 0;
+  #caller: Caller | undefined;
+
+  constructor(
+    protected readonly core: Core,
+    readonly bound: BoundMethod,
+    startedAtMs: number,
+  ) {
+    super();
+    this.trace = new Trace(startedAtMs);
+  }
+
+  abstract get remote(): string;
+  protected abstract get client(): ClientMetadata & Credentials;
+  /** Ends the call with an error status, unless it is over. */
+  protected abstract fail(status: StoreError): void;
+  /** Called once when the call ends, to remove it from the transport's own counters. */
+  protected abstract release(endedAtMs: number): void;
+
+  get method(): DescMethod {
+    return this.bound.method.desc;
+  }
+
+  get row(): Method {
+    return this.bound.method;
+  }
+
+  /** Details for metrics and logs. Only unary calls have them. */
+  protected get handled(): HandledCall | undefined {
+    return undefined;
+  }
+
+  /** The authenticated caller. Not cached for streams, because a token may expire while the stream is open. */
+  get caller(): Caller {
+    const { admission } = this.core;
+    if (!admission.callers.enabled || this.bound.kind === "stream") return admission.callerOf(this.client);
+    this.#caller ??= admission.callerOf(this.client);
+    return this.#caller;
+  }
+
+  /** Called when the deadline has passed. */
+  expire(): void {
+    this.cancelWith(deadlineExceeded());
+  }
+
+  /** Ends the call from the server's side. Both the client and the handler are notified. */
+  cancelWith(status: StoreError): void {
+    if (this.over) return;
+    this.fail(status);
+    this.cancel();
+  }
+
+  /** Called when the client has canceled the call or the connection is closed. */
+  abandon(): void {
+    if (this.close(GrpcCode.canceled)) this.cancel();
+  }
+
+  protected startDeadline(timeoutMs: number): void {
+    this.deadlineAtMs = this.trace.startedAtMs + timeoutMs;
+    this.#deadlineTicket = this.core.deadlines.arm(this, this.deadlineAtMs);
+  }
+
+  protected stopDeadline(): void {
+    if (this.#deadlineTicket !== 0) this.core.deadlines.disarm(this, this.#deadlineTicket);
+  }
+
+  /** Throws if admission control refuses the call. `serializable` is the flag of that name in a Range request. */
+  protected admit(serializable: boolean): void {
+    const { bound, client, core } = this;
+    core.admission.admitRpc(bound, this.caller, client, serializable);
+    if (bound.kind === "stream" && client.hasLeader) core.leaderWatch.add(this);
+  }
+
+  /** Sets how many bytes of requests this call has in memory. Throws if more bytes exceed the server's limit. */
+  protected hold(bytes: number): void {
+    const more = bytes - this.heldBytes;
+    this.heldBytes = bytes;
+    this.core.bufferedBytes += more;
+    if (more > 0 && this.core.bufferedBytes > this.core.bufferedBytesMax) throw refuse("overloaded");
+  }
+
+  /** Reports a failed authentication or permission check to the audit log. Other errors are ignored. */
+  protected auditDenial(error: StoreError): void {
+    if (isDenial(error)) this.core.admission.member.denied?.(this.row, this, error, this.handled?.request);
+  }
+
+  /** Removes the call from all counters, and reports its status to the observer. False if it had already ended. */
+  protected close(code: GrpcCode, error?: StoreError): boolean {
+    if (this.over) return false;
+    this.over = true;
+    if (this.bound.kind === "stream") this.core.leaderWatch.delete(this);
+    this.stopDeadline();
+    if (this.heldBytes !== 0) this.hold(0);
+    const endedAtMs = this.answeredAtMs ?? performance.now();
+    this.release(endedAtMs);
+    this.core.observer.handled?.(
+      this.row,
+      code,
+      endedAtMs - this.trace.startedAtMs,
+      this.handled,
+      this,
+      error,
+    );
+    return true;
+  }
+}
