@@ -63,7 +63,7 @@ export interface ServerStream<Input extends DescMessage, Output extends DescMess
   readonly requests: AsyncIterable<MessageShape<Input>>;
   /** Queues a message. Returns false if the client is slow: wait for `drained` before you send more. */
   send(message: Answer<Output>): boolean;
-  /** Resolves when there is room in the queue again, or when the stream has ended. */
+  /** Resolves when there is space in the queue again, or when the stream has ended. */
   drained(): Promise<void>;
 }
 

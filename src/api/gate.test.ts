@@ -61,7 +61,7 @@ test("a caller that leaves gives up its place in the queue at once, and what it 
   await last;
 });
 
-test("who comes when too many wait is refused, and taken again once there is room", async () => {
+test("a task is refused while the queue is full, and accepted again afterwards", async () => {
   const gate = new Gate(1, 2);
   const tasks = new Tasks();
   const callers = [0, 1, 2].map(() => new FakeCall());

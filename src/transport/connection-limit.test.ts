@@ -17,48 +17,48 @@ function portOf(reserved: number): LimitedPort & { connections: number; idle: nu
   };
 }
 
-/** Opens connections until there is no room left. Returns how many were opened. */
-function fill(room: ConnectionLimit, port: { connections: number } & LimitedPort): number {
+/** Opens connections until the limit is reached. Returns how many were opened. */
+function fill(limit: ConnectionLimit, port: { connections: number } & LimitedPort): number {
   const before = port.connections;
-  while (room.enter(port)) port.connections++;
+  while (limit.enter(port)) port.connections++;
   return port.connections - before;
 }
 
 test("clients leave 150 descriptors to the member, and other ports get their share of these", () => {
-  const room = new ConnectionLimit(1_024);
+  const limit = new ConnectionLimit(1_024);
   const [clients, peers, metrics] = [portOf(0), portOf(64), portOf(32)];
-  for (const port of [clients, peers, metrics]) room.open(port);
-  expect(fill(room, clients)).toBe(874);
-  expect(fill(room, peers)).toBe(64);
-  expect(fill(room, metrics)).toBe(32);
+  for (const port of [clients, peers, metrics]) limit.open(port);
+  expect(fill(limit, clients)).toBe(874);
+  expect(fill(limit, peers)).toBe(64);
+  expect(fill(limit, metrics)).toBe(32);
   // The test closes 96 connections, as many as there are reserved places. Clients do not get these.
-  for (let left = 0; left < 96; left++) room.leave();
-  expect(fill(room, clients)).toBe(0);
-  room.leave();
-  expect(fill(room, clients)).toBe(1);
+  for (let left = 0; left < 96; left++) limit.leave();
+  expect(fill(limit, clients)).toBe(0);
+  limit.leave();
+  expect(fill(limit, clients)).toBe(1);
 });
 
 test("of a limit as low as the reserve, clients get half", () => {
-  const room = new ConnectionLimit(128);
+  const limit = new ConnectionLimit(128);
   const [clients, metrics] = [portOf(0), portOf(32)];
-  expect(fill(room, clients)).toBe(64);
-  expect(fill(room, metrics)).toBe(14);
+  expect(fill(limit, clients)).toBe(64);
+  expect(fill(limit, metrics)).toBe(14);
 });
 
 test("when all places are taken, idle connections of any port give way, one for one", () => {
-  const room = new ConnectionLimit(300);
+  const limit = new ConnectionLimit(300);
   const [clients, others] = [portOf(0), portOf(0)];
-  for (const port of [clients, others]) room.open(port);
+  for (const port of [clients, others]) limit.open(port);
   others.idle = 3;
   // The three idle connections are closed, and their places go to new ones.
-  expect(fill(room, clients)).toBe(153);
+  expect(fill(limit, clients)).toBe(153);
   const { looks } = clients;
-  for (let asked = 0; asked < 1_000; asked++) expect(room.enter(clients)).toBe(false);
+  for (let asked = 0; asked < 1_000; asked++) expect(limit.enter(clients)).toBe(false);
   // When no connection can be closed, the open ones are not searched again for each new connection.
   expect(clients.looks).toBe(looks);
-  for (let left = 0; left < 3; left++) room.leave();
-  expect(room.enter(clients)).toBe(false);
-  room.close(others);
+  for (let left = 0; left < 3; left++) limit.leave();
+  expect(limit.enter(clients)).toBe(false);
+  limit.close(others);
 });
 
 test("the limit of this process is read from the system", () => {

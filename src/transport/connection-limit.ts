@@ -7,7 +7,7 @@
 const reservedMax = 150;
 /** Reserved descriptors for connections of other members, and for health probes and metrics. */
 export const reservedFor = { peers: 64, metrics: 32 } as const;
-/** A connection without a call for this long may be closed to make room for a new one. */
+/** A connection without a call for this long may be closed to admit a new one. */
 const idleMs = 60_000;
 /** If no idle connection is found, the next search starts at least this much later. */
 const searchPauseMs = 1_000;
@@ -46,7 +46,7 @@ export class ConnectionLimit {
   }
 
   /**
-   * Admits a new connection on `port`. At the limit, tries to close an idle connection to make room. Returns false if
+   * Admits a new connection on `port`. At the limit, tries to close an idle connection first. Returns false if
    * the new connection must be refused. The caller must call `leave` when an admitted connection closes.
    */
   enter(port: LimitedPort): boolean {
@@ -76,9 +76,9 @@ export function openFilesMax(): number {
   return typeof soft === "number" ? soft : Infinity;
 }
 
-let room: ConnectionLimit | undefined;
+let processLimit: ConnectionLimit | undefined;
 
 /** The process-wide `ConnectionLimit`. All ports use it, because they share the limit of file descriptors. */
 export function processConnectionLimit(): ConnectionLimit {
-  return (room ??= new ConnectionLimit(openFilesMax()));
+  return (processLimit ??= new ConnectionLimit(openFilesMax()));
 }

@@ -116,7 +116,7 @@ describe("one port", () => {
     const asked: number[] = [];
     const listener = await listen({
       urls: ["http://127.0.0.1:0"],
-      room: new ConnectionLimit(4),
+      connectionLimit: new ConnectionLimit(4),
       grpc,
       http: {
         emit: (_event, socket) => socket.write("HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n"),

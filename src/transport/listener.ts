@@ -14,7 +14,7 @@ import { bind } from "./bind";
 import { type ConnectionLimit, processConnectionLimit, type LimitedPort } from "./connection-limit";
 import { notTls, type Rejections, tlsToPlain } from "./tls/rejections";
 
-/** A server that can close idle connections to make room for new ones. */
+/** A server that can close idle connections to admit new ones. */
 interface ClosesIdle {
   /** Closes one connection that has had no request for at least `idleMs`. Returns false if there is none. */
   closeIdle?(idleMs: number): boolean;
@@ -68,7 +68,7 @@ interface PortOptions extends SecurityOptions {
   /** How many connections this port may have even when the process-wide limit is reached. Default 0. */
   readonly reserved?: number;
   /** Counts the connections of all ports together. Default: `processConnectionLimit`, which the whole process shares. */
-  readonly room?: ConnectionLimit;
+  readonly connectionLimit?: ConnectionLimit;
   /** Called for each connection that is closed because a limit of connections is reached. */
   readonly onLimit?: (socket: Socket) => void;
   readonly log?: (message: string, fields: Readonly<Record<string, unknown>>) => void;
@@ -159,7 +159,7 @@ export async function listen(options: PortOptions & Handlers): Promise<Listener>
 class ClientPorts implements BoundPorts, Listener, LimitedPort {
   readonly urls: string[] = [];
   readonly reserved: number;
-  readonly #room: ConnectionLimit;
+  readonly #connectionLimit: ConnectionLimit;
   readonly #options: PortOptions;
   readonly #servers: Server[] = [];
   readonly #tls: { accept(socket: Socket): void } | undefined;
@@ -178,8 +178,8 @@ class ClientPorts implements BoundPorts, Listener, LimitedPort {
   constructor(options: PortOptions) {
     this.#options = options;
     this.reserved = options.reserved ?? 0;
-    this.#room = options.room ?? processConnectionLimit();
-    this.#room.open(this);
+    this.#connectionLimit = options.connectionLimit ?? processConnectionLimit();
+    this.#connectionLimit.open(this);
     this.#tls = options.tls?.((socket) => this.#awaitFirstBytes(socket));
   }
 
@@ -248,7 +248,7 @@ class ClientPorts implements BoundPorts, Listener, LimitedPort {
     );
     for (const socket of this.#sockets) socket.destroy();
     await Promise.all(closed);
-    this.#room.close(this);
+    this.#connectionLimit.close(this);
   }
 
   #accept(socket: Socket, schemes: Schemes): void {
@@ -256,7 +256,7 @@ class ClientPorts implements BoundPorts, Listener, LimitedPort {
     socket.on("error", () => {
       this.#errors++;
     });
-    if (!this.#hasRoom()) {
+    if (!this.#admitsConnection()) {
       this.#refused++;
       this.#options.onLimit?.(socket);
       socket.destroy();
@@ -265,20 +265,20 @@ class ClientPorts implements BoundPorts, Listener, LimitedPort {
     this.#sockets.add(socket);
     socket.on("close", () => {
       this.#sockets.delete(socket);
-      this.#room.leave();
+      this.#connectionLimit.leave();
     });
     this.#awaitFirstBytes(socket, schemes);
   }
 
   /** Counts a new connection against the limits of the port and the process. Returns false if it must be refused. */
-  #hasRoom(): boolean {
+  #admitsConnection(): boolean {
     const { connectionsMax = connectionsMaxDefault, log } = this.#options;
     if (this.#sockets.size >= (this.#handlers === undefined ? earlyConnectionsMax : connectionsMax))
       return false;
-    if (this.#room.enter(this)) return true;
-    this.#seldom.run("room", (suppressed) =>
+    if (this.#connectionLimit.enter(this)) return true;
+    this.#seldom.run("open-files", (suppressed) =>
       log?.("new connections are closed: the limit of open files (ulimit -n) leaves no room for more", {
-        connectionsMax: this.#room.connectionsMax,
+        connectionsMax: this.#connectionLimit.connectionsMax,
         suppressed,
       }),
     );

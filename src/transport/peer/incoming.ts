@@ -7,6 +7,7 @@ import type { Duplex } from "node:stream";
 import { commonLevel } from "../../base/feature-level";
 import type { MemberId } from "../../base/ids";
 import { FrequencyLimit } from "../../proto/http2/frequency-limit";
+import type { OutputBudget } from "../../proto/http2/output";
 import { errorCode } from "../../proto/http2/protocol";
 import type { RequestHeaders } from "../http2/request";
 import { Http2Session, type SessionHandler } from "../http2/session";
@@ -33,15 +34,44 @@ import {
   streamsPerConnectionMax,
   streamWindowBytes,
 } from "./limits";
-import type { PeerPort } from "./port";
-import type { IncomingLane } from "./presence";
+import type { PeerPageServer } from "./pages";
+import type { IncomingLane, Presence } from "./presence";
 
 const headerListBytesMax = 16 * 1024;
 const pingPeriodMs = 10_000;
 const json: readonly [string, string] = ["content-type", "application/json"];
 
+export interface PortHost {
+  /** Undefined before the member has started. */
+  readonly context: PeerContext | undefined;
+  readonly presence: Presence;
+  readonly pages: PeerPageServer;
+  isMember(id: MemberId): boolean;
+  /**
+   * Called after the handshake of member `id` was accepted. That member is up, so dialing it may now succeed.
+   * `isOffered` is true on a reverse connection: this member dialed, but the other one sends (see `offers.ts`).
+   */
+  greeted(id: MemberId, incarnation: bigint, isOffered: boolean): void;
+  /** Called when member `id` has opened a reverse connection. This member can use `socket` to send to that member. */
+  spared(id: MemberId, socket: Duplex): void;
+  received(id: MemberId, bytes: number): void;
+  receiveFailed(id: MemberId): void;
+}
+
+/** What a connection needs from the peer port that accepted it. */
+export interface IncomingPort {
+  readonly host: PortHost;
+  readonly budget: OutputBudget;
+  readonly helloTimeoutMs: number;
+  nowMs(): number;
+  judge(hello: Hello | undefined): RefusalReason | undefined;
+  ownHeaders(): HeaderList;
+  warnRefused(reason: string, hello: Hello | undefined, address: string): void;
+  warnEnded(reason: string, from: MemberId | undefined, address: string): void;
+}
+
 export class IncomingConnection implements SessionHandler {
-  readonly #port: PeerPort;
+  readonly #port: IncomingPort;
   readonly #session: Http2Session;
   readonly #address: string;
   readonly #whenClosed: () => void;
@@ -58,7 +88,7 @@ export class IncomingConnection implements SessionHandler {
   #pieces = 0;
   #foreignRequests = 0;
 
-  constructor(port: PeerPort, socket: Duplex, whenClosed: () => void, isOffered: boolean) {
+  constructor(port: IncomingPort, socket: Duplex, whenClosed: () => void, isOffered: boolean) {
     this.#port = port;
     this.#isOffered = isOffered;
     this.#startedMs = port.nowMs();
@@ -240,7 +270,7 @@ class MessageStream implements StreamReceiver, IncomingLane {
   #gone = false;
 
   constructor(
-    private readonly port: PeerPort,
+    private readonly port: IncomingPort,
     private readonly context: PeerContext,
     private readonly session: Http2Session,
     private readonly address: string,

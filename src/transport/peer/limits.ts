@@ -10,7 +10,7 @@ export const queueBytesKept = 4 * 1024 ** 2;
 /** `call` and `call-answer` messages above this size use the bulk connection, so that they cannot delay heartbeats. */
 export const urgentMessageBytesMax = 16 * 1024;
 /**
- * The size limit for one peer message: the highest possible `--max-request-bytes`, plus room for the message's other
+ * The size limit for one peer message: the highest possible `--max-request-bytes`, plus space for the message's other
  * fields. The configured value of that flag is not used, because it may differ between members. A request that one
  * member has accepted must still reach the others.
  */

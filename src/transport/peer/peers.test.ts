@@ -7,7 +7,8 @@ import { createMetrics } from "../../metrics/metrics";
 import type { Clock } from "../../ports";
 import { helloHeaders, offerPath } from "./handshake";
 import { queueBytesMax, retryFirstMs, settledMs, sparesMax } from "./limits";
-import { clusterId, realClock, TestMember, type TestMemberOptions, unusedUrl } from "./test-support";
+import { systemClock } from "../../member/system";
+import { clusterId, TestMember, type TestMemberOptions, unusedUrl } from "./test-support";
 import { until } from "../../../test/tools/until";
 import { withinDeadline } from "../../../test/tools/deadline";
 
@@ -168,7 +169,7 @@ describe("two members", () => {
     await until("the first", () => two.received.length === 1);
     const [append] = two.received;
     expect(append?.kind === "append" && append.entries[0]!.data.length).toBe(bytes);
-    await until("the queue has room again", () => one.transport.send([one.append(two, 3, 100)]));
+    await until("the queue has space again", () => one.transport.send([one.append(two, 3, 100)]));
     await until("the next", () => two.received.length === 2);
   });
 
@@ -208,10 +209,10 @@ describe("two members", () => {
   test("find each other again at once when one of them restarts", async () => {
     let dropsLongTimers = false;
     const after: Clock["after"] = (delayMs, callback) =>
-      realClock.after(delayMs, () => {
+      systemClock.after(delayMs, () => {
         if (!dropsLongTimers || delayMs <= retryFirstMs) callback();
       });
-    const clock = { ...realClock, after };
+    const clock = { ...systemClock, after };
     const [one, two] = await pair({ clock });
     const port = new URL(two.url).port;
     await two.transport.close();

@@ -20,7 +20,8 @@ import {
 } from "./limits";
 import type { PeerTransport, PeerTransportOptions } from "./options";
 import { PeerPageServer } from "./pages";
-import { PeerPort, type PortHost } from "./port";
+import type { PortHost } from "./incoming";
+import { PeerPort } from "./port";
 import { Presence } from "./presence";
 import { leadsHere } from "./self-check";
 import { etcdLines } from "./etcd-log-lines";

@@ -6,33 +6,14 @@ import type { Duplex } from "node:stream";
 import { commonLevel } from "../../base/feature-level";
 import { hexId, type MemberId } from "../../base/ids";
 import { OutputBudget } from "../../proto/http2/output";
-import { type PeerContext, warnSeldom, withoutNumbers } from "./context";
+import { warnSeldom, withoutNumbers } from "./context";
 import { answerHeaders, type Hello, readHello, refusalBody, type RefusalReason, refusals } from "./handshake";
-import { IncomingConnection } from "./incoming";
+import { IncomingConnection, type IncomingPort, type PortHost } from "./incoming";
 import { answerBytesInFlightMax, helloTimeoutMs } from "./limits";
 import type { PageAnswer, PageRequest } from "./single-request";
-import type { PeerPageServer } from "./pages";
-import type { Presence } from "./presence";
 import { etcdLines } from "./etcd-log-lines";
 
-export interface PortHost {
-  /** Undefined before the member has started. */
-  readonly context: PeerContext | undefined;
-  readonly presence: Presence;
-  readonly pages: PeerPageServer;
-  isMember(id: MemberId): boolean;
-  /**
-   * Called after the handshake of member `id` was accepted. That member is up, so dialing it may now succeed.
-   * `isOffered` is true on a reverse connection: this member dialed, but the other one sends (see `offers.ts`).
-   */
-  greeted(id: MemberId, incarnation: bigint, isOffered: boolean): void;
-  /** Called when member `id` has opened a reverse connection. This member can use `socket` to send to that member. */
-  spared(id: MemberId, socket: Duplex): void;
-  received(id: MemberId, bytes: number): void;
-  receiveFailed(id: MemberId): void;
-}
-
-export class PeerPort {
+export class PeerPort implements IncomingPort {
   readonly #connections = new Set<IncomingConnection>();
   readonly budget = new OutputBudget(answerBytesInFlightMax);
 

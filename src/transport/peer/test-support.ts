@@ -3,6 +3,7 @@ import { createServer } from "node:net";
 import type { FeatureLevels } from "../../base/feature-level";
 import { CapturingLogger } from "../../base/test-support";
 import type { PeerMessage } from "../../member/requests/peer-message";
+import { systemClock } from "../../member/system";
 import type { Clock, PeerAddress, PeerHandler, Peers, Rng } from "../../ports";
 import type { Metrics } from "../../metrics/metrics";
 import { SeededRng } from "../../base/rng";
@@ -13,16 +14,6 @@ import type { PeerPages, PeerTransport } from "./options";
 import { createPeers } from "./peers";
 
 export const clusterId = 0xec78_35e4_33d9_e2c0n;
-
-export const realClock: Clock = {
-  monotonicMs: () => performance.now(),
-  wallMs: () => Date.now(),
-  after(delayMs, callback) {
-    const timer = setTimeout(callback, delayMs);
-    return () => clearTimeout(timer);
-  },
-  defer: (callback) => void setImmediate(callback),
-};
 
 export interface StubMemberOptions {
   readonly incarnation?: bigint;
@@ -148,7 +139,7 @@ export class TestMember extends StubMember {
     super(id, options);
     this.transport = createPeers({
       listenUrls: [options.listenUrl ?? "http://127.0.0.1:0"],
-      clock: options.clock ?? realClock,
+      clock: options.clock ?? systemClock,
       rng: options.rng ?? new SeededRng(Number(id)),
       log: this.log,
       electionTimeoutMs: options.electionTimeoutMs ?? 1000,

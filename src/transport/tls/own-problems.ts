@@ -3,9 +3,9 @@ import { keyUsageFix, lacksDigitalSignature } from "../../client/x509/key-usage"
 import { type Certificate, commonNameOf } from "../../client/x509/parse";
 import type { TrustStore } from "../../client/x509/trust-store";
 import { allowsUsage, isSignedBy, signatureProblem, verifyChain } from "../../client/x509/verify";
+import type { TlsSettings } from "../../config/server-options";
 import { clientOnlyProblem } from "./client-check";
 import type { EndpointKind } from "./rejections";
-import type { TlsFiles } from "./tls-files";
 
 export interface OwnChain {
   readonly file: string;
@@ -62,10 +62,15 @@ const sharedCaFix =
   'Give --peer-trusted-ca-file a CA of its own (see "Separate the peer CA" in the manual; "keelson certs --add-peer-ca" creates one), ' +
   "or list the members' names in --peer-cert-allowed-cn.";
 
+interface LoadedTls {
+  readonly settings: TlsSettings;
+  current(): { readonly trust: TrustStore | undefined };
+}
+
 /** Describes the risk if a certificate that the client port accepts would also pass on the peer port. */
 export function sharedCaWarning(
-  client: TlsFiles | undefined,
-  peer: TlsFiles | undefined,
+  client: LoadedTls | undefined,
+  peer: LoadedTls | undefined,
 ): { risk: string; fix: string } | undefined {
   const [clientTrust, peerTrust] = [client?.current().trust, peer?.current().trust];
   if (clientTrust === undefined || peerTrust === undefined) return undefined;
