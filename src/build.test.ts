@@ -6,7 +6,8 @@ import { afterAll, beforeAll, expect, test } from "bun:test";
 import { createHash } from "node:crypto";
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { dirname, join } from "node:path";
+import { dirname, join, relative } from "node:path";
+import { isTestFile } from "../test/tools/suites";
 
 const root = dirname(import.meta.dir);
 let folder: string;
@@ -46,11 +47,12 @@ test("the checksum beside the executable is its own", () => {
   expect(readFileSync(`${executable}.sha256`, "utf8")).toBe(`${sum(executable)}  keelson\n`);
 });
 
-test("another folder and another name give the same bytes", async () => {
+test("another folder, another name and sources without tests and test support give the same bytes", async () => {
   const checkout = join(folder, "elsewhere");
   mkdirSync(checkout);
   for (const name of ["src", "web", "package.json", "tsconfig.json", "bunfig.toml"]) {
-    cpSync(join(root, name), join(checkout, name), { recursive: true });
+    const filter = (path: string) => !isTestFile(relative(root, path));
+    cpSync(join(root, name), join(checkout, name), { recursive: true, filter });
   }
   // Copied, not linked: the bundler resolves links, and the real paths would get
   // into the names of the chunks.

@@ -1,7 +1,7 @@
 import { expect, spyOn, test } from "bun:test";
 import { join } from "node:path";
-import { runToEnd } from "../../test/tools/install";
 import { scratchDir } from "../../test/tools/server";
+import { extractArchive } from "../../test/tools/archive";
 import { Catalog } from "./catalog";
 import { planRestore } from "./restore-plan";
 import { decodeSegment, encodeEntries, encodeSegment, hashOfSegment, pathOf } from "./segment";
@@ -106,7 +106,7 @@ test("a damaged backup is reported even if the log bypasses it", async () => {
 test("a series of release 0.2.0 is restored, and the result says that it has no hash", async () => {
   const folder = scratchDir("verify-released");
   const archive = join(import.meta.dir, "../../test/fixtures/2c1b7407/safeguards.tar.gz");
-  runToEnd(["tar", "-xzf", archive, "-C", folder, "backups"]);
+  extractArchive(archive, folder, "backups");
   const result = await verified(new FolderStore(join(folder, "backups")));
   expect(result).toMatchObject({ sound: true, revision: "9", compared: expect.stringContaining("no hash") });
   expect(result.comparedRevision).toBeUndefined();

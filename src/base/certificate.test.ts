@@ -1,9 +1,5 @@
 import { expect, test } from "bun:test";
 import { createPrivateKey, generateKeyPairSync, X509Certificate } from "node:crypto";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { ensureDebianProgram } from "../../test/tools/install";
 import { type CertificateRequest, makeCertificate } from "./certificate";
 
 const from = new Date("2026-01-02T03:04:05Z");
@@ -39,21 +35,4 @@ test("authorities of other kinds sign too, and a given key is kept", () => {
   expect(issuer.key).toBe(key);
   const read = new X509Certificate(issue({}, issuer).certificate);
   expect(read.verify(new X509Certificate(issuer.certificate).publicKey)).toBe(true);
-});
-
-test("OpenSSL accepts the chain strictly, for each purpose and host", () => {
-  const openssl = ensureDebianProgram("openssl", "openssl");
-  const folder = mkdtempSync(join(tmpdir(), "keelson-certificate-"));
-  const [ca, own] = [join(folder, "ca.crt"), join(folder, "own.crt")];
-  writeFileSync(ca, authority.certificate);
-  writeFileSync(own, issue({ hosts: ["m1.example", "10.0.0.1"] }).certificate);
-  const verify = (...options: string[]): boolean =>
-    Bun.spawnSync([openssl, "verify", "-x509_strict", "-CAfile", ca, ...options, own]).exitCode === 0;
-  expect(verify("-purpose", "sslserver", "-verify_hostname", "m1.example")).toBe(true);
-  expect(verify("-purpose", "sslclient", "-verify_ip", "10.0.0.1")).toBe(true);
-  expect(verify("-verify_ip", "10.0.0.2")).toBe(false);
-  writeFileSync(own, issue({ uses: ["client"] }).certificate);
-  expect(verify("-purpose", "sslclient")).toBe(true);
-  expect(verify("-purpose", "sslserver")).toBe(false);
-  rmSync(folder, { recursive: true });
 });

@@ -5,7 +5,7 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parse as parseYaml } from "yaml";
 import { parseCommandLine } from "../../src/command/parse";
-import { ensureDebianProgram } from "../tools/install";
+import { asRoot, ensureDebianProgram } from "../tools/install";
 import { manualBlock, manualPath } from "../tools/manual";
 import { freePorts, keelsonCommand, scratchDir } from "../tools/server";
 
@@ -177,8 +177,7 @@ function onThreeMachines(commands: readonly (readonly string[])[], folder: strin
     then,
   ];
   writeFileSync(join(folder, "inside.sh"), inside.join("\n"));
-  const asRoot = process.getuid?.() === 0 ? "" : 'sudo -n env "PATH=$PATH" ';
-  return `${asRoot}unshare --net bash ${join(folder, "inside.sh")}`;
+  return `${asRoot().join(" ")} env "PATH=$PATH" unshare --net bash ${join(folder, "inside.sh")}`;
 }
 
 for (const [what, command] of [
@@ -186,7 +185,7 @@ for (const [what, command] of [
   ["pods", podCommand],
 ] as const) {
   test.skipIf(calibrating)(`three ${what} are a cluster`, async () => {
-    ensureDebianProgram("ip", "iproute2");
+    ensureDebianProgram("ip");
     const folder = scratchDir(`manual-${what}`);
     const probes = [container.livenessProbe, container.startupProbe].map(
       ({ httpGet: { host, port, path } }) => `curl -sf http://${host}:${port}${path}`,

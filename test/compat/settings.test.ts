@@ -12,7 +12,7 @@ import { ensureEtcd } from "../tools/etcd";
 
 const noDirectory = "/dev/null/data";
 const directory = mkdtempSync(join(tmpdir(), "keelson-settings-"));
-let reference: { readonly etcd: string; readonly version: string };
+let reference: { readonly etcd: string };
 beforeAll(async () => {
   reference = await ensureEtcd();
 });
@@ -151,7 +151,6 @@ const flags: Readonly<Record<string, readonly string[]>> = {
 };
 
 test("flags", async () => {
-  if (!reference.version.startsWith("3.7.")) return;
   const cases = Object.entries(flags).flatMap(([name, values]) =>
     values.map((value) => [`--data-dir=${noDirectory}`, `--${name}=${value}`]),
   );
@@ -202,7 +201,6 @@ const documents = [
 ];
 
 test("configuration files", async () => {
-  if (!reference.version.startsWith("3.7.")) return;
   const cases = documents.map((document, position) => {
     // The name shows in a failure which document it was.
     const path = join(directory, `${position} ${document.replaceAll(/[^\w: -]/g, "_")}`);

@@ -30,13 +30,8 @@ import {
   type TxnRequestSchema,
   Watch,
 } from "../../src/proto/gen/etcd/rpc_pb";
-import { ensureEtcd } from "../tools/etcd";
 import { GrpcClient, type Status, statusOfReply } from "../tools/grpc-client";
 import { scratchDir, type Server, startEtcd, startKeelson } from "../tools/server";
-
-const { version } = await ensureEtcd();
-/** Earlier releases check less. */
-const isReference = version.startsWith("3.7.");
 
 const password = "secret";
 const bytes = (text: string) => Buffer.from(text);
@@ -342,7 +337,7 @@ async function answers(ask: (server: number) => Promise<unknown>): Promise<reado
   return [theirs, ours];
 }
 
-describe.skipIf(!isReference)("[E17] as a real etcd, for", () => {
+describe("[E17] as a real etcd, for", () => {
   test.each(callers.map((caller) => [caller] as const))("%s", async (caller) => {
     await restore();
     const different: unknown[] = [];
@@ -421,43 +416,40 @@ describe.skipIf(!isReference)("[E17] as a real etcd, for", () => {
   });
 });
 
-test.skipIf(!isReference)(
-  "[E17] signed tokens are those of etcd, and end with each change of users",
-  async () => {
-    const folder = scratchDir("jwt");
-    const { privateKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
-    const keyFile = join(folder, "key.pem");
-    writeFileSync(keyFile, privateKey.export({ type: "sec1", format: "pem" }));
-    const flags = [`--auth-token=jwt,sign-method=ES256,priv-key=${keyFile},ttl=1m`, "--bcrypt-cost=4"];
-    const signing = await Promise.all([startEtcd({ flags }), startKeelson({ flags })]);
-    const asked = signing.map(({ url }) => new GrpcClient(url));
-    try {
-      const found = await Promise.all(
-        asked.map(async (client) => {
-          await client.call(Auth.method.userAdd, { name: "root", password });
-          await client.call(Auth.method.userGrantRole, { user: "root", role: "root" });
-          await client.call(Auth.method.authEnable, {});
-          return client.call(Auth.method.authenticate, { name: "root", password });
-        }),
-      );
-      const outcomes = await Promise.all(
-        asked.map(async (client, at) => {
-          // Each server takes the token of the other.
-          const metadata = { token: found[1 - at]!.token };
-          const put = async () =>
-            statusOfReply(await client.unary(KV.method.put, { key: bytes("a") }, { metadata }));
-          const range = async () =>
-            statusOfReply(await client.unary(KV.method.range, { key: bytes("a") }, { metadata }));
-          const before = [await put(), await range()];
-          await client.call(Auth.method.roleAdd, { name: "r" }, { metadata });
-          return [...before, await put(), await range()];
-        }),
-      );
-      expect(outcomes[1]).toEqual(outcomes[0]!);
-      expect(outcomes[1]!.map(({ code }) => code)).toEqual([0, 0, 3, 3]);
-    } finally {
-      for (const client of asked) client.close();
-      await Promise.all(signing.map((server) => server.kill()));
-    }
-  },
-);
+test("[E17] signed tokens are those of etcd, and end with each change of users", async () => {
+  const folder = scratchDir("jwt");
+  const { privateKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
+  const keyFile = join(folder, "key.pem");
+  writeFileSync(keyFile, privateKey.export({ type: "sec1", format: "pem" }));
+  const flags = [`--auth-token=jwt,sign-method=ES256,priv-key=${keyFile},ttl=1m`, "--bcrypt-cost=4"];
+  const signing = await Promise.all([startEtcd({ flags }), startKeelson({ flags })]);
+  const asked = signing.map(({ url }) => new GrpcClient(url));
+  try {
+    const found = await Promise.all(
+      asked.map(async (client) => {
+        await client.call(Auth.method.userAdd, { name: "root", password });
+        await client.call(Auth.method.userGrantRole, { user: "root", role: "root" });
+        await client.call(Auth.method.authEnable, {});
+        return client.call(Auth.method.authenticate, { name: "root", password });
+      }),
+    );
+    const outcomes = await Promise.all(
+      asked.map(async (client, at) => {
+        // Each server takes the token of the other.
+        const metadata = { token: found[1 - at]!.token };
+        const put = async () =>
+          statusOfReply(await client.unary(KV.method.put, { key: bytes("a") }, { metadata }));
+        const range = async () =>
+          statusOfReply(await client.unary(KV.method.range, { key: bytes("a") }, { metadata }));
+        const before = [await put(), await range()];
+        await client.call(Auth.method.roleAdd, { name: "r" }, { metadata });
+        return [...before, await put(), await range()];
+      }),
+    );
+    expect(outcomes[1]).toEqual(outcomes[0]!);
+    expect(outcomes[1]!.map(({ code }) => code)).toEqual([0, 0, 3, 3]);
+  } finally {
+    for (const client of asked) client.close();
+    await Promise.all(signing.map((server) => server.kill()));
+  }
+});

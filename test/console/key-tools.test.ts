@@ -317,7 +317,7 @@ test("the command that restores a version keeps the lease, and overwrites no lat
 });
 
 test("the command of the import page imports an export", async () => {
-  ensureDebianProgram("jq", "jq");
+  ensureDebianProgram("jq");
   await put({ "i/a": 'a "b"\\\n', "i/b": Uint8Array.of(0, 255) });
   const before = await below("i/");
   await Bun.write(

@@ -14,9 +14,7 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import type { SeededRng } from "../../src/base/rng";
-import { ensureDebianProgram, ensureStrace, runToEnd } from "../tools/install";
-
-const asRoot = process.getuid?.() === 0 ? [] : ["sudo", "-n"];
+import { asRoot, ensureDebianProgram, ensureStrace, runToEnd } from "../tools/install";
 
 /** Put in front of a server's command: each sync takes this long. */
 export function slowSyncs(delayMs: number, output: string): string[] {
@@ -49,7 +47,7 @@ export class SmallDisk {
 
   static mount(path: string, mebibytes: number): SmallDisk {
     mkdirSync(path, { recursive: true });
-    runToEnd([...asRoot, "mount", "-t", "tmpfs", "-o", `size=${mebibytes}m,mode=0777`, "tmpfs", path]);
+    runToEnd([...asRoot(), "mount", "-t", "tmpfs", "-o", `size=${mebibytes}m,mode=0777`, "tmpfs", path]);
     return new SmallDisk(path);
   }
 
@@ -75,7 +73,7 @@ export class SmallDisk {
   }
 
   unmount(): void {
-    runToEnd([...asRoot, "umount", "--lazy", this.path]);
+    runToEnd([...asRoot(), "umount", "--lazy", this.path]);
   }
 }
 
@@ -157,23 +155,26 @@ export class FreezableDisk implements AsyncDisposable {
     mkdirSync(path, { recursive: true });
     writeFileSync(`${path}.image`, "");
     truncateSync(`${path}.image`, 32 * 1024 ** 2);
-    runToEnd([ensureDebianProgram("mkfs.ext4", "e2fsprogs"), "-q", `${path}.image`]);
+    runToEnd([ensureDebianProgram("mkfs.ext4"), "-q", `${path}.image`]);
     this.mount();
-    runToEnd([...asRoot, "chmod", "777", path]);
+    runToEnd([...asRoot(), "chmod", "777", path]);
   }
 
   mount(): void {
-    runToEnd([...asRoot, "mount", "-o", "loop", `${this.path}.image`, this.path]);
+    runToEnd([...asRoot(), "mount", "-o", "loop", `${this.path}.image`, this.path]);
   }
 
   unmount(): void {
-    runToEnd([...asRoot, "umount", "--lazy", this.path]);
+    runToEnd([...asRoot(), "umount", "--lazy", this.path]);
   }
 
   /** Blocks all writes. The shell thaws the file system when its input closes, so also if this process is killed. */
   async freeze(): Promise<void> {
     const script = 'fsfreeze --freeze "$0" && echo frozen && { read -r line; fsfreeze --unfreeze "$0"; }';
-    this.#freezer = Bun.spawn([...asRoot, "sh", "-c", script, this.path], { stdin: "pipe", detached: true });
+    this.#freezer = Bun.spawn([...asRoot(), "sh", "-c", script, this.path], {
+      stdin: "pipe",
+      detached: true,
+    });
     if ((await this.#freezer.stdout.getReader().read()).done) throw new Error(`cannot freeze ${this.path}`);
   }
 

@@ -5,6 +5,7 @@
 import { expect, test } from "bun:test";
 import { SeededRng } from "../../src/base/rng";
 import { startKeelson } from "../tools/server";
+import { until } from "../tools/until";
 import { checkLeases, leaseKey, Load, type LeasedKey } from "./load";
 
 const rounds = Number(process.env["KEELSON_KILL_ROUNDS"] ?? "20");
@@ -21,12 +22,12 @@ test(`${rounds} rounds of kill -9 under load lose no acknowledged write and neve
     const before = load.acknowledged;
     let killed = false;
     const writing = load.run(server.url, { writers: 8, seed: seed * 100 + round, stop: () => killed });
+    await until("a write is acknowledged", () => load.acknowledged > before);
     await Bun.sleep(60 + rng.below(400));
     const status = await server.kill();
     killed = true;
     expect(status.signal).toBe("SIGKILL");
     await writing;
-    expect(load.acknowledged).toBeGreaterThan(before);
 
     server = await startKeelson({ dataDir, port: server.port });
     expect(await checkLeases(server.url, leases)).toEqual([]);

@@ -152,7 +152,7 @@ test("5,000 idle TLS connections, and handshakes that stop halfway", async () =>
 
 test("renegotiation ends the connection", async () => {
   const command = [
-    ensureDebianProgram("openssl", "openssl"),
+    ensureDebianProgram("openssl"),
     "s_client",
     "-tls1_2",
     "-connect",

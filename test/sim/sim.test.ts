@@ -9,3 +9,8 @@ test("the same seed has the same trace, and another seed another one", () => {
   expect(second).toEqual(first);
   expect(other.traceHash).not.toBe(first.traceHash);
 });
+
+// `batch.system.test.ts` has the seeds up to 100.
+test.each([101, 102, 103, 104, 105])("seed %d keeps every promise for half a virtual minute", (seed) => {
+  expect(runSeed(seed, { seconds: 30 }).violation).toBeUndefined();
+});

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { treeOf } from "../../src/command/completion/complete";
 import { splitLine } from "../../src/command/completion/shell-words";
 import { CommandLine } from "../../src/command/framework/command-line";
-import { ensureDebianProgram } from "../tools/install";
+import { asRoot, ensureDebianProgram } from "../tools/install";
 import { manualBlock, manualPages, manualPath, pageText } from "../tools/manual";
 import { scratchDir } from "../tools/server";
 import { programFolder, shell, waitingFunctions } from "./programs";
@@ -48,7 +48,7 @@ set -eE
 keelson --data-dir default.keelson`;
 
 test.each(manualPages.filter((page) => runnable(page).length > 0))("%s", async (page) => {
-  const ip = ensureDebianProgram("ip", "iproute2");
+  const ip = ensureDebianProgram("ip");
   const programs = manualPath([join(programFolder(), "keelson")]);
   const folder = scratchDir("manual");
   writeFileSync(join(folder, "keelson.yaml"), manualBlock("configuration file"));
@@ -64,9 +64,9 @@ test.each(manualPages.filter((page) => runnable(page).length > 0))("%s", async (
       ...blocks,
     ].join("\n"),
   );
-  const asRoot = process.getuid?.() === 0 ? "" : "sudo -n";
+  const sudo = asRoot().join(" ");
   const { out, code } = await shell(
-    `${asRoot} unshare --net timeout 100 bash .page 2>&1; code=$?; ${asRoot} chown -hR $UID .; exit $code`,
+    `${sudo} unshare --net timeout 100 bash .page 2>&1; code=$?; ${sudo} chown -hR $UID .; exit $code`,
     {},
     folder,
   );

@@ -27,7 +27,7 @@ let member = "";
 const run = async (script: string) => (await shell(script, { KEELSON_ENDPOINTS: server.url })).out;
 
 beforeAll(async () => {
-  for (const program of ["tmux", "zsh", "fish"]) ensureDebianProgram(program, program);
+  for (const program of ["tmux", "zsh", "fish"] as const) ensureDebianProgram(program);
   server = await startKeelson({ executable: join(programFolder(), "keelson"), flags: ["--bcrypt-cost=4"] });
   await run(
     String.raw`for key in app/colour app/size app/deep/x 'odd:a b$(echo c)!' $'raw\e[2J'; do etcdctl put "$key" found; done; printf '\e[2J\e(0\xff\a' | etcdctl put binary`,

@@ -1,24 +1,24 @@
 /**
- * Provides the programs that the tests use. They are built with Go and kept in a cache, or installed with
- * Debian's apt. Keelson itself does not need them.
+ * Provides the programs that the system tests use, and root. Programs are kept in a cache, or installed with Debian's
+ * apt. Keelson itself does not need them.
  */
 import { spawnSync } from "node:child_process";
-import { accessSync, constants, mkdirSync } from "node:fs";
+import { accessSync, constants, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from "node:fs";
 import { homedir } from "node:os";
 import { join, resolve } from "node:path";
+import { messageOf } from "../../src/base/errors";
 import { type DirectoryLock, DirectoryLockedError, lockDirectory } from "../../src/storage/lock";
 
 /** The root of the repository. */
 export const repositoryDir = resolve(import.meta.dir, "../..");
 
-/** Prints progress. test/run.ts shows it always, single test files only if something takes long. */
 export function progress(line: string): void {
   console.error(`tools: ${line}`);
 }
 
-/** Returns the full path of a program on PATH, or undefined. */
+/** Returns the full path of a program. Debian has some in `/usr/sbin`, which is only on the PATH of root. */
 export function which(program: string): string | undefined {
-  return Bun.which(program) ?? undefined;
+  return Bun.which(program, { PATH: `${process.env["PATH"]}:/usr/sbin` }) ?? undefined;
 }
 
 /** Runs a program and returns its output. Throws with the output if it fails. */
@@ -53,20 +53,20 @@ function writable(dir: string): boolean {
 }
 
 /** The cache folders: first the one of the repository, which git ignores, then the user's. */
-export function cacheDirs(): string[] {
+function cacheDirs(): string[] {
   const userCache = process.env["XDG_CACHE_HOME"] ?? join(homedir(), ".cache");
   return [join(repositoryDir, ".cache"), join(userCache, "keelson")];
 }
 
 /** The first cache folder that can be written. */
-export function writableCacheDir(): string {
+function writableCacheDir(): string {
   const found = cacheDirs().find(writable);
   if (found === undefined) throw new Error(`none of these folders can be written: ${cacheDirs().join(", ")}`);
   return found;
 }
 
 /** Runs `install` while no other test process installs anything. */
-export function exclusively<Result>(install: () => Result): Result {
+function exclusively<Result>(install: () => Result): Result {
   for (;;) {
     let lock: DirectoryLock;
     try {
@@ -84,55 +84,133 @@ export function exclusively<Result>(install: () => Result): Result {
   }
 }
 
-let aptListsFresh = false;
+/** Throws in `npm test`, even if this machine has what the test asks for. */
+function requireSystemSuite(need: string): void {
+  if (process.env["TEST_SUITE"] !== "quick") return;
+  throw new Error(`a test of npm test must not need ${need}: move it to a file named *.system.test.ts`);
+}
+
+/** Returns the words to put before a command that needs root. */
+export function asRoot(): string[] {
+  requireSystemSuite("root");
+  return process.getuid?.() === 0 ? [] : ["sudo", "-n"];
+}
+
+export interface Tool {
+  /** With the version, if it is pinned. */
+  readonly name: string;
+  /** How it is installed, and where. */
+  readonly source: string;
+  /** Returns its path if it is installed. */
+  find(): string | undefined;
+  /** Returns its path, and installs it if necessary. */
+  ensure(): string;
+}
+
+function defineTool({ name, source, find }: Omit<Tool, "ensure">, install: () => void): Tool {
+  const installOnce = (): string => {
+    // Another process may have installed it while this one waited for the lock.
+    if (find() === undefined) {
+      progress(`installing ${name}: ${source}`);
+      install();
+    }
+    const path = find();
+    if (path === undefined) throw new Error("it is still missing after the installation");
+    return path;
+  };
+  const ensure = (): string => {
+    requireSystemSuite(name);
+    try {
+      return find() ?? exclusively(installOnce);
+    } catch (error) {
+      throw new Error(`cannot install ${name} (${source}): ${messageOf(error)}`, { cause: error });
+    }
+  };
+  return { name, source, find, ensure };
+}
 
 /**
- * Returns the path of a program. If it is missing, installs Debian's package `packageName`, which needs
- * apt-get and root, or sudo without a password. Throws an error that says so if they are missing.
+ * A file or folder `entry` in the cache. `make` gets an empty folder and returns the path of its result, which is then
+ * renamed, so that an interrupted installation does not look complete.
  */
-export function ensureDebianProgram(program: string, packageName: string): string {
-  const present = which(program);
-  if (present !== undefined) return present;
-  const advice = `${program} is needed by the tests: install Debian's package ${packageName} (apt-get install ${packageName})`;
-  if (which("apt-get") === undefined) throw new Error(`${advice}; there is no apt-get here to do it with`);
-  const asRoot = process.getuid?.() === 0 ? [] : ["sudo", "-n"];
-  if (asRoot.length > 0 && which("sudo") === undefined) {
-    throw new Error(`${advice}; the tests run neither as root nor can they use sudo`);
-  }
-  const env = { DEBIAN_FRONTEND: "noninteractive" };
-  progress(`installing ${packageName} with apt-get`);
-  try {
-    exclusively(() => {
-      if (!aptListsFresh) runToEnd([...asRoot, "apt-get", "update", "-qq"], { env });
-      aptListsFresh = true;
-      runToEnd([...asRoot, "apt-get", "install", "-y", "-qq", "--no-install-recommends", packageName], {
-        env,
-      });
-    });
-  } catch (error) {
-    throw new Error(`${advice}; installing it failed: ${String(error)}`, { cause: error });
-  }
-  const installed = which(program);
-  if (installed === undefined) throw new Error(`${packageName} is installed, but ${program} is not on PATH`);
-  return installed;
+export function cachedTool(
+  name: string,
+  source: string,
+  entry: string,
+  make: (folder: string) => string,
+): Tool {
+  const find = () =>
+    cacheDirs()
+      .map((dir) => join(dir, entry))
+      .find((path) => existsSync(path));
+  return defineTool({ name, source: `${source}, into .cache/`, find }, () => {
+    const scratch = mkdtempSync(join(writableCacheDir(), "building-"));
+    try {
+      renameSync(make(scratch), join(writableCacheDir(), entry));
+    } finally {
+      rmSync(scratch, { recursive: true, force: true });
+    }
+  });
+}
+
+/** A statically linked program from conda-forge. */
+export function condaTool(program: string, packageName: string, version: string): Tool {
+  return cachedTool(
+    `${program} ${version}`,
+    "from conda-forge with micromamba",
+    `${program}-${version}`,
+    (folder) => {
+      const prefix = join(folder, "prefix");
+      const options = ["-qy", "--override-channels", "-c", "conda-forge", "--no-deps", "--always-copy"];
+      runToEnd(["micromamba", "create", ...options, "-p", prefix, `${packageName}=${version}`]);
+      return join(prefix, "bin", program);
+    },
+  );
+}
+
+/** Debian's package for each program. They are not pinned: Debian's mirrors drop a version when it gets an update. */
+const debianPackages = {
+  chromium: "chromium",
+  curl: "curl",
+  fish: "fish",
+  h2load: "nghttp2-client",
+  ip: "iproute2",
+  jq: "jq",
+  "mkfs.ext4": "e2fsprogs",
+  openssl: "openssl",
+  sqlite3: "sqlite3",
+  strace: "strace",
+  tmux: "tmux",
+  zsh: "zsh",
+} as const;
+
+type DebianProgram = keyof typeof debianPackages;
+
+let aptListsFresh = false;
+
+function debianTool(program: DebianProgram): Tool {
+  const packageName = debianPackages[program];
+  const source = `apt-get install ${packageName}, as root; version not pinned`;
+  return defineTool({ name: program, source, find: () => which(program) }, () => {
+    const apt = [...asRoot(), "env", "DEBIAN_FRONTEND=noninteractive", "apt-get", "-qq"];
+    if (!aptListsFresh) runToEnd([...apt, "update"]);
+    aptListsFresh = true;
+    runToEnd([...apt, "install", "-y", "--no-install-recommends", packageName]);
+  });
+}
+
+export const debianTools = (Object.keys(debianPackages) as DebianProgram[]).map(debianTool);
+
+/** Returns the path of a program, and installs Debian's package if it is missing. */
+export function ensureDebianProgram(program: DebianProgram): string {
+  return debianTool(program).ensure();
 }
 
 /** Returns the path of h2load, the HTTP/2 load generator of nghttp2. */
-export function ensureH2load(): string {
-  return ensureDebianProgram("h2load", "nghttp2-client");
-}
+export const ensureH2load = (): string => ensureDebianProgram("h2load");
 
 /** Returns the path of strace, with which tests let system calls fail. */
-export function ensureStrace(): string {
-  return ensureDebianProgram("strace", "strace");
-}
-
-/** Returns the path of SQLite's shell, with which tests open databases as an operator would. */
-export function ensureSqliteShell(): string {
-  return ensureDebianProgram("sqlite3", "sqlite3");
-}
+export const ensureStrace = (): string => ensureDebianProgram("strace");
 
 /** Returns the path of Chromium, in which tests open the console. */
-export function ensureChromium(): string {
-  return ensureDebianProgram("chromium", "chromium");
-}
+export const ensureChromium = (): string => ensureDebianProgram("chromium");

@@ -46,7 +46,7 @@ const basicTools =
 
 /** Makes the PATH for blocks: one folder with `keelson` and basic tools, so that a block fails if it needs more. */
 export function manualPath(keelson: readonly string[] = keelsonCommand()): string {
-  ensureDebianProgram("curl", "curl");
+  ensureDebianProgram("curl");
   const folder = scratchDir("path");
   for (const tool of basicTools) symlinkSync(which(tool)!, join(folder, tool));
   const program = join(folder, "keelson");

@@ -1,5 +1,8 @@
 /** Loaded before the tests (see `bunfig.toml`). */
 import { afterAll, setDefaultTimeout } from "bun:test";
+import { chmodSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { killChildren } from "./children";
 
 // No test may use this machine's AWS credentials, or ask a cloud metadata service for some. Tests use mocks on loopback.
@@ -11,3 +14,16 @@ setDefaultTimeout(1000 * Number(process.env["TEST_TIMEOUT_SECONDS"] ?? 600));
 
 // `bun test` calls no "exit" listeners.
 afterAll(killChildren);
+
+// Plain `bun test` has no runner that removes its temporary files.
+if (process.env["TEST_SUITE"] === undefined && process.env["KEELSON_TEST_KEEP"] === undefined) {
+  const parent = tmpdir();
+  const scratch = mkdtempSync(join(parent, "keelson-"));
+  // Some tests run programs as another user.
+  chmodSync(scratch, 0o711);
+  process.env["TMPDIR"] = scratch;
+  afterAll(() => {
+    process.env["TMPDIR"] = parent;
+    rmSync(scratch, { recursive: true, force: true, maxRetries: 5 });
+  });
+}

@@ -2,9 +2,9 @@
  * Provides the earlier releases, from which an upgrade to this version must work without an interruption.
  * Each is built once from the git history, and kept.
  */
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, symlinkSync } from "node:fs";
+import { readFileSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
-import { cacheDirs, exclusively, progress, repositoryDir, runToEnd, writableCacheDir } from "./install";
+import { cachedTool, repositoryDir, runToEnd, type Tool } from "./install";
 
 /** Commit and newest feature level of each release. 0.2.0 prints its version as 0.1.0. */
 export const releases = {
@@ -31,7 +31,8 @@ function hasItsPackages(released: string): boolean {
   );
 }
 
-function build(released: string, target: string): void {
+/** Builds a commit in the empty folder `scratch`, and returns the path of the executable. */
+function build(released: string, scratch: string): string {
   try {
     git("cat-file", "-e", `${released}^{commit}`);
   } catch (error) {
@@ -41,32 +42,26 @@ function build(released: string, target: string): void {
       { cause: error },
     );
   }
-  const scratch = mkdtempSync(join(writableCacheDir(), "building-"));
-  progress(`building the release ${released.slice(0, 7)} (seconds, once)`);
-  try {
-    runToEnd(["sh", "-c", 'git -C "$0" archive "$1" | tar -x -C "$2"', repositoryDir, released, scratch]);
-    if (hasItsPackages(released))
-      symlinkSync(join(repositoryDir, "node_modules"), join(scratch, "node_modules"));
-    // Without their scripts: the build runs in the runtime of this process.
-    else
-      runToEnd(["npm", "ci", "--omit=dev", "--ignore-scripts", "--no-audit", "--no-fund"], { cwd: scratch });
-    runToEnd([process.execPath, "src/build.ts"], { cwd: scratch });
-    renameSync(join(scratch, "dist/keelson"), target);
-  } finally {
-    rmSync(scratch, { recursive: true, force: true });
-  }
+  runToEnd(["sh", "-c", 'git -C "$0" archive "$1" | tar -x -C "$2"', repositoryDir, released, scratch]);
+  if (hasItsPackages(released))
+    symlinkSync(join(repositoryDir, "node_modules"), join(scratch, "node_modules"));
+  // Without their scripts: the build runs in the runtime of this process.
+  else runToEnd(["npm", "ci", "--omit=dev", "--ignore-scripts", "--no-audit", "--no-fund"], { cwd: scratch });
+  runToEnd([process.execPath, "src/build.ts"], { cwd: scratch });
+  return join(scratch, "dist/keelson");
 }
+
+function releaseTool(release: Release): Tool {
+  const { commit } = releases[release];
+  const entry = `keelson-${commit.slice(0, 7)}`;
+  return cachedTool(`Keelson ${release}`, "built from the git history", entry, (folder) =>
+    build(commit, folder),
+  );
+}
+
+export const releaseTools = (Object.keys(releases) as Release[]).map(releaseTool);
 
 /** Returns the path of the release's executable, and builds it if necessary. */
 export function ensureReleased(release: Release): string {
-  const released = releases[release].commit;
-  const name = `keelson-${released.slice(0, 7)}`;
-  const found = cacheDirs()
-    .map((dir) => join(dir, name))
-    .find((path) => existsSync(path));
-  if (found !== undefined) return found;
-  const target = join(writableCacheDir(), name);
-  mkdirSync(writableCacheDir(), { recursive: true });
-  exclusively(() => existsSync(target) || build(released, target));
-  return target;
+  return releaseTool(release).ensure();
 }

@@ -1,47 +1,14 @@
-/** A real S3 server on loopback: MinIO, from conda-forge, or built with Go where there is no micromamba. */
+/** A real S3 server on loopback: MinIO. */
 import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
-import { existsSync, rmSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { killAtExit } from "./children";
-import {
-  cacheDirs,
-  ensureDebianProgram,
-  exclusively,
-  progress,
-  runToEnd,
-  which,
-  writableCacheDir,
-} from "./install";
+import { condaTool, ensureDebianProgram, runToEnd } from "./install";
 import { freePorts, scratchDir } from "./server";
 import { untilAnswered } from "./until";
 
-function ensureMinio(): string {
-  const present =
-    cacheDirs()
-      .map((dir) => join(dir, "minio/bin/minio"))
-      .find((path) => existsSync(path)) ?? which("minio");
-  if (present !== undefined) return present;
-  const prefix = join(writableCacheDir(), "minio");
-  rmSync(prefix, { recursive: true, force: true });
-  progress("installing MinIO");
-  if (which("micromamba") !== undefined) {
-    runToEnd([
-      "micromamba",
-      "create",
-      "-qy",
-      "-p",
-      prefix,
-      "-c",
-      "conda-forge",
-      "--no-deps",
-      "minio-server=2025.01.20",
-    ]);
-  } else if (which("go") !== undefined) {
-    runToEnd(["go", "install", "github.com/minio/minio@latest"], { env: { GOBIN: join(prefix, "bin") } });
-  } else throw new Error("the tests need minio on PATH, or micromamba or go to install it");
-  return join(prefix, "bin/minio");
-}
+export const minioTool = condaTool("minio", "minio-server", "2025.01.20");
 
 export type S3Server = Awaited<ReturnType<typeof startS3>>;
 
@@ -53,7 +20,7 @@ export async function startS3() {
   const accessKeyId = randomBytes(8).toString("hex");
   const secretAccessKey = randomBytes(16).toString("hex");
   const child = spawn(
-    exclusively(ensureMinio),
+    minioTool.ensure(),
     ["server", "--quiet", "--address", `127.0.0.1:${port}`, join(directory, "data")],
     {
       env: {
@@ -73,7 +40,7 @@ export async function startS3() {
   const signed = ["--aws-sigv4", "aws:amz:us-east-1:s3", "--user", `${accessKeyId}:${secretAccessKey}`];
   const curl = (path: string, ...options: readonly string[]) =>
     runToEnd([
-      ensureDebianProgram("curl", "curl"),
+      ensureDebianProgram("curl"),
       "-fsS",
       "--retry",
       "5",

@@ -10,6 +10,7 @@ import { join } from "node:path";
 import { killAtExit } from "./children";
 import { ensureEtcd } from "./etcd";
 import { repositoryDir } from "./install";
+import { lanesMax } from "./scheduler";
 
 export type ServerKind = "etcd" | "keelson";
 
@@ -45,7 +46,7 @@ const scratchDirs = new Set<string>();
 
 /**
  * Creates a new folder for temporary files. It is removed when the process ends successfully: for a tool by the
- * listener below, for a test by `test-process.ts`.
+ * listener below, for a test by `test-process.ts` or `preload.ts`.
  */
 export function scratchDir(purpose: string): string {
   const dir = mkdtempSync(join(tmpdir(), `keelson-${purpose}-`));
@@ -75,11 +76,12 @@ export async function freePorts(count: number): Promise<number[]> {
 }
 
 /**
- * These ports are below the range that the system uses for outgoing connections, which could take them. Each of the two
- * lanes of `test/run.ts` gets half of them.
+ * The ports from 12,000 to 32,000 are below the range that the system uses for outgoing connections, which could take
+ * them. Each lane of the scheduler gets its own part.
  */
-const freePortCount = 10_000;
-const lowestFreePort = 12_000 + freePortCount * Number(process.env["TEST_LANE"] || Math.round(Math.random()));
+const lane = process.env["TEST_LANE"];
+const freePortCount = lane === undefined ? 20_000 : 20_000 / lanesMax;
+const lowestFreePort = 12_000 + freePortCount * Number(lane ?? 0);
 /** A random start, so that tests in other processes use other ports. */
 let nextPort = Math.floor(Math.random() * freePortCount);
 
@@ -278,7 +280,6 @@ export async function startEtcd(options: ServerOptions & { fsync?: boolean } = {
   return start("etcd", options, (dataDir, port, peerPort) => {
     const client = `http://127.0.0.1:${port}`;
     const peer = `http://127.0.0.1:${peerPort}`;
-    const newer = !tools.version.startsWith("3.4.");
     return [
       tools.etcd,
       "--name=default",
@@ -289,7 +290,7 @@ export async function startEtcd(options: ServerOptions & { fsync?: boolean } = {
       `--listen-peer-urls=${peer}`,
       `--initial-advertise-peer-urls=${peer}`,
       `--initial-cluster=default=${peer}`,
-      ...(newer && options.fsync !== true ? ["--unsafe-no-fsync"] : []),
+      ...(options.fsync === true ? [] : ["--unsafe-no-fsync"]),
     ];
   });
 }

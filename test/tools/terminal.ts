@@ -12,7 +12,7 @@ export class Terminal {
     const folder = scratchDir("terminal");
     const words = keelsonCommand().map((word) => `'${word}'`);
     writeFileSync(join(folder, "keelson"), `#!/bin/sh\nexec ${words.join(" ")} "$@"\n`, { mode: 0o755 });
-    this.#tmux = [ensureDebianProgram("tmux", "tmux"), "-u", "-f", "/dev/null", "-S", join(folder, "socket")];
+    this.#tmux = [ensureDebianProgram("tmux"), "-u", "-f", "/dev/null", "-S", join(folder, "socket")];
     const variables = Object.entries({
       PATH: `${folder}:${process.env["PATH"]}`,
       PS1: "$ ",

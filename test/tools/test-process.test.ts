@@ -1,13 +1,14 @@
 import { expect, test } from "bun:test";
 import { mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { repositoryDir } from "./install";
 import { scratchDir } from "./server";
 import { until } from "./until";
 
 const tool = (name: string) => JSON.stringify(join(import.meta.dir, name));
 
 /** Runs one test with this body. Returns what was printed and what is left in the temporary folder. */
-function run(body: string) {
+function run(body: string, { plain = false } = {}) {
   const folder = scratchDir("runner");
   const [file, temporary] = [join(folder, "one.test.ts"), join(folder, "tmp")];
   mkdirSync(temporary);
@@ -19,9 +20,11 @@ function run(body: string) {
   );
   const runner = `
     import { runTestProcess } from ${tool("test-process")};
-    const tally = await runTestProcess(${JSON.stringify({ name: "one", files: [file], flags: ["--timeout=30000"] })});
+    const tally = await runTestProcess(${JSON.stringify({ name: "one", files: [file], flags: [], env: { TEST_SUITE: "quick" } })});
     console.log("passed:", tally.passed, "failed:", tally.failed);`;
-  const { stdout } = Bun.spawnSync([process.execPath, "-e", runner], { env: { TMPDIR: temporary } });
+  const command = [process.execPath, ...(plain ? ["test", file] : ["-e", runner])];
+  const env = { TMPDIR: temporary, KEELSON_BINARY: process.env["KEELSON_BINARY"] };
+  const { stdout } = Bun.spawnSync(command, { cwd: repositoryDir, env });
   return { output: stdout.toString(), left: readdirSync(temporary).map((name) => join(temporary, name)) };
 }
 
@@ -41,4 +44,10 @@ test.each([
   expect(output).toContain("passed: 0 failed: 1");
   expect(output).toContain(`kept for inspection: ${left[0]}\n`);
   expect(readdirSync(left[0] ?? "").join()).toContain("keelson-evidence-");
+});
+
+test("plain bun test leaves no files either", () => {
+  const { output, left } = run('console.log(scratchDir("plain"));', { plain: true });
+  expect(output).toContain("keelson-plain-");
+  expect(left).toEqual([]);
 });

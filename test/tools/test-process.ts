@@ -11,11 +11,12 @@ export interface TestProcess {
   readonly files: readonly string[];
   /** Further flags of `bun test`. */
   readonly flags: readonly string[];
-  /** Set if another process runs beside this one. Each lane has its own ports, and its output is printed at the end. */
-  readonly lane?: 0 | 1;
+  readonly env: Readonly<Record<string, string>>;
+  /** Prints the output at the end, and only if a test fails. */
+  readonly quiet?: boolean;
 }
 
-export async function runTestProcess({ name, files, flags, lane }: TestProcess): Promise<Tally> {
+export async function runTestProcess({ name, files, flags, env, quiet }: TestProcess): Promise<Tally> {
   // A short name, because the path of a Unix socket has at most 104 bytes.
   const scratch = mkdtempSync(join(tmpdir(), "keelson-"));
   // Some tests run programs as another user.
@@ -26,7 +27,7 @@ export async function runTestProcess({ name, files, flags, lane }: TestProcess):
   const inherited = Object.entries(process.env).filter(([variable]) => !variable.startsWith("AWS_"));
   // A file, because a process that a test leaves behind would keep a pipe open.
   const log = join(scratch, "output.log");
-  const output = lane === undefined ? "inherit" : openSync(log, "a");
+  const output = quiet ? openSync(log, "a") : "inherit";
   const code = await Bun.spawn(
     [process.execPath, "test", ...flags, "--reporter=junit", `--reporter-outfile=${report}`, ...paths],
     {
@@ -35,15 +36,12 @@ export async function runTestProcess({ name, files, flags, lane }: TestProcess):
         ...Object.fromEntries(inherited),
         TMPDIR: scratch,
         AWS_EC2_METADATA_DISABLED: "true",
-        TEST_LANE: String(lane ?? ""),
+        ...env,
       },
       stdio: ["ignore", output, output],
     },
   ).exited;
-  if (output !== "inherit") {
-    closeSync(output);
-    console.log(readFileSync(log, "utf8"));
-  }
+  if (output !== "inherit") closeSync(output);
 
   const tally = existsSync(report) ? tallyOf(readFileSync(report, "utf8")) : emptyTally();
   const refuse = (why: string, count = 1): void => {
@@ -56,6 +54,7 @@ export async function runTestProcess({ name, files, flags, lane }: TestProcess):
     refuse(`${tally.skipped} tests were skipped, which CI does not allow`, tally.skipped);
   }
 
+  if (quiet && tally.failed > 0) console.log(readFileSync(log, "utf8"));
   if (tally.failed > 0 || process.env["KEELSON_TEST_KEEP"] !== undefined) {
     console.log(`kept for inspection: ${scratch}`);
   } else {

@@ -1,56 +1,12 @@
-import { expect, spyOn, test } from "bun:test";
-import { randomBytes } from "node:crypto";
+import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
-import { startS3 } from "../../../test/tools/s3";
 import { s3Error, startS3Mock } from "../../../test/tools/s3-mock";
 import { keelsonCommand, scratchDir } from "../../../test/tools/server";
 import { TestCa } from "../../transport/tls/test-support";
 import { BucketStore } from "./bucket-store";
-import { readWhole } from "./checked";
-import { type S3Access, s3AccessProvider } from "./s3-access";
-import type { Store } from "./store";
-
-const placeIn = (bucket: string) =>
-  ({ kind: "bucket", text: `s3://${bucket}/a=b`, bucket, prefix: "a=b/" }) as const;
-const keys = { region: "us-east-1", accessKeyId: "id", secretAccessKey: "secret", sessionToken: "" };
-const storeAt = (endpoint: string, more: Partial<S3Access> = {}, bucket = "backups") =>
-  new BucketStore(placeIn(bucket), () => ({ ...keys, ...more, endpoint }));
-const small = Buffer.from("manifest");
-const large = randomBytes(8 * 1024 ** 2 + 1);
-
-async function expectRoundTrip(store: Store, content: Buffer): Promise<void> {
-  await store.write("file", [content]);
-  expect((await readWhole(store, "file", Infinity)).equals(content)).toBe(true);
-  expect(await store.list("")).toEqual(["file"]);
-  await store.remove("file");
-  expect(await store.list("")).toEqual([]);
-  await store.remove("file");
-}
-
-/** Sends all requests to a server on loopback, and keeps their Host header. So no name has to be resolved. */
-function routeTo(origin: string) {
-  const send = globalThis.fetch;
-  const routed = (given: string, init: RequestInit) => {
-    const { host, pathname, search } = new URL(given);
-    const headers = { ...new Headers(init.headers).toJSON(), host };
-    return send(origin + pathname + search, { ...init, headers });
-  };
-  return spyOn(globalThis, "fetch").mockImplementation(routed as typeof fetch);
-}
-
-test("MinIO accepts uploads to a bucket with Object Lock, and virtual-hosted requests", async () => {
-  const { access, stop } = await startS3();
-  try {
-    for (const content of [Buffer.alloc(0), large])
-      await expectRoundTrip(storeAt(access.endpoint, access, "locked"), content);
-    using route = routeTo(access.endpoint);
-    await expectRoundTrip(storeAt("http://s3.localhost", { ...access, addressingStyle: "virtual" }), small);
-    expect(route.mock.calls[0]![0]).toBe("http://backups.s3.localhost/a%3Db/file");
-  } finally {
-    stop();
-  }
-});
+import { s3AccessProvider } from "./s3-access";
+import { expectRoundTrip, keys, large, placeIn, routeTo, small, storeAt } from "./test-support";
 
 test("uploads have checksums, and work with an endpoint path, odd upload ids and a long session token", async () => {
   using s3 = startS3Mock({ basePath: "/storage/v1/s3" });

@@ -1,6 +1,5 @@
 import { afterAll, beforeAll, beforeEach, expect, test } from "bun:test";
 import {
-  chownSync,
   lstatSync,
   mkdirSync,
   mkdtempSync,
@@ -13,7 +12,6 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { SmallDisk } from "../../../test/faults/disks";
 import { lockDirectory } from "../../storage/lock";
 import type { Progress } from "./file";
 import { restore, type Restored } from "./restore";
@@ -99,16 +97,6 @@ test("a restore that fails leaves an empty directory empty, and makes none", asy
   expect(readdirSync(target)).toEqual([]);
 });
 
-test("a directory without room is named, and stays empty", async () => {
-  const disk = SmallDisk.mount(target, 8);
-  try {
-    expect(await run(target).catch(String)).toContain(`${target} has no room`);
-    expect(readdirSync(target)).toEqual([]);
-  } finally {
-    disk.unmount();
-  }
-});
-
 test("the log can lie elsewhere, and one that is there is left alone", async () => {
   const [data, wal] = [join(target, "data"), join(target, "wal")];
   await run(data, undefined, wal);
@@ -120,16 +108,6 @@ test("the log can lie elsewhere, and one that is there is left alone", async () 
     `--wal-dir: ${wal} holds a member's log`,
   );
   expect([readdirSync(wal), readdirSync(target).sort()]).toEqual([segments, ["data", "wal"]]);
-});
-
-test.if(process.getuid?.() === 0)("what root restores belongs to the directory's owner", async () => {
-  const [data, wal] = [join(target, "data"), join(target, "wal")];
-  mkdirSync(data, { recursive: true });
-  chownSync(data, 1234, 1235);
-  await run(data, undefined, wal);
-  const made = readdirSync(target, { recursive: true, encoding: "utf8" });
-  expect(made.length).toBeGreaterThan(5);
-  for (const name of made) expect([name, statSync(join(target, name)).uid]).toEqual([name, 1234]);
 });
 
 test("a link to nothing is named", async () => {

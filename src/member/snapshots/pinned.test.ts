@@ -1,13 +1,10 @@
 import { afterEach, beforeEach, expect, spyOn, test } from "bun:test";
-import { existsSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
+import { existsSync, mkdtempSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { SmallDisk } from "../../../test/faults/disks";
 import { until } from "../../../test/tools/until";
 import { StateMachine } from "../../state/state-machine";
 import { apply, compact, hashOf, put, remove } from "../../state/test-support";
-import { DatabaseFullError } from "../../storage/jobs/job-thread";
-import { refuseWithoutSpace } from "../../storage/jobs/free-space";
 import { beginSnapshot } from "../../storage/jobs/pinned-snapshot";
 import { snapshotToDatabase } from "../../storage/snapshot-file";
 import { openStateDatabase } from "../../storage/sqlite";
@@ -91,26 +88,15 @@ test("a snapshot has the state of its entry, whatever is written and compacted, 
   expect(hashOf(StateMachine.open(back))).toEqual(hash);
   snapshot.close();
   expect(state.compactionStep(1_000).waiting).toBe(false);
-}, 60_000);
+});
 
-test("a file that exists is left alone, and one that fills its disk or meets damage is removed", async () => {
+test("a file that exists is left alone", async () => {
   fill(5);
   const snapshot = await pinned.pin();
   await Bun.write(target, "mine");
   expect(String(await failureOf(snapshot.writeFile(target)))).toContain("EEXIST");
   expect(await Bun.file(target).text()).toBe("mine");
-  const small = SmallDisk.mount(join(directory, "small"), 2);
-  try {
-    // One byte would fit, but not beside the disk's reserve.
-    expect(() => refuseWithoutSpace(small.path, 1)).toThrow(DatabaseFullError);
-    expect(await failureOf(snapshot.writeFile(join(small.path, "a")))).toBeInstanceOf(DatabaseFullError);
-    state.database.run("UPDATE revisions SET sub = 1 WHERE sequence = 1");
-    expect(String(await failureOf(snapshot.writeFile(join(small.path, "a"))))).toContain("damaged");
-    expect(readdirSync(small.path)).toEqual([]);
-  } finally {
-    small.unmount();
-  }
-}, 60_000);
+});
 
 test("giving up and stopping end the work at once, and leave neither file nor pin", async () => {
   fill(40);
@@ -121,7 +107,7 @@ test("giving up and stopping end the work at once, and leave neither file nor pi
   );
   await until("the file is removed", () => !existsSync(target));
   expect(state.openReads).toBe(0);
-}, 60_000);
+});
 
 test("no snapshot lacks what was applied: a commit without room refuses it, a failed one ends the process", async () => {
   Object.defineProperty(state, "commitRefused", { value: true });

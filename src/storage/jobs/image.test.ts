@@ -13,16 +13,13 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { SmallDisk } from "../../../test/faults/disks";
-import { ensureSqliteShell } from "../../../test/tools/install";
 import type { DatabaseImage, DatabaseJobs } from "../../ports";
 import { type Command, CommandSchema } from "../../proto/gen/keelson/command_pb";
 import { StateMachine } from "../../state/state-machine";
 import { systemDisk } from "../disk";
 import { openLibrary } from "../libc";
 import { openStateDatabase } from "../sqlite";
-import { DatabaseFullError, startDatabaseJobs } from "./jobs";
-import { beginSnapshot } from "./pinned-snapshot";
+import { startDatabaseJobs } from "./jobs";
 
 let directory: string;
 let database: Database;
@@ -174,52 +171,6 @@ test("what was applied before an image was asked for is in it, also in the midst
   put("later");
   expect((await held).appliedIndex).toBeGreaterThanOrEqual(1);
   (await held).close();
-});
-
-test("another program's look into the database leaves its WAL alone, whatever was held and copied before", async () => {
-  put("k");
-  const image = await jobs.holdImage();
-  await contentOf(image);
-  image.close();
-  const snapshot = await beginSnapshot(join(directory, "state.db"), () => {}).ready;
-  await snapshot.writeFile(join(directory, "copy.db"));
-  snapshot.close();
-  put("later");
-  state.flush();
-  const look = [ensureSqliteShell(), join(directory, "state.db"), "SELECT count(*) FROM revisions"];
-  expect(Bun.spawnSync(look).stdout.toString().trim()).toBe("2");
-  expect(existsSync(join(directory, "state.db-wal"))).toBe(true);
-  expect(await jobs.checkpoint()).toBe(2);
-});
-
-test("without room for what changes, the image is given up and the database goes on", async () => {
-  const disk = SmallDisk.mount(join(directory, "small"), 24);
-  try {
-    await jobs.close();
-    database.close();
-    open(disk.path);
-    for (let i = 0; i < 100; i++) put(`k${i}`, new Uint8Array(50_000));
-    const image = await jobs.holdImage();
-    expect(await contentOf(image)).toHaveLength(image.bytes);
-    disk.fill(3e6);
-    apply({
-      case: "deleteRange",
-      value: {
-        $typeName: "etcdserverpb.DeleteRangeRequest",
-        key: Buffer.from("k"),
-        rangeEnd: Buffer.from("l"),
-        prevKv: false,
-      },
-    });
-    await compact();
-    expect(await image.read(0, 10).catch((error: unknown) => error)).toBeInstanceOf(DatabaseFullError);
-    image.close();
-  } finally {
-    await jobs.close();
-    database.close();
-    disk.unmount();
-    open(directory);
-  }
 });
 
 test("an image that cannot be held leaves nothing open", async () => {

@@ -20,7 +20,7 @@ export interface Request {
 }
 
 const directory = scratchDir("certificates");
-const openssl = ensureDebianProgram("openssl", "openssl");
+const openssl = ensureDebianProgram("openssl");
 let files = 0;
 
 /** Writes a new file and returns its path. */

@@ -5,7 +5,7 @@ import { cpSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { GrpcClient } from "../../../src/client/grpc-client";
 import { ensureEtcd } from "../../tools/etcd";
-import { ensureApiServer, issueCertificate } from "../../tools/kubernetes";
+import { apiServerTool, issueCertificate } from "../../tools/kubernetes";
 import { manualBlock, manualPath } from "../../tools/manual";
 import { scratchDir } from "../../tools/server";
 import { until, untilAnswered } from "../../tools/until";
@@ -52,7 +52,7 @@ function apiServerCommand(node: KubeadmNode): string[] {
     --secure-port=6443 --service-account-issuer=https://kubernetes.default.svc.cluster.local
     --service-account-key-file=${pki}/ca.key --service-account-signing-key-file=${pki}/ca.key
     --service-cluster-ip-range=10.96.0.0/12 --tls-cert-file=${pki}/cp-1.crt --tls-private-key-file=${pki}/cp-1.key`;
-  return [ensureApiServer(), ...node.localize(flags).split(/\s+/)];
+  return [apiServerTool.ensure(), ...node.localize(flags).split(/\s+/)];
 }
 
 function request(url: string, init: RequestInit = {}): Promise<Response> {

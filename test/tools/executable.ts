@@ -1,0 +1,14 @@
+/** Provides the executable. It is what users run, and starts with a third of the CPU time that the sources need. */
+import { chmodSync } from "node:fs";
+import { join } from "node:path";
+import { progress, runToEnd } from "./install";
+import { scratchDir } from "./server";
+
+export function buildExecutable(): string {
+  const folder = scratchDir("executable");
+  // Some tests run it as another user.
+  chmodSync(folder, 0o755);
+  const executable = join(folder, "keelson");
+  progress(runToEnd([process.execPath, "src/build.ts", "--outfile", executable]).trim());
+  return executable;
+}

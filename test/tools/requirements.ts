@@ -1,0 +1,68 @@
+/** What each suite needs from the machine. */
+import { symlinkSync } from "node:fs";
+import { basename, join } from "node:path";
+import { etcdTool } from "./etcd";
+import { asRoot, debianTools, runToEnd, type Tool, which } from "./install";
+import { apiServerTool } from "./kubernetes";
+import { releaseTools } from "./released";
+import { minioTool } from "./s3";
+import { scratchDir } from "./server";
+
+/** The shell, and the programs of coreutils that the quick tests may run. */
+const basicPrograms = "sh cat env mkfifo nice rmdir sleep true".split(" ");
+
+/** Makes the PATH of the quick tests. With it, a test that needs any other program fails on every machine. */
+export function quickPath(): string {
+  const folder = scratchDir("path");
+  const { npm_execpath: npm = "", npm_node_execpath: node } = process.env;
+  // The PATH may only have the shims of a version manager, which need further programs. npm knows the real files.
+  const real: Record<string, string | undefined> = basename(npm) === "npm-cli.js" ? { npm, node } : {};
+  for (const program of ["node", "npm", ...basicPrograms]) {
+    const path = real[program] ?? which(program);
+    if (path === undefined) throw new Error(`the tests need ${program} on the PATH`);
+    symlinkSync(path, join(folder, program));
+  }
+  return folder;
+}
+
+const systemTools: readonly Tool[] = [etcdTool, minioTool, apiServerTool, ...releaseTools, ...debianTools];
+
+function rootAccess(): string {
+  if (asRoot().length === 0) return "This user is root.";
+  try {
+    runToEnd([...asRoot(), "true"]);
+    return "This user can use sudo without a password.";
+  } catch {
+    return "This user cannot use sudo without a password, so these tests will fail.";
+  }
+}
+
+/** Says what the system tests will install, and what they do as root. */
+export function systemPlan(): string {
+  const missing = systemTools.filter((tool) => tool.find() === undefined);
+  const present = systemTools.filter((tool) => !missing.includes(tool));
+  return [
+    missing.length === 0 ? "Nothing has to be installed." : "Will be installed if a selected test needs it:",
+    ...missing.map(({ name, source }) => `  ${name.padEnd(24)}${source}`),
+    `Already installed: ${present.map(({ name }) => name).join(", ") || "nothing"}`,
+    "",
+    "Root is needed to:",
+    "  install Debian packages",
+    "  mount and freeze small file systems in the temporary directory",
+    "  run examples of the manual in network namespaces",
+    "  restore a snapshot for another user",
+    rootAccess(),
+  ].join("\n");
+}
+
+/** Installs all missing tools, so that no compiler runs beside the tests. */
+export function installSystemTools(): void {
+  for (const tool of systemTools) {
+    try {
+      tool.ensure();
+    } catch (error) {
+      // The tests that need the tool will fail with the same error.
+      console.error(String(error));
+    }
+  }
+}
