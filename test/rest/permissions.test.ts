@@ -39,7 +39,10 @@ beforeAll(async () => {
   for (const key of ["greeting", `folder/${secret}`]) await write("PUT", `/kv/${key}?lease=${lease}`, secret);
   await write("POST", "/locks/nightly-job", { lease });
   await write("PUT", "/moments/before-deploy");
-  rollbackRevision = at(await write("POST", "/rollbacks", { key: secret, value: secret, seconds: 3_600 }), "revision");
+  rollbackRevision = at(
+    await write("POST", "/rollbacks", { key: secret, value: secret, seconds: 3_600 }),
+    "revision",
+  );
   const client = new GrpcClient(server.url);
   await enableUsers(client, { editor: [Type.READWRITE, "apps/"] });
   client.close();
@@ -48,7 +51,10 @@ afterAll(() => server.stop());
 
 const login = (user: string) => ({ authorization: `Basic ${btoa(`${user}:${passwordOf(user)}`)}` });
 
-function sendExample({ method, examples }: Operation, credentials: Record<string, string>): Promise<Response> {
+function sendExample(
+  { method, examples }: Operation,
+  credentials: Record<string, string>,
+): Promise<Response> {
   const { target, body, headers } = examples[0]!;
   const path = target.replace("{revision}", rollbackRevision).replace(/\{\w+\}/g, "0000000000000002");
   const isJson = typeof body === "object";
@@ -56,7 +62,9 @@ function sendExample({ method, examples }: Operation, credentials: Record<string
     method,
     headers: { ...(isJson ? { "content-type": "application/json" } : {}), ...headers, ...credentials },
     // The lease of the examples exists already.
-    body: isJson ? JSON.stringify(body).replace(lease, "0000000000000003") : ((body as string | undefined) ?? null),
+    body: isJson
+      ? JSON.stringify(body).replace(lease, "0000000000000003")
+      : ((body as string | undefined) ?? null),
   });
 }
 
