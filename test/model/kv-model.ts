@@ -25,6 +25,8 @@ export interface ModelVersion {
   readonly version: number;
   readonly value: string;
   readonly lease: bigint;
+  /** The revision of the restore that has brought this version back. It is visible from then on, not from `main`. */
+  readonly restoredAt?: number;
 }
 
 export interface ModelRange {
@@ -123,7 +125,9 @@ export class KvModel {
     const found: ModelVersion[] = [];
     for (const candidate of end === "" ? [key] : this.#keys) {
       if (!within(candidate, key, end)) continue;
-      const version = this.#byKey.get(candidate)?.findLast(({ main }) => main <= revision);
+      const version = this.#byKey
+        .get(candidate)
+        ?.findLast(({ main, restoredAt = main }) => restoredAt <= revision);
       if (version !== undefined && version.version > 0) found.push(version);
     }
     return found;
@@ -131,11 +135,25 @@ export class KvModel {
 
   /** The version just before a revision, a tombstone included. */
   before(key: string, revision: number): ModelVersion | undefined {
-    return this.#byKey.get(key)?.findLast(({ main }) => main < revision);
+    return this.#byKey.get(key)?.findLast(({ main, restoredAt = main }) => restoredAt < revision);
+  }
+
+  /** Replaces all keys and leases. The store continues at `revision`, and everything before it is compacted. */
+  restore(keys: readonly ModelVersion[], leases: KvModel["leases"], revision: number): void {
+    for (const version of this.live("\0", "\0", this.revision))
+      this.#index({ ...version, version: 0, restoredAt: revision });
+    for (const version of keys) this.#index({ ...version, restoredAt: revision });
+    this.leases.clear();
+    for (const [id, lease] of leases) this.leases.set(id, { ...lease });
+    this.revision = this.compacted = revision;
   }
 
   #write(version: ModelVersion): void {
     this.versions.push(version);
+    this.#index(version);
+  }
+
+  #index(version: ModelVersion): void {
     const versions = this.#byKey.get(version.key);
     if (versions !== undefined) {
       versions.push(version);

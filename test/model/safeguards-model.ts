@@ -31,6 +31,13 @@ export class SafeguardsModel {
       : (outcome ?? { kind: "other", revision });
   }
 
+  /** A restore deletes moments and pending rollbacks, and changes its own record, which had this version. */
+  restored(id: string, version: number): void {
+    this.moments.clear();
+    this.pending.clear();
+    this.#replaced.add(`restore ${id} ${version}`);
+  }
+
   /** A writer has read the version that it expects. So the condition fails only if another change has used it first. */
   #changeRecord({ kind, name, value, ifVersion }: RecordChange): RefusalName | undefined {
     const idOf = (version: bigint) => `${kind} ${name} ${version}`;

@@ -29,6 +29,33 @@ export class UsersModel {
       this.#permittedAt.add(this.revision);
   }
 
+  /** The users and roles for a snapshot. */
+  copy(): UsersModel {
+    const copy = new UsersModel();
+    copy.#takeFrom(this);
+    return copy;
+  }
+
+  /** Takes the users and roles of a snapshot. Nobody has a password, so only the logins of returning users end. */
+  restore(snapshot: UsersModel, level: number): void {
+    const revision = snapshot.revision > this.revision ? snapshot.revision : this.revision;
+    for (const name of this.#users.keys()) if (!snapshot.#users.has(name)) this.#passwordSetAt.delete(name);
+    for (const name of snapshot.#users.keys())
+      if (level >= hardeningLevel && !this.#users.has(name)) this.#passwordSetAt.set(name, revision + 1n);
+    this.#takeFrom(snapshot);
+    this.revision = revision;
+    this.#changed();
+  }
+
+  #takeFrom(other: UsersModel): void {
+    this.enabled = other.enabled;
+    this.revision = other.revision;
+    this.#users.clear();
+    this.#roles.clear();
+    for (const [name, roles] of other.#users) this.#users.set(name, new Set(roles));
+    for (const [name, permits] of other.#roles) this.#roles.set(name, permits);
+  }
+
   /** Whether guest may write now, with a login of now. */
   get guestMayWrite(): boolean {
     return this.guestMayRead(this);

@@ -65,7 +65,8 @@ export class Faults {
 
   start(): void {
     for (const [family, meanMs] of Object.entries(this.#context.options.faults)) {
-      this.#plan(family as FaultFamily, meanMs);
+      // `restores.ts` plans its own.
+      if (family !== "restore") this.#plan(family as FaultFamily, meanMs);
     }
   }
 

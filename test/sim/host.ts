@@ -83,6 +83,10 @@ export class SimulatedHost {
   wasUpgraded = false;
   /** The incarnation of this life, which the member sends in its handshakes. */
   incarnation = 0n;
+  /** Called before each call that the member makes on its disk. If it throws, that call fails. */
+  beforeDiskCall: ((call: keyof Disk, path: string) => void) | undefined;
+  /** True from the failed disk call at which the process is to crash, until it has. Its errors mean nothing then. */
+  isDying = false;
   /** Work that waits while the process is paused. */
   #held: (() => void)[] = [];
   readonly #monotonicStartMs: number;
@@ -133,7 +137,8 @@ export class SimulatedHost {
         this.#surroundings.trace(this, `${level}: ${message} ${fields === undefined ? "" : plain(fields)}`);
       },
       fatal: (error) => {
-        if (life === this.life && this.state !== "down") this.#surroundings.fatal(this, error);
+        if (life === this.life && this.state !== "down" && !this.isDying)
+          this.#surroundings.fatal(this, error);
       },
       removed: () => {
         if (life === this.life) this.removed = true;
@@ -229,10 +234,13 @@ export class SimulatedHost {
   #disk(): Disk {
     const { disk } = this;
     return new Proxy(disk, {
-      get: (target, name) => {
+      get: (target, name: keyof Disk) => {
         if (name === "freeBytes") return () => (this.databases.full ? 0 : Number.MAX_SAFE_INTEGER);
-        const value: unknown = Reflect.get(target, name, target);
-        return typeof value === "function" ? value.bind(target) : value;
+        const method = target[name] as (...given: string[]) => unknown;
+        return (...given: string[]) => {
+          this.beforeDiskCall?.(name, given[0]!);
+          return method.apply(target, given);
+        };
       },
     });
   }
@@ -240,6 +248,7 @@ export class SimulatedHost {
   /** Ends the process at once. With `powerFails`, data that was not synced is lost too. */
   crash(powerFails: boolean): void {
     this.state = "down";
+    this.isDying = false;
     this.paused = false;
     this.#held = [];
     if (this.id !== undefined) this.#surroundings.network.drop(this.id);

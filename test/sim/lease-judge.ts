@@ -126,6 +126,20 @@ export class LeaseJudge {
     );
   }
 
+  /** Called when a restore is first applied. Leases that are not in its snapshot end, and the others return. */
+  restored(atMs: number): void {
+    const { leases } = this.#truth.model;
+    for (const id of this.#ids.filter((one) => !leases.has(one))) {
+      this.#known.delete(id);
+      this.#ended.set(id, atMs);
+    }
+    for (const [id, { granted }] of leases) {
+      if (!this.#known.has(id))
+        this.#known.set(id, { ttlMs: granted * 1_000, grantedAtMs: atMs, acknowledgedAtMs: atMs });
+    }
+    this.#ids = [...this.#known.keys()];
+  }
+
   /**
    * Called when a leader begins to expire leases. Each lease then has its full TTL
    * or the rest from its checkpoint.

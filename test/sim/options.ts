@@ -40,6 +40,8 @@ export const faultFamilies = [
   "upgrade",
   /** A leader is replaced, and it is cut off with some followers or learners before they hear of that. */
   "staleLeader",
+  /** Snapshots are restored into the running cluster, and members crash in the middle of that. */
+  "restore",
 ] as const;
 export type FaultFamily = (typeof faultFamilies)[number];
 
@@ -156,6 +158,7 @@ export function drawOptions(seed: number, seconds: number, overrides: Overrides 
     fullData: new SeededRng(seed).fork(79),
     upgrade: new SeededRng(seed).fork(80),
     staleLeader: new SeededRng(seed).fork(82),
+    restore: new SeededRng(seed).fork(23_153),
   };
   for (const family of faultFamilies) {
     // The numbers are drawn even if the kind is excluded, so that excluding it changes nothing else.
@@ -165,6 +168,10 @@ export function drawOptions(seed: number, seconds: number, overrides: Overrides 
     const wanted = overrides.only === undefined ? !off : overrides.only.includes(family);
     if (wanted && overrides.without?.includes(family) !== true) faults[family] = meanMs;
   }
+  // Members of the first release cannot store a schedule.
+  const backups = faults.upgrade === undefined && new SeededRng(seed).fork(216).below(5) === 0;
+  // The checks of backups and of the whole history need a history without gaps.
+  if (backups || recordsHistory(seed)) delete faults.restore;
   const often = (weight: number): number => (rng.below(3) === 0 ? 0 : 1 + rng.below(weight));
   const weights: Record<OperationKind, number> = {
     put: 20 + rng.below(30),
@@ -203,7 +210,11 @@ export function drawOptions(seed: number, seconds: number, overrides: Overrides 
       appendBytes: pick([600, 5_000, 1_000_000]),
       inflightMessages: pick([2, 8, 256]),
     },
-    checkpointEntries: pick([50, 200, 1_000, 10_000]),
+    // A restore is only cleaned up after the logs were truncated, which must happen within the run.
+    checkpointEntries: Math.min(
+      pick([50, 200, 1_000, 10_000]),
+      faults.restore === undefined ? Infinity : 200,
+    ),
     catchupEntries: pick([0, 5, 50, 500]),
     compactionBatchRows: pick([10, 100, 1_000]),
     applyCommitIntervalMs: pick([5, 20, 100, 200]),
@@ -214,8 +225,7 @@ export function drawOptions(seed: number, seconds: number, overrides: Overrides 
     users: new SeededRng(seed).fork(81).below(3) === 0,
     safeguards: new SeededRng(seed).fork(93).below(3) === 0,
     hashChecks: new SeededRng(seed).fork(195).below(4) === 0,
-    // Members of the first release cannot store a schedule.
-    backups: faults.upgrade === undefined && new SeededRng(seed).fork(216).below(5) === 0,
+    backups,
     workload: {
       operationsPerSecond: 320 + rng.below(60),
       clients: pick([16, 32, 64, 128]),
@@ -230,6 +240,11 @@ export function drawOptions(seed: number, seconds: number, overrides: Overrides 
       leaseTtlSecondsMax: pick([2, 5, 10]),
     },
   };
+}
+
+/** Whether the run records its whole history, for level 2 of the linearizability check. */
+export function recordsHistory(seed: number): boolean {
+  return seed % 8 === 0;
 }
 
 /** The feature level of the earlier release from which this seed upgrades: 0.1.0 or 0.2.0. */

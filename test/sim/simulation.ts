@@ -30,9 +30,11 @@ import {
   type Overrides,
   type SimulationOptions,
   olderLevelOf,
+  recordsHistory,
 } from "./options";
 import { Recorder } from "./recorder";
 import { Referee } from "./referee";
+import { SimulatedRestores } from "./restores";
 import { listen } from "./taps";
 import { Safeguards } from "./safeguards";
 import { emitUnhandledRejections, setTraps } from "./traps";
@@ -65,8 +67,6 @@ export interface RunOptions extends Overrides {
 
 /** When the faults have ended, all expected progress must happen within this virtual time. */
 const livenessMs = 60_000;
-/** Of this many runs, one records its whole history, for level 2 of the linearizability check. */
-const historyEvery = 8;
 /**
  * The most events in a virtual second. Normal are about ten thousand, so more
  * than this means an endless loop.
@@ -108,6 +108,7 @@ export class Simulation {
   readonly #traceLine: ((line: string) => void) | undefined;
   readonly #recorder: Recorder | undefined;
   readonly #backups: SimulatedBackups | undefined;
+  readonly #restores: SimulatedRestores | undefined;
   readonly #hashChecks: HashChecks | undefined;
   /** The host whose event is being handled. */
   #current: SimulatedHost | undefined;
@@ -132,7 +133,7 @@ export class Simulation {
     this.options = options;
     this.#traceLine = trace;
     // The check of the whole history takes memory and a second, so only some runs have it.
-    this.#recorder = options.seed % historyEvery === 0 ? new Recorder() : undefined;
+    this.#recorder = recordsHistory(options.seed) ? new Recorder() : undefined;
     this.#rng = new SeededRng(options.seed).fork(1);
     this.#clientRng = this.#rng.fork(2);
     const { truth, clock } = this;
@@ -196,6 +197,21 @@ export class Simulation {
     if (options.hashChecks && this.#recorder === undefined)
       this.#hashChecks = new HashChecks(new SeededRng(options.seed).fork(196), (error) => this.fail(error));
     if (options.backups) this.#backups = new SimulatedBackups(this);
+    if (options.faults.restore !== undefined) {
+      this.#restores = new SimulatedRestores({
+        truth,
+        clock,
+        leases: this.leases,
+        rng: new SeededRng(options.seed).fork(301),
+        meanMs: options.faults.restore,
+        changesMembers: options.faults.membership !== undefined,
+        belonging: () => this.#belonging(),
+        crash: (host, powerFails) => this.crash(host, powerFails),
+        start: (host) => this.startHost(host),
+        trace: noteTrace,
+        fail: (error) => this.fail(error),
+      });
+    }
     this.#addFounders();
   }
 
@@ -260,6 +276,7 @@ export class Simulation {
       rng,
     );
     if (run.faults.upgrade !== undefined && rng.fork(3).below(4) > 0) host.newestLevel = olderLevelOf(run);
+    this.#restores?.observe(host);
     this.hosts.push(host);
     return host;
   }
@@ -647,6 +664,7 @@ export class Simulation {
           this.referee.counts.configurationChanges++;
           this.#configurationChanged(change);
         }),
+      replaced: (state) => this.#guarded(() => this.#restores?.stateReplaced(host(), state)),
       lessorPromoted: (keeper, term, leases) =>
         this.#guarded(() => this.leases.promoted(host(), keeper, term, leases)),
       leaseRenewed: (keeper, id, outcome) => this.#guarded(() => this.leases.renewed(keeper, id, outcome)),
@@ -688,6 +706,7 @@ export class Simulation {
       if (this.#hasUsers) this.users.start();
       else if (this.options.safeguards && this.#recorder === undefined) this.safeguards.start();
       this.#backups?.start();
+      this.#restores?.start();
       this.watchers.start();
       this.#compareHashes();
       this.#pass(this.options.seconds * 1_000 - this.clock.monotonicMs());
@@ -803,6 +822,7 @@ export class Simulation {
   #heal(): void {
     this.trace(undefined, "everything heals");
     this.faults.stop();
+    this.#restores?.stop();
     this.#backups?.stopFaults();
     this.links.options = {
       delayMinMs: 0.2,
@@ -834,6 +854,9 @@ export class Simulation {
       undefined,
       `writes succeed everywhere, ${Math.round(this.clock.monotonicMs() - healedAtMs)} ms later`,
     );
+    this.#mustCome("the outcome of each restore", () => this.#restores?.areReported ?? true);
+    this.#restores?.allowCleanup();
+    this.#mustCome("restores are cleaned up", () => this.#restores?.areCleanedUp ?? true);
     const longestMs = (this.leases.longestMs * 1.3 + 5 * this.options.electionTimeoutMs) * 1.3;
     this.#pass(longestMs + 5_000, () => this.leases.leftOver().length === 0);
     const left = this.leases.leftOver();
@@ -932,6 +955,7 @@ export class Simulation {
     add("safeguards", this.safeguards.counts);
     add("hash check", this.#hashChecks?.counts ?? {});
     add("backup", { ...this.#backups?.counts, ...this.#backups?.judge.counts });
+    add("restore", this.#restores?.counts ?? {});
     add("watch", this.watchers.counts);
     add("lease", this.leases.counts);
     add("history", this.#judged);

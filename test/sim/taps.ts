@@ -36,6 +36,8 @@ interface Listener {
     change: ConfigurationChange,
     isMade: boolean,
   ): void;
+  /** Called when a restore or a snapshot from the leader has replaced the state. */
+  replaced(state: StateMachine): void;
   lessorPromoted(lessor: Lessor, term: Term, leases: readonly LeaseTiming[]): void;
   leaseRenewed(lessor: Lessor, id: LeaseId, outcome: Renewal): void;
 }
@@ -148,6 +150,16 @@ export function listen(listener: Listener): () => void {
         const isMade = !applied.pending && applied.result.kind !== "refused";
         listener.configurationApplied(this, index, term, change, isMade);
         return applied;
+      },
+  );
+  wrap(
+    StateMachine.prototype,
+    "replace",
+    (original) =>
+      function (this: StateMachine, loaded) {
+        const retired = original.call(this, loaded);
+        listener.replaced(this);
+        return retired;
       },
   );
 

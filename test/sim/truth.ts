@@ -11,6 +11,7 @@ import type { ApplyResult } from "../../src/state/results";
 import type { RevisionChanges } from "../../src/state/mvcc/changes";
 import type { Truth as CheckerTruth } from "../../src/watch/test-support/checker";
 import { KvModel, type ModelResult, type ModelVersion, modelRecord } from "../model/kv-model";
+import { RestoresModel } from "../model/restores-model";
 import { SafeguardsModel } from "../model/safeguards-model";
 import { UsersModel } from "../model/users-model";
 import { differenceOf, type ObservedResult } from "./compare";
@@ -43,9 +44,10 @@ export class Truth implements CheckerTruth {
   readonly model = new KvModel();
   readonly safeguards = new SafeguardsModel(this.model);
   readonly users = new UsersModel();
+  readonly restores = new RestoresModel(this.safeguards, this.users);
   /** The revisions that were written while guest had no permission. */
   readonly hiddenFromGuest = new Set<Revision>();
-  /** The changes of all revisions from 2 on, for the watch checker. */
+  /** The changes of all revisions in order, for the watch checker. A restore skips revisions. */
   readonly log: RevisionChanges[] = [];
   /** The entries that any member knows to be committed, by index. Index 0 is not used. */
   readonly committed: (Entry | undefined)[] = [undefined];
@@ -54,7 +56,10 @@ export class Truth implements CheckerTruth {
   /** The log time after each entry, on the first member that applied it. */
   readonly #timesMs = new Map<LogIndex, number>();
   /** The index of the entry that wrote each revision. */
-  readonly #indexOfRevision: LogIndex[] = [0, 0];
+  readonly #indexOfRevision = new Map<Revision, LogIndex>([
+    [0, 0],
+    [1, 0],
+  ]);
   readonly #raised = new Set<AlarmType>();
   #compared = 0;
 
@@ -72,7 +77,7 @@ export class Truth implements CheckerTruth {
   }
   /** Returns the index of the entry that wrote a revision. */
   indexOf(revision: Revision): LogIndex {
-    return this.#indexOfRevision[revision] ?? Number.POSITIVE_INFINITY;
+    return this.#indexOfRevision.get(revision) ?? Number.POSITIVE_INFINITY;
   }
 
   recordBefore(key: string, revision: Revision): Uint8Array | undefined {
@@ -123,7 +128,7 @@ export class Truth implements CheckerTruth {
       () => `${by} applied ${index}, but ${this.steps.length} was never applied`,
     );
     const before = this.model.versions.length;
-    const outcome = this.#outcome(term, command);
+    const outcome = (command && this.restores.apply(index, command)) ?? this.#outcome(term, command);
     const written = this.model.versions.slice(before);
     const difference = differenceOf(outcome, result);
     claim(
@@ -135,9 +140,11 @@ export class Truth implements CheckerTruth {
     const said = { kind, revision };
     const step = { index, term, command, outcome, atMs, result: said, written, appliedBy: 1 };
     this.steps.push(step);
+    if (!this.#indexOfRevision.has(revision)) this.#indexOfRevision.set(revision, index);
+    if (command?.operation.case === "record" && result.kind === "record")
+      this.restores.recordChanged(command.operation.value, result.version);
     if (changes !== undefined) {
       this.log.push(changes);
-      this.#indexOfRevision.push(index);
       if (!this.users.guestMayWrite) this.hiddenFromGuest.add(revision);
     }
     return step;
@@ -185,6 +192,8 @@ export class Truth implements CheckerTruth {
       this.users.refusalOf(command) ??
       (operation.case === "auth" ? this.users.change(operation.value, command.version) : undefined);
     if (forbidden !== undefined) return { kind: "refused", name: forbidden, revision: model.revision };
+    if (operation.case === "restore")
+      return { kind: "refused", name: "recordChanged", revision: model.revision };
     if (operation.case === "leaseRevoke") {
       const { expiredInTerm } = operation.value;
       if (expiredInTerm !== 0n && expiredInTerm !== BigInt(term))

@@ -25,6 +25,7 @@ import type { Shown } from "./operations";
 import type { WorkloadOptions } from "./options";
 import { Fields, revisionOf } from "./replies";
 import type { Truth } from "./truth";
+import { claim } from "./violation";
 
 /** What a client watches. It stays the same when the client changes to another stream. */
 interface Watched {
@@ -283,13 +284,22 @@ export class Watchers {
     const about = message.watchId === -1n ? [...stream.live.values()] : [stream.live.get(message.watchId)!];
     if (message.events.length === 0) {
       this.counts.progresses++;
-      for (const watched of about) watched.next = Math.max(watched.next, revision + 1);
+      for (const watched of about) this.#advance(watched, revision);
     } else if (!message.fragment) {
       this.counts.events += message.events.length;
       const last = new Fields(message.events.at(-1)!.kv as Uint8Array).number(3);
-      for (const watched of about) watched.next = last + 1;
+      for (const watched of about) this.#advance(watched, last);
       this.#context.shown.see(last);
     }
+  }
+
+  /** A restore changes keys without events, so a watcher must be canceled instead of getting past it. */
+  #advance(watched: Watched, revision: Revision): void {
+    claim(
+      !this.#context.truth.restores.isBetween(watched.next, revision),
+      () => `P9: a watcher got from revision ${watched.next} to ${revision} without learning of a restore`,
+    );
+    watched.next = Math.max(watched.next, revision + 1);
   }
 
   /** Called when a stream or its member has ended. The watchers continue on another member. */
@@ -352,10 +362,11 @@ export class Watchers {
   }
 
   #misses({ key, rangeEnd, next, filters }: Watched, revision: Revision): boolean {
-    const { log } = this.#context.truth;
+    const { log, restores } = this.#context.truth;
+    if (restores.isBetween(next, revision)) return true;
     const [low, end] = [key, rangeEnd].map((bytes) => Buffer.from(bytes).toString("latin1"));
-    for (let at = Math.max(2, next); at <= revision; at++) {
-      for (const change of log[at - 2]!.changes) {
+    for (let at = log.length - 1; at >= 0 && log[at]!.revision >= next; at--) {
+      for (const change of log[at]!.changes) {
         const dropped = change.type === "put" ? FilterType.NOPUT : FilterType.NODELETE;
         if (filters.includes(dropped)) continue;
         if (end === "" ? change.key === low : change.key >= low!) return true;
