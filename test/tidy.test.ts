@@ -3,14 +3,13 @@ import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { dirname, join, normalize } from "node:path";
 import { Glob } from "bun";
+import { isTestFile } from "./tools/suites";
 
 const root = join(import.meta.dir, "..");
 const sources = [...new Glob("{src,test,web}/**/*.{ts,tsx}").scanSync(root)]
   .filter((path) => !path.startsWith("src/proto/gen/") && path !== "test/tidy.test.ts")
   .map((path) => ({ path, text: readFileSync(join(root, path), "utf8") }));
-const product = sources.filter(
-  ({ path }) => path.startsWith("src/") && !/\.test\.tsx?$|test-support/.test(path),
-);
+const product = sources.filter(({ path }) => path.startsWith("src/") && !isTestFile(path));
 
 /** Import specifiers with the names they bring, types-only ones apart. */
 function imports(text: string): { from: string; typeOnly: boolean }[] {
@@ -161,6 +160,44 @@ test("no test limits a duration that it measured itself", () => {
       .split("\n")
       .filter((line) => measures.test(line) && !isHarmless.test(line))
       .map((line) => `${path}: ${line.trim()}`),
+  );
+  expect(found).toEqual([]);
+});
+
+/** The formatter puts the first and the last line of a call at the same indentation. */
+const testsAndHooks = sources.flatMap(({ path, text }) =>
+  Array.from(
+    text.matchAll(/^( *)(?:test|(?:before|after)(?:All|Each))[.(](?:.*;$|.*\n(?:.*\n)*?\1\S.*;$)/gm),
+    ([code, indent]) => ({ place: `${path}: ${code.split("\n")[0]!.trim()}`, code, indent: indent! }),
+  ),
+);
+
+/** Why: it would override the generous timeout of `tools/preload.ts`, and fire on a busy machine. */
+test("no test or hook sets its own timeout", () => {
+  expect(testsAndHooks.length).toBeGreaterThan(2_000);
+  const lastArgument = /[})],\s+(?:\w[\w.*+ ]*|\{ timeout: [^}]*\}),?\s*\);$/;
+  const found = [
+    ...testsAndHooks.filter(({ code }) => lastArgument.test(code)).map(({ place }) => place),
+    ...sources.filter(({ text }) => /^ *setDefaultTimeout\(/m.test(text)).map(({ path }) => path),
+  ];
+  expect(found).toEqual(["test/tools/preload.ts"]);
+});
+
+/** Why: such a test passes without checking anything. `test.skipIf` is reported, and fails in CI. */
+test("no test returns early", () => {
+  const found = testsAndHooks.filter(
+    ({ code, indent }) =>
+      /^ *test/.test(code) && new RegExp(`^${indent}  if \\(.*\\) return;$`, "m").test(code),
+  );
+  expect(found.map(({ place }) => place)).toEqual([]);
+});
+
+/** Why: test support is neither in the npm package nor in the executable. */
+test("product code imports no tests and no test support", () => {
+  const found = product.flatMap(({ path, text }) =>
+    [...text.matchAll(/(?:from|import\(?)\s*"(\.[^"]+|bun:test)"/g)]
+      .filter(([, from]) => from === "bun:test" || isTestFile(join(dirname(path), from!)))
+      .map(([, from]) => `${path} imports ${from}`),
   );
   expect(found).toEqual([]);
 });

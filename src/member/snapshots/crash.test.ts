@@ -60,7 +60,7 @@ test("[P1] wherever the power fails during an install, the member starts with th
     // record and removing the old state.
     expect(operations).toBeGreaterThan(15);
   }
-}, 120_000);
+});
 
 test("[P1] nothing becomes the state, and nothing is acknowledged, before the record is on disk", () => {
   const { cluster, leader, follower, node } = lagging();

@@ -350,26 +350,19 @@ test("a follower without room refuses, is asked ever less often, and catches up 
   sameState(follower, leader);
 });
 
-// This test takes longer than others, because the simulated disk copies the whole file at each sync.
-const rateTestMs = 30_000;
-
-test(
-  "a receiver gets no more in a second than its rate",
-  () => {
-    const { cluster, leader, follower } = lagging();
-    outrun(cluster, leader, "k", 256 * 1024);
-    cluster.network.heal();
-    cluster.until(() => follower.transfers.receiver.status !== undefined);
-    const startedAtMs = cluster.clock.monotonicMs();
-    cluster.until(() => follower.state.appliedIndex === leader.state.appliedIndex);
-    const seconds = (cluster.clock.monotonicMs() - startedAtMs) / 1_000;
-    const bytes = leader.transfers.sender.sentBytes;
-    expect(bytes).toBeGreaterThan(16 * 1024 ** 2);
-    expect(bytes / seconds).toBeLessThan(1.3 * snapshotBytesPerSecond);
-    expect(bytes / seconds).toBeGreaterThan(0.5 * snapshotBytesPerSecond);
-  },
-  rateTestMs,
-);
+test("a receiver gets no more in a second than its rate", () => {
+  const { cluster, leader, follower } = lagging();
+  outrun(cluster, leader, "k", 256 * 1024);
+  cluster.network.heal();
+  cluster.until(() => follower.transfers.receiver.status !== undefined);
+  const startedAtMs = cluster.clock.monotonicMs();
+  cluster.until(() => follower.state.appliedIndex === leader.state.appliedIndex);
+  const seconds = (cluster.clock.monotonicMs() - startedAtMs) / 1_000;
+  const bytes = leader.transfers.sender.sentBytes;
+  expect(bytes).toBeGreaterThan(16 * 1024 ** 2);
+  expect(bytes / seconds).toBeLessThan(1.3 * snapshotBytesPerSecond);
+  expect(bytes / seconds).toBeGreaterThan(0.5 * snapshotBytesPerSecond);
+});
 
 test("a member whose database is gone or damaged refuses to start; removed and added anew it catches up", () => {
   const { cluster, leader, follower, node } = lagging();
