@@ -48,19 +48,31 @@ test("every rule that is cited is declared", () => {
   expect(unknown).toEqual([]);
 });
 
-/** What a text says that it holds: the titles of its tests and probes, or all of a judge of histories. */
-function heldBy(path: string, text: string): string[] {
-  if (/^(?:test\/(?:check|sim)|src\/consensus\/testing)\//.test(path) && path.endsWith(".ts"))
-    return idsIn(text);
-  const titles = text.matchAll(/(?:\b(?:test|describe)(?:\.each\(.*\))?\(\s*|^ +title: )["`]([^"`]+)/gm);
-  return path.startsWith("test/") || path.endsWith(".test.ts")
-    ? [...titles].flatMap(([, title]) => idsIn(title!))
-    : [];
+const transpiler = new Bun.Transpiler({ loader: "ts" });
+const isJudge = (path: string): boolean => /^(?:test\/(?:check|sim)|src\/\w+\/test-support)\//.test(path);
+
+/** The rules that code checks: those in the titles of tests and probes, and at the start of a judge's reports. */
+function checkedBy(path: string, text: string): string[] {
+  const isTest = path.startsWith("test/") || path.endsWith(".test.ts");
+  if (!path.endsWith(".ts") || !(isTest || isJudge(path)) || idsIn(text).length === 0) return [];
+  // This removes the comments.
+  const code = transpiler.transformSync(text);
+  const titles = code.matchAll(/(?:\b(?:test|describe)(?:\.\w+\(.*\))?\(\s*|^ +title: )["'`](.+)/gm);
+  const reports = isJudge(path) ? code.matchAll(/["'`]([RPEWL]\d+): /g) : [];
+  return [...titles, ...reports].flatMap(([, words]) => idsIn(words!));
 }
 
-test("every rule is held by a test that names it, or by a judge of histories", () => {
-  const held = new Set(texts.flatMap(({ path, text }) => heldBy(path, text)));
-  expect([...declared].filter((id) => !held.has(id))).toEqual([]);
+test("a comment does not count as a check", () => {
+  const text = `// R1: one leader. test("[R2] old", () => {});
+    /** Checks R3. */
+    claim(holds, "R4: an entry is missing");
+    test("[R5] new", () => {}); // R6`;
+  expect(checkedBy("test/sim/judge.ts", text)).toEqual(["R5", "R4"]);
+});
+
+test("every rule is named by the title of a test, or by what a judge of histories reports", () => {
+  const checked = new Set(texts.flatMap(({ path, text }) => checkedBy(path, text)));
+  expect([...declared].filter((id) => !checked.has(id))).toEqual([]);
 });
 
 /** Why: whoever clones the repository has nothing but the repository. */

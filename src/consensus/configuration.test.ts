@@ -37,6 +37,7 @@ test("bytes that no version known here can have written are refused", () => {
 });
 
 test("legal changes move one member, keep ids sorted and unique, and leave a voter", () => {
+  let legal = 0;
   fc.assert(
     fc.property(fc.array(smallChange, { maxLength: 30 }), (changes) => {
       let configuration: Configuration = { voters: [1n], learners: [] };
@@ -54,7 +55,9 @@ test("legal changes move one member, keep ids sorted and unique, and leave a vot
         );
         expect(moved.length).toBeLessThanOrEqual(1);
         configuration = after;
+        legal++;
       }
     }),
   );
+  expect(legal).toBeGreaterThan(20);
 });

@@ -40,7 +40,9 @@ function messageOf(schema: DescMessage, depth = 0): fc.Arbitrary<Message> {
 }
 
 test("every message is written and read as by the protobuf library", () => {
-  for (const schema of describeApi().messages) {
+  const schemas = [...describeApi().messages];
+  expect(schemas.length).toBeGreaterThan(50);
+  for (const schema of schemas) {
     const agrees = fc.property(messageOf(schema), (message) => {
       const bytes = Buffer.from(toBinary(schema, message));
       expect(encodeMessage(schema.typeName, message)).toEqual(bytes);

@@ -1,6 +1,5 @@
 /** From each earlier release to this build without a pause: one member after the other, under load. */
 import { beforeAll, expect, test } from "bun:test";
-import { join } from "node:path";
 import { refusals } from "../../src/base/errors";
 import { newestLevel, usersLevel } from "../../src/base/feature-level";
 import { Auth } from "../../src/proto/gen/etcd/rpc_pb";
@@ -8,8 +7,9 @@ import { slowestWrite } from "../faults/hard-day";
 import { writeReport } from "../faults/report";
 import { type Scenario, ScenarioRun } from "../faults/scenario-run";
 import type { ClusterMember } from "../tools/cluster";
+import { buildExecutable } from "../tools/executable";
 import { GrpcClient, statusOfReply } from "../tools/grpc-client";
-import { repositoryDir, runToEnd } from "../tools/install";
+import { runToEnd } from "../tools/install";
 import { startKeelson } from "../tools/server";
 import { ensureReleased, type Release, releases } from "../tools/released";
 
@@ -21,9 +21,7 @@ const heldMsMax = 2 * electionTimeoutMs;
 const builds = { release: "", own: process.env["KEELSON_BINARY"] ?? "" };
 
 beforeAll(() => {
-  if (builds.own !== "") return;
-  runToEnd([process.execPath, join(repositoryDir, "src/build.ts")]);
-  builds.own = join(repositoryDir, "dist/keelson");
+  builds.own ||= buildExecutable();
 });
 
 /** Members that are started from now on are of this build, or of the release. */

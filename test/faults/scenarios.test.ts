@@ -3,8 +3,7 @@
  * KEELSON_FAULT_SECONDS more of each; `bun run faults` has the rest.
  */
 import { beforeAll, expect, test } from "bun:test";
-import { join } from "node:path";
-import { repositoryDir, runToEnd } from "../tools/install";
+import { buildExecutable } from "../tools/executable";
 import { writeReport } from "./report";
 import { ScenarioRun } from "./scenario-run";
 import { scenarios } from "./scenarios";
@@ -13,7 +12,7 @@ const subject = process.env["KEELSON_TEST_SUBJECT"] === "etcd" ? "etcd" : "keels
 const seconds = Number(process.env["KEELSON_FAULT_SECONDS"] ?? "3");
 const seed = Number(process.env["KEELSON_FAULT_SEED"] ?? "1");
 /** Those that show something within seconds; the slow disks and slow links need longer. */
-const short = new Set([
+const short = [
   "leader-kill",
   "pause-leader",
   "partition",
@@ -26,17 +25,14 @@ const short = new Set([
   "kill-all",
   "membership",
   "snapshot",
-]);
+];
 
 beforeAll(() => {
-  if (subject === "etcd" || process.env["KEELSON_BINARY"] !== undefined) return;
-  runToEnd([process.execPath, join(repositoryDir, "src/build.ts")]);
-  process.env["KEELSON_BINARY"] = join(repositoryDir, "dist/keelson");
+  if (subject === "keelson") process.env["KEELSON_BINARY"] ??= buildExecutable();
 });
 
-test.each(
-  scenarios.filter(({ name }) => short.has(name)).map((scenario) => [scenario.name, scenario] as const),
-)("%s: three members lose nothing and lie to nobody", async (_, scenario) => {
+test.each(short)("%s: three members lose nothing and lie to nobody", async (name) => {
+  const scenario = scenarios.find((one) => one.name === name)!;
   // On a slow machine, too few requests may succeed. In that case retry once, with a longer fault.
   for (let attempt = 1; ; attempt++) {
     const run = new ScenarioRun(scenario, { subject, seed, seconds: seconds * attempt ** 2 });

@@ -213,7 +213,7 @@ describe("the document", () => {
       for (const { name, in: place, allowEmptyValue = false } of route.parameters ?? []) {
         if (place !== "query") continue;
         const read = (): unknown => query[name]!.read(new Uint8Array(0), name);
-        if (allowEmptyValue) expect([name, read()]).toBeDefined();
+        if (allowEmptyValue) expect(read, name).not.toThrow();
         else expect(read).toThrow(name);
       }
     }

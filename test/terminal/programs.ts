@@ -1,7 +1,7 @@
 /** The executable under all its names, and a shell to use it in. */
 import { symlinkSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { repositoryDir, runToEnd } from "../tools/install";
+import { buildExecutable } from "../tools/executable";
 import { scratchDir } from "../tools/server";
 
 let folder: string | undefined;
@@ -10,9 +10,7 @@ let folder: string | undefined;
 export function programFolder(): string {
   if (folder !== undefined) return folder;
   const made = scratchDir("programs");
-  const given = process.env["KEELSON_BINARY"];
-  if (given) symlinkSync(resolve(given), join(made, "keelson"));
-  else runToEnd([process.execPath, join(repositoryDir, "src/build.ts"), "--outfile", join(made, "keelson")]);
+  symlinkSync(resolve(process.env["KEELSON_BINARY"] || buildExecutable()), join(made, "keelson"));
   for (const name of ["etcdctl", "etcdutl"]) symlinkSync("keelson", join(made, name));
   return (folder = made);
 }

@@ -39,6 +39,7 @@ test("no link of the manual leads nowhere", () => {
       markdown(readFileSync(join(folder, name), "utf8")),
     ]),
   );
+  let links = 0;
   for (const [name, { body }] of pages) {
     for (const [, page = "", part = ""] of body.text.matchAll(
       /href="(?:\/ui\/help\/([\w-]+))?(?:#([\w-]+))?"/g,
@@ -46,8 +47,10 @@ test("no link of the manual leads nowhere", () => {
       const target = pages.get(page === "" ? name : page);
       const found = target !== undefined && (part === "" || target.headings.map(slugOf).includes(part));
       expect([name, page, part, found]).toEqual([name, page, part, true]);
+      links++;
     }
   }
+  expect(links).toBeGreaterThan(50);
 });
 
 test("a comment is not shown, and other markup is text", () => {

@@ -15,6 +15,7 @@ test("both sides can be read from a diff", () => {
   const text = fc
     .tuple(fc.array(line, { maxLength: 6 }), fc.constantFrom("", "tail"))
     .map(([lines, tail]) => lines.join("") + tail);
+  let compared = 0;
   fc.assert(
     fc.property(text, text, (before, after) => {
       const diff = diffOf(Buffer.from(before), Buffer.from(after));
@@ -25,9 +26,11 @@ test("both sides can be read from a diff", () => {
       if (diff.lines.some(({ kind }) => kind === "skipped")) return;
       expect(side(diff, "added")).toBe(before);
       expect(side(diff, "removed")).toBe(after);
+      compared++;
     }),
     { numRuns: 500 },
   );
+  expect(compared).toBeGreaterThan(250);
 });
 
 test("a missing line end and another kind of line end are changes", () => {

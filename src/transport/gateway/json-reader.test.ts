@@ -340,6 +340,7 @@ describe("a body may be cut anywhere", () => {
       `"key"`,
       "YQ==",
     );
+    let values = 0;
     fc.assert(
       fc.property(fc.array(piece, { maxLength: 20 }), (pieces) => {
         const text = pieces.join("");
@@ -359,11 +360,14 @@ describe("a body may be cut anywhere", () => {
           expect(accepted).toBeUndefined();
           return;
         }
+        if (value === undefined) return;
         // The value that the scanner has found has to be valid JSON.
-        if (value !== undefined) JSON.parse(Buffer.from(value).toString());
+        JSON.parse(Buffer.from(value).toString());
+        values++;
       }),
       { numRuns: 2000 },
     );
+    expect(values).toBeGreaterThan(20);
   });
 });
 

@@ -63,10 +63,14 @@ test("whatever the encoder makes passes, unknown fields too", () => {
 });
 
 test("what passes never makes the decoder fail, other than for a string that is not UTF-8", () => {
+  let passed = 0;
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
-      if (wireProblem(TxnRequestSchema, bytes) === undefined) fromBinary(TxnRequestSchema, bytes);
+      if (wireProblem(TxnRequestSchema, bytes) !== undefined) return;
+      fromBinary(TxnRequestSchema, bytes);
+      if (bytes.length > 0) passed++;
     }),
     { numRuns: 20_000 },
   );
+  expect(passed).toBeGreaterThan(20);
 });
