@@ -2,53 +2,54 @@
  * Entry point of the executable. Loads only the modules of the requested command, because a health check runs
  * every few seconds and should start quickly.
  */
-import { commandNamed } from "./command/commands";
-import type { ParsedCommand } from "./command/parse";
+import { isCommandName, links, loadCommand } from "./command/commands";
+import type { Command } from "./command/framework/command-line";
+import type { TopLevel } from "./command/top-level";
 
 /** The name under which the program was invoked. In the container image, it may also be `etcdctl` or `etcdutl`. */
 const name = process.argv0.slice(process.argv0.lastIndexOf("/") + 1);
 const words = process.argv.slice(2);
-const row = commandNamed(words[0]);
+const [first, ...rest] = words;
 
-if (words[0]?.startsWith("__complete"))
+if (first?.startsWith("__complete"))
   await (await import("./command/completion/complete")).runComplete(name, words);
-else if (words[0] === "__backup-folder")
-  (await import("./backup/stores/folder-helper")).serveFolder(words[1] ?? "");
-else if (name === "etcdctl") await (await import("./command/ctl/ctl")).runCtl(words, name);
-else if (name === "etcdutl")
-  process.exitCode = await (await import("./command/utl/etcdutl")).runEtcdutl(words, name);
-else {
-  // Ignore write errors on stdout and stderr: a reader such as head(1) may close the pipe early, or a disk may be full.
-  // `ctl` skips this to start faster: the first access to `process.stdout` or `process.stderr` loads slow modules.
-  if (row?.name !== "ctl")
-    for (const stream of [process.stdout, process.stderr]) stream.on("error", () => {});
-  if (row !== undefined) process.exitCode = await row.run(words.slice(1));
-  else await run((await import("./command/parse")).parseCommandLine(words, process.env));
+else if (first === "__backup-folder")
+  (await import("./backup/stores/folder-helper")).serveFolder(rest[0] ?? "");
+else if (name === "etcdctl" || name === "etcdutl") await runCommand(name, await links[name](), words);
+else if (isCommandName(first)) await runCommand(`keelson ${first}`, await loadCommand(first, rest), rest);
+else await runTopLevel((await import("./command/top-level")).parseTopLevel(words, process.env));
+
+async function runCommand(fullName: string, command: Command, argv: readonly string[]): Promise<void> {
+  const { runProgram } = await import("./command/framework/program");
+  process.exitCode = await runProgram(fullName, command, argv);
+  if (command.conventions?.exitsAtOnce) process.exit();
 }
 
-async function run(command: ParsedCommand): Promise<void> {
-  switch (command.kind) {
+async function runTopLevel(parsed: TopLevel): Promise<void> {
+  // Ignore write errors on stdout and stderr: a reader such as head(1) may close the pipe early, or a disk may be full.
+  for (const stream of [process.stdout, process.stderr]) stream.on("error", () => {});
+  switch (parsed.kind) {
     case "server": {
       const { StopSignals } = await import("./process/stop-signals");
       const signals = new StopSignals();
       const { serve } = await import("./process/serve");
-      await serve(command.options, command.warnings, name === "etcd", signals);
+      await serve(parsed.options, parsed.warnings, name === "etcd", signals);
       break;
     }
     case "check": {
       const { showSettings } = await import("./command/check");
-      process.exitCode = showSettings(command);
+      process.exitCode = showSettings(parsed);
       break;
     }
     case "print":
-      process.stdout.write(command.text);
+      process.stdout.write(parsed.text);
       break;
     case "refused":
-      if (command.json !== undefined) process.stdout.write(`${JSON.stringify(command.json)}\n`);
-      process.stderr.write(`${command.line}\n`);
-      process.exitCode = command.exitCode;
+      if (parsed.json !== undefined) process.stdout.write(`${JSON.stringify(parsed.json)}\n`);
+      process.stderr.write(`${parsed.line}\n`);
+      process.exitCode = parsed.exitCode;
       break;
-    default:
-      process.exitCode = await commandNamed(command.kind)!.run(command.arguments);
+    case "command":
+      await runCommand(`keelson ${parsed.name}`, await loadCommand(parsed.name, parsed.words), parsed.words);
   }
 }

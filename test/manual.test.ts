@@ -3,7 +3,7 @@ import { expect, test } from "bun:test";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { Glob } from "bun";
-import { parseCommandLine } from "../src/command/parse";
+import { parseTopLevel } from "../src/command/top-level";
 import { readImport } from "../src/console/values/import-file";
 import { basicScenarios } from "./bench/scenarios";
 import { repositoryDir } from "./tools/install";
@@ -80,7 +80,7 @@ test("every command of the manual is understood", () => {
         .replace("/etc/keelson.yaml", join(folder, "keelson.yaml"))
         .replace(/^s3-credentials$/, join(folder, "s3-credentials")),
     );
-    const command = parseCommandLine(here, {});
+    const command = parseTopLevel(here, {});
     const problem =
       command.kind === "refused"
         ? command.line

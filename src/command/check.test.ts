@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 import { showSettings } from "./check";
-import { parseCommandLine } from "./parse";
+import { parseCommandLine } from "../config/parse";
 
 const directory = mkdtempSync(join(tmpdir(), "keelson-check-"));
 afterAll(() => rmSync(directory, { recursive: true }));

@@ -1,111 +1,80 @@
 /**
- * The table of subcommands other than the server. Help, "did you mean" and shell completion are generated from it. Each
- * command loads its modules when it runs, and answers `--help` with its flags and examples.
+ * The table of commands other than the server. Help, "did you mean", shell completion and the reference page are
+ * generated from it. A command's modules are loaded only when it is used.
  */
-export interface CommandRow {
-  readonly name: string;
-  /** The command's arguments as the help shows them, such as "<file>". */
-  readonly usage: string;
+import type { Command } from "./framework/command-line";
+
+interface Row {
   readonly summary: string;
-  /** Runs the command with the arguments after its name. Returns the exit code. */
-  run(words: readonly string[]): Promise<number>;
+  /** `words` are the arguments after the command's name. */
+  load(words: readonly string[]): Promise<Command>;
 }
 
-async function runEtcdutl(...words: readonly string[]): Promise<number> {
-  return (await import("./utl/etcdutl")).runEtcdutl(words);
-}
+/** The programs that the executable replaces when it is invoked under their name. */
+export const links = {
+  etcdctl: async () => (await import("./ctl/tree")).ctlTree,
+  etcdutl: async () => (await import("./utl/etcdutl")).utlTree,
+};
 
-export const commands = [
-  {
-    name: "ctl",
-    usage: "<command>",
-    summary: "keys, leases, members, users: all of etcdctl",
-    run: async (words) => (await import("./ctl/ctl")).runCtl(words),
+const fromEtcdutl = async (name: string) => (await import("./utl/etcdutl")).asTopLevel(name);
+
+export const commands = {
+  ctl: { summary: "keys, leases, members, users: all of etcdctl", load: links.etcdctl },
+  status: {
+    summary: "show the verdict, members, alarms and last backup",
+    load: async () => (await import("./inspect/status")).statusCommand,
   },
-  {
-    name: "status",
-    usage: "[options]",
-    summary: "verdict, members, alarms and last backup",
-    run: async (words) => (await import("./inspect/status")).runStatus(words),
+  top: {
+    summary: "show live requests by client, method and key",
+    load: async () => (await import("./inspect/top/top")).topCommand,
   },
-  {
-    name: "top",
-    usage: "[options]",
-    summary: "live requests by client, method and key",
-    run: async (words) => (await import("./inspect/top/top")).runTop(words),
-  },
-  {
-    name: "doctor",
-    usage: "[folder]",
+  doctor: {
     summary: "find problems, each with its fix",
-    run: async (words) => (await import("./inspect/doctor/doctor")).runDoctor(words),
+    load: async () => (await import("./inspect/doctor/doctor")).doctorCommand,
   },
-  {
-    name: "sql",
-    usage: "<file> [query]",
-    summary: "SQL over a snapshot or a data directory",
-    run: async (words) => (await import("./inspect/sql/sql")).runSql(words),
+  sql: {
+    summary: "run SQL over a snapshot or a data directory",
+    load: async () => (await import("./inspect/sql/sql")).sqlCommand,
   },
-  {
-    name: "snapshot",
-    usage: "<command>",
+  snapshot: {
     summary: "save, check and restore snapshots",
-    run: async (words) => (await import("./snapshot/snapshot")).runSnapshot(words),
+    load: async () => (await import("./snapshot/snapshot")).snapshotCommand,
   },
-  {
-    name: "migrate",
-    usage: "[options]",
-    summary: "move from etcd to Keelson, or back",
-    run: async (words) =>
+  migrate: {
+    summary: "migrate from etcd to Keelson, or back",
+    load: async (words) =>
       words.some((word) => word.startsWith("--target-version"))
-        ? runEtcdutl("migrate", ...words)
-        : (await import("./migrate/migrate")).runMigrate(words),
+        ? fromEtcdutl("migrate")
+        : (await import("./migrate/migrate")).migrateCommand,
   },
-  {
-    name: "health",
-    usage: "[url]",
+  health: {
     summary: "exit with 0 if the member is healthy",
-    run: async (words) => (await import("./health")).runHealth(words, process.env),
+    load: async () => (await import("./health")).healthCommand(),
   },
-  {
-    name: "certs",
-    usage: "<members>",
-    summary: "make an authority and certificates",
-    run: async (words) => (await import("./certs/certs")).runCerts(words),
+  certs: {
+    summary: "make CAs and certificates for members and clients",
+    load: async () => (await import("./certs/certs")).certsCommand,
   },
-  {
-    name: "bench",
-    usage: "[options]",
+  bench: {
     summary: "put load on any etcd endpoint and measure",
-    async run(words) {
-      const exitCode = await (await import("./bench/bench")).runBench(words);
-      // Exits explicitly. A connection that is still being opened would keep the process alive for minutes.
-      process.stdout.write("", () => process.exit(exitCode));
-      return exitCode;
-    },
+    load: async () => (await import("./bench/bench")).benchCommand,
   },
-  {
-    name: "hashkv",
-    usage: "<file>",
-    summary: "print the hash of the keys in a snapshot",
-    run: (words) => runEtcdutl("hashkv", ...words),
-  },
-  {
-    name: "defrag",
-    usage: "[flags]",
-    summary: "shrink the data of a stopped member",
-    run: (words) => runEtcdutl("defrag", ...words),
-  },
-  {
-    name: "completion",
-    usage: "<shell>",
+  hashkv: { summary: "print the hash of the keys in a snapshot", load: () => fromEtcdutl("hashkv") },
+  defrag: { summary: "shrink the data of a stopped member", load: () => fromEtcdutl("defrag") },
+  completion: {
     summary: "print the completions for bash, zsh or fish",
-    run: async (words) => (await import("./completion/scripts")).runCompletion(words),
+    load: async () => (await import("./ctl/common")).completionCommand("keelson"),
   },
-] as const satisfies readonly CommandRow[];
+} satisfies Readonly<Record<string, Row>>;
 
-export type CommandName = (typeof commands)[number]["name"];
+export type CommandName = keyof typeof commands;
+export const commandNames = Object.keys(commands) as CommandName[];
 
-export function commandNamed(name: string | undefined) {
-  return commands.find((command) => command.name === name);
+export function isCommandName(name: string | undefined): name is CommandName {
+  return name !== undefined && Object.hasOwn(commands, name);
+}
+
+export async function loadCommand(name: CommandName, words: readonly string[] = []): Promise<Command> {
+  const { summary, load }: Row = commands[name];
+  return { summary, ...(await load(words)) };
 }

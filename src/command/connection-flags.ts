@@ -5,32 +5,34 @@ import { BadUsage, inPlace, type Setting } from "../config/bad-usage";
 import { parseClientEndpoints } from "../config/client-endpoints";
 import { parseDurationMs } from "../base/duration";
 import { boolean } from "../config/flag-types";
+import { file, flag, textAs } from "./framework/flag";
 
 type Variables = Readonly<Record<string, string | undefined>>;
 
 export const endpointDefault = "127.0.0.1:2379";
 
-/** The TLS flags with their descriptions, as arguments for `option()` of the library `commander`. */
-export const clientTlsFlags = [
-  ["--cacert <file>", "authority of the server's certificate (ETCDCTL_CACERT)"],
-  ["--cert <file>", "own certificate (ETCDCTL_CERT)"],
-  ["--key <file>", "key of the own certificate (ETCDCTL_KEY)"],
-  ["--insecure-skip-tls-verify", "accept any certificate (ETCDCTL_INSECURE_SKIP_TLS_VERIFY)"],
-] as const;
+export const clientTlsFlags = {
+  cacert: flag(file, "CA of the server's certificate (ETCDCTL_CACERT)"),
+  cert: flag(file, "client certificate (ETCDCTL_CERT)"),
+  key: flag(file, "key of the client certificate (ETCDCTL_KEY)"),
+  "insecure-skip-tls-verify": flag(boolean, "accept any certificate (ETCDCTL_INSECURE_SKIP_TLS_VERIFY)"),
+};
 
-/** All connection flags with their descriptions, as arguments for `option()` of the library `commander`. */
-export const connectionFlags = [
-  [
-    "--endpoints <list>",
-    `members to ask, separated by commas (KEELSON_ENDPOINTS, ETCDCTL_ENDPOINTS; default ${endpointDefault})`,
-  ],
+export const endpointsFlag = flag(
+  textAs("list"),
+  `members to ask, separated by commas (KEELSON_ENDPOINTS, ETCDCTL_ENDPOINTS; default ${endpointDefault})`,
+);
+
+/** All flags that {@link readConnection} reads, except `--endpoints`. */
+export const connectionFlags = {
   ...clientTlsFlags,
-  ["--user <name[:password]>", "user to log in as; asks for a missing password (ETCDCTL_USER)"],
-  ["--password <password>", "its password; all of --user is then the name (ETCDCTL_PASSWORD)"],
-  ["--dial-timeout <duration>", "time to connect to one member (default 2s)"],
-] as const;
+  user: flag(textAs("name[:password]"), "user to log in as; asks for a missing password (ETCDCTL_USER)"),
+  password: flag(textAs("password"), "its password; all of --user is then the name (ETCDCTL_PASSWORD)"),
+  "dial-timeout": flag(textAs("duration"), "time to connect to one member (default 2s)"),
+};
 
-/** The values of `connectionFlags`, as the library `commander` parses them. */
+export const tokenFileFlag = flag(file, "file with the admin token, as for the server's --admin-token-file");
+
 export interface ConnectionFlags {
   readonly endpoints?: string | undefined;
   readonly cacert?: string | undefined;
@@ -45,11 +47,11 @@ export interface ConnectionFlags {
 }
 
 /** Reads the environment variable for a flag, such as ETCDCTL_USER for --user. Undefined if it is unset or empty. */
-export function variableOf(flag: string, environment: Variables): Setting | undefined {
+export function variableOf(name: string, environment: Variables): Setting | undefined {
   const shownAs =
-    flag === "endpoints" && environment["KEELSON_ENDPOINTS"]
+    name === "endpoints" && environment["KEELSON_ENDPOINTS"]
       ? "KEELSON_ENDPOINTS"
-      : `ETCDCTL_${flag.toUpperCase().replaceAll("-", "_")}`;
+      : `ETCDCTL_${name.toUpperCase().replaceAll("-", "_")}`;
   const text = environment[shownAs];
   return text ? { text, shownAs } : undefined;
 }
@@ -63,11 +65,11 @@ export async function readConnection(
   environment: Variables,
   warn: (line: string) => void,
 ): Promise<ClientOptions> {
-  const setting = (flag: string, given: string | boolean | undefined): Setting | undefined =>
-    given === undefined ? variableOf(flag, environment) : { text: String(given), shownAs: `--${flag}` };
+  const setting = (name: string, given: string | boolean | undefined): Setting | undefined =>
+    given === undefined ? variableOf(name, environment) : { text: String(given), shownAs: `--${name}` };
   const plain = setting("insecure-transport", flags.insecureTransport);
   const prefersTls =
-    (["cacert", "cert", "key"] as const).some((flag) => setting(flag, flags[flag])?.text) ||
+    (["cacert", "cert", "key"] as const).some((name) => setting(name, flags[name])?.text) ||
     (plain !== undefined && !inPlace(plain.shownAs, () => boolean.parse(plain.text)));
   const listed = setting("endpoints", flags.endpoints) ?? { text: endpointDefault, shownAs: "--endpoints" };
   const endpoints = inPlace(listed.shownAs, () => parseClientEndpoints(listed.text, prefersTls));

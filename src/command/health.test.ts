@@ -4,8 +4,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 import { makeCertificate } from "../base/certificate";
-import { runHealth } from "./health";
-import { parseCommandLine } from "./parse";
+import { runCaptured } from "./framework/test-support";
+import { healthCommand } from "./health";
+import { parseCommandLine } from "../config/parse";
 import { findRunningServer, type RunningServer } from "./running-server";
 
 const directory = mkdtempSync(join(tmpdir(), "keelson-health-"));
@@ -26,13 +27,13 @@ async function check(
   environment: Record<string, string> = {},
   running?: RunningServer,
 ): Promise<{ code: number; text: string }> {
-  let text = "";
-  const code = await runHealth(argv, environment, {
-    print: (more) => void (text += more),
-    refuse: (line) => void (text += line),
-    findRunningServer: () => running,
-  });
-  return { code, text };
+  const { code, out, error } = await runCaptured(
+    "keelson health",
+    healthCommand(() => running),
+    argv,
+    environment,
+  );
+  return { code, text: error + out };
 }
 
 const address = `127.0.0.1:${server.port}`;
@@ -124,10 +125,14 @@ test("a member with TLS is asked with its own certificate, or at a port without 
 test.each([
   [["--help"], 0, "Usage: keelson health"],
   [["http://127.0.0.1:1", "--help"], 0, "Usage: keelson health"],
+  [["-help"], 0, "Usage: keelson health"],
+  [["-endpoints", address, "--w", "json"], 0, `"health":true`],
+  [["--endpoints", address, "h:1"], 2, `"h:1" is not expected beside a URL`],
+  [["127.0.0.1:1", "--endpoints", address], 0, "is healthy"],
   [["ftp://h"], 2, "the scheme must be http, https or unix"],
   [["h:1", "more"], 2, `"more" is not expected beside a URL`],
   [["--name", "m1", "h:1"], 2, `"h:1" is not expected here`],
-  [["--endpoints"], 2, "--endpoints needs a value"],
+  [["--endpoints"], 2, "flag needs an argument: --endpoints"],
   [["--write-out=xml"], 2, `"xml" is not one of text, json`],
   [["--listen-client-urls=http://127.0.0.1:0"], 2, "the system picked a port"],
   [["--listn-client-urls=x"], 2, "did you mean --listen-client-urls?"],

@@ -4,51 +4,28 @@ import { connectionProblem } from "../client/connection-problem";
 import { fetchMember } from "../client/direct-fetch";
 import type { ClientTls } from "../client/tls";
 import { parseClientEndpoints } from "../config/client-endpoints";
-import { type ClientTlsFlags, ClientTlsSettings } from "../config/client-tls";
-import { clientTlsFlags } from "./connection-flags";
-import { variableOf } from "./connection-flags";
-import { boolean } from "../config/flag-types";
+import { ClientTlsSettings } from "../config/client-tls";
+import { BadUsage, inPlace, type Setting } from "../config/bad-usage";
+import type { Environment } from "../config/parse";
+import { clientTlsFlags, variableOf } from "./connection-flags";
+import { type CallWith, type Command, command } from "./framework/command-line";
+import { flag, textAs } from "./framework/flag";
+import { printLines } from "./framework/output";
+import { writeOutFlag } from "./framework/report";
 import { isLoopback, isUnspecified } from "../config/server-options";
 import type { ServerOptions } from "../config/server-options";
-import { type Environment, parseCommandLine } from "./parse";
 import { withoutPasswords } from "../config/passwords";
 import { findRunningServer, type RunningServer } from "./running-server";
-import { BadUsage, inPlace, type Setting } from "../config/settings";
 
 const timeoutMs = 3000;
 
-const help = `Usage: keelson health [url]
-       keelson health [--endpoints list] [flags of the server]
-
-Asks members whether they are healthy. The exit code is 0 when all are, 1 when one is not, 2 for bad input.
-
-Without a URL it is the member that runs on this machine: its own flags, variables and configuration file say
-where it serves, and which certificate it accepts. Outside a member's container, KEELSON_ENDPOINTS and
-ETCDCTL_ENDPOINTS count first.
-
-  --endpoints <list>
-      the members to ask, separated by commas, such as 10.0.0.1:2379
-${clientTlsFlags.map(([flags, description]) => `  ${flags}\n      ${description}\n`).join("")}  -w, --write-out <text|json>
-      json prints one object for each member, in a list
-  --help
-      print this help
-
-Examples:
-  keelson health
-  keelson health --endpoints 10.0.0.1,10.0.0.2 -w json
-`;
-
-export interface HealthIo {
-  print(text: string): void;
-  refuse(line: string): void;
-  findRunningServer(): RunningServer | undefined;
-}
-
-const processIo: HealthIo = {
-  print: (text) => void process.stdout.write(text),
-  refuse: (line) => void process.stderr.write(`keelson health: ${line}\n`),
-  findRunningServer: () => findRunningServer(),
+const healthFlags = {
+  endpoints: flag(textAs("list"), "the members to ask, separated by commas, such as 10.0.0.1:2379"),
+  ...clientTlsFlags,
+  "write-out": writeOutFlag,
 };
+
+type FindServer = () => RunningServer | undefined;
 
 interface Health {
   readonly endpoint: string;
@@ -56,101 +33,84 @@ interface Health {
   readonly reason: string;
 }
 
-/** Runs the command. Returns the exit code. */
-export async function runHealth(
-  argv: readonly string[],
-  environment: Environment,
-  io: HealthIo = processIo,
-): Promise<number> {
-  let endpoints: readonly string[];
-  let json: boolean;
-  let tls: ClientTls;
-  try {
-    const asked = readHealthArguments(argv);
-    if (asked === "help") {
-      io.print(help);
-      return 0;
-    }
-    json = asked.json;
-    const settings = new ClientTlsSettings(asked.tls, environment);
-    // If a member runs on this machine, check it and ignore the endpoints variable. In a container, that variable may
-    // list all members.
-    const isOwn = () => asked.serverFlags.length > 0 || io.findRunningServer() !== undefined;
-    const variable = variableOf("endpoints", environment);
-    const named = asked.endpoints ?? (variable === undefined || isOwn() ? undefined : variable);
-    if (named === undefined) {
-      const options = ownOptions(asked.serverFlags, environment, io);
-      endpoints = [endpointOf(options)];
-      tls = settings.prefersTls ? settings.for(endpoints, io.refuse) : tlsToItself(options);
-    } else {
-      endpoints = inPlace(named.shownAs, () => parseClientEndpoints(named.text, settings.prefersTls));
-      tls = settings.for(endpoints, io.refuse);
-    }
-  } catch (error) {
-    if (!(error instanceof BadUsage)) throw error;
-    io.refuse(error.message);
-    return 2;
-  }
-  const answers = await Promise.all(endpoints.map((endpoint) => askHealth(endpoint, tls)));
-  if (json) io.print(`${JSON.stringify(answers)}\n`);
-  else {
-    for (const { endpoint, health, reason } of answers)
-      io.print(health ? `${endpoint} is healthy\n` : `${endpoint} is not healthy: ${reason}\n`);
-  }
-  return answers.every(({ health }) => health) ? 0 : 1;
-}
-
-interface HealthArguments {
-  readonly json: boolean;
-  /** The endpoints given on the command line. If undefined, the default is the member on this machine. */
-  readonly endpoints: Setting | undefined;
-  readonly tls: ClientTlsFlags;
-  readonly serverFlags: readonly string[];
-}
-
-function readHealthArguments(argv: readonly string[]): HealthArguments | "help" {
-  const serverFlags: string[] = [];
-  let json = false;
-  let endpoints: Setting | undefined;
-  const tls: { -readonly [Name in keyof ClientTlsFlags]: ClientTlsFlags[Name] } = {};
-  for (let i = 0; i < argv.length; i++) {
-    const argument = argv[i]!;
-    if (/^--?(?:help|h)$/.test(argument)) return "help";
-    const skips = /^--?insecure-skip-tls-verify(?:=(.*))?$/s.exec(argument);
-    const own = /^--?(endpoints|write-out|w|cacert|cert|key)(?:=(.*))?$/s.exec(argument);
-    if (skips !== null) {
-      tls.insecureSkipTlsVerify = inPlace("--insecure-skip-tls-verify", () =>
-        boolean.parse(skips[1] ?? "true"),
+export function healthCommand(findServer: FindServer = findRunningServer): Command {
+  return command({
+    conventions: { syntax: "go" },
+    usage: "[url | flags of the server]",
+    details:
+      "Without a URL it asks the member on this machine: its own flags, variables and configuration file say where it serves, " +
+      "and which certificate it accepts. Outside a member's container, KEELSON_ENDPOINTS and ETCDCTL_ENDPOINTS take precedence. " +
+      "Exit code: 0 all are healthy, 1 one is not, 2 wrong usage.",
+    examples: ["%", "% --endpoints 10.0.0.1,10.0.0.2 -w json"],
+    flags: healthFlags,
+    async run(call) {
+      const { endpoints, tls } = await membersToAsk(call, findServer);
+      const answers = await Promise.all(endpoints.map((endpoint) => askHealth(endpoint, tls)));
+      printLines(
+        call.flags.writeOut === "json"
+          ? [JSON.stringify(answers)]
+          : answers.map(({ endpoint, health, reason }) =>
+              health ? `${endpoint} is healthy` : `${endpoint} is not healthy: ${reason}`,
+            ),
       );
-    } else if (own !== null) {
-      const name = own[1]!;
-      const value = own[2] ?? argv[++i];
-      if (value === undefined) throw new BadUsage(`${argument} needs a value`);
-      if (name === "endpoints") endpoints = { text: value, shownAs: "--endpoints" };
-      else if (name === "cacert" || name === "cert" || name === "key") tls[name] = value;
-      else if (value === "json" || value === "text") json = value === "json";
-      else throw new BadUsage(`--write-out: "${value}" is not one of text, json`);
-    } else if (endpoints === undefined && serverFlags.length === 0 && !argument.startsWith("-")) {
-      endpoints = { text: argument, shownAs: "url" };
-    } else serverFlags.push(argument);
+      return answers.every(({ health }) => health) ? 0 : 1;
+    },
+  });
+}
+
+/** The endpoints on the command line, if any. Throws if there are also flags of the server. */
+function givenEndpoints({
+  flags,
+  arguments: words,
+  line,
+}: CallWith<typeof healthFlags>): Setting | undefined {
+  const url = words[0]?.startsWith("-") === false ? words[0] : undefined;
+  const text = flags.endpoints ?? url;
+  if (text === undefined) return undefined;
+  // --endpoints replaces a URL before it. A URL after it is an error.
+  const flagAt = line.words.findIndex((word) => /^--?endpoints\b/.test(word));
+  const hasUrl = url !== undefined && (flagAt < 0 || line.words.indexOf(url) < flagAt);
+  const extra = words[hasUrl ? 1 : 0];
+  if (extra !== undefined) throw new BadUsage(`"${extra}" is not expected beside a URL`);
+  return { text, shownAs: flagAt < 0 ? "url" : "--endpoints" };
+}
+
+async function membersToAsk(
+  call: CallWith<typeof healthFlags>,
+  findServer: FindServer,
+): Promise<{ readonly endpoints: readonly string[]; readonly tls: ClientTls }> {
+  const { flags, arguments: serverFlags, environment, say } = call;
+  const settings = new ClientTlsSettings(flags, environment);
+  // If a member runs on this machine, check it and ignore the endpoints variable. In a container, that variable may
+  // list all members.
+  const isOwn = () => serverFlags.length > 0 || findServer() !== undefined;
+  const variable = variableOf("endpoints", environment);
+  const named = givenEndpoints(call) ?? (variable === undefined || isOwn() ? undefined : variable);
+  if (named !== undefined) {
+    const endpoints = inPlace(named.shownAs, () => parseClientEndpoints(named.text, settings.prefersTls));
+    return { endpoints, tls: settings.for(endpoints, say) };
   }
-  if (endpoints !== undefined && serverFlags.length > 0) {
-    throw new BadUsage(`"${serverFlags[0]}" is not expected beside a URL`);
-  }
-  return { json, endpoints, serverFlags, tls };
+  const options = await ownOptions(serverFlags, environment, findServer);
+  const endpoints = [endpointOf(options)];
+  return { endpoints, tls: settings.prefersTls ? settings.for(endpoints, say) : tlsToItself(options) };
 }
 
 /**
  * Returns the server options of the member to check. If `flags` is empty and a server runs on this machine, uses that
  * server's command line. Otherwise parses `flags` and `environment`.
  */
-function ownOptions(flags: readonly string[], environment: Environment, io: HealthIo): ServerOptions {
-  const running = flags.length > 0 ? undefined : io.findRunningServer();
+async function ownOptions(
+  flags: readonly string[],
+  environment: Environment,
+  findServer: FindServer,
+): Promise<ServerOptions> {
+  const { parseCommandLine } = await import("../config/parse");
+  const running = flags.length > 0 ? undefined : findServer();
   const itsCommand = running && parseCommandLine(running.argv, running.environment);
   if (itsCommand?.kind === "server") return itsCommand.options;
-  const command = parseCommandLine(["server", ...flags], environment);
-  if (command.kind === "server") return command.options;
-  if (command.kind === "refused") throw new BadUsage(command.line.replace(/^keelson: /, ""));
+  const parsed = parseCommandLine(["server", ...flags], environment);
+  if (parsed.kind === "server") return parsed.options;
+  if (parsed.kind === "refused") throw new BadUsage(parsed.line.replace(/^keelson: /, ""));
   throw new BadUsage("only flags of a server, --endpoints and --write-out are expected here");
 }
 

@@ -1,28 +1,51 @@
-/** Help texts and the compatibility list. Both are made from the table of flags. */
-import { commands } from "./commands";
-import { flagGroups, flagNames, flagOf, type FlagGroup, type FlagName } from "../config/flags";
+/** The help of the executable and the server, and the compatibility list. They are made from the tables of commands and flags. */
+import { boolean, oneOf } from "../config/flag-types";
+import { flagGroups, flagNames, flagOf } from "../config/flags";
 import { goneNames, oldNames } from "../config/old-names";
+import { commands } from "./commands";
+import { file, type Flag, flag, type Flags } from "./framework/flag";
+import { flagGroupsOf, flagRow } from "./framework/help";
 import { describedNames, wrap } from "./framework/wrap";
 
 const lineWidth = 100;
 const indent = "      ";
 
-function describe(name: FlagName): string {
-  const { type, fallback, description } = flagOf(name);
-  const head = type.placeholder === "" ? `  --${name}` : `  --${name} <${type.placeholder}>`;
-  const shownDefault = fallback === undefined || fallback === "" ? "" : ` (default ${fallback})`;
-  return [head, ...wrap(description + shownDefault, lineWidth - indent.length)].join(`\n${indent}`);
+export const versionFlags = {
+  "write-out": flag(oneOf("text", "json"), "output format of --check and --version", { short: "w" }),
+};
+
+/** The server's flags that have an effect, for help, completion and the reference page. `config/` parses them. */
+export function serverFlags(): Flags {
+  const settings = Object.entries(flagGroups).flatMap(([key, group]) =>
+    flagNames.flatMap((name): [string, Flag][] => {
+      const { type, fallback, description: help, status, group: own } = flagOf(name);
+      if (own !== key || status.kind !== "implemented") return [];
+      const isPath = /-(?:file|dir)$/.test(name) && type.placeholder !== "directory";
+      return [[name, { type, help, group, ...(fallback && { fallback }), ...(isPath && { offer: "file" }) }]];
+    }),
+  );
+  return {
+    "config-file": flag(
+      file,
+      "YAML or JSON with the names below; all other flags and variables are then ignored",
+    ),
+    check: flag(boolean, "print the settings in force and where each comes from, and start nothing"),
+    version: flag(boolean, "print the version"),
+    ...versionFlags,
+    help: flag(boolean, "print this help"),
+    ...Object.fromEntries(settings),
+  };
 }
 
 const usages = [
   ["[server] [flags]", "start a member; by default on localhost:2379"],
   ["--check [flags]", "print the settings in force; start nothing"],
-  ...commands.map(({ name, usage, summary }) => [`${name} ${usage}`, summary] as const),
+  ...Object.entries(commands).map(([name, { summary }]) => [name, summary] as const),
   ["version", "print the version"],
   ["help [command]", "flags and examples of a command"],
   ["help compatibility", "what becomes of etcd's flags"],
 ] as const;
-const overview = `Usage:\n${usages.map(([usage, summary]) => `  keelson ${usage.padEnd(22)}  ${summary}\n`).join("")}`;
+const overview = `Usage:\n${usages.map(([usage, summary]) => `  keelson ${usage.padEnd(18)}  ${summary}\n`).join("")}`;
 
 /** The output of `keelson help`. */
 export function generalHelp(): string {
@@ -51,34 +74,23 @@ export function serverHelp(): string {
 
 Each flag can also be given as a variable (--listen-client-urls as KEELSON_LISTEN_CLIENT_URLS or
 ETCD_LISTEN_CLIENT_URLS; a flag counts more than a variable, KEELSON_ more than ETCD_), or in a
-configuration file. Durations are written like 100ms, 5s or 1h30m.
-
-  --config-file <file>
-      YAML or JSON with the names below; all other flags and variables are then ignored
-  --check
-      print the settings in force and where each comes from, and start nothing; with --write-out json as JSON
-  --version
-      print the version
-  --help
-      print this help`,
+configuration file. Durations are written like 100ms, 5s or 1h30m.`,
   ];
-  for (const [group, title] of Object.entries(flagGroups) as [FlagGroup, string][]) {
-    const names = flagNames.filter(
-      (name) => flagOf(name).group === group && flagOf(name).status.kind === "implemented",
-    );
-    parts.push(`${title}:\n\n${names.map(describe).join("\n")}`);
+  for (const [title, flags] of flagGroupsOf(Object.entries(serverFlags()))) {
+    const entries = flags
+      .map(flagRow)
+      .map(([head, text]) => [`  ${head}`, ...wrap(text, lineWidth - indent.length)].join(`\n${indent}`));
+    parts.push(`${title}:\n\n${entries.join("\n")}`);
   }
   parts.push(`Other flags of etcd are accepted with a warning where they mean nothing here, and refused where they ask
 for something that is not there: "keelson help compatibility" lists them.`);
   return `${parts.join("\n\n")}\n`;
 }
 
-function nameLines(names: readonly string[]): string[] {
-  return wrap(names.map((name) => `--${name}`).join(" "), 78).map((line) => `  ${line}`);
-}
-
-/** Lists all etcd flags by their support status in Keelson, grouped by reason. */
-export function compatibilityListing(): string {
+/** The flags of etcd that have this status in Keelson, grouped by the reason. */
+export function etcdFlagsByStatus(
+  status: "implemented" | "ignored" | "refused",
+): [reason: string, flags: string[]][] {
   const all = [
     ...flagNames.map((name) => ({ name, reason: "", ...flagOf(name).status })),
     ...[...goneNames].map(([name, { asks, reason }]) => ({
@@ -87,19 +99,24 @@ export function compatibilityListing(): string {
       kind: asks === undefined ? "ignored" : "refused",
     })),
   ];
-  const group = (wanted: string) =>
-    [
-      ...Map.groupBy(
-        all.filter(({ kind }) => kind === wanted),
-        ({ reason }) => reason,
-      ),
-    ].flatMap(([reason, flags]) => [
-      ...nameLines(flags.map(({ name }) => name)),
+  const groups = Map.groupBy(
+    all.filter(({ kind }) => kind === status),
+    ({ reason }) => reason,
+  );
+  return [...groups].map(([reason, flags]) => [reason, flags.map(({ name }) => `--${name}`)]);
+}
+
+export const renamedFlags = [...oldNames].map(
+  ([name, old]) => [`--${name}`, "flag" in old ? `--${old.flag}` : `feature gate ${old.gate}`] as const,
+);
+
+/** The output of `keelson help compatibility`. */
+export function compatibilityListing(): string {
+  const group = (status: Parameters<typeof etcdFlagsByStatus>[0]) =>
+    etcdFlagsByStatus(status).flatMap(([reason, flags]) => [
+      ...wrap(flags.join(" "), 78).map((line) => `  ${line}`),
       ...(reason === "" ? [] : wrap(reason, 80 - indent.length).map((line) => indent + line)),
     ]);
-  const renamed = [...oldNames].map(
-    ([name, old]) => [`--${name}`, "flag" in old ? `--${old.flag}` : `feature gate ${old.gate}`] as const,
-  );
   return [
     'These work; "keelson help server" describes them:',
     ...group("implemented"),
@@ -108,7 +125,7 @@ export function compatibilityListing(): string {
     "\nThese are refused when their value asks for something:",
     ...group("refused"),
     "\nThese are old names:",
-    ...describedNames(renamed),
+    ...describedNames(renamedFlags),
     "",
   ].join("\n");
 }

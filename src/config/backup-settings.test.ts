@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { resolve } from "node:path";
-import { parseCommandLine } from "../command/parse";
+import { parseCommandLine } from "./parse";
 
 test("a relative folder becomes absolute, and missing credentials are a warning", () => {
   expect(

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { parseCommandLine } from "../command/parse";
+import { parseCommandLine } from "./parse";
 
 const join = "--join=http://127.0.0.1:1";
 

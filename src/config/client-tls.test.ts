@@ -5,7 +5,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type CertificatePair, type CertificateRequest, makeCertificate } from "../base/certificate";
 import { type ClientTlsFlags, ClientTlsSettings } from "./client-tls";
-import { runHealth } from "../command/health";
+import { runCaptured } from "../command/framework/test-support";
+import { healthCommand } from "../command/health";
 
 const folder = mkdtempSync(join(tmpdir(), "keelson-client-tls-"));
 const file = (name: string): string => join(folder, name);
@@ -58,10 +59,13 @@ async function health(
   argv: readonly string[],
   environment: Record<string, string> = {},
 ): Promise<{ code: number; text: string }> {
-  let text = "";
-  const add = (more: string) => void (text += more);
-  const io = { print: add, refuse: add, findRunningServer: () => undefined };
-  return { code: await runHealth(argv, environment, io), text };
+  const { code, out, error } = await runCaptured(
+    "keelson health",
+    healthCommand(() => undefined),
+    argv,
+    environment,
+  );
+  return { code, text: error + out };
 }
 const at = (server: keyof typeof servers): string => `127.0.0.1:${servers[server].port}`;
 const trusted = ["--cacert", file("ca.crt")];

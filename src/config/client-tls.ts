@@ -8,7 +8,7 @@ import { messageOf } from "../base/errors";
 import { boolean } from "./flag-types";
 import { BadUsage, inPlace, type Setting } from "./bad-usage";
 
-/** The values of `clientTlsFlags`, as the library `commander` parses them. */
+/** The values of the TLS flags of a command. */
 export interface ClientTlsFlags {
   readonly cacert?: string | undefined;
   readonly cert?: string | undefined;

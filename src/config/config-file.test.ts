@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 import { readConfigFile } from "./config-file";
-import { parseCommandLine } from "../command/parse";
+import { parseCommandLine } from "./parse";
 import type { ServerOptions } from "./server-options";
 
 /** Starts with this configuration file, named F. Returns the options, or the error message. */

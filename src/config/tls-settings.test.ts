@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { parseCommandLine } from "../command/parse";
+import { parseCommandLine } from "./parse";
 
 const secure = `--listen-client-urls=https://127.0.0.1:1 --cert-file=c --key-file=k --trusted-ca-file=a
   --listen-peer-urls=https://127.0.0.1:2 --peer-cert-file=c --peer-key-file=k --peer-trusted-ca-file=a`;

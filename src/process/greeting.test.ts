@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { parseCommandLine } from "../command/parse";
+import { parseCommandLine } from "../config/parse";
 import { greeting } from "./greeting";
 
 /** The greeting of a member with these flags, without the blank lines around it. */

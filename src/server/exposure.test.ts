@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { parseCommandLine } from "../command/parse";
+import { parseCommandLine } from "../config/parse";
 import { exposureOf } from "./exposure";
 
 const plain = "--listen-client-urls=http://10.0.0.1:2379";

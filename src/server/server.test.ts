@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { type AddressInfo, connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { parseCommandLine } from "../command/parse";
+import { parseCommandLine } from "../config/parse";
 import type { ServerOptions } from "../config/server-options";
 import { type Logger, silentLogger } from "../base/log";
 import { CapturingLogger } from "../base/test-support";

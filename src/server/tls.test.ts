@@ -4,7 +4,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { makeCertificate } from "../base/certificate";
-import { parseCommandLine } from "../command/parse";
+import { parseCommandLine } from "../config/parse";
 import { CapturingLogger } from "../base/test-support";
 import { createMetrics } from "../metrics/metrics";
 import type { ServerOptions } from "../config/server-options";

@@ -1,4 +1,5 @@
 /** `keelson bench` without the rest of the executable. */
-import { runBench } from "../../src/command/bench/bench";
+import { benchCommand } from "../../src/command/bench/bench";
+import { runProgram } from "../../src/command/framework/program";
 
-process.exit(await runBench(process.argv.slice(2)));
+process.exit(await runProgram("keelson bench", benchCommand, process.argv.slice(2)));

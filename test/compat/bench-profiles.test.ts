@@ -1,13 +1,12 @@
 /** `keelson bench --profile` against real servers, whose revisions and watch events must add up. */
 import { expect, test } from "bun:test";
-import { runBench } from "../../src/command/bench/bench";
+import { benchCommand } from "../../src/command/bench/bench";
+import { runCaptured } from "../../src/command/framework/test-support";
 import { startEtcd, startKeelson } from "../tools/server";
 
 async function bench(words: string) {
-  let text = "";
-  const write = (more: string) => void (text += more);
-  const code = await runBench(words.split(" "), { out: write, error: write, isTerminal: false });
-  return { code, text };
+  const { code, out, error } = await runCaptured("keelson bench", benchCommand, words.split(" "));
+  return { code, text: error + out };
 }
 
 test.each([

@@ -3,7 +3,7 @@ import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { version } from "../../package.json";
-import { parseCommandLine } from "../../src/command/parse";
+import { parseCommandLine } from "../../src/config/parse";
 import { etcdLevel } from "../../src/base/version";
 import { repositoryDir } from "../tools/install";
 import { manualBlock, manualPages, pageText } from "../tools/manual";

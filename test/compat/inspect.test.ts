@@ -267,7 +267,7 @@ test("bad input gets one line and its exit code", async () => {
   const closed = `127.0.0.1:${(await freePorts(1))[0]}`;
   const cases: [string[], number, string][] = [
     [["status", "--endpoints", closed], 2, `${closed}: connection refused`],
-    [["status", "--endpoint", closed], 128, "Did you mean --endpoints?"],
+    [["status", "--endpoint", closed], 128, "did you mean --endpoints?"],
     [["top", "--member", "m9"], 128, "the members are m1, m2, m3"],
     [["top", "--interval", "soon"], 128, '--interval: "soon" is not a duration'],
     [["doctor", folder], 2, "is no data directory"],

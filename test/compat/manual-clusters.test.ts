@@ -4,7 +4,7 @@ import { spawn } from "node:child_process";
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parse as parseYaml } from "yaml";
-import { parseCommandLine } from "../../src/command/parse";
+import { parseCommandLine } from "../../src/config/parse";
 import { asRoot, ensureDebianProgram } from "../tools/install";
 import { manualBlock, manualPath } from "../tools/manual";
 import { freePorts, keelsonCommand, scratchDir } from "../tools/server";

@@ -7,7 +7,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { parseCommandLine } from "../../src/command/parse";
+import { parseCommandLine } from "../../src/config/parse";
 import { ensureEtcd } from "../tools/etcd";
 
 const noDirectory = "/dev/null/data";

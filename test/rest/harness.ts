@@ -1,6 +1,6 @@
 /** A whole member in this process, asked over REST without a socket, or over HTTP where that is the point. */
 import { join } from "node:path";
-import { parseCommandLine } from "../../src/command/parse";
+import { parseCommandLine } from "../../src/config/parse";
 import { CapturingLogger } from "../../src/base/test-support";
 import type { Server } from "../../src/server/client-apis";
 import { startServer } from "../../src/server/server";

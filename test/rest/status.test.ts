@@ -4,7 +4,7 @@ import { afterEach, expect, test } from "bun:test";
 import { GrpcClient } from "../../src/client/grpc-client";
 import { examineCluster } from "../../src/command/inspect/doctor/cluster";
 import { canWrite } from "../../src/command/inspect/remote";
-import { screenFor } from "../../src/command/inspect/screen";
+import { screenFor } from "../../src/command/framework/screen";
 import { statusLines } from "../../src/command/inspect/status";
 import { Store } from "../../src/command/migrate/store";
 import { newestLevel } from "../../src/base/feature-level";

@@ -5,8 +5,8 @@
 import { expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { treeOf } from "../../src/command/completion/complete";
 import { splitLine } from "../../src/command/completion/shell-words";
+import { ctlTree } from "../../src/command/ctl/tree";
 import { CommandLine } from "../../src/command/framework/command-line";
 import { asRoot, ensureDebianProgram } from "../tools/install";
 import { manualBlock, manualPages, manualPath, pageText } from "../tools/manual";
@@ -86,6 +86,8 @@ test("every line with keelson ctl names a command and flags that exist, also whe
     .flatMap(({ text }) => text.match(/(?<=keelson )ctl [^\n|&;()#]*/g) ?? []);
   expect(lines.length).toBeGreaterThan(20);
   expect(
-    lines.filter((line) => new CommandLine(...treeOf(splitLine(line).words)).command.run === undefined),
+    lines.filter(
+      (line) => new CommandLine(ctlTree, splitLine(line).words.slice(1)).command.run === undefined,
+    ),
   ).toEqual([]);
 });

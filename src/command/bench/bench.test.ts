@@ -19,7 +19,8 @@ import {
 } from "../../proto/gen/etcd/rpc_pb";
 import { freePorts, keelsonCommand } from "../../../test/tools/server";
 import { openLibrary } from "../../storage/libc";
-import { runBench } from "./bench";
+import { runCaptured } from "../framework/test-support";
+import { benchCommand } from "./bench";
 import { Connection } from "../../client/grpc-connection";
 import { benchKey } from "./requests";
 
@@ -182,15 +183,8 @@ async function startStore(behaviour: Behaviour = {}): Promise<number> {
   return (server.address() as AddressInfo).port;
 }
 
-async function bench(port: number, line: string): Promise<{ code: number; out: string; error: string }> {
-  let out = "";
-  let error = "";
-  const code = await runBench([...line.split(" "), "--endpoints", `127.0.0.1:${port}`], {
-    out: (text) => (out += text),
-    error: (text) => (error += text),
-    isTerminal: false,
-  });
-  return { code, out, error };
+function bench(port: number, line: string) {
+  return runCaptured("keelson bench", benchCommand, [...line.split(" "), "--endpoints", `127.0.0.1:${port}`]);
 }
 
 const small = "--clients 4 --connections 2 --in-flight 2 --key-space 50 --value-size 32";
@@ -304,6 +298,7 @@ describe("a server that does something wrong is found out", () => {
   test("Ctrl-C ends a run that still writes keys, and may come twice", async () => {
     const port = await startStore();
     const running = bench(port, "range --clients 2 --key-space 10000000 --no-probe");
+    await Bun.sleep(0);
     // `emit` returns whether there is a handler. Without one, the signal would end the process.
     expect((["SIGINT", "SIGINT", "SIGTERM"] as const).map((signal) => process.emit(signal))).toEqual([
       true,
@@ -329,8 +324,8 @@ describe("a server that does something wrong is found out", () => {
 
 describe("bad input gets one line and exit code 2", () => {
   test.each([
-    ["putt", "Did you mean put?"],
-    ["put --totl 5", "unknown option '--totl' (Did you mean --total?)"],
+    ["putt", "did you mean put?"],
+    ["put --totl 5", "unknown flag: --totl; did you mean --total?"],
     ["put --total none", "whole number"],
     ["put --total 5 --duration 1s", "exclude each other"],
     ["put --duration 5", "duration such as"],

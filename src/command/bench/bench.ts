@@ -1,151 +1,93 @@
-/** The command `keelson bench`: its options, progress bar and exit code. */
+/** The command `keelson bench`: its flags, progress bar and exit code. */
 import { constants } from "node:os";
-
-import { SingleBar } from "cli-progress";
-import { Argument, Command, CommanderError, InvalidArgumentError, Option } from "commander";
-
-import { parseDurationMs } from "../../base/duration";
 import { nearestName } from "../../config/nearest";
 import type { Target } from "../../client/connect";
 import { readClientTls } from "../../client/tls";
-import { type ClientTlsFlags, ClientTlsSettings } from "../../config/client-tls";
-import { clientTlsFlags } from "../connection-flags";
-import { BadUsage } from "../../config/settings";
+import { ClientTlsSettings } from "../../config/client-tls";
+import { clientTlsFlags, endpointDefault } from "../connection-flags";
+import { BadUsage } from "../../config/bad-usage";
+import { BadValue, boolean, custom, oneOf } from "../../config/flag-types";
+import { command } from "../framework/command-line";
+import { flag, positiveDuration, textAs, type ValuesOf, wholeNumber } from "../framework/flag";
+import { print } from "../framework/output";
+import { type Report, withProgress } from "../framework/progress";
+import { reportFlags } from "../framework/report";
 import { type BenchOptions, type Workload, workloads } from "./options";
 import { type ProfileName, profiles } from "./profiles";
 import { jsonReport, passed, textReport } from "./report";
 import { type Progress, runBenchmark, warmingUp } from "./run";
 import { startBackgroundThreads } from "../../storage/background-threads";
-import { messageOf } from "../../base/errors";
 
 /** Either signal ends the benchmark early. The report is still printed. */
 const endingSignals = ["SIGINT", "SIGTERM"] as const;
 /** A second signal exits without a report, but only if it comes at least this long after the first. */
 const secondSignalAfterMs = 500;
 
-const examples = `
-Examples:
-  keelson bench put --clients 100 --in-flight 10
-  keelson bench --profile control-plane --rate 100 --duration 1m`;
+const count = wholeNumber(1, 1_000_000);
 
-/** Thrown for options that cannot be combined. */
-class BadOptions extends Error {
-  override readonly name = "BadOptions";
-}
-
-interface RawOptions extends ClientTlsFlags {
-  readonly endpoints: string;
-  readonly profile?: ProfileName;
-  readonly clients: number;
-  readonly connections?: number;
-  readonly inFlight: number;
-  readonly keyPrefix: string;
-  readonly keySize?: number;
-  readonly valueSize: number;
-  readonly keySpace?: number;
-  readonly random?: boolean;
-  readonly sequential?: boolean;
-  readonly seed: number;
-  readonly total?: number;
-  readonly duration?: number;
-  readonly warmUp?: number;
-  readonly rate?: number;
-  readonly rangeKeys: number;
-  readonly serializable?: boolean;
-  readonly prepare: boolean;
-  readonly watchers: number;
-  readonly leaseTtl: number;
-  readonly probe: boolean;
-  readonly revisionCheck: boolean;
-  readonly json?: boolean;
-  readonly writeOut?: "text" | "json";
-  readonly progress: boolean;
-}
-
-function wholeNumber(min: number, max: number): (text: string) => number {
-  return (text) => {
-    const value = Number(text);
-    if (!/^\d+$/.test(text) || value < min || value > max) {
-      throw new InvalidArgumentError(`It must be a whole number from ${min} to ${max}.`);
-    }
-    return value;
-  };
-}
-
-function duration(text: string): number {
-  const durationMs = parseDurationMs(text);
-  if (durationMs === undefined || durationMs <= 0) {
-    throw new InvalidArgumentError("It must be a duration such as 500ms, 10s or 1m30s.");
-  }
-  return durationMs;
-}
-
-function rate(text: string): number {
+const rate = custom("number", (text) => {
   const value = Number(text);
-  if (!(value > 0) || !Number.isFinite(value))
-    throw new InvalidArgumentError("It must be a number above zero.");
-  return value;
-}
+  if (value > 0 && Number.isFinite(value)) return value;
+  throw new BadValue(`"${text}" is not a number above zero`);
+});
 
-function command(write: (text: string) => void): Command {
-  const count = wholeNumber(1, 1_000_000);
-  const bench = new Command("keelson bench")
-    .description("Puts load on any etcd endpoint and measures what comes of it.")
-    .usage("<workload> [options]\n       keelson bench --profile <name> [options]")
-    .addArgument(new Argument("[workload]", "what to do").choices(workloads))
-    .addOption(
-      new Option("--profile <name>", "the requests of a Kubernetes API server, instead of a workload")
-        .choices(Object.keys(profiles))
-        .conflicts(["keySize", "valueSize", "watchers"]),
-    )
-    .option("--endpoints <list>", "where to connect, separated by commas", "127.0.0.1:2379")
-    .option("--clients <number>", "concurrent callers", count, 100)
-    .option(
-      "--connections <number>",
-      "connections that they share (default: one each; in a profile one per endpoint)",
-      wholeNumber(1, 10_000),
-    )
-    .option("--in-flight <number>", "calls that each has open at once", wholeNumber(1, 10_000), 1)
-    .option("--total <number>", "stop after so many operations (default: 10 seconds)", wholeNumber(1, 1e12))
-    .option("--duration <duration>", "stop after this time", duration)
-    .option("--warm-up <duration>", "the same load for this long first, which is not measured", duration)
-    .option(
-      "--rate <number>",
-      "operations per second in all; latency then counts from when each was due",
-      rate,
-    )
-    .option("--key-space <number>", "different keys; 1 is one key", wholeNumber(1, 1e12))
-    .option(
-      "--key-size <bytes>",
-      "size of a key (default: 24, or what the prefix needs)",
-      wholeNumber(1, 65_536),
-    )
-    .option("--key-prefix <text>", "how keys begin", "bench/")
-    .option("--value-size <bytes>", "size of a value", wholeNumber(0, 1024 ** 3), 256)
-    .addOption(new Option("--sequential", "take the keys in order").conflicts("random"))
-    .option("--random", "take the keys at random (default)")
-    .option("--seed <number>", "for the random choice", wholeNumber(0, 2 ** 32 - 1), 1)
-    .option("--range-keys <number>", "range: keys in one answer", count, 1)
-    .option("--serializable", "range: reads that need not be linearizable")
-    .option("--no-prepare", "range: the keys are there already, do not write them first")
-    .option("--watchers <number>", "watch: watchers in all", count, 100)
-    .option("--lease-ttl <seconds>", "lease-keepalive: time to live", wholeNumber(1, 9e9), 60)
-    .option("--no-probe", "do not look for stalls")
-    .option("--no-revision-check", "do not check how far the revision advanced (others write too)")
-    .option("--json", "print one JSON object")
-    .addOption(
-      new Option("-w, --write-out <form>", "the same as --json, as other commands say it").choices([
-        "text",
-        "json",
-      ]),
-    )
-    .option("--no-progress", "no progress bar")
-    .addHelpText("after", examples)
-    .exitOverride()
-    .showSuggestionAfterError(true)
-    .configureOutput({ writeOut: write, writeErr: () => {} });
-  for (const [flags, description] of clientTlsFlags) bench.option(flags, description);
-  return bench;
+const benchFlags = {
+  profile: flag(
+    oneOf(...(Object.keys(profiles) as ProfileName[])),
+    "the requests of a Kubernetes API server, instead of a workload",
+    {
+      conflicts: ["key-size", "value-size", "watchers"],
+    },
+  ),
+  endpoints: flag(textAs("list"), "where to connect, separated by commas", { fallback: endpointDefault }),
+  clients: flag(count, "concurrent callers", { fallback: "100" }),
+  connections: flag(
+    wholeNumber(1, 10_000),
+    "connections that they share (default: one each; in a profile one per endpoint)",
+  ),
+  "in-flight": flag(wholeNumber(1, 10_000), "calls that each has open at once", { fallback: "1" }),
+  total: flag(wholeNumber(1, 1e12), "stop after so many operations (default: 10 seconds)"),
+  duration: flag(positiveDuration(), "stop after this time"),
+  "warm-up": flag(positiveDuration(), "the same load for this long first, which is not measured"),
+  rate: flag(rate, "operations per second in all; latency then counts from when each was due"),
+  "key-space": flag(wholeNumber(1, 1e12), "different keys; 1 is one key"),
+  "key-size": flag(wholeNumber(1, 65_536), "bytes of a key (default: 24, or what the prefix needs)"),
+  "key-prefix": flag(textAs("text"), "how keys begin", { fallback: "bench/" }),
+  "value-size": flag(wholeNumber(0, 1024 ** 3), "bytes of a value", { fallback: "256" }),
+  sequential: flag(boolean, "take the keys in order", { conflicts: ["random"] }),
+  random: flag(boolean, "take the keys at random (default)"),
+  seed: flag(wholeNumber(0, 2 ** 32 - 1), "for the random choice", { fallback: "1" }),
+  "range-keys": flag(count, "range: keys in one answer", { fallback: "1" }),
+  serializable: flag(boolean, "range: reads that need not be linearizable"),
+  "no-prepare": flag(boolean, "range: the keys are there already, do not write them first"),
+  watchers: flag(count, "watch: watchers in all", { fallback: "100" }),
+  "lease-ttl": flag(wholeNumber(1, 9e9), "lease-keepalive: time to live in seconds", { fallback: "60" }),
+  "no-probe": flag(boolean, "do not look for stalls"),
+  "no-revision-check": flag(boolean, "do not check how far the revision advanced (others write too)"),
+  json: flag(boolean, "the same as --write-out json"),
+  ...reportFlags,
+  ...clientTlsFlags,
+};
+
+export const benchCommand = command({
+  // A connection that is still being opened would keep the process alive for minutes.
+  conventions: { exitsAtOnce: true },
+  usage: "[workload]",
+  offers: [workloads],
+  details: `The workloads are ${workloads.join(", ")}. Exit code: 1 if the run or a check failed, 2 wrong usage.`,
+  examples: ["% put --clients 100 --in-flight 10", "% --profile control-plane --rate 100 --duration 1m"],
+  flags: benchFlags,
+  run: ({ arguments: [word], flags, say }) =>
+    bench(benchOptions(word === undefined ? undefined : workloadOf(word), flags, say)),
+});
+
+function workloadOf(word: string): Workload {
+  const workload = workloads.find((one) => one === word);
+  if (workload !== undefined) return workload;
+  const nearest = nearestName(word, workloads);
+  throw new BadUsage(
+    `unknown workload "${word}"; ${nearest ? `did you mean ${nearest}?` : `there are ${workloads.join(", ")}`}`,
+  );
 }
 
 function targetsOf(endpoints: string, settings: ClientTlsSettings, warn: (line: string) => void): Target[] {
@@ -153,7 +95,7 @@ function targetsOf(endpoints: string, settings: ClientTlsSettings, warn: (line: 
     const match = /^(?:(https?):\/\/)?(\[[0-9a-fA-F:.]+\]|[^:/[\]]+):(\d{1,5})\/?$/.exec(text.trim());
     const port = Number(match?.[3]);
     if (match === null || port > 65_535) {
-      throw new BadOptions(`--endpoints: "${text}" is not of the form http://host:port`);
+      throw new BadUsage(`--endpoints: "${text}" is not of the form http://host:port`);
     }
     const secure = match[1] === undefined ? settings.prefersTls : match[1] === "https";
     return { host: match[2]!.replace(/^\[|\]$/g, ""), port, secure };
@@ -163,144 +105,82 @@ function targetsOf(endpoints: string, settings: ClientTlsSettings, warn: (line: 
   return targets.map((target) => (target.secure ? { ...target, tls } : target));
 }
 
-/** Checks the options against each other. Throws {@link BadOptions}. */
+/** Checks the options against each other. Throws {@link BadUsage}. */
 function benchOptions(
   named: Workload | undefined,
-  raw: RawOptions,
+  flags: ValuesOf<typeof benchFlags>,
   warn: (line: string) => void,
 ): BenchOptions {
-  const workload = named ?? raw.profile;
-  if (workload === undefined) throw new BadOptions("missing required argument 'workload', or --profile");
-  if (named !== undefined && raw.profile !== undefined)
-    throw new BadOptions("a workload and --profile exclude each other");
-  const profile = raw.profile && profiles[raw.profile];
-  if (raw.total !== undefined && raw.duration !== undefined) {
-    throw new BadOptions("--total and --duration exclude each other");
+  const workload = named ?? flags.profile;
+  if (workload === undefined) throw new BadUsage("missing required argument 'workload', or --profile");
+  if (named !== undefined && flags.profile !== undefined)
+    throw new BadUsage("a workload and --profile exclude each other");
+  const profile = flags.profile && profiles[flags.profile];
+  if (flags.total !== undefined && flags.duration !== undefined) {
+    throw new BadUsage("--total and --duration exclude each other");
   }
-  const keySpace = raw.keySpace ?? profile?.keySpace ?? (workload === "watch" ? 1 : 10_000);
+  const keySpace = flags.keySpace ?? profile?.keySpace ?? (workload === "watch" ? 1 : 10_000);
   const digits = String(keySpace).length;
-  const prefixBytes = Buffer.byteLength(raw.keyPrefix);
-  if (raw.keySize !== undefined && raw.keySize < prefixBytes + digits) {
-    throw new BadOptions(
-      `--key-size: ${raw.keySize} bytes do not hold the prefix "${raw.keyPrefix}" and ${digits} digits`,
+  const prefixBytes = Buffer.byteLength(flags.keyPrefix);
+  if (flags.keySize !== undefined && flags.keySize < prefixBytes + digits) {
+    throw new BadUsage(
+      `--key-size: ${flags.keySize} bytes do not hold the prefix "${flags.keyPrefix}" and ${digits} digits`,
     );
   }
-  if (workload === "range" && raw.rangeKeys > keySpace) {
-    throw new BadOptions(`--range-keys: ${raw.rangeKeys} is more than the ${keySpace} keys there are`);
+  if (workload === "range" && flags.rangeKeys > keySpace) {
+    throw new BadUsage(`--range-keys: ${flags.rangeKeys} is more than the ${keySpace} keys there are`);
   }
-  if (workload === "watch" && raw.watchers % keySpace !== 0) {
-    throw new BadOptions(`--watchers: ${raw.watchers} cannot be spread evenly over ${keySpace} keys`);
+  if (workload === "watch" && flags.watchers % keySpace !== 0) {
+    throw new BadUsage(`--watchers: ${flags.watchers} cannot be spread evenly over ${keySpace} keys`);
   }
-  if (workload === "watch" && raw.warmUp !== undefined) {
-    throw new BadOptions("--warm-up: watch counts every event, so it cannot leave some out");
+  if (workload === "watch" && flags.warmUp !== undefined) {
+    throw new BadUsage("--warm-up: watch counts every event, so it cannot leave some out");
   }
-  const targets = targetsOf(raw.endpoints, new ClientTlsSettings(raw, process.env), warn);
+  const targets = targetsOf(flags.endpoints, new ClientTlsSettings(flags, process.env), warn);
   return {
     workload,
     targets,
-    clients: raw.clients,
-    connections: Math.min(raw.connections ?? (profile ? targets.length : raw.clients), 10_000),
-    inFlight: raw.inFlight,
-    keyPrefix: raw.keyPrefix,
-    keyBytes: raw.keySize ?? Math.max(24, prefixBytes + digits),
-    valueBytes: raw.valueSize,
+    clients: flags.clients,
+    connections: Math.min(flags.connections ?? (profile ? targets.length : flags.clients), 10_000),
+    inFlight: flags.inFlight,
+    keyPrefix: flags.keyPrefix,
+    keyBytes: flags.keySize ?? Math.max(24, prefixBytes + digits),
+    valueBytes: flags.valueSize,
     keySpace,
-    order: raw.sequential === true ? "sequential" : "random",
-    seed: raw.seed,
-    total: raw.total,
-    durationMs: raw.total === undefined ? (raw.duration ?? 10_000) : undefined,
-    warmUpMs: raw.warmUp,
-    ratePerSecond: raw.rate ?? profile?.ratePerSecond,
-    rangeKeys: raw.rangeKeys,
-    serializable: raw.serializable === true,
-    prepare: raw.prepare,
-    watchers: raw.watchers,
-    leaseTtlSeconds: raw.leaseTtl,
-    probe: raw.probe,
-    revisionCheck: raw.revisionCheck,
-    json: raw.json === true || raw.writeOut === "json",
-    progress: raw.progress,
+    order: flags.sequential === true ? "sequential" : "random",
+    seed: flags.seed,
+    total: flags.total,
+    durationMs: flags.total === undefined ? (flags.duration ?? 10_000) : undefined,
+    warmUpMs: flags.warmUp,
+    ratePerSecond: flags.rate ?? profile?.ratePerSecond,
+    rangeKeys: flags.rangeKeys,
+    serializable: flags.serializable === true,
+    prepare: flags.noPrepare !== true,
+    watchers: flags.watchers,
+    leaseTtlSeconds: flags.leaseTtl,
+    probe: flags.noProbe !== true,
+    revisionCheck: flags.noRevisionCheck !== true,
+    json: flags.json === true || flags.writeOut === "json",
+    progress: flags.noProgress !== true,
   };
 }
 
-/** Where the command writes its output. Tests replace it. */
-export interface BenchOutput {
-  readonly out: (text: string) => void;
-  readonly error: (text: string) => void;
-  readonly isTerminal: boolean;
-}
-
-const processOutput: BenchOutput = {
-  out: (text) => void process.stdout.write(text),
-  error: (text) => void process.stderr.write(text),
-  isTerminal: process.stderr.isTTY,
-};
-
-/**
- * Reads the command line. Returns the exit code instead of options when help is
- * requested or the command line is wrong.
- */
-function readOptions(argv: readonly string[], output: BenchOutput): BenchOptions | number {
-  const program = command(output.out);
-  try {
-    program.parse([...argv], { from: "user" });
-    return benchOptions(program.args[0] as Workload | undefined, program.opts<RawOptions>(), (line) =>
-      output.error(`keelson bench: ${line}\n`),
-    );
-  } catch (error) {
-    if (error instanceof CommanderError && error.exitCode === 0) return 0;
-    if (!(error instanceof CommanderError || error instanceof BadOptions || error instanceof BadUsage))
-      throw error;
-    const message = error.message.replace(/^error: /, "").replaceAll(/\s+/g, " ");
-    const unknown =
-      argv[0] !== undefined && !argv[0].startsWith("-") ? nearestName(argv[0], workloads) : undefined;
-    const wrongWorkload = unknown !== undefined && argv[0] !== unknown;
-    const hint = wrongWorkload ? ` Did you mean ${unknown}?` : "";
-    output.error(`keelson bench: ${message}${hint}\n`);
-    return 2;
-  }
-}
-
-/** A progress bar. Shows nothing when the output is not a terminal. */
-function progressBar(options: BenchOptions, output: BenchOutput): { show: Progress; stop(): void } {
-  if (!options.progress || options.json || !output.isTerminal) return { show: () => {}, stop: () => {} };
-  const bar = new SingleBar({
-    format: "{phase} [{bar}] {percentage} % | {finished} done | {perSecond} /s",
-    hideCursor: true,
-    clearOnComplete: true,
-  });
-  let begun = false;
+/** Without --total, the progress of a phase is measured by time. */
+function progressTo(report: Report, options: BenchOptions): Progress {
   let shown: string | undefined;
   let startMs = 0;
-  return {
-    show(phase, finished, total, perSecond) {
-      const payload = { phase, finished, perSecond: Math.round(perSecond) };
-      const whole = total ?? (phase === warmingUp ? options.warmUpMs : options.durationMs) ?? 1;
-      if (phase !== shown) startMs = performance.now();
-      shown = phase;
-      const part = total === undefined ? Math.min(performance.now() - startMs, whole) : finished;
-      if (!begun) bar.start(whole, 0, payload);
-      begun = true;
-      bar.setTotal(whole);
-      bar.update(part, payload);
-    },
-    stop() {
-      if (begun) bar.stop();
-    },
+  return (phase, finished, total, perSecond) => {
+    const whole = total ?? (phase === warmingUp ? options.warmUpMs : options.durationMs) ?? 1;
+    if (phase !== shown) startMs = performance.now();
+    shown = phase;
+    const part = total === undefined ? Math.min(performance.now() - startMs, whole) : finished;
+    const percent = Math.floor((100 * part) / whole);
+    report(part, whole, `${percent} % | ${phase} | ${finished} done | ${Math.round(perSecond)} /s`);
   };
 }
 
-/**
- * Runs `keelson bench`. Returns the exit code: 0 on success, 1 if a check or the run failed, and 2 for a wrong
- * command line.
- */
-export async function runBench(
-  argv: readonly string[],
-  output: BenchOutput = processOutput,
-): Promise<number> {
-  const options = readOptions(argv, output);
-  if (typeof options === "number") return options;
-  const bar = progressBar(options, output);
+/** Returns the exit code. */
+async function bench(options: BenchOptions): Promise<number> {
   const interrupted = new AbortController();
   let firstAtMs: number | undefined;
   const interrupt = (signal: NodeJS.Signals): void => {
@@ -308,21 +188,18 @@ export async function runBench(
     firstAtMs ??= performance.now();
     // With npx, one Ctrl-C arrives twice: from the terminal and from the parent process of npm.
     if (performance.now() - firstAtMs < secondSignalAfterMs) return;
-    bar.stop();
     process.exit(128 + constants.signals[signal]);
   };
   for (const signal of endingSignals) process.on(signal, interrupt);
   // Otherwise requests wait behind this process's compiler threads, and that counts as the server's latency.
   const stopBackgroundThreads = startBackgroundThreads();
   try {
-    const result = await runBenchmark(options, bar.show, interrupted.signal);
-    bar.stop();
-    output.out(options.json ? `${JSON.stringify(jsonReport(result))}\n` : textReport(result));
+    const result = await withProgress(
+      (report) => runBenchmark(options, progressTo(report, options), interrupted.signal),
+      { isHidden: !options.progress || options.json },
+    );
+    print(options.json ? `${JSON.stringify(jsonReport(result))}\n` : textReport(result));
     return passed(result) ? 0 : 1;
-  } catch (error) {
-    bar.stop();
-    output.error(`keelson bench: ${messageOf(error)}\n`);
-    return 1;
   } finally {
     stopBackgroundThreads();
     for (const signal of endingSignals) process.off(signal, interrupt);

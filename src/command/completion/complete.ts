@@ -1,19 +1,17 @@
 /** Computes shell completions. The output has etcdctl's format, so etcdctl's completion scripts work too. */
-import { commandNamed, commands } from "../commands";
-import { type Command, CommandLine, type Offer } from "../framework/command-line";
-import { ctlTree } from "../ctl/tree";
+import { commands, isCommandName, links, loadCommand } from "../commands";
 import { harmless } from "../framework/byte-text";
+import { type Command, CommandLine } from "../framework/command-line";
+import { type Offer, offerOf } from "../framework/flag";
 import { printLines } from "../framework/output";
-import { utlTree } from "../utl/etcdutl";
-import { type Candidate, fromCluster } from "./from-cluster";
-import { commandFromHelp, helpOf } from "./from-help";
+import type { Candidate } from "./from-cluster";
 import { expanded, quoted, splitLine } from "./shell-words";
 
 type Answer = readonly Candidate[] | "file";
 
 const firstWords: readonly Candidate[] = [
   { word: "server", description: "start a member" },
-  ...commands.map(({ name, summary }) => ({ word: name, description: summary })),
+  ...Object.entries(commands).map(([word, { summary }]) => ({ word, description: summary })),
   { word: "version", description: "print the version" },
   { word: "help", description: "flags and examples of a command" },
 ];
@@ -21,49 +19,41 @@ const firstWords: readonly Candidate[] = [
 async function offered(offer: Offer | undefined, typed: string, line: CommandLine): Promise<Answer> {
   if (offer === "file") return offer;
   return typeof offer === "string"
-    ? fromCluster(offer, typed, line)
+    ? (await import("./from-cluster")).fromCluster(offer, typed, line)
     : (offer ?? []).map((word) => ({ word }));
 }
 
 async function inTree(root: Command, before: readonly string[], typed: string): Promise<Answer> {
   const line = new CommandLine(root, before);
   if (line.path[0] === "help") return inTree(root, line.arguments, typed);
-  if (line.unfinished !== undefined) return offered(line.unfinished.flag.offer, typed, line);
+  if (line.unfinished !== undefined) return offered(offerOf(line.unfinished.flag), typed, line);
   if (typed.startsWith("-") && line.dashesAt === undefined) {
     const [start, name = ""] = /^--([^=]+)=/.exec(typed) ?? [];
     if (start === undefined)
       return [...line.flags].map(([flag, { help }]) => ({ word: `--${flag}`, description: help }));
-    const values = await offered(line.flags.get(name)?.offer, typed.slice(start.length), line);
+    const named = line.flags.get(name);
+    const values = await offered(named && offerOf(named), typed.slice(start.length), line);
     return values === "file" ? values : values.map((value) => ({ ...value, word: start + value.word }));
   }
   const { commands: below, offers, usage } = line.command;
   if (below !== undefined && !line.hasUnknownCommand)
-    return Object.entries(below).map(([word, { summary }]) => ({ word, description: summary }));
+    return Object.entries(below).map(([word, { summary = "" }]) => ({ word, description: summary }));
   if (line.dashesAt !== undefined && usage?.includes("-- command")) return "file";
   return offered(offers?.[line.arguments.length], typed, line);
 }
 
-/** Takes the words typed after "keelson". Returns the matching command tree, and the words to parse with that tree. */
-export function treeOf(words: readonly string[]): [Command, readonly string[]] {
-  const [first = "", second = ""] = words;
-  if (first === "ctl") return [ctlTree, words.slice(1)];
-  if (["hashkv", "defrag", "completion"].includes(first)) return [utlTree, words];
-  if (commandNamed(first) === undefined && first !== "version")
-    return [commandFromHelp(helpOf(["server"])), words];
-  const command = commandFromHelp(helpOf([first]));
-  return command.commands?.[second] === undefined
-    ? [command, words.slice(1)]
-    : [commandFromHelp(helpOf([first, second])), words.slice(2)];
-}
-
-async function answerFor(program: string, before: readonly string[], typed: string): Promise<Answer> {
-  if (program === "etcdctl" || program === "etcdutl")
-    return inTree(program === "etcdctl" ? ctlTree : utlTree, before, typed);
-  if (before.length === 0 && !typed.startsWith("-")) return firstWords;
-  if (before[0] !== "help") return inTree(...treeOf(before), typed);
-  return before.length === 1
-    ? [...firstWords.slice(0, -2), { word: "compatibility" }]
-    : answerFor(program, before.slice(1), typed);
+/** The candidates for the word `typed`, which follows the words `before`. */
+export async function answerFor(program: string, before: readonly string[], typed: string): Promise<Answer> {
+  if (program === "etcdctl" || program === "etcdutl") return inTree(await links[program](), before, typed);
+  const [first, ...rest] = before;
+  if (first === undefined && !typed.startsWith("-")) return firstWords;
+  if (isCommandName(first)) return inTree(await loadCommand(first, rest), rest, typed);
+  if (first === "help")
+    return rest.length === 0
+      ? [...firstWords.slice(0, -2), { word: "compatibility" }]
+      : answerFor(program, rest, typed);
+  const { serverFlags, versionFlags } = await import("../help");
+  return inTree({ flags: first === "version" ? versionFlags : serverFlags() }, before, typed);
 }
 
 /**

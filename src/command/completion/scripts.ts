@@ -1,5 +1,4 @@
 /** Shell completion scripts. They ask the executable for all completions, so they stay valid after an upgrade. */
-import { commonCommands, runProgram } from "../ctl/program";
 import { print } from "../framework/output";
 
 /**
@@ -68,11 +67,4 @@ export function printScript(program: string, [shell = "", ...more]: readonly str
   if (!Object.hasOwn(scripts, shell) || more.length > 0)
     throw new Error(`completion needs one of ${Object.keys(scripts).join(", ")}`);
   print(scripts[shell]!(program));
-}
-
-/** `keelson completion`. Returns the exit code. */
-export function runCompletion(words: readonly string[]): Promise<number> {
-  return runProgram("keelson completion", commonCommands("etcdctl")["completion"]!, words, async (line) =>
-    printScript("keelson", line.arguments),
-  );
 }

@@ -1,5 +1,6 @@
 /** Runs the user's command for `watch`, `lock` and `elect`. */
-import { exit, Failure } from "./failure";
+import { Failure } from "../framework/failure";
+import { exit } from "./failure";
 import { quote } from "../framework/go-text";
 
 const signalWords: Readonly<Record<string, string>> = {

@@ -1,6 +1,7 @@
 /** etcdctl's exit codes and error messages. */
 import { Unreachable } from "../../client/dial";
 import { GrpcCode, grpcCodeNames, messageOf, StoreError } from "../../base/errors";
+import { Failure } from "../framework/failure";
 
 export const exit = {
   error: 1,
@@ -8,22 +9,8 @@ export const exit = {
   input: 3,
   feature: 4,
   interrupted: 5,
-  io: 6,
   usage: 128,
 } as const;
-
-/** Ends the command with "Error: " and the message. An empty message prints nothing. */
-export class Failure extends Error {
-  override readonly name = "Failure";
-
-  constructor(
-    readonly exitCode: number,
-    message: string,
-    options?: ErrorOptions,
-  ) {
-    super(message, options);
-  }
-}
 
 export function badArguments(message: string): Failure {
   return new Failure(exit.usage, message);

@@ -11,7 +11,9 @@ import {
 import { readConnection, variableOf } from "../connection-flags";
 import { withoutPasswords } from "../../config/passwords";
 import { complain } from "../framework/output";
-import { badArguments, errorText, exit, failsWith, Failure } from "./failure";
+import { Failure } from "../framework/failure";
+import type { Call } from "../framework/command-line";
+import { badArguments, errorText, exit, failsWith } from "./failure";
 import { Printer } from "./printer";
 
 const requestBytesDefault = 2 * 1024 ** 2;
@@ -183,4 +185,18 @@ export class Session extends Printer {
       `${errorText(error)} (${this.#client.endpoint}: ${cause})`,
     );
   }
+}
+
+/** Turns a function that takes a session into the `run` of a command. */
+export function inSession(work: (session: Session) => Promise<void>): (call: Call) => Promise<void> {
+  return async ({ line, isLink }) => {
+    const session = new Session(line, isLink);
+    session.readVariables();
+    try {
+      await work(session);
+    } catch (error) {
+      throw session.explained(error);
+    }
+    session.warnOfProblems();
+  };
 }

@@ -1,49 +1,45 @@
 /** `snapshot save` over gRPC, so that it works with etcd too. */
-import { closeSync, fsyncSync, openSync, renameSync, rmSync, writeFileSync } from "node:fs";
-import { dirname } from "node:path";
 import type { SnapshotResponse } from "../../proto/gen/etcd/rpc_pb";
-import { systemDisk } from "../../storage/disk";
 import { withProgress } from "../framework/progress";
+import { Failure } from "../framework/failure";
+import { PartialFile } from "../snapshot/partial-file";
 import { catchInterrupts } from "./child";
-import { exit, failsWith, Failure } from "./failure";
+import { exit, failsWith } from "./failure";
 import type { Session } from "./session";
 
 const digestBytes = 32;
 
-/** Writes the stream to the file, and checks the SHA-256 at its end. */
+/** Writes the stream to the file, and commits it if the SHA-256 at its end matches. */
 async function receive(
   stream: AsyncIterable<SnapshotResponse>,
-  file: number,
+  file: PartialFile,
   report: (done: number, total: number) => void,
 ) {
   const hash = new Bun.CryptoHasher("sha256");
   let tail = Buffer.alloc(0);
-  const saved = { bytes: 0, version: "" };
-  for await (const { blob, remainingBytes, version } of stream) {
-    writeFileSync(file, blob);
+  let version = "";
+  for await (const { blob, remainingBytes, version: sent } of stream) {
+    file.append(blob);
     const unhashed = Buffer.concat([tail, blob]);
     hash.update(unhashed.subarray(0, -digestBytes));
     tail = unhashed.subarray(-digestBytes);
-    saved.bytes += blob.length;
-    saved.version ||= version;
-    report(saved.bytes, saved.bytes + Number(remainingBytes));
+    version ||= sent;
+    report(file.bytes, file.bytes + Number(remainingBytes));
   }
   if (!tail.equals(hash.digest()))
-    throw new Error(`the snapshot does not match its sha256 checksum [bytes: ${saved.bytes}]`);
-  fsyncSync(file);
-  return saved;
+    throw new Error(`the snapshot does not match its sha256 checksum [bytes: ${file.bytes}]`);
+  file.commit();
+  return { version, bytes: file.bytes };
 }
 
-function create(path: string): number {
+function create(path: string): PartialFile {
   try {
-    rmSync(path, { force: true });
-    return openSync(path, "wx", 0o600);
+    return new PartialFile(path);
   } catch (error) {
-    return failsWith(exit.interrupted, `could not open ${path}`)(error);
+    return failsWith(exit.interrupted, `could not open ${path}.part`)(error);
   }
 }
 
-/** Downloads to FILE.part and then renames it, so that an incomplete snapshot never replaces an existing file. */
 export async function save(session: Session): Promise<void> {
   const [path] = session.exactly(1, "snapshot save expects one argument <filename>");
   const client = await session.unconnected();
@@ -53,9 +49,8 @@ export async function save(session: Session): Promise<void> {
       exit.interrupted,
       `snapshot must be requested to one selected node, not multiple [${endpointNames.join(" ")}]`,
     );
-  const partial = `${path}.part`;
   const interrupted = catchInterrupts();
-  const file = create(partial);
+  using file = create(path);
   const download = async () => {
     // The timeout covers the whole download only if `--command-timeout` was set explicitly.
     const isLimited = line.given("command-timeout") !== undefined;
@@ -71,20 +66,12 @@ export async function save(session: Session): Promise<void> {
         line.durationMs("command-timeout"),
       );
     const stream = await opening;
-    const saved = await withProgress((report) => receive(stream, file, report));
-    renameSync(partial, path);
-    systemDisk().syncDirectory(dirname(path));
-    return saved;
+    return withProgress((report) => receive(stream, file, report));
   };
-  try {
-    const { version, bytes } = await download().catch(failsWith(exit.interrupted));
-    session.tell([`Snapshot saved at ${path}`, ...(version === "" ? [] : [`Server version ${version}`])], {
-      file: path,
-      bytes,
-      version,
-    });
-  } finally {
-    closeSync(file);
-    rmSync(partial, { force: true });
-  }
+  const { version, bytes } = await download().catch(failsWith(exit.interrupted));
+  session.tell([`Snapshot saved at ${path}`, ...(version === "" ? [] : [`Server version ${version}`])], {
+    file: path,
+    bytes,
+    version,
+  });
 }

@@ -1,6 +1,7 @@
 /** Draws tables in two styles: with borders, like etcdctl's `-w table`, or as plain columns for a terminal. */
 import { harmless } from "../framework/byte-text";
 import { paint } from "../framework/output";
+import { plainScreen, table as aligned } from "../framework/screen";
 import { wrap } from "../framework/wrap";
 
 export interface Table {
@@ -13,12 +14,6 @@ const cellWidthMax = 30;
 
 const gap = (text: string, width: number): string => " ".repeat(Math.max(0, width - Bun.stringWidth(text)));
 
-function widthsOf({ titles, rows }: Table, widthOf: (cell: string) => number): number[] {
-  return titles.map((title, column) =>
-    rows.reduce((width, row) => Math.max(width, widthOf(row[column]!)), title.length),
-  );
-}
-
 function wrappedWidth(cell: string): number {
   return Math.max(
     Math.min(Bun.stringWidth(cell), cellWidthMax),
@@ -27,7 +22,9 @@ function wrappedWidth(cell: string): number {
 }
 
 export function borderedTable(table: Table): string[] {
-  const widths = widthsOf(table, wrappedWidth);
+  const widths = table.titles.map((title, column) =>
+    table.rows.reduce((width, row) => Math.max(width, wrappedWidth(row[column]!)), title.length),
+  );
   const rule = `+${widths.map((width) => "-".repeat(width + 2)).join("+")}+`;
   const line = (cells: readonly string[]) =>
     `|${cells.map((cell, column) => ` ${gap(cell, widths[column]!)}${cell} `).join("|")}|`;
@@ -47,15 +44,13 @@ export function borderedTable(table: Table): string[] {
 export function terminalTable(table: Table, columns: number): string[] {
   const titles = table.titles.map((title) => title.toUpperCase());
   const rows = table.rows.map((row) => row.map(harmless));
-  const widths = widthsOf({ titles, rows }, (cell) => Bun.stringWidth(cell));
-  if (widths.reduce((sum, width) => sum + width + 2, -2) <= columns) {
-    const line = (cells: readonly string[]) =>
-      cells
-        .map((cell, column) => cell + gap(cell, widths[column]!))
-        .join("  ")
-        .trimEnd();
-    return rows.length === 0 ? [] : [paint("bold", line(titles)), ...rows.map(line)];
-  }
+  const [head = "", ...lines] = aligned(
+    titles.map((title, column) => ({ head: title, cell: (row: string[]) => row[column]! })),
+    rows,
+    plainScreen,
+  );
+  if ([head, ...lines].every((line) => Bun.stringWidth(line) <= columns))
+    return rows.length === 0 ? [] : [paint("bold", head), ...lines];
   const titleWidth = Math.max(...titles.map(({ length }) => length));
   const block = (row: string[]) =>
     row.flatMap((cell, column) =>

@@ -1,18 +1,19 @@
 /** All commands of `keelson ctl` with their flags and help. Their code is loaded when one runs. */
+import { boolean, duration, list, text } from "../../config/flag-types";
 import { endpointDefault } from "../connection-flags";
-import { type Command, flag } from "../framework/command-line";
-import { del, get, put } from "./keys";
-import { commonCommands, writeOutFlag } from "./program";
-import type { Session } from "./session";
+import type { Command } from "../framework/command-line";
+import { file, flag } from "../framework/flag";
+import { commonCommands, etcdConventions, int64, uint64, writeOutFlag } from "./common";
+import { confirm, consistency, keyCommands, prefix, previous, rangeFlags } from "./key-commands";
+import { inSession, type Session } from "./session";
 
-type Commands = Readonly<Record<string, Command<Session>>>;
+type Commands = Readonly<Record<string, Command>>;
 type Run = (session: Session) => Promise<void>;
 
 /** Makes command handlers that import their module when they run. */
 function lazy<Module>(load: () => Promise<Module>) {
-  return (name: { [Name in keyof Module]: Module[Name] extends Run ? Name : never }[keyof Module]): Run =>
-    async (session) =>
-      ((await load())[name] as Run)(session);
+  return (name: { [Name in keyof Module]: Module[Name] extends Run ? Name : never }[keyof Module]) =>
+    inSession(async (session) => ((await load())[name] as Run)(session));
 }
 
 const changes = lazy(() => import("./changes"));
@@ -25,74 +26,11 @@ const members = lazy(() => import("./members"));
 const roles = lazy(() => import("./roles"));
 const users = lazy(() => import("./users"));
 
-const file = (help: string) => flag("text", help, { offer: "file" });
-const prefix = flag("switch", "all keys that begin with the key");
-const rangeFlags = { prefix, "from-key": flag("switch", "all keys from the key on") };
-const previous = flag("switch", "also print what was there before");
-const consistency = flag("text", "linearizable, or serializable and maybe stale", {
-  fallback: "l",
-  offer: ["l", "s"],
-});
-const confirm = flag("list", "a protected prefix that may be deleted; can be repeated", { offer: "key" });
-const cluster = flag("switch", "all members, not only --endpoints");
-const peerUrls = flag("text", "where the other members reach it, separated by commas");
-const asksPassword = flag("switch", "ask twice; false reads the password from standard input", {
+const cluster = flag(boolean, "all members, not only --endpoints");
+const peerUrls = flag(text, "where the other members reach it, separated by commas");
+const asksPassword = flag(boolean, "ask twice; false reads the password from standard input", {
   fallback: "true",
 });
-
-/** These commands are also used to parse the requests of `txn`. */
-export const keyCommands: Commands = {
-  get: {
-    summary: "print a key, or a range of keys",
-    usage: "<key> [range_end]",
-    offers: ["key", "key"],
-    examples: ["% app/colour", "% app/ --prefix --keys-only", "% app/colour --rev 7 -w json"],
-    flags: {
-      ...rangeFlags,
-      rev: flag("number", "read at this revision"),
-      limit: flag("number", "at most so many keys"),
-      "keys-only": flag("switch", "leave the values out"),
-      "print-value-only": flag("switch", "leave the keys out"),
-      "count-only": flag("switch", "only count; needs -w fields"),
-      "sort-by": flag("text", "what to sort by", { offer: ["CREATE", "KEY", "MODIFY", "VALUE", "VERSION"] }),
-      order: flag("text", "direction", { offer: ["ASCEND", "DESCEND"] }),
-      consistency,
-      "min-create-rev": flag("number", "keys created at this revision or later"),
-      "max-create-rev": flag("number", "keys created at this revision or earlier"),
-      "min-mod-rev": flag("number", "keys last changed at this revision or later"),
-      "max-mod-rev": flag("number", "keys last changed at this revision or earlier"),
-      stream: flag("switch", "no effect: keys are always printed as they arrive"),
-    },
-    run: get,
-  },
-  put: {
-    summary: "write a key",
-    usage: "<key> [value]",
-    details: "Without a value, it is read from standard input.",
-    offers: ["key"],
-    examples: ["% app/colour blue", "% app/config < config.json", "% -- app/offset -5"],
-    flags: {
-      lease: flag("text", "the key ends with this lease", { fallback: "0", offer: "lease" }),
-      "prev-kv": previous,
-      "ignore-value": flag("switch", "keep the key's value"),
-      "ignore-lease": flag("switch", "keep the key's lease"),
-    },
-    run: put,
-  },
-  del: {
-    summary: "delete a key, or a range of keys",
-    usage: "<key> [range_end]",
-    offers: ["key", "key"],
-    examples: ["% app/colour", "% app/ --prefix"],
-    flags: {
-      ...rangeFlags,
-      "prev-kv": previous,
-      range: flag("switch", "with range_end: do not wait two seconds first"),
-      confirm,
-    },
-    run: del,
-  },
-};
 
 const ourCommands: Commands = {
   history: {
@@ -101,7 +39,7 @@ const ourCommands: Commands = {
     offers: ["key"],
     isOurs: true,
     examples: ["% app/colour --limit 10"],
-    flags: { limit: flag("count", "at most so many versions") },
+    flags: { limit: flag(uint64, "at most so many versions") },
     run: lazy(() => import("./history"))("history"),
   },
   diff: {
@@ -111,8 +49,8 @@ const ourCommands: Commands = {
     isOurs: true,
     examples: ["% --rev 7..12 app/", '% --rev 7 "" --keys-only'],
     flags: {
-      rev: flag("text", "A..B, or A to compare with now"),
-      "keys-only": flag("switch", "leave the values out"),
+      rev: flag(text, "A..B, or A to compare with now"),
+      "keys-only": flag(boolean, "leave the values out"),
     },
     run: lazy(() => import("./diff"))("diff"),
   },
@@ -123,7 +61,7 @@ const ourCommands: Commands = {
     offers: ["key"],
     isOurs: true,
     examples: ["% app/colour --rev 7"],
-    flags: { rev: flag("number", "the revision to go back to") },
+    flags: { rev: flag(int64, "the revision to go back to") },
     run: changes("restore"),
   },
   edit: {
@@ -142,7 +80,7 @@ const ourCommands: Commands = {
     offers: ["key", "key"],
     isOurs: true,
     examples: ["% app/colour app/color", "% --prefix app/ shop/"],
-    flags: { prefix, overwrite: flag("switch", "replace keys that exist") },
+    flags: { prefix, overwrite: flag(boolean, "replace keys that exist") },
     run: changes("rename"),
   },
 };
@@ -154,14 +92,14 @@ const leaseCommands: Commands = {
   timetolive: {
     summary: "print the time that a lease has left",
     ...aLease,
-    flags: { keys: flag("switch", "also list its keys") },
+    flags: { keys: flag(boolean, "also list its keys") },
     run: leases("timeToLive"),
   },
   list: { summary: "list all leases", run: leases("list") },
   "keep-alive": {
     summary: "renew a lease until Ctrl+C",
     ...aLease,
-    flags: { once: flag("switch", "renew once and exit") },
+    flags: { once: flag(boolean, "renew once and exit") },
     run: leases("keepAlive"),
   },
 };
@@ -173,7 +111,7 @@ const memberCommands: Commands = {
     summary: "make a place for a new member",
     usage: "<name>",
     examples: ["% m4 --learner --peer-urls http://10.0.0.4:2380"],
-    flags: { "peer-urls": peerUrls, learner: flag("switch", "without a vote until it is promoted") },
+    flags: { "peer-urls": peerUrls, learner: flag(boolean, "without a vote until it is promoted") },
     run: members("add"),
   },
   promote: { summary: "give a learner a vote", ...aMember, run: members("promote") },
@@ -200,8 +138,8 @@ const userCommands: Commands = {
     examples: ["% ada", "% ada --interactive=false < password.txt"],
     flags: {
       interactive: asksPassword,
-      "new-user-password": flag("text", "the password"),
-      "no-password": flag("switch", "the user logs in by certificate only"),
+      "new-user-password": flag(text, "the password"),
+      "no-password": flag(boolean, "the user logs in by certificate only"),
     },
     run: users("add"),
   },
@@ -209,7 +147,7 @@ const userCommands: Commands = {
   get: {
     summary: "print the roles of a user",
     ...aUser,
-    flags: { detail: flag("switch", "with their permissions") },
+    flags: { detail: flag(boolean, "with their permissions") },
     run: users("get"),
   },
   list: { summary: "list the users", run: users("list") },
@@ -249,14 +187,16 @@ const roleCommands: Commands = {
 };
 
 const checkFlags = (name: string) => ({
-  load: flag("text", "size of the load", { fallback: "s", offer: ["s", "m", "l", "xl"] }),
-  prefix: flag("text", "where to write; must have no keys", { fallback: `/etcdctl-check-${name}/` }),
-  "auto-compact": flag("switch", "compact the history of all keys afterwards"),
-  "auto-defrag": flag("switch", "defragment afterwards"),
+  load: flag(text, "size of the load", { fallback: "s", offer: ["s", "m", "l", "xl"] }),
+  prefix: flag(text, "where to write; must have no keys", { fallback: `/etcdctl-check-${name}/` }),
+  "auto-compact": flag(boolean, "compact the history of all keys afterwards"),
+  "auto-defrag": flag(boolean, "defragment afterwards"),
 });
 const aDowngrade = { usage: "<X.Y>", examples: ["% 3.5"], run: maintenance("downgrade") };
 
-export const ctlTree: Command<Session> = {
+export const ctlTree: Command = {
+  // Watches, stdin and pending connections would keep the process alive.
+  conventions: { ...etcdConventions, exitsAtOnce: true },
   summary: "read and write keys, and manage a cluster of Keelson or etcd",
   details:
     "Each flag below is also a variable: --dial-timeout is ETCDCTL_DIAL_TIMEOUT. A command may be shortened.",
@@ -267,30 +207,31 @@ export const ctlTree: Command<Session> = {
     "% help get",
   ],
   flags: {
-    endpoints: flag("list", "members to ask, separated by commas; also KEELSON_ENDPOINTS", {
+    endpoints: flag(list, "members to ask, separated by commas; also KEELSON_ENDPOINTS", {
+      repeats: true,
       fallback: endpointDefault,
     }),
     "write-out": writeOutFlag,
-    hex: flag("switch", "print keys, values and ids in hexadecimal"),
-    user: flag("text", "name[:password]; asks for a missing password"),
-    password: flag("text", "the password; all of --user is then the name"),
-    cacert: file("authority of the server's certificate"),
-    cert: file("own certificate"),
-    key: file("key of the own certificate"),
-    "insecure-skip-tls-verify": flag("switch", "accept any certificate"),
-    "insecure-transport": flag("switch", "no TLS unless a scheme or file asks for it", { fallback: "true" }),
-    "dial-timeout": flag("duration", "time to connect to one member", { fallback: "2s" }),
-    "command-timeout": flag("duration", "time until an answer begins", { fallback: "5s" }),
-    "keepalive-time": flag("duration", "silence before a ping; less than 10s counts as 10s", {
+    hex: flag(boolean, "print keys, values and ids in hexadecimal"),
+    user: flag(text, "name[:password]; asks for a missing password"),
+    password: flag(text, "the password; all of --user is then the name"),
+    cacert: flag(file, "authority of the server's certificate"),
+    cert: flag(file, "own certificate"),
+    key: flag(file, "key of the own certificate"),
+    "insecure-skip-tls-verify": flag(boolean, "accept any certificate"),
+    "insecure-transport": flag(boolean, "no TLS unless a scheme or file asks for it", { fallback: "true" }),
+    "dial-timeout": flag(duration(0), "time to connect to one member", { fallback: "2s" }),
+    "command-timeout": flag(duration(0), "time until an answer begins", { fallback: "5s" }),
+    "keepalive-time": flag(duration(0), "silence before a ping; less than 10s counts as 10s", {
       fallback: "2s",
     }),
-    "keepalive-timeout": flag("duration", "time for the answer to a ping", { fallback: "6s" }),
-    "max-request-bytes": flag("number", "largest request; 0 is 2 MiB"),
-    "max-recv-bytes": flag("number", "largest response; 0 is 2 GiB"),
-    "discovery-srv": flag("text", "domain whose SRV records list the endpoints", { short: "d" }),
-    "discovery-srv-name": flag("text", "suffix of the service in these records"),
-    "insecure-discovery": flag("switch", "also use records without TLS", { fallback: "true" }),
-    debug: flag("switch", "print the settings and each failed connection"),
+    "keepalive-timeout": flag(duration(0), "time for the answer to a ping", { fallback: "6s" }),
+    "max-request-bytes": flag(int64, "largest request; 0 is 2 MiB"),
+    "max-recv-bytes": flag(int64, "largest response; 0 is 2 GiB"),
+    "discovery-srv": flag(text, "domain whose SRV records list the endpoints", { short: "d" }),
+    "discovery-srv-name": flag(text, "suffix of the service in these records"),
+    "insecure-discovery": flag(boolean, "also use records without TLS", { fallback: "true" }),
+    debug: flag(boolean, "print the settings and each failed connection"),
   },
   commands: {
     ...keyCommands,
@@ -300,7 +241,7 @@ export const ctlTree: Command<Session> = {
         "Standard input has three lists, each ended by an empty line: comparisons, the requests if all hold, and those otherwise. " +
         "Comparisons take value, version, create, mod or lease with =, !=, < or >. Requests are get, put and del.",
       examples: ["% -i", String.raw`printf 'value("a") = "1"\n\nput a 2\n\nget a\n\n' | %`],
-      flags: { interactive: flag("switch", "prompt for each list", { short: "i" }), confirm },
+      flags: { interactive: flag(boolean, "prompt for each list", { short: "i" }), confirm },
       run: lazy(() => import("./txn"))("txn"),
     },
     watch: {
@@ -313,10 +254,10 @@ export const ctlTree: Command<Session> = {
       examples: ["% app/ --prefix", "% app/config -- systemctl reload app"],
       flags: {
         prefix,
-        rev: flag("number", "begin at this revision"),
+        rev: flag(int64, "begin at this revision"),
         "prev-kv": previous,
-        "progress-notify": flag("switch", "print the revision now and then while nothing changes"),
-        interactive: flag("switch", 'read "watch ..." and "progress" from standard input', { short: "i" }),
+        "progress-notify": flag(boolean, "print the revision now and then while nothing changes"),
+        interactive: flag(boolean, 'read "watch ..." and "progress" from standard input', { short: "i" }),
       },
       run: lazy(() => import("./watch"))("watch"),
     },
@@ -327,7 +268,7 @@ export const ctlTree: Command<Session> = {
       usage: "<name> [-- command...]",
       details: "The command gets ETCD_LOCK_KEY and ETCD_LOCK_REV, and its exit code is passed on.",
       examples: ["% deploy -- ./deploy.sh --all"],
-      flags: { ttl: flag("number", "seconds until the lock of a dead holder is free", { fallback: "10" }) },
+      flags: { ttl: flag(int64, "seconds until the lock of a dead holder is free", { fallback: "10" }) },
       run: locks("lock"),
     },
     elect: {
@@ -335,7 +276,7 @@ export const ctlTree: Command<Session> = {
       usage: "<name> [proposal] [-- command...]",
       details: "The winner leads until Ctrl+C, or while the command runs.",
       examples: ["% scheduler host-1", "% scheduler --listen"],
-      flags: { listen: flag("switch", "only print each leader", { short: "l" }) },
+      flags: { listen: flag(boolean, "only print each leader", { short: "l" }) },
       run: locks("elect"),
     },
     member: { summary: "list and change the members", commands: memberCommands },
@@ -361,7 +302,7 @@ export const ctlTree: Command<Session> = {
         },
         hashkv: {
           summary: "print the hash of its keys and their history",
-          flags: { rev: flag("number", "up to this revision") },
+          flags: { rev: flag(int64, "up to this revision") },
           run: endpoints("hashKv"),
         },
       },
@@ -377,7 +318,7 @@ export const ctlTree: Command<Session> = {
       summary: "drop the history before a revision",
       usage: "<revision>",
       examples: ["% 1200"],
-      flags: { physical: flag("switch", "wait until it is gone from the database") },
+      flags: { physical: flag(boolean, "wait until it is gone from the database") },
       run: maintenance("compaction"),
     },
     defrag: {
@@ -403,19 +344,19 @@ export const ctlTree: Command<Session> = {
       usage: "<destination>",
       examples: ["% --prefix app/ 10.0.1.1:2379"],
       flags: {
-        prefix: flag("text", "only keys that begin with this", { offer: "key" }),
-        "dest-prefix": flag("text", "what replaces the prefix there"),
-        "no-dest-prefix": flag("switch", "drop the prefix there"),
-        rev: flag("number", "copy only the changes from this revision on"),
-        "max-txn-ops": flag("count", "writes in one transaction there", { fallback: "128" }),
-        "dest-cacert": file("--cacert for the destination"),
-        "dest-cert": file("--cert for the destination"),
-        "dest-key": file("--key for the destination"),
-        "dest-insecure-transport": flag("switch", "--insecure-transport for the destination", {
+        prefix: flag(text, "only keys that begin with this", { offer: "key" }),
+        "dest-prefix": flag(text, "what replaces the prefix there"),
+        "no-dest-prefix": flag(boolean, "drop the prefix there"),
+        rev: flag(int64, "copy only the changes from this revision on"),
+        "max-txn-ops": flag(uint64, "writes in one transaction there", { fallback: "128" }),
+        "dest-cacert": flag(file, "--cacert for the destination"),
+        "dest-cert": flag(file, "--cert for the destination"),
+        "dest-key": flag(file, "--key for the destination"),
+        "dest-insecure-transport": flag(boolean, "--insecure-transport for the destination", {
           fallback: "true",
         }),
-        "dest-user": flag("text", "--user for the destination"),
-        "dest-password": flag("text", "--password for the destination"),
+        "dest-user": flag(text, "--user for the destination"),
+        "dest-password": flag(text, "--password for the destination"),
       },
       run: lazy(() => import("./mirror"))("makeMirror"),
     },

@@ -3,7 +3,10 @@ import type { MessageInitShape } from "@bufbuild/protobuf";
 import type { CompareSchema, RequestOpSchema, ResponseOp } from "../../proto/gen/etcd/rpc_pb";
 import { bytesOf } from "../framework/byte-text";
 import { paint, printLines } from "../framework/output";
-import { exit, Failure } from "./failure";
+import { Failure } from "../framework/failure";
+import { etcdConventions } from "./common";
+import { keyCommands } from "./key-commands";
+import { exit } from "./failure";
 import { parseInteger, unquote } from "../framework/go-text";
 import { CommandLine } from "../framework/command-line";
 import {
@@ -17,7 +20,6 @@ import {
 } from "./keys";
 import { fieldLines } from "./printer";
 import type { Session } from "./session";
-import { keyCommands } from "./tree";
 import { nextLine, wordsOf } from "./typed-lines";
 
 export type Comparison = MessageInitShape<typeof CompareSchema>;
@@ -80,7 +82,7 @@ async function operationOf(text: string): Promise<Operation> {
   const invalid = new Failure(exit.input, `invalid txn request: ${text}`);
   let line: CommandLine;
   try {
-    line = new CommandLine({ summary: "", commands: keyCommands }, words).finished();
+    line = new CommandLine({ commands: keyCommands, conventions: etcdConventions }, words).finished();
   } catch {
     throw invalid;
   }

@@ -1,7 +1,8 @@
 /** The lines that `txn` and `watch -i` read from standard input. */
 import { textOf } from "../framework/byte-text";
 import { readLine } from "../framework/input";
-import { exit, Failure } from "./failure";
+import { Failure } from "../framework/failure";
+import { exit } from "./failure";
 import { unquote } from "../framework/go-text";
 
 /** Reads the next line of stdin. At EOF, throws a failure with the message `atEnd`. */

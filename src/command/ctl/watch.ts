@@ -5,8 +5,10 @@ import type { Event } from "../../proto/gen/etcd/kv_pb";
 import type { WatchResponse } from "../../proto/gen/etcd/rpc_pb";
 import { bytesOf } from "../framework/byte-text";
 import { complain, paint, printLines } from "../framework/output";
+import { Failure } from "../framework/failure";
+import { etcdConventions } from "./common";
 import { runChild } from "./child";
-import { badArguments, errorText, exit, Failure } from "./failure";
+import { badArguments, errorText, exit } from "./failure";
 import { quote } from "../framework/go-text";
 import { CommandLine } from "../framework/command-line";
 import { prefixRange } from "./keys";
@@ -123,7 +125,9 @@ function typedOrder(session: Session, text: string): Order | "progress" | { read
   if (words.length === 0 && keyVariable === "")
     return { problem: ` ${text} (command type or key is not provided)` };
   try {
-    return orderOf(new CommandLine(session.line.command, words).finished());
+    return orderOf(
+      new CommandLine({ ...session.line.command, conventions: etcdConventions }, words).finished(),
+    );
   } catch (error) {
     if (messageOf(error) === endAndPrefix) return { problem: ` ${text} (${endAndPrefix})` };
     throw badArguments(messageOf(error));

@@ -1,80 +1,168 @@
-/**
- * Defines command trees and parses command lines by etcdctl's rules: flags may appear anywhere,
- * `--flag=false` is allowed, and a command may be abbreviated to any unambiguous prefix.
- */
+/** Declares commands, and parses a command line against such a declaration. */
 import { parseDurationMs } from "../../base/duration";
+import { BadUsage } from "../../config/bad-usage";
+import { BadValue, boolean } from "../../config/flag-types";
 import { nearestName } from "../../config/nearest";
-import { exit, Failure } from "../ctl/failure";
-import { parseInteger, quote } from "./go-text";
+import type { Environment } from "../../config/parse";
+import { type Flag, flag, type Flags, type Offer, type ValuesOf } from "./flag";
+import { quote } from "./go-text";
+import type { IgnoredErrors } from "./output";
 
-/** The source of shell completions: names from the cluster, file names, or a fixed list. */
-export type Offer = "key" | "member" | "lease" | "user" | "role" | "file" | readonly string[];
-
-export interface Flag {
-  readonly type: "switch" | "text" | "list" | "number" | "count" | "duration";
-  readonly help: string;
-  readonly short?: string;
-  readonly fallback?: string;
-  readonly offer?: Offer;
+/** Where top-level commands differ, because scripts rely on it. `program.ts` has the defaults. */
+export interface Conventions {
+  /**
+   * In each syntax, flags and arguments may be mixed, and `--flag=value` and `--flag=false` are allowed.
+   * - "keelson": the number of arguments must match `usage`.
+   * - "etcdctl": subcommands may be abbreviated, and each command checks its own arguments.
+   * - "go": as for the server, one dash is the same as two. Unknown flags are passed on as arguments.
+   */
+  readonly syntax: "keelson" | "etcdctl" | "go";
+  /** The exit code for {@link BadUsage} and {@link BadValue}. */
+  readonly usageExitCode: number;
+  /** The exit code for any other error that is not a `Failure`. */
+  readonly errorExitCode: number;
+  readonly ignoredOutputErrors: IgnoredErrors;
+  /** Exits as soon as the command returns, even if connections or stdin are still open. */
+  readonly exitsAtOnce: boolean;
+  errorText(error: unknown): string;
 }
 
-export interface Command<Context = never> {
-  readonly summary: string;
-  /** The arguments, as help shows them. */
+export interface Command {
+  /** One line. That of a top-level command is in its row of `command/commands.ts`. */
+  readonly summary?: string;
+  /** The arguments: `<required>`, `[optional]` or `[repeated...]`. */
   readonly usage?: string;
+  /** A paragraph that follows the summary. */
   readonly details?: string;
+  /** Preformatted lines that follow the flags. */
+  readonly notes?: string;
   /** Example command lines. "%" stands for the full name of the command, such as `keelson ctl member list`. */
   readonly examples?: readonly string[];
   /** The command's flags. Subcommands inherit them. */
-  readonly flags?: Readonly<Record<string, Flag>>;
-  /** The shell completions for each positional argument. */
+  readonly flags?: Flags;
+  /** The shell completions for each argument. */
   readonly offers?: readonly Offer[];
-  readonly commands?: Readonly<Record<string, Command<Context>>>;
-  /** Marks a command that only Keelson has. An abbreviation selects it only if no etcd command matches. */
+  readonly commands?: Readonly<Record<string, Command>>;
+  /** Marks a subcommand that etcdctl lacks. An abbreviation selects it only if none of etcdctl's matches. */
   readonly isOurs?: boolean;
-  readonly run?: (context: Context) => Promise<void>;
+  readonly conventions?: Partial<Conventions>;
+  readonly run?: (call: Call) => Outcome;
 }
 
-export function flag(type: Flag["type"], help: string, more: Omit<Flag, "type" | "help"> = {}): Flag {
-  return { type, help, ...more };
+/** The exit code. Returning nothing means 0. */
+type Outcome = number | void | Promise<number | void>;
+
+/** One run of a command. */
+export interface Call {
+  readonly line: CommandLine;
+  readonly environment: Environment;
+  /** True if the executable was invoked as `etcdctl` or `etcdutl`. */
+  readonly isLink: boolean;
+  /** Prints a line to standard error, after the name of the top-level command. */
+  readonly say: (line: string) => void;
 }
 
-const trueWords = new Set(["1", "t", "T", "true", "TRUE", "True"]);
-const falseWords = new Set(["0", "f", "F", "false", "FALSE", "False"]);
+type ArgumentsOf<Usage> = Usage extends `${string}<${string}>${infer Rest}`
+  ? readonly [string, ...ArgumentsOf<Rest>]
+  : readonly string[];
 
-export class CommandLine<Context = never> {
-  command: Command<Context>;
+/** A call with the parsed values of the flags `Declared`. */
+export interface CallWith<Declared, Usage = ""> extends Call {
+  readonly flags: ValuesOf<Declared>;
+  readonly arguments: ArgumentsOf<Usage>;
+}
+
+/** Declares a command whose function gets typed flags and arguments. */
+export function command<Declared extends Flags, Usage extends string = "">(
+  declaration: Omit<Command, "flags" | "usage" | "run"> & {
+    readonly flags: Declared;
+    readonly usage?: Usage;
+    readonly run: (call: NoInfer<CallWith<Declared, Usage>>) => Outcome;
+  },
+): Command {
+  return {
+    ...declaration,
+    run: (call) =>
+      declaration.run({
+        ...call,
+        flags: call.line.values(declaration.flags),
+        arguments: call.line.arguments as readonly string[] as ArgumentsOf<Usage>,
+      }),
+  };
+}
+
+const helpFlag = flag(boolean, "print this help", { short: "h" });
+
+export class CommandLine {
+  readonly syntax: Conventions["syntax"];
+  command: Command;
   /** The unabbreviated command path, such as ["member", "list"]. */
   readonly path: string[] = [];
-  readonly flags = new Map<string, Flag>([["help", flag("switch", "print this help", { short: "h" })]]);
+  readonly flags = new Map<string, Flag>([["help", helpFlag]]);
   readonly arguments: string[] = [];
   /** How many arguments stand before "--", if that was given. */
   dashesAt: number | undefined;
   /** Set if the command line ends with a flag that lacks its value. */
   unfinished: { readonly flag: Flag; readonly problem: string } | undefined;
-  readonly #values = new Map<string, readonly string[]>();
+  #unknownFlag: BadUsage | undefined;
+  readonly #texts = new Map<string, readonly string[]>();
 
-  /** Throws a {@link Failure} for an unknown flag or a wrong value. */
-  constructor(root: Command<Context>, words: readonly string[]) {
+  /** Throws {@link BadUsage} for an unknown flag or an invalid value. */
+  constructor(
+    root: Command,
+    readonly words: readonly string[],
+  ) {
+    this.syntax = root.conventions?.syntax ?? "keelson";
     this.command = root;
     const rest = this.#descend(words);
     // After an unknown command, treat flags as arguments. The error then names the unknown command, and not a flag.
     for (let word = rest.shift(); word !== undefined; word = rest.shift()) {
-      if (this.dashesAt !== undefined || !isFlag(word) || this.hasUnknownCommand) this.arguments.push(word);
+      if (this.dashesAt !== undefined || !this.#isFlag(word) || this.hasUnknownCommand)
+        this.arguments.push(word);
+      else if (this.syntax === "go") this.#readGoFlag(word, rest);
       else if (word === "--") this.dashesAt = this.arguments.length;
       else if (word.startsWith("--")) this.#readLong(word, rest);
       else this.#readShort(word.slice(1), rest);
     }
+    if (this.#unknownFlag !== undefined && !this.isOn("help")) throw this.#unknownFlag;
   }
 
   get hasUnknownCommand(): boolean {
     return this.command.commands !== undefined && this.arguments.length > 0;
   }
 
-  /** Throws if the last flag lacks its value. Only shell completion skips this check. */
-  finished(): this {
-    if (this.unfinished !== undefined) throw new Failure(exit.error, this.unfinished.problem);
+  /** Reads the flags' variables, and throws unless the line is complete. Only shell completion skips this. */
+  finished(environment: Environment = {}): this {
+    if (this.unfinished !== undefined) throw new BadUsage(this.unfinished.problem);
+    if (this.isOn("help") || this.command.run === undefined) return this;
+    for (const [name, { variable, isRequired, conflicts }] of this.flags) {
+      const inherited = variable && environment[variable];
+      if (inherited && !this.#texts.has(name)) this.set(name, inherited, variable);
+      if (isRequired && !this.#texts.has(name)) throw new BadUsage(`--${name} is required`);
+      const other = this.#texts.has(name) && conflicts?.find((one) => this.#texts.has(one));
+      if (other) throw new BadUsage(`--${name} cannot be used with --${other}`);
+    }
+    if (this.syntax === "keelson") this.#checkArgumentCount();
     return this;
+  }
+
+  #checkArgumentCount(): void {
+    const expected = this.command.usage?.split(" ") ?? [];
+    const missing = expected[this.arguments.length];
+    if (missing?.startsWith("<")) throw new BadUsage(`missing argument ${missing}`);
+    const extra = this.arguments[expected.length];
+    if (extra !== undefined && !expected.at(-1)?.endsWith("...]"))
+      throw new BadUsage(`unexpected argument ${quote(extra)}`);
+  }
+
+  /** The subcommands of the current command that `word` names or abbreviates. */
+  subcommandsFor(word: string): string[] {
+    const { commands = {} } = this.command;
+    if (Object.hasOwn(commands, word)) return [word];
+    if (this.syntax !== "etcdctl" || word === "") return [];
+    const fitting = Object.keys(commands).filter((name) => name.startsWith(word));
+    const ofEtcd = fitting.filter((name) => !commands[name]!.isOurs);
+    return ofEtcd.length > 0 ? ofEtcd : fitting;
   }
 
   /** Walks down the tree to the subcommand that `words` name. Returns the remaining flags and arguments. */
@@ -82,11 +170,11 @@ export class CommandLine<Context = never> {
     for (const [name, one] of Object.entries(this.command.flags ?? {})) this.flags.set(name, one);
     for (let at = 0; at < words.length && words[at] !== "--"; at++) {
       const word = words[at]!;
-      if (isFlag(word)) {
+      if (this.#isFlag(word)) {
         if (this.#takesNextWord(word)) at++;
         continue;
       }
-      const [name, ...others] = namesFor(this.command, word);
+      const [name, ...others] = this.subcommandsFor(word);
       if (name === undefined || others.length > 0) break;
       this.path.push(name);
       this.command = this.command.commands![name]!;
@@ -95,69 +183,103 @@ export class CommandLine<Context = never> {
     return [...words];
   }
 
-  #takesNextWord(word: string): boolean {
-    if (word.startsWith("--")) return !word.includes("=") && this.flags.get(word.slice(2))?.type !== "switch";
-    return word.length === 2 && this.#withShort(word[1]!)?.[1].type !== "switch";
+  #isFlag(word: string): boolean {
+    const isNegativeNumber = this.syntax === "keelson" && Number.isFinite(Number(word));
+    return word.length > 1 && word.startsWith("-") && !isNegativeNumber;
   }
 
-  #withShort(letter: string) {
-    return [...this.flags].find(([, { short }]) => short === letter);
+  #takesNextWord(word: string): boolean {
+    if (word.startsWith("--")) return !word.includes("=") && !this.#standsAlone(word.slice(2));
+    return word.length === 2 && !this.#standsAlone(this.#longName(word[1]!) ?? "");
+  }
+
+  #standsAlone(name: string): boolean {
+    return this.flags.get(name)?.type.standsAlone === true;
+  }
+
+  #longName(letter: string): string | undefined {
+    return [...this.flags].find(([, { short }]) => short === letter)?.[0];
   }
 
   #readLong(word: string, rest: string[]): void {
     const [name = "", ...joined] = word.slice(2).split("=");
-    const found = this.flags.get(name);
-    if (found === undefined) {
-      const nearest = nearestName(name, this.flags.keys());
-      throw new Failure(
-        exit.error,
-        `unknown flag: --${name}${nearest === undefined ? "" : `; did you mean --${nearest}?`}`,
-      );
-    }
-    const value = joined.length > 0 ? joined.join("=") : found.type === "switch" ? "true" : rest.shift();
-    if (value === undefined) this.unfinished = { flag: found, problem: `flag needs an argument: ${word}` };
-    else this.set(name, value);
+    if (this.flags.has(name))
+      return this.#readValue(name, joined.length > 0 ? joined.join("=") : undefined, rest, word);
+    const nearest = nearestName(name, this.flags.keys());
+    this.#rejectFlag(`unknown flag: --${name}${nearest === undefined ? "" : `; did you mean --${nearest}?`}`);
   }
 
   #readShort(letters: string, rest: string[]): void {
-    const place = `'${letters[0]}' in -${letters}`;
-    const [name = "", found] = this.#withShort(letters[0]!) ?? [];
-    if (found === undefined)
-      throw new Failure(
-        exit.error,
-        `unknown shorthand flag: ${place}; write -- before an argument that begins with a dash`,
-      );
+    const shownAs = `'${letters[0]}' in -${letters}`;
+    const name = this.#longName(letters[0]!);
     const joined = letters.slice(1);
-    if (joined.startsWith("=")) this.set(name, joined.slice(1));
-    else if (found.type === "switch") {
+    if (name === undefined)
+      this.#rejectFlag(
+        `unknown shorthand flag: ${shownAs}; write -- before an argument that begins with a dash`,
+      );
+    else if (joined.startsWith("=")) this.set(name, joined.slice(1));
+    else if (joined !== "" && this.#standsAlone(name)) {
       this.set(name, "true");
-      if (joined !== "") this.#readShort(joined, rest);
-    } else if (joined !== "" || rest.length > 0) this.set(name, joined || rest.shift()!);
-    else this.unfinished = { flag: found, problem: `flag needs an argument: ${place}` };
+      this.#readShort(joined, rest);
+    } else this.#readValue(name, joined || undefined, rest, shownAs);
   }
 
-  /** Validates and sets a flag. `place` names the source of the value in error messages. */
-  set(name: string, value: string, place = `"--${name}" flag`): void {
-    const { type } = this.flags.get(name)!;
-    const refusal = (problem: string) =>
-      new Failure(exit.error, `invalid argument ${quote(value)} for ${place}: ${problem}`);
-    if (type === "switch" && !trueWords.has(value) && !falseWords.has(value))
-      throw refusal("write true or false");
-    if (type === "duration" && parseDurationMs(value) === undefined)
-      throw refusal("write a duration such as 500ms or 5s");
-    if (type === "number" || type === "count")
-      this.#values.set(name, [String(parseInteger(value, 0, type === "count" ? "Uint" : "Int", refusal))]);
-    else this.#values.set(name, type === "list" ? [...this.all(name), value] : [value]);
+  #readGoFlag(word: string, rest: string[]): void {
+    const [, given = "", joined] = /^--?([^=]+)(?:=(.*))?$/s.exec(word) ?? [];
+    const name = this.flags.has(given) ? given : this.#longName(given);
+    if (name === undefined) this.arguments.push(word);
+    else this.#readValue(name, joined, rest, word);
   }
 
-  /** The value of a flag, or undefined if it was not set. */
+  /** Unless the value is joined to the flag, it is the next word, even if that begins with a dash. */
+  #readValue(name: string, joined: string | undefined, rest: string[], shownAs: string): void {
+    const text = joined ?? (this.#standsAlone(name) ? "true" : rest.shift());
+    if (text !== undefined) this.set(name, text);
+    else this.unfinished = { flag: this.flags.get(name)!, problem: `flag needs an argument: ${shownAs}` };
+  }
+
+  /** Except in etcdctl, a later `--help` takes precedence over an unknown flag. */
+  #rejectFlag(problem: string): void {
+    this.#unknownFlag ??= new BadUsage(problem);
+    if (this.syntax === "etcdctl") throw this.#unknownFlag;
+  }
+
+  /** Validates and sets a flag. `variable` names the source of the value, if that is not the command line. */
+  set(name: string, text: string, variable?: string): void {
+    const { type, repeats } = this.flags.get(name)!;
+    try {
+      const value = type.parse(text);
+      const canonical = typeof value === "bigint" ? String(value) : text;
+      this.#texts.set(name, repeats ? [...this.all(name), canonical] : [canonical]);
+    } catch (error) {
+      if (!(error instanceof BadValue)) throw error;
+      const source =
+        this.syntax === "etcdctl"
+          ? `invalid argument ${quote(text)} for ${variable ?? `"--${name}" flag`}`
+          : (variable ?? `--${name}`);
+      throw new BadUsage(`${source}: ${error.message}`);
+    }
+  }
+
+  /** The parsed values of `flags`, which the command must have declared. */
+  values<Declared extends Flags>(flags: Declared): ValuesOf<Declared> {
+    const entries = Object.entries(flags).map(([name, { type, fallback, repeats }]) => {
+      const texts = this.#texts.get(name) ?? (fallback === undefined ? undefined : [fallback]);
+      const values = texts?.map((text) => type.parse(text));
+      const camelCase = name.replace(/-(.)/g, (_, letter: string) => letter.toUpperCase());
+      return [camelCase, repeats ? values : values?.[0]];
+    });
+    return Object.fromEntries(entries) as ValuesOf<Declared>;
+  }
+
+  /** The text of a flag, or undefined if it was not set. */
   given(name: string): string | undefined {
-    return this.#values.get(name)?.join(",");
+    return this.#texts.get(name)?.join(",");
   }
 
   /** Returns all values that were given for a repeatable flag. */
   all(name: string): readonly string[] {
-    return this.#values.get(name) ?? [];
+    return this.#texts.get(name) ?? [];
   }
 
   text(name: string): string {
@@ -165,7 +287,7 @@ export class CommandLine<Context = never> {
   }
 
   isOn(name: string): boolean {
-    return trueWords.has(this.text(name));
+    return boolean.parse(this.text(name) || "false");
   }
 
   number(name: string): bigint {
@@ -175,16 +297,4 @@ export class CommandLine<Context = never> {
   durationMs(name: string): number {
     return parseDurationMs(this.text(name))!;
   }
-}
-
-function isFlag(word: string): boolean {
-  return word.length > 1 && word.startsWith("-");
-}
-
-/** The subcommands that `word` names or abbreviates. */
-export function namesFor({ commands = {} }: Command, word: string): string[] {
-  if (Object.hasOwn(commands, word)) return [word];
-  const fitting = Object.keys(commands).filter((name) => word !== "" && name.startsWith(word));
-  const ofEtcd = fitting.filter((name) => !commands[name]!.isOurs);
-  return ofEtcd.length > 0 ? ofEtcd : fitting;
 }

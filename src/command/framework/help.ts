@@ -1,20 +1,42 @@
-/** Help texts and "did you mean", made from a tree of commands. */
+/** Help texts and "did you mean", made from the declarations of commands. */
 import { nearestName } from "../../config/nearest";
-import { describedNames, wrap } from "./wrap";
+import type { Command, CommandLine } from "./command-line";
+import type { Flag } from "./flag";
 import { quote } from "./go-text";
-import { type Command, type CommandLine, type Flag, namesFor } from "./command-line";
+import { describedNames, wrap } from "./wrap";
 
-function flagRow([name, { type, help, short, fallback, offer }]: [string, Flag]): [string, string] {
-  const value = type === "switch" ? "" : ` <${typeof offer === "string" ? offer : type}>`;
+export function usageOf(name: string, { commands, usage = commands && "<command>" }: Command): string {
+  return `${name} ${usage === undefined ? "" : `${usage} `}[flags]`;
+}
+
+export function descriptionOf({ summary = "", details }: Command): string {
+  return `${summary.charAt(0).toUpperCase()}${summary.slice(1)}.${details === undefined ? "" : ` ${details}`}`;
+}
+
+/** How a flag is written, and its description. */
+export function flagRow([name, one]: readonly [string, Flag]): [string, string] {
+  const { type, help, short, fallback, variable, isRequired, repeats, offer } = one;
+  const value = type.standsAlone ? "" : ` <${typeof offer === "string" ? offer : type.placeholder}>`;
   const choices = typeof offer === "object" ? `: ${offer.join(", ")}` : "";
+  const remarks = [
+    variable,
+    isRequired && "required",
+    repeats && "can be repeated",
+    fallback && `default ${fallback}`,
+  ].filter(Boolean);
   return [
     `${short === undefined ? "" : `-${short}, `}--${name}${value}`,
-    `${help}${choices}${fallback === undefined ? "" : ` (default ${fallback})`}`,
+    `${help}${choices}${remarks.length === 0 ? "" : ` (${remarks.join("; ")})`}`,
   ];
 }
 
+/** The flags under their headings. */
+export function flagGroupsOf(flags: Iterable<readonly [string, Flag]>) {
+  return [...Map.groupBy(flags, ([, { group }]) => group ?? "Flags")];
+}
+
 /** The examples of a command. If it has none but has subcommands, the first example of each subcommand is used. */
-function examplesOf({ examples, commands }: Command, name: string): string[] {
+export function examplesOf({ examples, commands }: Command, name: string): string[] {
   if (examples !== undefined) return examples.map((example) => example.replace("%", name));
   if (commands === undefined) return [name];
   return Object.entries(commands).map(([word, below]) => examplesOf(below, `${name} ${word}`)[0]!);
@@ -22,39 +44,31 @@ function examplesOf({ examples, commands }: Command, name: string): string[] {
 
 export function helpOf(program: string, root: Command, { command, path, flags }: CommandLine): string[] {
   const name = [program, ...path].join(" ");
-  const { summary, usage = command.commands && "<command>", details, commands = {} } = command;
   const section = (title: string, lines: string[]) => (lines.length === 0 ? [] : ["", `${title}:`, ...lines]);
   const common = Object.keys(root.flags ?? {});
   const elsewhere = command !== root && common.length > 1 ? common : [];
+  const subcommands = Object.entries(command.commands ?? {});
   return [
-    `Usage: ${name} ${usage === undefined ? "" : `${usage} `}[flags]`,
+    `Usage: ${usageOf(name, command)}`,
     "",
-    ...wrap(
-      `${summary[0]!.toUpperCase()}${summary.slice(1)}.${details === undefined ? "" : ` ${details}`}`,
-      80,
+    ...wrap(descriptionOf(command), 80),
+    ...section("Commands", describedNames(subcommands.map(([word, { summary = "" }]) => [word, summary]))),
+    ...flagGroupsOf([...flags].filter(([word]) => !elsewhere.includes(word))).flatMap(([title, members]) =>
+      section(title, describedNames(members.map(flagRow))),
     ),
-    ...section(
-      "Commands",
-      describedNames(Object.entries(commands).map(([word, below]) => [word, below.summary])),
-    ),
-    ...section(
-      "Flags",
-      describedNames([...flags].filter(([word]) => !elsewhere.includes(word)).map(flagRow)),
-    ),
+    ...(command.notes === undefined ? [] : ["", ...command.notes.split("\n")]),
     ...section(
       "Examples",
       examplesOf(command, name).map((line) => `  ${line}`),
     ),
-    ...(elsewhere.length === 0 ? [] : ["", `Endpoints, TLS, login and output format: ${program} --help`]),
+    ...(elsewhere.length === 0 ? [] : ["", `Flags of all commands: ${program} --help`]),
   ];
 }
 
-export function unknownCommand(
-  program: string,
-  { command, path, arguments: [word = ""] }: CommandLine,
-): string {
-  const name = [program, ...path].join(" ");
+export function unknownCommand(program: string, line: CommandLine): string {
+  const [word = ""] = line.arguments;
+  const name = [program, ...line.path].join(" ");
   const meant =
-    namesFor(command, word).join(" or ") || nearestName(word, Object.keys(command.commands ?? {}));
+    line.subcommandsFor(word).join(" or ") || nearestName(word, Object.keys(line.command.commands ?? {}));
   return `unknown command ${quote(word)} for "${name}"; ${meant === undefined ? `"${name} --help" lists them` : `did you mean ${meant}?`}`;
 }

@@ -29,44 +29,59 @@ export function isTerminal(descriptor: 1 | 2): boolean {
  * character. User data cannot contain the placeholder, because `textOf()` never produces this lone surrogate.
  */
 const ownEscape = "\ud800[";
-const styles = { bold: 1, dim: 2, red: 31, green: 32, yellow: 33, cyan: 36 } as const;
+const styles = { bold: 1, dim: 2, inverse: 7, red: 31, green: 32, yellow: 33, cyan: 36 } as const;
 export type Style = keyof typeof styles;
-let colours = false;
 
-/** Turns colours on if standard output is a terminal, unless NO_COLOR is set or TERM is "dumb". */
-export function allowColours(): void {
-  colours = isTerminal(1) && !process.env["NO_COLOR"] && process.env["TERM"] !== "dumb";
+/** The write errors on standard output after which a command continues. Others throw {@link OutputFailed}. */
+export type IgnoredErrors = "none" | "closedPipe" | "all";
+
+let colours = false;
+let ignored: IgnoredErrors = "none";
+
+/** Colours also need a terminal on standard output, and are off if NO_COLOR is set or TERM is "dumb". */
+export function configureOutput(options: { allowsColours: boolean; ignoredErrors: IgnoredErrors }): void {
+  colours =
+    options.allowsColours && isTerminal(1) && !process.env["NO_COLOR"] && process.env["TERM"] !== "dumb";
+  ignored = options.ignoredErrors;
 }
 
 /** Colours text for {@link print}. */
-export function paint(style: Style, text: string): string {
-  return colours ? `${ownEscape}${styles[style]}m${text}${ownEscape}0m` : text;
+export function paint(style: Style, text: string, escape = ownEscape): string {
+  return colours ? `${escape}${styles[style]}m${text}${escape}0m` : text;
 }
 
-function write(descriptor: 1 | 2, text: string): void {
-  writeBytes(
+function write(descriptor: 1 | 2, text: string): boolean {
+  return writeBytes(
     descriptor,
     bytesOf(isTerminal(descriptor) ? harmless(text).replaceAll(ownEscape, "\x1b[") : text),
   );
 }
 
-function writeBytes(descriptor: 1 | 2, bytes: Uint8Array): void {
+function writeBytes(descriptor: 1 | 2, bytes: Uint8Array): boolean {
   const { writeSync } = process.getBuiltinModule("node:fs");
   for (let at = 0; at < bytes.length;) {
     try {
       at += writeSync(descriptor, bytes, at);
     } catch (error) {
       const { code = "EIO" } = error as NodeJS.ErrnoException;
+      const isIgnored =
+        descriptor === 2 || ignored === "all" || (ignored === "closedPipe" && code === "EPIPE");
       if (code === "EAGAIN") Bun.sleepSync(2);
-      else if (descriptor === 1) throw new OutputFailed(code);
-      else return;
+      else if (isIgnored) return false;
+      else throw new OutputFailed(code);
     }
   }
+  return true;
 }
 
-/** Writes text to standard output. Throws {@link OutputFailed}. */
-export function print(text: string): void {
-  write(1, text);
+/** Writes text to standard output. Returns false after an ignored error. Throws {@link OutputFailed}. */
+export function print(text: string): boolean {
+  return write(1, text);
+}
+
+/** Like {@link print}, but keeps real colour codes. The caller must have escaped all data in the text. */
+export function printPainted(text: string): boolean {
+  return print(isTerminal(1) ? text.replaceAll("\x1b[", ownEscape) : text);
 }
 
 /** Writes bytes to standard output. If that is a terminal, control characters are escaped. */
@@ -101,4 +116,12 @@ export function printLines(lines: readonly string[]): void {
 /** Writes a line to standard error. */
 export function complain(line: string): void {
   write(2, `${line}\n`);
+}
+
+const ignoreError = (): void => {};
+
+/** The stream of a terminal, for code that moves the cursor. Write errors are ignored, because the terminal may hang up. */
+export function outputStream(descriptor: 1 | 2): NodeJS.WriteStream {
+  const stream = descriptor === 1 ? process.stdout : process.stderr;
+  return stream.off("error", ignoreError).on("error", ignoreError);
 }

@@ -1,43 +1,77 @@
-/** Shows a progress bar on standard error during slow work. Shows nothing if standard error is not a terminal. */
-import { isTerminal } from "./output";
+/** Shows the progress of slow work on standard error. */
+import { complain, isTerminal, outputStream } from "./output";
 
+/** Work that ends sooner shows no bar. */
 const quietMs = 300;
+const lineIntervalMs = 10_000;
 
-export async function withProgress<Result>(
-  work: (report: (done: number, total: number) => void) => Promise<Result> | Result,
-): Promise<Result> {
-  if (!isTerminal(2)) return work(() => {});
+/** `text` replaces the percentage, rate and remaining time. */
+export type Report = (done: number, total: number, text?: string) => void;
+
+export interface ProgressOptions {
+  /** Shows a rate in this unit. */
+  readonly unit?: "bytes" | "keys";
+  /** Prints a line every few seconds if standard error is not a terminal. Otherwise nothing is shown there. */
+  readonly logsLines?: boolean;
+  readonly isHidden?: boolean;
+}
+
+function progressText(done: number, total: number, elapsedMs: number, unit: ProgressOptions["unit"]): string {
+  const perSecond = (1_000 * done) / Math.max(1, elapsedMs);
+  const rate = unit === "bytes" ? `${(perSecond / 1e6).toFixed(1)} MB/s` : `${Math.round(perSecond)} keys/s`;
+  const seconds = Math.ceil((total - done) / Math.max(1, perSecond));
+  const left = seconds < 120 ? `${seconds} s` : `${Math.round(seconds / 60)} min`;
+  return `${Math.floor((100 * done) / Math.max(1, total))} % | ${unit ? `${rate} | ` : ""}${left} left`;
+}
+
+async function createBar() {
   const { SingleBar } = await import("cli-progress");
   // Without `linewrap: true`, the bar turns off the terminal's line wrapping. It would stay off if a signal killed the
   // process.
-  const bar = new SingleBar({
-    format: "{bar} {percentage} % | {eta_formatted} left",
-    stream: process.stderr,
+  return new SingleBar({
+    format: "{bar} {text}",
+    barsize: 24,
+    stream: outputStream(2),
     clearOnComplete: true,
     linewrap: true,
   });
-  const fromMs = performance.now() + quietMs;
+}
+
+export async function withProgress<Result>(
+  work: (report: Report) => Promise<Result> | Result,
+  { unit, logsLines = false, isHidden = false }: ProgressOptions = {},
+): Promise<Result> {
+  if (isHidden || !(logsLines || isTerminal(2))) return work(() => {});
+  const bar = isTerminal(2) ? await createBar() : undefined;
+  const startMs = performance.now();
+  let dueMs = bar === undefined ? lineIntervalMs : quietMs;
   try {
-    return await work((done, total) => {
-      if (bar.isActive) {
+    return await work((done, total, ownText) => {
+      const elapsedMs = performance.now() - startMs;
+      if (elapsedMs < dueMs) return;
+      const text = ownText ?? progressText(done, total, elapsedMs, unit);
+      if (bar === undefined) {
+        dueMs = elapsedMs + lineIntervalMs;
+        complain(text);
+      } else if (bar.isActive) {
         bar.setTotal(total);
-        bar.update(done);
-      } else if (performance.now() > fromMs) bar.start(total, done);
+        bar.update(done, { text });
+      } else bar.start(total, done, { text });
     });
   } finally {
-    bar.stop();
+    bar?.stop();
   }
 }
 
-/** Shows the elapsed seconds while waiting for work that reports no progress. */
+/** Shows the elapsed seconds on a terminal while waiting for work that reports no progress. */
 export async function whileWaiting<Result>(what: string, work: Promise<Result>): Promise<Result> {
   if (!isTerminal(2)) return work;
   let seconds = 0;
-  const timer = setInterval(() => process.stderr.write(`\r${what}: ${++seconds} s`), 1000);
+  const timer = setInterval(() => outputStream(2).write(`\r${what}: ${++seconds} s`), 1000);
   try {
     return await work;
   } finally {
     clearInterval(timer);
-    if (seconds > 0) process.stderr.write("\r\x1b[K");
+    if (seconds > 0) outputStream(2).write("\r\x1b[K");
   }
 }

@@ -3,28 +3,36 @@ import type { ClientOptions } from "../../client/grpc-client";
 import { RestClient, type RestResponse, type RestUnreachable } from "../../client/rest-client";
 import { messageOf } from "../../base/errors";
 import type { OverviewJson } from "../../rest/operations/overview";
-import { BadUsage } from "../../config/bad-usage";
-import { basicAuthorization, type ConnectionFlags, readConnection, variableOf } from "../connection-flags";
-import { parseDurationMs } from "../../base/duration";
-import { exitCodes, Failure } from "./program";
+import { BadUsage, inPlace } from "../../config/bad-usage";
+import {
+  basicAuthorization,
+  connectionFlags,
+  endpointsFlag,
+  readConnection,
+  tokenFileFlag,
+  variableOf,
+} from "../connection-flags";
+import { Failure } from "../framework/failure";
+import { flag, positiveDuration, type ValuesOf } from "../framework/flag";
+import { complain } from "../framework/output";
+import { exitCodes, formFlag } from "./conventions";
 import { milliseconds } from "./screen";
 
-export interface RemoteFlags extends ConnectionFlags {
-  readonly commandTimeout?: string;
-  readonly tokenFile?: string;
-}
+/** A duration that fits a timer. */
+export const timerDuration = positiveDuration(2 ** 31 - 1);
+
+export const remoteFlags = {
+  "write-out": formFlag(),
+  endpoints: endpointsFlag,
+  ...connectionFlags,
+  "command-timeout": flag(timerDuration, "time for an answer (ETCDCTL_COMMAND_TIMEOUT; default 5s)"),
+  "token-file": tokenFileFlag,
+};
 
 export interface Survey {
   readonly overview: OverviewJson;
   /** One line for each endpoint that gave no answer or belongs to another cluster. */
   readonly problems: readonly string[];
-}
-
-/** Parses a flag's value as a duration. Throws {@link BadUsage}. */
-export function durationMs(flag: string, text: string): number {
-  const ms = parseDurationMs(text);
-  if (ms !== undefined && ms > 0 && ms < 2 ** 31) return ms;
-  throw new BadUsage(`${flag}: "${text}" is not a duration such as 500ms or 2s`);
 }
 
 export const canWrite = ({ verdict }: OverviewJson): boolean =>
@@ -41,12 +49,12 @@ export class Remote {
     private readonly timeoutMs: number,
   ) {}
 
-  static async of(flags: RemoteFlags): Promise<Remote> {
-    const timeoutMs = durationMs(
-      "--command-timeout",
-      flags.commandTimeout ?? variableOf("command-timeout", process.env)?.text ?? "5s",
-    );
-    const options = await readConnection(flags, process.env, (line) => process.stderr.write(`${line}\n`));
+  static async of(flags: ValuesOf<typeof remoteFlags>): Promise<Remote> {
+    const variable = variableOf("command-timeout", process.env);
+    const timeoutMs =
+      flags.commandTimeout ??
+      (variable ? inPlace(variable.shownAs, () => timerDuration.parse(variable.text)) : 5_000);
+    const options = await readConnection(flags, process.env, complain);
     if (flags.tokenFile === undefined)
       return new Remote(options, basicAuthorization(options.login), timeoutMs);
     const { readTokenFile } = await import("../token-file");
@@ -112,17 +120,17 @@ export class Remote {
       .request<{ members?: unknown }>("GET", path)
       .catch((error: RestUnreachable) => {
         const reason = error.wasAborted ? `no answer within ${milliseconds(timeoutMs)}` : error.reason;
-        throw new Failure(`${endpoint}: ${reason}`, exitCodes.down);
+        throw new Failure(exitCodes.down, `${endpoint}: ${reason}`);
       });
     if (Array.isArray(response.body?.members)) return response.body as Answer;
-    throw new Failure(`${endpoint}: ${refusalOf(response)}`, exitCodes.attention);
+    throw new Failure(exitCodes.attention, `${endpoint}: ${refusalOf(response)}`);
   }
 }
 
 function together(failures: readonly Failure[]): Failure {
   return new Failure(
-    failures.map(({ message }) => message).join("; "),
     Math.min(...failures.map(({ exitCode }) => exitCode)),
+    failures.map(({ message }) => message).join("; "),
   );
 }
 

@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { clipped, plainScreen, safe, table } from "./screen";
+import { clipped, plainScreen, table } from "../framework/screen";
+import { safe } from "./screen";
 
 test("no bytes reach the terminal as controls, and no line is wider than it", () => {
   const texts = fc.array(

@@ -2,56 +2,41 @@
 import { printableJson } from "../../base/printable-json";
 import { isFreezeAlarm } from "../../base/migration-freeze";
 import type { OverviewJson } from "../../rest/operations/overview";
-import { exitCodes, Failure, program, runProgram, withConnection } from "./program";
-import { canWrite, Remote, type RemoteFlags, type Survey } from "./remote";
-import {
-  bytes,
-  type Column,
-  count,
-  counted,
-  hanging,
-  milliseconds,
-  print,
-  rate,
-  safe,
-  type Screen,
-  screenFor,
-  span,
-  type Style,
-  table,
-} from "./screen";
+import { command } from "../framework/command-line";
+import { Failure } from "../framework/failure";
+import { exitCodes, formOf, inspectConventions } from "./conventions";
+import { canWrite, Remote, remoteFlags, type Survey } from "./remote";
+import { printPainted, type Style } from "../framework/output";
+import { type Column, hanging, type Screen, screenFor, table } from "../framework/screen";
+import { bytes, count, counted, milliseconds, rate, safe, span } from "./screen";
 
 export type Member = OverviewJson["members"][number];
 
-const details = `
-Exit code: 0 healthy, 1 needs attention, 2 cannot write or cannot be reached, 128 wrong usage.
-
-Examples:
-  keelson status
-  keelson status --endpoints m1:2379,m2:2379,m3:2379 --cacert ca.crt --user root
-  keelson status -w json
-`;
 const linesMax = 10;
 
-export function runStatus(words: readonly string[]): Promise<number> {
-  const command = withConnection(program("status", "Shows how the cluster is.", details));
-  return runProgram(command, words, exitCodes.down, async (form) => {
-    const remote = await Remote.of(command.opts<RemoteFlags>());
+export const statusCommand = command({
+  conventions: inspectConventions(exitCodes.down),
+  details: "Exit code: 0 healthy, 1 needs attention, 2 cannot write or cannot be reached, 128 wrong usage.",
+  examples: ["%", "% --endpoints m1:2379,m2:2379,m3:2379 --cacert ca.crt --user root", "% -w json"],
+  flags: remoteFlags,
+  async run({ flags, say }) {
+    const form = formOf(flags);
+    const remote = await Remote.of(flags);
     const survey = await remote.survey().catch((error: Failure) => {
       // Every failure to get the status exits with code 2 ("down"), even a permission error. Code 1 ("attention") is
       // only for a cluster that is known to accept writes.
-      throw new Failure(error.message, exitCodes.down);
+      throw new Failure(exitCodes.down, error.message);
     });
     const { overview, problems } = survey;
-    for (const problem of problems) process.stderr.write(`keelson status: ${safe(problem)}\n`);
+    for (const problem of problems) say(safe(problem));
     const lines =
       form === "json"
         ? [printableJson({ ...overview, endpointProblems: problems })]
         : statusLines(overview, screenFor(form));
-    await print(`${lines.join("\n")}\n`);
+    printPainted(`${lines.join("\n")}\n`);
     return exitCodeOf(survey);
-  });
-}
+  },
+});
 
 function exitCodeOf({ overview, problems }: Survey): number {
   if (!canWrite(overview)) return exitCodes.down;
@@ -69,7 +54,7 @@ export function nameOfId(
 
 export function verdictLines(overview: OverviewJson, screen: Screen): string[] {
   const { kind, word, sentence } = overview.verdict;
-  const style: Style = kind === "healthy" ? "ok" : canWrite(overview) ? "warn" : "bad";
+  const style: Style = kind === "healthy" ? "green" : canWrite(overview) ? "yellow" : "red";
   return hanging(`${screen.paint("bold", screen.paint(style, `${safe(word)}:`))} `, safe(sentence), screen);
 }
 
@@ -93,7 +78,7 @@ function memberColumns({ leader }: OverviewJson): Column<Member>[] {
     {
       head: "ROLE",
       cell: roleOf,
-      style: ({ id, figures }) => (figures === null ? "bad" : id === leader ? "accent" : undefined),
+      style: ({ id, figures }) => (figures === null ? "red" : id === leader ? "cyan" : undefined),
     },
     figure("LAG", ({ lagEntries }) => count(lagEntries), false),
     figure("VERSION", ({ version }) => safe(version)),
@@ -129,7 +114,7 @@ export function statusLines(overview: OverviewJson, screen: Screen): string[] {
   const rest = [
     ...table(memberColumns(overview), members, screen),
     ...fact("Data", safe(`revision ${overview.revision}${size}${level}`)),
-    ...fact("Alarms", raised.length === 0 ? "none" : screen.paint("bad", raised.join(", "))),
+    ...fact("Alarms", raised.length === 0 ? "none" : screen.paint("red", raised.join(", "))),
     ...fact("Backup", safe(backup ?? "none known")),
   ];
   for (const reason of verdict.reasons) {

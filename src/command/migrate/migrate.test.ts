@@ -1,5 +1,6 @@
-import { expect, spyOn, test } from "bun:test";
-import { runMigrate } from "./migrate";
+import { expect, test } from "bun:test";
+import { runCaptured } from "../framework/test-support";
+import { migrateCommand } from "./migrate";
 
 test.each([
   ["", "give --from, --to or --from-data-dir"],
@@ -11,7 +12,10 @@ test.each([
   ["--to-etcd --data-dir d --to a", "--to cannot be used with --to-etcd"],
   ["--from ftp://a --to ftp://b", "--from: "],
 ])("the flags %p are refused in one line", async (words, said) => {
-  using write = spyOn(process.stderr, "write").mockReturnValue(true);
-  expect(await runMigrate(words.split(" ").filter(Boolean))).toBe(2);
-  expect(write.mock.calls.map(([line]) => line)).toEqual([expect.stringContaining(said)]);
+  const { code, error } = await runCaptured(
+    "keelson migrate",
+    migrateCommand,
+    words.split(" ").filter(Boolean),
+  );
+  expect([code, error.split("\n")]).toEqual([2, [expect.stringContaining(said), ""]]);
 });

@@ -1,20 +1,16 @@
 /** The command `keelson migrate`: its flags, signals and output. */
 import { readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { Command } from "commander";
 import type { ClientOptions } from "../../client/grpc-client";
 import { systemDisk } from "../../storage/disk";
 import { BadUsage } from "../../config/bad-usage";
+import { boolean } from "../../config/flag-types";
 import { type ConnectionFlags, connectionFlags, endpointDefault, readConnection } from "../connection-flags";
-import { addMemberFlags, type MemberFlags, newMemberOf } from "../snapshot/member-flags";
-import {
-  type OutputFlags,
-  print,
-  runProgram,
-  tell,
-  withOutputFlags,
-  withProgress,
-} from "../framework/report";
+import { type CallWith, command } from "../framework/command-line";
+import { directory, file, flag, inGroup, textAs } from "../framework/flag";
+import { withProgress } from "../framework/progress";
+import { printFacts, progressOf, reportFlags } from "../framework/report";
+import { memberFlags, newMemberOf } from "../snapshot/member-flags";
 import { chooseTarget } from "./choose-target";
 import { migrateDirectory } from "./from-directory";
 import { KeelsonTarget } from "./keelson-target";
@@ -23,89 +19,76 @@ import { Store } from "./store";
 import type { Display } from "./target";
 import { convertToEtcd } from "./to-etcd";
 
-interface Flags extends OutputFlags, ConnectionFlags, Omit<MemberFlags, "dataDir"> {
-  readonly from?: string;
-  readonly to?: string;
-  readonly cutOver?: boolean;
-  readonly freezeSource?: boolean;
-  readonly overwrite?: boolean;
-  readonly release?: boolean;
-  readonly workDir: string;
-  readonly toCacert?: string;
-  readonly toCert?: string;
-  readonly toKey?: string;
-  readonly toUser?: string;
-  readonly fromDataDir?: readonly string[];
-  readonly fromWalDir?: readonly string[];
-  readonly allowMinority?: boolean;
-  readonly dataDir?: string;
-  readonly toEtcd?: boolean;
-}
+const runningFlags = inGroup("Between running clusters", {
+  from: flag(textAs("endpoints"), `the cluster to copy and follow (default with --to: ${endpointDefault})`),
+  to: flag(textAs("endpoints"), `the new cluster to fill (default with --from: ${endpointDefault})`),
+  "cut-over": flag(boolean, "cut over once the target has caught up; otherwise at Enter or SIGUSR2"),
+  "freeze-source": flag(boolean, "at the cut-over, make the source refuse writes (by a CORRUPT alarm)"),
+  overwrite: flag(boolean, "replace the keys of a target that has its own; they get new revisions"),
+  release: flag(boolean, "with --to, if the source is lost: let a half-filled Keelson take writes as it is"),
+  "work-dir": flag(directory, "needs free space for a snapshot of the source (default TMPDIR)"),
+  ...connectionFlags,
+  "to-cacert": flag(file, "for the target, instead of --cacert"),
+  "to-cert": flag(file, "for the target, instead of --cert"),
+  "to-key": flag(file, "for the target, instead of --key"),
+  "to-user": flag(textAs("name[:password]"), "for the target, instead of --user"),
+});
 
-const programName = "keelson migrate";
-const runningGroup = "Between running clusters:";
-const stoppedGroup = "From a stopped etcd:";
-const examples = `
-Examples:
-  keelson migrate --from etcd1:2379 --to keelson1:2379
-  keelson migrate --from keelson1:2379 --to etcd1:2379 --cut-over --freeze-source
-  keelson migrate --from-data-dir /var/lib/etcd --data-dir /var/lib/keelson
-  keelson migrate --to-etcd --data-dir /var/lib/etcd`;
+const stoppedFlags = inGroup("From a stopped etcd", {
+  "from-data-dir": flag(directory, "etcd's --data-dir; once for each member of a majority", {
+    repeats: true,
+  }),
+  "from-wal-dir": flag(directory, "etcd's --wal-dir, if it had one; once for each of them", {
+    repeats: true,
+  }),
+  "allow-minority": flag(boolean, "the other members are lost: accept that their last writes may be"),
+  "data-dir": flag(directory, "the new member's data directory: empty, or etcd's own"),
+  ...memberFlags,
+});
 
-const say = (line: string) => tell(programName, line);
+const migrateFlags = {
+  ...reportFlags,
+  ...runningFlags,
+  ...stoppedFlags,
+  "to-etcd": flag(boolean, "convert --data-dir and --wal-dir to etcd's format, in place", {
+    group: "From a stopped Keelson",
+  }),
+};
 
-/** Runs the command. Returns the exit code. */
-export function runMigrate(argv: readonly string[]): Promise<number> {
-  const collect = (path: string, before: readonly string[] = []) => [...before, path];
-  const program = withOutputFlags(new Command(programName))
-    .description("Move keys, leases, users and roles from etcd to Keelson, or back.")
-    .configureOutput({ outputError: () => {} })
-    .addHelpText("after", examples)
-    .optionsGroup(runningGroup)
-    .option("--from <endpoints>", `the cluster to copy and follow (default with --to: ${endpointDefault})`)
-    .option("--to <endpoints>", `the new cluster to fill (default with --from: ${endpointDefault})`)
-    .option("--cut-over", "cut over once the target has caught up; otherwise at Enter or SIGUSR2")
-    .option("--freeze-source", "at the cut-over, make the source refuse writes (by a CORRUPT alarm)")
-    .option("--overwrite", "replace the keys of a target that has its own")
-    .option("--release", "the source is lost: let a half-filled Keelson take writes as it is")
-    .option("--work-dir <directory>", "has room for a snapshot of the source", tmpdir());
-  for (const [flags, text] of connectionFlags)
-    if (!flags.startsWith("--endpoints")) program.option(flags, text);
-  for (const flag of ["cacert <file>", "cert <file>", "key <file>", "user <name[:password]>"]) {
-    program.option(`--to-${flag}`, `for the target, instead of --${flag.split(" ")[0]}`);
-  }
-  program
-    .optionsGroup(stoppedGroup)
-    .option("--from-data-dir <directory>", "etcd's --data-dir; once for each member of a majority", collect)
-    .option("--from-wal-dir <directory>", "etcd's --wal-dir, if it had one; once for each of them", collect)
-    .option("--allow-minority", "the other members are lost: accept that their last writes may be")
-    .option("--data-dir <directory>", "where the new member's data will lie: empty, or etcd's own");
-  addMemberFlags(program);
-  program
-    .optionsGroup("From a stopped Keelson:")
-    .option("--to-etcd", "convert --data-dir and --wal-dir to etcd's format, in place");
-  program.action((flags: Flags) => {
-    if (flags.toEtcd === true) return toEtcd(flags, program);
-    const isStopped = flags.fromDataDir !== undefined;
-    const foreign = program.options.find(
-      (option) =>
-        option.helpGroupHeading === (isStopped ? runningGroup : stoppedGroup) &&
-        program.getOptionValueSource(option.attributeName()) === "cli",
-    );
-    if (foreign !== undefined) {
-      throw new BadUsage(
-        isStopped
-          ? `${foreign.long} does not go with --from-data-dir`
-          : `${foreign.long} needs --from-data-dir; a running cluster moves to a running one (--from, --to)`,
-      );
+type MigrateCall = CallWith<typeof migrateFlags>;
+type Flags = MigrateCall["flags"];
+
+export const migrateCommand = command({
+  details: "It copies keys, leases, users and roles. With --target-version, this is etcdutl's migrate.",
+  examples: [
+    "% --from etcd1:2379 --to keelson1:2379",
+    "% --from keelson1 --to etcd1 --cut-over --freeze-source",
+    "% --from-data-dir /var/lib/etcd --data-dir /var/lib/keelson",
+    "% --to-etcd --data-dir /var/lib/etcd",
+  ],
+  flags: migrateFlags,
+  run(call) {
+    const { flags, line } = call;
+    const refuse = (names: readonly string[], problem: string): void => {
+      const foreign = names.find((name) => line.given(name) !== undefined);
+      if (foreign !== undefined) throw new BadUsage(`--${foreign} ${problem}`);
+    };
+    const [running, stopped] = [Object.keys(runningFlags), Object.keys(stoppedFlags)];
+    if (flags.toEtcd === true) {
+      const others = stopped.filter((name) => name !== "data-dir" && name !== "wal-dir");
+      refuse([...running, ...others], "cannot be used with --to-etcd");
+      return toEtcd(call);
     }
-    if (isStopped) return fromDirectory(flags);
+    if (flags.fromDataDir !== undefined) {
+      refuse(running, "does not go with --from-data-dir");
+      return fromDirectory(flags);
+    }
+    refuse(stopped, "needs --from-data-dir; a running cluster moves to a running one (--from, --to)");
     if (flags.from === undefined && flags.to === undefined)
       throw new BadUsage("give --from, --to or --from-data-dir, or --to-etcd; see --help");
-    return flags.release === true ? release(flags) : betweenClusters(flags);
-  });
-  return runProgram(program, argv);
-}
+    return flags.release === true ? release(call) : betweenClusters(call);
+  },
+});
 
 async function fromDirectory(flags: Flags): Promise<void> {
   const {
@@ -118,36 +101,37 @@ async function fromDirectory(flags: Flags): Promise<void> {
   if (walDirectories.length > 0 && walDirectories.length !== directories.length) {
     throw new BadUsage("--from-wal-dir: give one for each --from-data-dir, in the same order");
   }
-  const member = newMemberOf({ ...flags, dataDir });
-  print(
+  const member = newMemberOf(dataDir, flags);
+  printFacts(
     flags,
-    await withProgress(flags, (progress) =>
-      migrateDirectory({ directories, walDirectories, allowsMinority }, member, progress),
+    await withProgress(
+      (progress) => migrateDirectory({ directories, walDirectories, allowsMinority }, member, progress),
+      progressOf(flags),
     ),
   );
 }
 
-async function toEtcd(flags: Flags, program: Command): Promise<void> {
-  const foreign = program.options.find(
-    (option) =>
-      [runningGroup, stoppedGroup].includes(option.helpGroupHeading ?? "") &&
-      !["dataDir", "walDir"].includes(option.attributeName()) &&
-      program.getOptionValueSource(option.attributeName()) === "cli",
-  );
-  if (foreign !== undefined) throw new BadUsage(`${foreign.long} cannot be used with --to-etcd`);
+async function toEtcd({ flags, say }: MigrateCall): Promise<void> {
   if (!flags.dataDir) throw new BadUsage("--to-etcd needs --data-dir, the directory of the stopped member");
   const places = { dataDirectory: flags.dataDir, walDirectory: flags.walDir || undefined };
-  const converted = await withProgress(flags, (progress) => convertToEtcd(places, systemDisk(), progress));
-  print(flags, converted);
+  const converted = await withProgress(
+    (progress) => convertToEtcd(places, systemDisk(), progress),
+    progressOf(flags),
+  );
+  printFacts(flags, converted);
   if ((converted.members ?? 1) > 1)
     say("convert the other members too. Only members that print the same cluster ID form a cluster");
 }
 
-async function connectionOf(flag: "--from" | "--to", flags: ConnectionFlags): Promise<ClientOptions> {
+async function connectionOf(
+  side: "--from" | "--to",
+  flags: ConnectionFlags,
+  say: MigrateCall["say"],
+): Promise<ClientOptions> {
   try {
     return await readConnection(flags, process.env, say);
   } catch (error) {
-    throw error instanceof BadUsage ? new BadUsage(error.message.replace("--endpoints", flag)) : error;
+    throw error instanceof BadUsage ? new BadUsage(error.message.replace("--endpoints", side)) : error;
   }
 }
 
@@ -168,26 +152,27 @@ function targetFlagsOf(flags: Flags): ConnectionFlags {
   };
 }
 
-function displayOf(flags: Flags): Display {
+function displayOf({ flags, say }: MigrateCall): Display {
   return {
     say,
     during(line, work, unit) {
       say(line);
-      return withProgress(flags, work, unit);
+      return withProgress(work, progressOf(flags, unit));
     },
   };
 }
 
-async function betweenClusters(flags: Flags): Promise<void> {
-  const from = await connectionOf("--from", { ...flags, endpoints: flags.from });
+async function betweenClusters(call: MigrateCall): Promise<void> {
+  const { flags, say } = call;
+  const from = await connectionOf("--from", { ...flags, endpoints: flags.from }, say);
   // `user: ""` avoids a second password prompt. Without --to-user, the target reuses `from.login` below.
-  const to = await connectionOf("--to", targetFlagsOf({ ...flags, user: "" }));
+  const to = await connectionOf("--to", targetFlagsOf({ ...flags, user: "" }), say);
   const ended = new AbortController();
   let isTold = flags.cutOver === true;
   for (const signal of ["SIGINT", "SIGTERM"])
     process.once(signal, () => ended.abort(new Error("interrupted")));
   process.on("SIGUSR2", () => (isTold = true));
-  const display = displayOf(flags);
+  const display = displayOf(call);
   using source = new Store("--from", from, ended.signal);
   using store = new Store("--to", to, ended.signal, from.login);
   using target = await chooseTarget(source, store, flags.overwrite === true, display);
@@ -195,7 +180,7 @@ async function betweenClusters(flags: Flags): Promise<void> {
   cleanUp.defer(() => ended.abort());
   const freezesSource = flags.freezeSource === true;
   const move = new Move(source, store, target, {
-    workDirectory: flags.workDir,
+    workDirectory: flags.workDir ?? tmpdir(),
     freezesSource,
     display,
     isToldToCutOver: () => isTold,
@@ -208,7 +193,7 @@ async function betweenClusters(flags: Flags): Promise<void> {
       );
     },
   });
-  print(flags, await move.run());
+  printFacts(flags, await move.run());
   say("done: the hashes are equal. Point the clients at the target");
 }
 
@@ -235,17 +220,18 @@ function isInForeground(): boolean {
   return group === foregroundGroup || foregroundGroup === "-1";
 }
 
-async function release(flags: Flags): Promise<void> {
+async function release(call: MigrateCall): Promise<void> {
+  const { flags, say } = call;
   using store = new Store(
     "--to",
-    await connectionOf("--to", targetFlagsOf(flags)),
+    await connectionOf("--to", targetFlagsOf(flags), say),
     new AbortController().signal,
   );
   const found = await store.callIfKnown("moveIn", {});
   if (!found?.source) throw new Error("--to: no move keeps it from taking writes");
   const keys = await store.count();
-  await new KeelsonTarget(store, found.source, found, displayOf(flags)).finish();
-  print(flags, { revision: Number(found.revision), keys });
+  await new KeelsonTarget(store, found.source, found, displayOf(call)).finish();
+  printFacts(flags, { revision: Number(found.revision), keys });
   say(
     "the target takes writes now. It was not compared, and lacks what the source wrote after this revision",
   );

@@ -1,86 +1,54 @@
 /** A restore or a migration creates the data directory of a member. These flags describe that member. */
-import { type Command, CommanderError, InvalidArgumentError } from "commander";
-import type { InitialMember } from "../../member/membership/bootstrap";
+import { BadUsage } from "../../config/bad-usage";
 import { parseEndpoints } from "../../config/endpoint";
-import { BadValue } from "../../config/flag-types";
+import { boolean, custom, text } from "../../config/flag-types";
 import { initialCluster, memberName } from "../../config/flags";
+import type { InitialMember } from "../../member/membership/bootstrap";
+import { directory, flag, textAs, type ValuesOf, wholeNumber } from "../framework/flag";
 import type { NewMember } from "./restore";
 
-export interface MemberFlags {
-  readonly dataDir: string;
-  readonly walDir?: string;
-  readonly name: string;
-  readonly initialCluster?: readonly InitialMember[];
-  readonly initialAdvertisePeerUrls?: readonly string[];
-  readonly initialClusterToken?: string;
-  readonly bumpRevision: number;
-  readonly markCompacted?: boolean;
-}
+export const memberFlags = {
+  "wal-dir": flag(directory, "a separate directory for the log, if the member is started with one"),
+  name: flag(memberName, "this member's name", { fallback: "default" }),
+  "initial-cluster": flag(initialCluster, "all members of the new cluster"),
+  "initial-advertise-peer-urls": flag(
+    custom("urls", (urls) => parseEndpoints(urls, "advertise-peer", false).map(({ url }) => url)),
+    "this member's peer URLs (default: http://localhost:2380, or those in --initial-cluster)",
+  ),
+  "initial-cluster-token": flag(text, "makes the new cluster's id; from the data unless given"),
+  "bump-revision": flag(
+    wholeNumber(0, Number.MAX_SAFE_INTEGER),
+    "raise the revision by this much, so that none is seen twice",
+    { fallback: "0" },
+  ),
+  "mark-compacted": flag(
+    boolean,
+    "tell watchers from before that history was compacted; needs --bump-revision",
+  ),
+};
 
-/** Adds the flags of {@link MemberFlags} to a command, except `--data-dir`. */
-export function addMemberFlags(command: Command): void {
-  command
-    .option("--wal-dir <directory>", "a separate directory for the log, if the member is started with one")
-    .option(
-      "--name <name>",
-      "this member's name",
-      argument((text) => memberName.parse(text)),
-      "default",
-    )
-    .option(
-      "--initial-cluster <name=url,...>",
-      "all members of the new cluster",
-      argument((text) => initialCluster.parse(text)),
-    )
-    .option(
-      "--initial-advertise-peer-urls <urls>",
-      "this member's peer URLs (default: http://localhost:2380, or those in --initial-cluster)",
-      argument((text) => parseEndpoints(text, "advertise-peer", false).map(({ url }) => url)),
-    )
-    .option("--initial-cluster-token <token>", "makes the new cluster's id; from the data unless given")
-    .option(
-      "--bump-revision <number>",
-      "raise the revision by this much, so that none is seen twice",
-      wholeNumber,
-      0,
-    )
-    .option(
-      "--mark-compacted",
-      "tell watchers from before that history was compacted; needs --bump-revision",
-    );
-}
+export type MemberFlags = ValuesOf<typeof memberFlags>;
 
-export function newMemberOf(flags: MemberFlags): NewMember {
-  if (flags.markCompacted === true && flags.bumpRevision === 0) {
-    throw new CommanderError(2, "keelson.bump", "--mark-compacted needs --bump-revision");
-  }
+export const skipHashCheckFlag = flag(boolean, "accept a file whose SHA-256 is missing or wrong");
+
+/** The flags that `keelson snapshot restore` and `etcdutl snapshot restore` share. */
+export const restoreFlags = {
+  ...memberFlags,
+  "skip-hash-check": skipHashCheckFlag,
+  "initial-memory-map-size": flag(textAs("bytes"), "no effect: nothing is mapped"),
+};
+
+export function newMemberOf(dataDirectory: string, flags: MemberFlags): NewMember {
+  if (flags.markCompacted === true && flags.bumpRevision === 0)
+    throw new BadUsage("--mark-compacted needs --bump-revision");
   return {
-    dataDirectory: flags.dataDir,
+    dataDirectory,
     walDirectory: flags.walDir || undefined,
     name: flags.name,
     initialCluster: membersOf(flags),
     clusterToken: flags.initialClusterToken,
     bumpRevision: flags.bumpRevision,
     markCompacted: flags.markCompacted ?? false,
-  };
-}
-
-function wholeNumber(text: string): number {
-  const value = Number(text);
-  if (!/^\d+$/.test(text) || !Number.isSafeInteger(value))
-    throw new InvalidArgumentError("It must be a whole number.");
-  return value;
-}
-
-/** Adapts the parse function of a flag type for commander. */
-function argument<Value>(read: (text: string) => Value): (text: string) => Value {
-  return (text) => {
-    try {
-      return read(text);
-    } catch (error) {
-      if (error instanceof BadValue) throw new InvalidArgumentError(error.message);
-      throw error;
-    }
   };
 }
 
@@ -92,7 +60,7 @@ function membersOf({
 }: MemberFlags): readonly InitialMember[] {
   if (initialCluster === undefined) return [{ name, peerUrls: own ?? ["http://localhost:2380"] }];
   const refuse = (problem: string): never => {
-    throw new CommanderError(2, "keelson.cluster", `--initial-cluster: ${problem}`);
+    throw new BadUsage(`--initial-cluster: ${problem}`);
   };
   const urls = initialCluster.flatMap(({ peerUrls }) => peerUrls);
   const twice = urls.find((url, at) => urls.indexOf(url) !== at);

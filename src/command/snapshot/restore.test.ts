@@ -13,7 +13,7 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { lockDirectory } from "../../storage/lock";
-import type { Progress } from "./file";
+import type { Progress } from "../../storage/snapshot-file";
 import { restore, type Restored } from "./restore";
 import { makeSnapshot } from "./test-support";
 

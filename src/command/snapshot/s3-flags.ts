@@ -1,48 +1,39 @@
-/** The options with which the snapshot commands access S3. They have the same names and variables as the server's. */
-import { type Command, Option } from "commander";
+/** The flags with which the snapshot commands access S3. They have the same names and variables as the server's. */
 import type { S3Settings } from "../../backup/options";
-import { BadUsage } from "../../config/bad-usage";
-import { BadValue, boolean } from "../../config/flag-types";
-
-export interface S3Flags {
-  readonly s3Endpoint?: string;
-  readonly s3Region?: string;
-  readonly s3CredentialsFile?: string;
-  readonly s3InstanceRole?: boolean;
-  readonly s3AddressingStyle?: S3Settings["addressingStyle"];
-}
+import { BadUsage, inPlace } from "../../config/bad-usage";
+import { boolean, oneOf } from "../../config/flag-types";
+import { file, flag, textAs, type ValuesOf } from "../framework/flag";
 
 const instanceRoleVariable = "KEELSON_S3_INSTANCE_ROLE";
 
-export function addS3Flags(command: Command): void {
-  command
-    .addOption(
-      new Option("--s3-endpoint <url>", "unless given, AWS_ENDPOINT_URL or Amazon's").env(
-        "KEELSON_S3_ENDPOINT",
-      ),
-    )
-    .addOption(
-      new Option("--s3-region <region>", "unless given, AWS_REGION or us-east-1").env("KEELSON_S3_REGION"),
-    )
-    .addOption(
-      new Option(
-        "--s3-credentials-file <path>",
-        "unless given, the AWS_* variables: keys, web identity or container",
-      ).env("KEELSON_S3_CREDENTIALS_FILE"),
-    )
-    .option(
-      "--s3-instance-role",
-      `get credentials from the role of this EC2 instance (env: ${instanceRoleVariable})`,
-    )
-    .addOption(
-      new Option("--s3-addressing-style <style>", "whether the bucket is named in the path or the host name")
-        .choices(["auto", "path", "virtual"])
-        .env("KEELSON_S3_ADDRESSING_STYLE"),
-    );
-}
+export const s3Flags = {
+  "s3-endpoint": flag(textAs("url"), "unless given, AWS_ENDPOINT_URL or Amazon's", {
+    variable: "KEELSON_S3_ENDPOINT",
+  }),
+  "s3-region": flag(textAs("region"), "unless given, AWS_REGION or us-east-1", {
+    variable: "KEELSON_S3_REGION",
+  }),
+  "s3-credentials-file": flag(file, "unless given, the AWS_* variables: keys, web identity or container", {
+    variable: "KEELSON_S3_CREDENTIALS_FILE",
+  }),
+  // Its variable is read later, so that an invalid value does not stop the restore of a file.
+  "s3-instance-role": flag(
+    boolean,
+    `get credentials from the role of this EC2 instance (${instanceRoleVariable})`,
+  ),
+  "s3-addressing-style": flag(
+    oneOf("auto", "path", "virtual"),
+    "whether the bucket is named in the path or the host name",
+    {
+      variable: "KEELSON_S3_ADDRESSING_STYLE",
+    },
+  ),
+};
 
-export function s3SettingsOf(flags: S3Flags): S3Settings {
-  const instanceRole = flags.s3InstanceRole ?? instanceRoleFromEnvironment();
+export function s3SettingsOf(flags: ValuesOf<typeof s3Flags>): S3Settings {
+  const instanceRole =
+    flags.s3InstanceRole ??
+    inPlace(instanceRoleVariable, () => boolean.parse(process.env[instanceRoleVariable] || "false"));
   if (instanceRole && flags.s3CredentialsFile)
     throw new BadUsage(
       "--s3-instance-role cannot be combined with --s3-credentials-file; remove one of them",
@@ -54,13 +45,4 @@ export function s3SettingsOf(flags: S3Flags): S3Settings {
     addressingStyle: flags.s3AddressingStyle,
     instanceRole,
   };
-}
-
-/** Commander would turn the option on for any value of its variable, including "false". */
-function instanceRoleFromEnvironment(): boolean {
-  try {
-    return boolean.parse(process.env[instanceRoleVariable] || "false");
-  } catch (error) {
-    throw error instanceof BadValue ? new BadUsage(`${instanceRoleVariable}: ${error.message}`) : error;
-  }
 }

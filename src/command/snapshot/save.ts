@@ -1,12 +1,12 @@
 /** `keelson snapshot save`: takes a snapshot through the REST API, downloads it and checks it. */
-import { closeSync, existsSync, fsyncSync, openSync, renameSync, rmSync, writeSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { constants } from "node:os";
 import { dirname } from "node:path";
 import { RestClient, RestUnreachable } from "../../client/rest-client";
 import type { ClientTls } from "../../client/tls";
-import { systemDisk } from "../../storage/disk";
-import { BadSnapshot, checkSnapshot, type Progress, type SnapshotFacts } from "./file";
+import { BadSnapshot, checkSnapshot, type Progress, type SnapshotFacts } from "../../storage/snapshot-file";
 import { messageOf } from "../../base/errors";
+import { PartialFile } from "./partial-file";
 
 const pollMs = 200;
 /** Number of retries after a broken connection. The count is reset whenever a download makes progress. */
@@ -70,23 +70,22 @@ export async function save(options: SaveOptions, progress: Progress): Promise<Sa
   }
   if (job.result === undefined) throw new Error(`the snapshot could not be taken: ${job.error ?? job.state}`);
   const { name, member, bytes } = job.result;
-  const partial = `${options.file}.part`;
+  let partial: PartialFile | undefined;
   // Deletes the partial file on a signal. Otherwise a backup job that is often killed would fill the disk.
   const interrupted = (signal: NodeJS.Signals): never => {
-    rmSync(partial, { force: true });
+    partial?.[Symbol.dispose]();
     process.exit(128 + constants.signals[signal]);
   };
   for (const signal of endingSignals) process.on(signal, interrupted);
   try {
+    partial = new PartialFile(options.file);
     await download(rest, `/snapshots/${name}/content`, partial, Number(bytes), third(1));
-    const facts = checkSnapshot(partial, third(2));
-    renameSync(partial, options.file);
-    // Sync the directory to make the rename durable, before the member's copy of the snapshot is deleted.
-    systemDisk().syncDirectory(folder);
+    const facts = checkSnapshot(partial.path, third(2));
+    partial.commit();
     return { ...facts, name, member };
   } finally {
     for (const signal of endingSignals) process.off(signal, interrupted);
-    rmSync(partial, { force: true });
+    partial?.[Symbol.dispose]();
     if (!options.keep) await ask(rest, "DELETE", `/snapshots/${name}`).catch(() => undefined);
   }
 }
@@ -163,41 +162,30 @@ async function ask<Body>(rest: RestClient, method: string, path: string, json?: 
 async function download(
   rest: RestClient,
   path: string,
-  to: string,
+  to: PartialFile,
   bytes: number,
   progress: Progress,
 ): Promise<void> {
-  rmSync(to, { force: true });
-  const file = openSync(to, "wx", 0o600);
-  try {
-    let offset = 0;
-    let failures = 0;
-    while (offset < bytes) {
-      const before = offset;
-      try {
-        const answer = await rest.download(path, offset);
-        if (answer.status !== 206 || answer.body === null) {
-          throw new Error(`the download answered ${answer.status}: ${await answer.text()}`);
-        }
-        for await (const piece of answer.body) {
-          for (let written = 0; written < piece.length;) {
-            written += writeSync(file, piece, written, piece.length - written, offset + written);
-          }
-          offset += piece.length;
-          progress(offset, bytes);
-        }
-      } catch (error) {
-        // Retrying helps after a broken connection, but not when the disk is full.
-        if ((error as NodeJS.ErrnoException).syscall === "write") {
-          throw new Error(`${to} cannot be written: ${messageOf(error)}`, { cause: error });
-        }
-        failures = offset > before ? 1 : failures + 1;
-        if (failures > retriesMax) throw error;
-        await Bun.sleep(retryMs);
+  let failures = 0;
+  while (to.bytes < bytes) {
+    const before = to.bytes;
+    try {
+      const answer = await rest.download(path, to.bytes);
+      if (answer.status !== 206 || answer.body === null) {
+        throw new Error(`the download answered ${answer.status}: ${await answer.text()}`);
       }
+      for await (const piece of answer.body) {
+        to.append(piece);
+        progress(to.bytes, bytes);
+      }
+    } catch (error) {
+      // Retrying helps after a broken connection, but not when the disk is full.
+      if ((error as NodeJS.ErrnoException).syscall === "write") {
+        throw new Error(`${to.path} cannot be written: ${messageOf(error)}`, { cause: error });
+      }
+      failures = to.bytes > before ? 1 : failures + 1;
+      if (failures > retriesMax) throw error;
+      await Bun.sleep(retryMs);
     }
-    fsyncSync(file);
-  } finally {
-    closeSync(file);
   }
 }

@@ -17,12 +17,13 @@ test("without a command its help is all that is said", () => {
   const { code, out, error } = snapshot();
   expect([code, out]).toEqual([2, ""]);
   expect(error).toStartWith("Usage: keelson snapshot");
-  expect(error).not.toContain("outputHelp");
   expect(snapshot("--help")).toEqual({ code: 0, out: error, error: "" });
 });
 
 test("a problem is one line", () => {
-  expect(snapshot("sav", "x").error).toBe("keelson snapshot: unknown command 'sav' (Did you mean save?)\n");
+  expect(snapshot("sav", "x").error).toBe(
+    'keelson snapshot: unknown command "sav" for "keelson snapshot"; did you mean save?\n',
+  );
   expect(snapshot("status", folder).error).toBe(
     `keelson snapshot: ${folder} is a folder; name the file in it\n`,
   );

@@ -2,19 +2,23 @@
  * The commands of etcdutl, which work on files and need no server. They run when the executable is invoked as
  * `etcdutl`, and are also subcommands of `keelson`.
  */
-import { type Command, CommandLine, flag } from "../framework/command-line";
+import { boolean, duration, text } from "../../config/flag-types";
+import { commonCommands, etcdConventions, int64, writeOutFlag } from "../ctl/common";
 import { Printer } from "../ctl/printer";
-import { commonCommands, runProgram, writeOutFlag } from "../ctl/program";
+import { type Call, type Command, CommandLine } from "../framework/command-line";
+import { directory, flag } from "../framework/flag";
+import { restoreCommand } from "./restore";
 
-const dataDirectory = flag("text", "the data directory of a stopped member, Keelson's or etcd's", {
-  offer: "file",
-});
+const dataDirectory = flag(directory, "the data directory of a stopped member, Keelson's or etcd's");
 
-export const utlTree: Command<Printer> = {
+const printerOf = ({ line, isLink }: Call) => new Printer(line, isLink);
+
+export const utlTree: Command = {
+  conventions: etcdConventions,
   summary: "work on snapshots and data directories of Keelson and etcd",
   flags: {
     "write-out": writeOutFlag,
-    timeout: flag("duration", "how long to wait for a data directory that is in use; 0 waits forever"),
+    timeout: flag(duration(0), "how long to wait for a data directory that is in use; 0 waits forever"),
   },
   commands: {
     snapshot: {
@@ -25,27 +29,9 @@ export const utlTree: Command<Printer> = {
           usage: "<file>",
           offers: ["file"],
           examples: ["% backup.db -w table"],
-          run: async (printer) => (await import("./files")).status(printer),
+          run: async (call) => (await import("./files")).status(printerOf(call)),
         },
-        restore: {
-          summary: "make the data directory of a member of a new cluster",
-          usage: "<file>",
-          offers: ["file"],
-          examples: ["% backup.db --data-dir restored"],
-          flags: {
-            "data-dir": flag("text", "where the data will lie (default NAME.etcd)", { offer: "file" }),
-            "wal-dir": flag("text", "a separate directory for the log", { offer: "file" }),
-            name: flag("text", "this member's name", { fallback: "default" }),
-            "initial-cluster": flag("text", "all members, as name=url,..."),
-            "initial-advertise-peer-urls": flag("text", "this member's peer URLs"),
-            "initial-cluster-token": flag("text", "makes the cluster's id; from the data unless given"),
-            "skip-hash-check": flag("switch", "accept a file whose SHA-256 is missing or wrong"),
-            "bump-revision": flag("count", "raise the revision by this much"),
-            "mark-compacted": flag("switch", "end older watches; goes with --bump-revision"),
-            "initial-memory-map-size": flag("count", "no effect: nothing is mapped"),
-          },
-          run: async (printer) => (await import("./files")).restoreSnapshot(printer),
-        },
+        restore: restoreCommand,
       },
     },
     hashkv: {
@@ -53,14 +39,14 @@ export const utlTree: Command<Printer> = {
       usage: "<file>",
       offers: ["file"],
       examples: ["% backup.db --rev 1200"],
-      flags: { rev: flag("number", "up to this revision") },
-      run: async (printer) => (await import("./files")).hashKv(printer),
+      flags: { rev: flag(int64, "up to this revision") },
+      run: async (call) => (await import("./files")).hashKv(printerOf(call)),
     },
     defrag: {
       summary: "give the free space of a stopped member back",
       examples: ["% --data-dir /var/lib/keelson"],
       flags: { "data-dir": dataDirectory },
-      run: async (printer) => (await import("./directories")).defrag(printer),
+      run: async (call) => (await import("./directories")).defrag(printerOf(call)),
     },
     migrate: {
       summary: "set the storage version of etcd's data",
@@ -68,10 +54,10 @@ export const utlTree: Command<Printer> = {
       examples: ["% --data-dir /var/lib/etcd --target-version 3.6"],
       flags: {
         "data-dir": dataDirectory,
-        "target-version": flag("text", "the release of etcd", { offer: ["3.5", "3.6", "3.7"] }),
-        force: flag("switch", "also when that release may not understand the data"),
+        "target-version": flag(text, "the release of etcd", { offer: ["3.5", "3.6", "3.7"] }),
+        force: flag(boolean, "also when that release may not understand the data"),
       },
-      run: async (printer) => (await import("./directories")).migrate(printer),
+      run: async (call) => (await import("./directories")).migrate(printerOf(call)),
     },
     ...commonCommands("etcdutl"),
   },
@@ -81,7 +67,8 @@ export function printerFor(format: string): Printer {
   return new Printer(new CommandLine(utlTree, ["--write-out", format]), false);
 }
 
-/** Runs an etcdutl command and returns its exit code. */
-export function runEtcdutl(words: readonly string[], name = "keelson"): Promise<number> {
-  return runProgram(name, utlTree, words, (line, isLink) => line.command.run!(new Printer(line, isLink)));
+/** One of these commands, to be run as `keelson NAME`. */
+export function asTopLevel(name: string): Command {
+  const own = utlTree.commands![name]!;
+  return { ...own, flags: { ...utlTree.flags, ...own.flags }, conventions: etcdConventions };
 }

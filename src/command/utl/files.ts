@@ -1,4 +1,4 @@
-/** The commands of etcdutl for snapshot files. */
+/** The commands of etcdutl that read snapshot files. */
 import { mkdtempSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -14,15 +14,8 @@ import {
 } from "../../storage/snapshot-file";
 import { openStateDatabase } from "../../storage/sqlite";
 import { etcdClusterVersion } from "../../base/version";
-import { inPlace } from "../../config/bad-usage";
-import { badArguments } from "../ctl/failure";
 import { humanBytes } from "../framework/go-text";
 import { fieldLines, type Printer } from "../ctl/printer";
-import { parseEndpoints } from "../../config/endpoint";
-import { initialCluster, memberName } from "../../config/flags";
-import { newMemberOf } from "../snapshot/member-flags";
-import { restoreMemberFolder } from "../snapshot/restore-member-folder";
-import { complain, printLines } from "../framework/output";
 import { withProgress } from "../framework/progress";
 
 const hashSliceRows = 10_000;
@@ -115,47 +108,5 @@ export async function hashKv(printer: Printer): Promise<void> {
     });
   } finally {
     rmSync(folder, { recursive: true });
-  }
-}
-
-export async function restoreSnapshot(printer: Printer): Promise<void> {
-  const { line } = printer;
-  const [file] = printer.exactly(1, "snapshot restore requires exactly one argument");
-  const bumpRevision = Number(line.number("bump-revision"));
-  const markCompacted = line.isOn("mark-compacted");
-  if (bumpRevision > 0 !== markCompacted)
-    throw badArguments("--mark-compacted required if --revision-bump > 0");
-  if (!Number.isSafeInteger(bumpRevision)) throw badArguments("--bump-revision must be below 2^53");
-  const parsed = <Value>(flag: string, parse: (text: string) => Value) =>
-    line.given(flag) === undefined ? undefined : inPlace(`--${flag}`, () => parse(line.text(flag)));
-  const name = parsed("name", (text) => memberName.parse(text)) ?? line.text("name");
-  const members = parsed("initial-cluster", (text) => initialCluster.parse(text));
-  const urls = parsed("initial-advertise-peer-urls", (text) =>
-    parseEndpoints(text, "advertise-peer", false).map(({ url }) => url),
-  );
-  const member = newMemberOf({
-    dataDir: line.text("data-dir") || `${name}.etcd`,
-    walDir: line.text("wal-dir"),
-    name,
-    bumpRevision,
-    markCompacted,
-    ...(members && { initialCluster: members }),
-    ...(urls && { initialAdvertisePeerUrls: urls }),
-  });
-  const options = {
-    ...member,
-    clusterToken: line.given("initial-cluster-token"),
-    file,
-    skipHashCheck: line.isOn("skip-hash-check"),
-  };
-  const restored = await withProgress((report) => restoreMemberFolder(options, report));
-  if (line.text("write-out") === "json") printLines([JSON.stringify(restored)]);
-  else {
-    // Scripts wait for these words of etcdutl.
-    for (const { name: added, peerUrls } of member.initialCluster)
-      complain(`added member ${added} (${peerUrls.join(",")})`);
-    complain(
-      `restored snapshot ${file} to ${restored.dataDirectory}: ${restored.keys} keys at revision ${restored.revision}`,
-    );
   }
 }

@@ -17,7 +17,8 @@ import { checkReach, logExists } from "../../../storage/wal/open-log";
 import { type Scan, scanLog } from "../../../storage/wal/recovery";
 import { keelsonVersion } from "../../../base/version";
 import { BadUsage } from "../../../config/bad-usage";
-import { parseCommandLine } from "../../parse";
+import { parseCommandLine } from "../../../config/parse";
+import { complain, isTerminal } from "../../framework/output";
 import { counted, span } from "../screen";
 import { copyDatabase, databasesIn, openTemporary, walHeaderOf } from "../stored-state";
 import {
@@ -220,7 +221,7 @@ export async function examineDirectory(
   const { options } = parsed;
   const { dataDirectory, walDirectory, listenClientEndpoints, listenPeerEndpoints } = options;
   checkStopped(dataDirectory);
-  if (process.stderr.isTTY) process.stderr.write(`Reading ${dataDirectory} …\n`);
+  if (isTerminal(2)) complain(`Reading ${dataDirectory} …`);
   const { findings, state, self } = await readData(dataDirectory, walDirectory ?? join(dataDirectory, "log"));
   const own = state?.members().find(({ ID }) => ID === self);
   const urls = hasSettings

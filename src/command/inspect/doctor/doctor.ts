@@ -1,29 +1,25 @@
 /** The command `keelson doctor`: finds current and upcoming problems, and says how to fix them. */
 import { printableJson } from "../../../base/printable-json";
 import { BadUsage } from "../../../config/bad-usage";
-import { exitCodes, Failure, program, runProgram, withConnection } from "../program";
-import { Remote, type RemoteFlags } from "../remote";
-import { counted, hanging, print, safe, type Screen, screenFor } from "../screen";
+import { command } from "../../framework/command-line";
+import { Failure } from "../../framework/failure";
+import { directory, file, flag, type ValuesOf } from "../../framework/flag";
+import { exitCodes, formOf, inspectConventions } from "../conventions";
+import { Remote, remoteFlags } from "../remote";
+import { printPainted } from "../../framework/output";
+import { hanging, type Screen, screenFor } from "../../framework/screen";
+import { counted, safe } from "../screen";
 import { examineCluster } from "./cluster";
 import type { Finding } from "./findings";
 
-interface Flags extends RemoteFlags {
-  readonly dataDir?: string;
-  readonly walDir?: string;
-  readonly configFile?: string;
-}
+const doctorFlags = {
+  "data-dir": flag(directory, "the same as the argument"),
+  "wal-dir": flag(directory, "its log, if that is elsewhere"),
+  "config-file": flag(file, "the stopped member's settings: directories, ports, certificates"),
+  ...remoteFlags,
+};
 
-const details = `
-Exit code: 0 nothing found, 1 warnings, 2 failures or no answer, 128 wrong usage.
-
-Examples:
-  keelson doctor
-  keelson doctor --endpoints m1:2379,m2:2379,m3:2379 --cacert ca.crt --user root
-  keelson doctor /var/lib/keelson
-  keelson doctor --config-file /etc/keelson.yaml
-`;
-
-const styles = { ok: "ok", warn: "warn", fail: "bad", unknown: "dim" } as const;
+const styles = { ok: "green", warn: "yellow", fail: "red", unknown: "dim" } as const;
 
 function reportLines(findings: readonly Finding[], screen: Screen): string[] {
   const lines = findings.flatMap(({ check, state, text, fix }) => {
@@ -32,7 +28,7 @@ function reportLines(findings: readonly Finding[], screen: Screen): string[] {
     if (screen.columns === Infinity) return [`${head}${safe(text)} Fix: ${safe(fix)}`];
     return [
       ...hanging(head, safe(text), screen),
-      ...hanging(screen.paint("accent", "Fix: ".padStart(25)), safe(fix), screen),
+      ...hanging(screen.paint("cyan", "Fix: ".padStart(25)), safe(fix), screen),
     ];
   });
   const countOf = (wanted: Finding["state"]): number =>
@@ -43,9 +39,9 @@ function reportLines(findings: readonly Finding[], screen: Screen): string[] {
   ];
 }
 
-async function examine(flags: Flags, directory = flags.dataDir): Promise<Finding[]> {
+async function examine(flags: ValuesOf<typeof doctorFlags>, folder = flags.dataDir): Promise<Finding[]> {
   const given = Object.entries({
-    "data-dir": directory,
+    "data-dir": folder,
     "wal-dir": flags.walDir,
     "config-file": flags.configFile,
   });
@@ -60,27 +56,34 @@ async function examine(flags: Flags, directory = flags.dataDir): Promise<Finding
   const remote = await Remote.of(flags);
   const survey = await remote.survey("?machines=true").catch(({ message, exitCode }: Failure) => {
     throw new Failure(
-      exitCode === exitCodes.down ? `${message}; for a stopped member, name its data directory` : message,
       exitCodes.down,
+      exitCode === exitCodes.down ? `${message}; for a stopped member, name its data directory` : message,
     );
   });
   return examineCluster(survey);
 }
 
-export function runDoctor(words: readonly string[]): Promise<number> {
-  const command = withConnection(
-    program("doctor", "Examines a running cluster, or the data directory of a stopped member.", details)
-      .argument("[folder]", "the data directory")
-      .option("--data-dir <folder>", "the same")
-      .option("--wal-dir <folder>", "its log, if that is elsewhere")
-      .option("--config-file <file>", "the stopped member's settings: directories, ports, certificates"),
-  );
-  return runProgram(command, words, exitCodes.down, async (form) => {
-    const findings = await examine(command.opts<Flags>(), command.args[0]);
-    await print(
+export const doctorCommand = command({
+  conventions: inspectConventions(exitCodes.down),
+  usage: "[folder]",
+  offers: ["file"],
+  details:
+    "It examines a running cluster, or the data directory of a stopped member. " +
+    "Exit code: 0 nothing found, 1 warnings, 2 failures or no answer, 128 wrong usage.",
+  examples: [
+    "%",
+    "% --endpoints m1:2379,m2:2379,m3:2379 --cacert ca.crt --user root",
+    "% /var/lib/keelson",
+    "% --config-file /etc/keelson.yaml",
+  ],
+  flags: doctorFlags,
+  async run({ flags, arguments: [folder] }) {
+    const form = formOf(flags);
+    const findings = await examine(flags, folder);
+    printPainted(
       `${form === "json" ? printableJson({ findings }) : reportLines(findings, screenFor(form)).join("\n")}\n`,
     );
     const has = (wanted: Finding["state"]): boolean => findings.some(({ state }) => state === wanted);
     return has("fail") ? exitCodes.down : has("warn") ? exitCodes.attention : exitCodes.ok;
-  });
-}
+  },
+});

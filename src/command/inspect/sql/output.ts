@@ -1,6 +1,8 @@
 /** Streams the rows of a query result, so that memory use does not grow with the number of rows. */
 import { printableJson } from "../../../base/printable-json";
-import { counted, safe, screenFor, table } from "../screen";
+import { isTerminal } from "../../framework/output";
+import { screenFor, table } from "../../framework/screen";
+import { counted, safe } from "../screen";
 
 export type Value = string | number | bigint | Uint8Array | null;
 type Rows = Iterable<readonly Value[]>;
@@ -24,7 +26,7 @@ function isFormula(value: Value): boolean {
 
 function csv(value: Value): string {
   if (value instanceof Uint8Array) return `\\x${value.toHex()}`;
-  const shown = process.stdout.isTTY ? plain(value) : String(value ?? "");
+  const shown = isTerminal(1) ? plain(value) : String(value ?? "");
   const text = isFormula(value) ? `'${shown}` : shown;
   return value === "" || /[",\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
 }

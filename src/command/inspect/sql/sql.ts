@@ -6,31 +6,26 @@ import { messageOf } from "../../../base/errors";
 import { readSavedText } from "../../../base/saved-text";
 import { half, type Progress, snapshotToDatabase } from "../../../storage/snapshot-file";
 import { BadUsage } from "../../../config/bad-usage";
-import { exitCodes, program, runProgram } from "../program";
+import { boolean } from "../../../config/flag-types";
+import { command } from "../../framework/command-line";
+import { flag } from "../../framework/flag";
+import { exitCodes, formFlag, formOf, inspectConventions } from "../conventions";
 import { withProgress } from "../../framework/progress";
-import { print, safe } from "../screen";
+import { complain, outputStream, printPainted } from "../../framework/output";
+import { safe } from "../screen";
 import { copyDatabase, databasesIn, openTemporary, walHeaderOf } from "../stored-state";
 import { resultText, type Value } from "./output";
 import { statementsOf } from "./statements";
 import { addViews } from "./views";
 
 const viewHelp = `Views:
-  keys      key, value, size, create_revision, mod_revision, version, lease, time
-  history   type (put or delete) and the same, for every stored version
-  leases    id, ttl, keys
-  members   id, name, learner, peer_urls, client_urls
-  store     revision, compacted_revision, applied_index, keys
+  keys     key, value, size, create_revision, mod_revision, version, lease, time
+  history  type (put or delete) and the same, for every stored version
+  leases   id, ttl, keys
+  members  id, name, learner, peer_urls, client_urls
+  store    revision, compacted_revision, applied_index, keys
 Keys and values are text, or blobs if they are not. Times are in UTC.
-prefix(key, 2) is the first two levels of a key. The dialect is SQLite's.
-`;
-const details = `
-${viewHelp}
-Examples:
-  keelson sql backup.db "SELECT prefix(key, 2), sum(size) FROM keys GROUP BY 1"
-  keelson sql default.keelson "SELECT time, value FROM history WHERE key = 'a'"
-  keelson sql backup.db -w csv "SELECT key, value FROM keys" > keys.csv
-  keelson sql backup.db
-`;
+prefix(key, 2) is the first two levels of a key. The dialect is SQLite's.`;
 const pieceCharacters = 64 * 1024;
 
 async function openSource(path: string, skipHashCheck: boolean, progress: Progress) {
@@ -46,7 +41,7 @@ async function openSource(path: string, skipHashCheck: boolean, progress: Progre
 }
 
 /** Runs one statement and prints its rows. Returns false if the output pipe was closed. */
-async function answer(database: Database, sql: string, form: string): Promise<boolean> {
+function answer(database: Database, sql: string, form: string): boolean {
   if (!/^(?:select|with|values|explain(?:\s+query\s+plan)?\s+(?:select|with))\b/i.test(sql)) {
     throw new Error(
       `"${sql.split(/\s/, 1)[0]}" begins no query; this command only reads, with SELECT or WITH`,
@@ -71,29 +66,32 @@ async function answer(database: Database, sql: string, form: string): Promise<bo
   for (const piece of resultText(form, names, rows)) {
     text += piece;
     if (text.length < pieceCharacters) continue;
-    if (!(await print(text))) return false;
+    if (!printPainted(text)) return false;
     text = "";
   }
-  return print(text);
+  return printPainted(text);
 }
 
 async function converse(database: Database, form: string): Promise<void> {
-  const lines = createInterface({ input: process.stdin, output: process.stderr, prompt: "sql> " });
+  const lines = createInterface({ input: process.stdin, output: outputStream(2), prompt: "sql> " });
   let typed = "";
   lines.prompt();
   for await (const line of lines) {
     if (typed === "" && /^[.\\]?(?:q|quit|exit);?$/.test(line.trim())) break;
-    if (typed === "" && /^(?:[.\\]|help)/.test(line)) process.stderr.write(viewHelp);
+    if (typed === "" && /^(?:[.\\]|help)/.test(line)) complain(viewHelp);
     else typed += `${line}\n`;
     const { complete, rest } = statementsOf(typed);
     if (rest === "") {
       typed = "";
       // Leaves raw mode, so that Ctrl+C raises SIGINT and can end a long query.
       process.stdin.setRawMode(false);
-      for (const sql of complete)
-        await answer(database, sql, form).catch((error) =>
-          process.stderr.write(`${safe(messageOf(error))}\n`),
-        );
+      for (const sql of complete) {
+        try {
+          answer(database, sql, form);
+        } catch (error) {
+          complain(safe(messageOf(error)));
+        }
+      }
       process.stdin.setRawMode(lines.terminal);
     }
     lines.setPrompt(typed === "" ? "sql> " : "...> ");
@@ -102,36 +100,42 @@ async function converse(database: Database, form: string): Promise<void> {
   lines.close();
 }
 
-export function runSql(words: readonly string[]): Promise<number> {
-  const command = program(
-    "sql",
-    "Runs read-only SQL over a snapshot of Keelson or etcd, or a data directory.",
-    details,
-    ["table", "simple", "csv", "json"],
-  )
-    .argument("<file-or-folder>", "it is copied to TMPDIR, and never changed")
-    .argument("[query]", "default: standard input, with a prompt on a terminal")
-    .option("--skip-hash-check", "accept a file without a SHA-256, such as etcd's member/snap/db");
-  return runProgram(command, words, exitCodes.attention, async (form) => {
-    const [path = "", given] = command.args;
+export const sqlCommand = command({
+  conventions: inspectConventions(exitCodes.attention),
+  usage: "<file-or-folder> [query]",
+  offers: ["file"],
+  details:
+    "It reads the data of Keelson or etcd from a copy in TMPDIR, and never changes the original. " +
+    "Without a query, it reads standard input, with a prompt on a terminal.",
+  notes: viewHelp,
+  examples: [
+    '% backup.db "SELECT prefix(key, 2), sum(size) FROM keys GROUP BY 1"',
+    `% default.keelson "SELECT time, value FROM history WHERE key = 'a'"`,
+    '% backup.db -w csv "SELECT key, value FROM keys" > keys.csv',
+    "% backup.db",
+  ],
+  flags: {
+    "write-out": formFlag("csv"),
+    "skip-hash-check": flag(boolean, "accept a file without a SHA-256, such as etcd's member/snap/db"),
+  },
+  async run({ flags, arguments: [path, given] }) {
+    const form = formOf(flags);
     const text = given ?? (process.stdin.isTTY ? undefined : readSavedText(await Bun.stdin.bytes()));
     const { complete, rest } = statementsOf(text ?? "");
     const statements = rest === "" ? complete : [...complete, rest];
     if (text !== undefined && statements.length === 0)
       throw new BadUsage('the query is empty; try "SELECT key FROM keys"');
-    const { skipHashCheck = false } = command.opts<{ skipHashCheck?: boolean }>();
     const { database, revision, mayLag } = await withProgress((progress) =>
-      openSource(path, skipHashCheck, progress),
+      openSource(path, flags.skipHashCheck === true, progress),
     );
     if (mayLag)
-      process.stderr.write(
-        `As of revision ${revision}. The member runs or has crashed, so its log may have later writes.\n`,
+      complain(
+        `As of revision ${revision}. The member runs or has crashed, so its log may have later writes.`,
       );
     if (text === undefined) {
-      process.stderr.write(`${viewHelp}End a query with ";". Ctrl+D quits.\n`);
+      complain(`${viewHelp}\nEnd a query with ";". Ctrl+D quits.`);
       await converse(database, form);
     }
-    for (const sql of statements) if (!(await answer(database, sql, form))) break;
-    return exitCodes.ok;
-  });
-}
+    for (const sql of statements) if (!answer(database, sql, form)) break;
+  },
+});

@@ -2,7 +2,8 @@
 import type { ActivityJson } from "../../../rest/operations/activity";
 import type { OverviewJson } from "../../../rest/operations/overview";
 import { type WindowName, windowNames } from "../../../service/status/activity/windows";
-import { bytes, clipped, count, counted, hanging, rate, safe, type Screen, span, table } from "../screen";
+import { clipped, hanging, type Screen, table } from "../../framework/screen";
+import { bytes, count, counted, rate, safe, span } from "../screen";
 import { nameOf, nameOfId, verdictLines } from "../status";
 import { type Cell, columnsOf, views } from "./views";
 
@@ -53,7 +54,7 @@ export function summaryLines({ overview, activity }: Reading, screen: Screen): s
   return [
     ...verdictLines(overview, screen),
     figures.join(", "),
-    ...(silent.length > 0 ? [screen.paint("warn", `No figures from ${silent.join(", ")}.`)] : []),
+    ...(silent.length > 0 ? [screen.paint("yellow", `No figures from ${silent.join(", ")}.`)] : []),
     ...(restricted ? [screen.paint("dim", "You see your own requests, and keys that you may read.")] : []),
   ];
 }
@@ -185,7 +186,7 @@ export class Panel {
     const summary =
       this.problem === undefined
         ? summaryLines(this.reading, screen)
-        : hanging(screen.paint("bad", "Not connected: "), stale, screen);
+        : hanging(screen.paint("red", "Not connected: "), stale, screen);
     const head = [...summary.slice(0, Math.max(1, height - 8)), "", this.#tabs(screen), ""];
     const room = Math.max(2, height - head.length - 1);
     const lines = [
@@ -200,7 +201,7 @@ export class Panel {
   #tabs({ columns, paint }: Screen): string {
     const isNarrow = columns < 90;
     const tabs = views.map(({ name }, at) => {
-      if (at === this.view) return paint("accent", `[${at + 1} ${name}]`);
+      if (at === this.view) return paint("cyan", `[${at + 1} ${name}]`);
       return (
         paint("dim", String(at + 1)) +
         (columns < 80 ? "" : ` ${isNarrow ? (shortNames[name] ?? name) : name}`)
@@ -237,7 +238,7 @@ export class Panel {
 
   #foot({ paint }: Screen): string {
     if (this.#typed !== undefined) return `${safe(this.#typed)}_`;
-    if (this.#note !== "") return paint("warn", this.#note);
+    if (this.#note !== "") return paint("yellow", this.#note);
     const hints = [
       ["q", "quit"],
       ["?", "help"],
@@ -247,8 +248,8 @@ export class Panel {
       this.#sheet === undefined ? ["Enter", "details"] : ["Esc", "back"],
     ] as const;
     return (
-      (this.paused ? paint("warn", "Paused  ") : "") +
-      hints.map(([key, text]) => `${paint("accent", key)} ${text}`).join("   ")
+      (this.paused ? paint("yellow", "Paused  ") : "") +
+      hints.map(([key, text]) => `${paint("cyan", key)} ${text}`).join("   ")
     );
   }
 }

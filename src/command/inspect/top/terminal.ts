@@ -2,7 +2,8 @@
 import { constants } from "node:os";
 import { emitKeypressEvents, type Key } from "node:readline";
 import { messageOf } from "../../../base/errors";
-import { screenFor } from "../screen";
+import { outputStream } from "../../framework/output";
+import { screenFor } from "../../framework/screen";
 import type { Panel, Reading } from "./panel";
 
 /** Escape sequences that switch to the terminal's alternate screen, hide the cursor and turn line wrap off. */
@@ -23,7 +24,8 @@ export async function runPanel(
   read: () => Promise<Reading>,
   intervalMs: number,
 ): Promise<number> {
-  const { stdin, stdout } = process;
+  const { stdin } = process;
+  const stdout = outputStream(1);
   const { promise: ended, resolve: end } = Promise.withResolvers<number>();
   let shown = false;
   let turn = 0;

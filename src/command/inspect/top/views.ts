@@ -2,7 +2,8 @@
 import type { ActivityJson } from "../../../rest/operations/activity";
 import { factsOf } from "../../../service/status/activity/error-causes";
 import { stageNames } from "../../../base/trace";
-import { bytes, type Column, count, milliseconds, percent, rate, safe, span } from "../screen";
+import { type Column } from "../../framework/screen";
+import { bytes, count, milliseconds, percent, rate, safe, span } from "../screen";
 import { nameOfId } from "../status";
 
 type Row = ActivityJson["total"];

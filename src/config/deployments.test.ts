@@ -5,7 +5,7 @@
 import { expect, test } from "bun:test";
 
 import { parseCommandLine } from "./parse";
-import type { ServerOptions } from "../config/server-options";
+import type { ServerOptions } from "./server-options";
 
 interface Deployment {
   readonly argv?: string;

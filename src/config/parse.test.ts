@@ -3,12 +3,11 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { usualCiphers } from "../config/cipher-suites";
-import { flagNames, flagOf } from "../config/flags";
-import { compatibilityListing, serverHelp } from "./help";
-import { oldNames } from "../config/old-names";
+import { usualCiphers } from "./cipher-suites";
+import { flagNames, flagOf } from "./flags";
+import { oldNames } from "./old-names";
 import { parseCommandLine } from "./parse";
-import type { ServerOptions } from "../config/server-options";
+import type { ServerOptions } from "./server-options";
 
 const directory = mkdtempSync(join(tmpdir(), "keelson-command-"));
 afterAll(() => rmSync(directory, { recursive: true }));
@@ -421,7 +420,6 @@ describe("bad input gets one line that names the field and the problem", () => {
       "keelson: --listen_client_urls is not a flag; did you mean --listen-client-urls?",
     ],
     ["--qqqqqqqqqqqq", `keelson: --qqqqqqqqqqqq is not a flag; "keelson help" lists all flags`],
-    ["serve", `keelson: "serve" is not a command; did you mean server?`],
     ["server now", `keelson: "now" is not expected here`],
     ["--pre-vote false", `keelson: "false" is not expected here; write --pre-vote=false`],
     ["--name", "keelson: --name needs a value"],
@@ -520,10 +518,8 @@ describe("bad input gets one line that names the field and the problem", () => {
     ],
     ["--auth-token ldap", `"ldap" is neither simple nor jwt,...`],
     ["--proxy on", "keelson: --proxy: it belongs to the proxy for etcd's v2 API, which is gone"],
-    ["gateway start", "keelson: etcd's gateway is not part of this release"],
     ["--write-out json", "keelson: --write-out goes together with --check"],
     ["--check -w yaml", `keelson: --write-out: "yaml" is not one of text, json`],
-    ["version --name x", "keelson: --name is not expected behind version"],
     ["--enable-log-rotation", "keelson: --enable-log-rotation: needs exactly one file in --log-outputs"],
     ["--enable-log-rotation --log-outputs a,b", "needs exactly one file"],
     ["--log-rotation-config-json {", `--log-rotation-config-json: "{" is not JSON`],
@@ -533,7 +529,6 @@ describe("bad input gets one line that names the field and the problem", () => {
     ["--logger log4j", `keelson: --logger: "log4j" is not one of zap`],
     ["--max-learners 1 --experimental-max-learners 2", "say the same twice; give only max-learners"],
     ["--config-file /does/not/exist", `keelson: --config-file: cannot read "/does/not/exist" (ENOENT)`],
-    ["help flgs", `there is no help about "flgs"`],
     ["--cors console.example", `--cors: "console.example" is not an origin such as https://`],
     ["--cors https://a/ui", "is not an origin"],
     ["--host-whitelist http://a", "is not a host name; name it alone, without scheme and port"],
@@ -823,57 +818,4 @@ describe("the table of flags", () => {
     const given = parseCommandLine([`--${name}=${fallback ?? "http://localhost:2379"}`], {});
     if (name !== "initial-cluster") expect(given.kind).toBe("server");
   });
-
-  test("is what help and the listing of compatibility are made from", () => {
-    const help = serverHelp();
-    const listing = compatibilityListing();
-    for (const name of flagNames) {
-      const group = ["implemented", "ignored", "refused"].indexOf(flagOf(name).status.kind);
-      expect(listing.split("\n\n")[group]!.split(/\s/)).toContain(`--${name}`);
-      expect(new RegExp(`^  --${name}\\b(?!-)`, "m").test(help)).toBe(
-        flagOf(name).status.kind === "implemented",
-      );
-    }
-    for (const line of help.split("\n")) expect(line.length).toBeLessThanOrEqual(110);
-  });
-});
-
-function printed(line: string, programName?: string): string {
-  const parsed = parseCommandLine(words(line), {}, programName);
-  if (parsed.kind !== "print") throw new Error(`not printed: ${JSON.stringify(parsed)}`);
-  return parsed.text;
-}
-
-test("the other commands are recognised", () => {
-  expect(parseCommandLine(["health", "h:1"], {})).toEqual({ kind: "health", arguments: ["h:1"] });
-  expect(parseCommandLine(["bench", "put", "--total", "5"], {})).toEqual({
-    kind: "bench",
-    arguments: ["put", "--total", "5"],
-  });
-  for (const argv of [["version"], ["--version"], ["server", "-version"]]) {
-    expect(parseCommandLine(argv, {})).toMatchObject({ kind: "print" });
-  }
-  for (const argv of [["help"], ["--help"], ["-h"], ["help", "server"], ["help", "compatibility"]]) {
-    expect(parseCommandLine(argv, {})).toMatchObject({ kind: "print" });
-  }
-});
-
-test("every command has help, and the executable's own lists them all with the flags", () => {
-  const commands = ["server", "bench", "snapshot", "health", "certs", "version"];
-  for (const text of [printed("--help"), printed("help")])
-    for (const command of [...commands, "--check"])
-      expect(text).toMatch(new RegExp(`keelson \\[?${command}`));
-  expect(printed("--help")).toContain("--listen-client-urls");
-  expect(printed("server --help")).toStartWith("Usage: keelson [server] [flags]");
-  expect(printed("version --help")).toStartWith("Usage: keelson version");
-  for (const kind of ["bench", "snapshot", "health", "certs"] as const)
-    expect(parseCommandLine(["help", kind], {})).toEqual({ kind, arguments: ["--help"] });
-});
-
-test("the version has etcd's line, which comes first when the program is called etcd", () => {
-  const version = printed("--version", "keelson");
-  expect(version).toStartWith("keelson Version: ");
-  expect(version).toMatch(/^etcd Version: \d+\.\d+\.\d+$/m);
-  expect(printed("--version", "etcd")).toMatch(/^etcd Version: \d+\.\d+\.\d+\n/);
-  expect(JSON.parse(printed("version -w json"))).toHaveProperty("etcd");
 });

@@ -1,0 +1,107 @@
+/** Checks all declarations, and the exit codes that released commands have for wrong usage. */
+import { expect, test } from "bun:test";
+import { type CommandName, commandNames, links, loadCommand } from "./commands";
+import { splitLine } from "./completion/shell-words";
+import { type Command, CommandLine } from "./framework/command-line";
+import { examplesOf, helpOf } from "./framework/help";
+import { runCaptured } from "./framework/test-support";
+
+function pathsOf({ commands = {} }: Command): string[][] {
+  return [
+    [],
+    ...Object.entries(commands).flatMap(([name, below]) => pathsOf(below).map((path) => [name, ...path])),
+  ];
+}
+
+const programs = [
+  ...commandNames.map((name) => [`keelson ${name}`, () => loadCommand(name)] as const),
+  ...Object.entries(links),
+];
+
+test.each(programs)("%s: help fits 80 columns, and defaults and examples are valid", async (name, load) => {
+  const root = await load();
+  for (const path of pathsOf(root)) {
+    const line = new CommandLine(root, path);
+    expect(line.command.summary).toBeString();
+    expect(helpOf(name, root, line).filter(({ length }) => length > 80)).toEqual([]);
+    for (const { type, fallback, conflicts = [] } of line.flags.values()) {
+      if (fallback !== undefined) type.parse(fallback);
+      expect(conflicts.filter((other) => !line.flags.has(other))).toEqual([]);
+    }
+    const examples = examplesOf(line.command, [name, ...path].join(" "));
+    expect(examples).not.toBeEmpty();
+    for (const example of examples) {
+      const typed = example.slice(example.indexOf(name) + name.length).replace(/ +[#>] .*/, "");
+      const parsed = new CommandLine(root, splitLine(typed).words.filter(Boolean)).finished();
+      expect([parsed.path.slice(0, path.length), parsed.command.commands]).toEqual([path, undefined]);
+    }
+  }
+});
+
+async function run(line: string, environment = {}) {
+  const [name, ...words] = line.split(" ") as [CommandName, ...string[]];
+  return runCaptured(`keelson ${name}`, await loadCommand(name, words), words, environment);
+}
+
+const usageExitCodes: Record<CommandName, number> = {
+  ctl: 1,
+  hashkv: 1,
+  defrag: 1,
+  completion: 1,
+  snapshot: 2,
+  migrate: 2,
+  health: 2,
+  certs: 2,
+  bench: 2,
+  status: 128,
+  top: 128,
+  doctor: 128,
+  sql: 128,
+};
+
+test.each(Object.entries(usageExitCodes))("%s exits with %d for an unknown flag", async (name, code) => {
+  expect(await run(`${name} --bogus`)).toEqual({
+    code,
+    out: "",
+    error: expect.stringMatching(/^.*--bogus.*\n$/),
+  });
+  expect(await run(`${name} --help`)).toEqual({
+    code: 0,
+    out: expect.stringContaining(`Usage: keelson ${name} `),
+    error: "",
+  });
+});
+
+test.each([
+  ["ctl get", 128, "Error: get command needs one argument"],
+  ["ctl get a --rev x", 1, 'Error: invalid argument "x" for "--rev" flag: strconv.ParseInt'],
+  ["ctl --bogus --help", 1, "Error: unknown flag"],
+  ["ctl member bogus", 1, "unknown command"],
+  ["migrate --target-version 3.6", 1, 'Error: required flag(s) "data-dir"'],
+  ["snapshot sta f", 2, "unknown command"],
+  ["snapshot status", 2, "missing argument <file>"],
+  ["snapshot status f g", 2, 'unexpected argument "g"'],
+  ["snapshot status -5", 1, "-5"],
+  ["snapshot verify f -w table", 2, "is not one of text, json"],
+  ["snapshot restore f", 2, "--data-dir is required"],
+  ["snapshot restore f --data-dir d --bump-revision 0x10", 2, "not a whole number"],
+  ["snapshot restore f --data-dir d --backup b --to-revision 2", 2, "cannot be used with"],
+  ["snapshot fetch d f --to-time soon", 2, "--to-time: "],
+  ["certs --add-peer-ca --renew", 2, "cannot be used with"],
+  ["certs m1=0.0.0.0", 2, "all addresses"],
+  ["top --window 2s", 128, "--window: "],
+  ["doctor a b", 128, "unexpected argument"],
+  ["sql", 128, "missing argument"],
+])("%s exits with %d", async (line, code, text) => {
+  expect(await run(line)).toEqual({ code, out: "", error: expect.stringContaining(text) });
+});
+
+test.each([
+  "status --bogus --help",
+  "snapshot restore --help",
+  "snapshot help save",
+  "ctl member",
+  "ctl options",
+])("%s prints help", async (line) => {
+  expect(await run(line)).toEqual({ code: 0, out: expect.stringContaining("Usage: "), error: "" });
+});

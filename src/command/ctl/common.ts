@@ -1,0 +1,51 @@
+/** What etcdctl and etcdutl have in common: conventions, flag types and three commands. */
+import { etcdLevel } from "../../base/version";
+import { BadValue, custom, type FlagType, text } from "../../config/flag-types";
+import type { Command, Conventions } from "../framework/command-line";
+import { flag } from "../framework/flag";
+import { parseInteger } from "../framework/go-text";
+import { errorText, exit } from "./failure";
+import { formats, Printer } from "./printer";
+
+export const etcdConventions: Partial<Conventions> = {
+  syntax: "etcdctl",
+  usageExitCode: exit.error,
+  ignoredOutputErrors: "none",
+  errorText,
+};
+
+const goInteger = (kind: "Int" | "Uint"): FlagType<bigint> =>
+  custom("number", (digits) => parseInteger(digits, 0, kind, (problem) => new BadValue(problem)));
+export const int64 = goInteger("Int");
+export const uint64 = goInteger("Uint");
+
+/** Accepts any text, because an unknown format has its own exit code. */
+export const writeOutFlag = flag(text, "output format", { short: "w", fallback: "simple", offer: formats });
+
+export function completionCommand(program: string): Command {
+  return {
+    summary: "print the completion script for a shell",
+    usage: "<shell>",
+    offers: [["bash", "zsh", "fish", "powershell"]],
+    examples: ["source <(% bash)", "% fish | source"],
+    conventions: etcdConventions,
+    run: async ({ line, isLink }) =>
+      (await import("../completion/scripts")).printScript(isLink ? program : "keelson", line.arguments),
+  };
+}
+
+export function commonCommands(original: "etcdctl" | "etcdutl"): Record<string, Command> {
+  const api = etcdLevel.slice(0, etcdLevel.lastIndexOf("."));
+  return {
+    version: {
+      summary: `print the release of ${original} that this program stands for`,
+      run: ({ line, isLink }) =>
+        new Printer(line, isLink).tell([`${original} version: ${etcdLevel}`, `API version: ${api}`], {
+          version: etcdLevel,
+          api,
+        }),
+    },
+    completion: completionCommand(original),
+    help: { summary: "print the help of a command", usage: "[command]", examples: ["% snapshot"] },
+  };
+}

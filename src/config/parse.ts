@@ -1,0 +1,111 @@
+/** Reads the server's command line, variables and configuration file. */
+import { readArguments } from "./arguments";
+import { buildOptions, refuseMissingFeatures } from "./complete-options";
+import { openConfigFile } from "./config-file";
+import type { ServerOptions } from "./server-options";
+import { BadUsage, type Setting, type Settings } from "./settings";
+import { mergeFlagsOverVariables, readVariables } from "./variables";
+
+/**
+ * The result of parsing a command line. Parsing starts nothing, prints nothing and
+ * never throws for wrong input.
+ */
+export type ParsedCommand =
+  | {
+      readonly kind: "server";
+      readonly options: ServerOptions;
+      /** Warnings to log before the start, one line each. */
+      readonly warnings: readonly string[];
+    }
+  /** Print the effective settings without changing anything. */
+  | {
+      readonly kind: "check";
+      readonly options: ServerOptions;
+      readonly warnings: readonly string[];
+      readonly json: boolean;
+    }
+  | { readonly kind: "help" }
+  | { readonly kind: "version"; readonly json: boolean }
+  /** Print one line to standard error and exit with this code. */
+  | {
+      readonly kind: "refused";
+      readonly line: string;
+      readonly exitCode: 2;
+      /** The error as JSON, if that was requested. */
+      readonly json?: object;
+    };
+
+export type Environment = Readonly<Record<string, string | undefined>>;
+
+/** Whether an argument is an extra program name. For example, `docker run IMAGE etcd --name m1` passes "etcd". */
+export function isProgramName(word: string): boolean {
+  return /^(?!-)(?:.*\/)?(?:etcd|keelson)$/s.test(word);
+}
+
+export function refusal(message: string): Extract<ParsedCommand, { kind: "refused" }> {
+  return { kind: "refused", line: `keelson: ${new BadUsage(message).message}`, exitCode: 2 };
+}
+
+/**
+ * Reads the command line (without the program's name), the environment, and the configuration file if one is
+ * set. Starts and prints nothing. Wrong input gives a command of kind "refused".
+ */
+export function parseCommandLine(argv: readonly string[], environment: Environment): ParsedCommand {
+  const [first = "", ...rest] = argv;
+  if (isProgramName(first)) return parseCommandLine(rest, environment);
+  try {
+    return parseServer(first === "server" ? rest : argv, environment);
+  } catch (error) {
+    if (!(error instanceof BadUsage)) throw error;
+    const refused = refusal(error.message);
+    if (!asksForJson(argv)) return refused;
+    return { ...refused, json: { settings: [], warnings: [], problem: error.message } };
+  }
+}
+
+/** Whether JSON output is requested. Also works on a command line with errors. */
+function asksForJson(argv: readonly string[]): boolean {
+  const form = /^--?(?:w|write-out)$/;
+  const inJson = argv.some(
+    (word, at) =>
+      /^--?(?:w|write-out)=json$/.test(word) || (word === "json" && form.test(argv[at - 1] ?? "")),
+  );
+  return inJson && argv.some((word) => /^--?check$/.test(word));
+}
+
+export function isJson(writeOut: Setting | undefined): boolean {
+  if (writeOut === undefined || writeOut.text === "text") return false;
+  if (writeOut.text === "json") return true;
+  throw new BadUsage(`${writeOut.shownAs}: "${writeOut.text}" is not one of text, json`);
+}
+
+function parseServer(argv: readonly string[], environment: Environment): ParsedCommand {
+  const fromFlags = readArguments(argv);
+  const { wants, writeOut } = fromFlags;
+  if (wants === "version") return { kind: "version", json: isJson(writeOut) };
+  if (wants === "help") return { kind: "help" };
+  if (writeOut !== undefined && wants !== "check")
+    return refusal(`${writeOut.shownAs} goes together with --check`);
+  // Refuse flags that ask for an unsupported feature, even if a configuration file overrides all flags.
+  refuseMissingFeatures(fromFlags);
+  const fromVariables = readVariables(environment);
+  const configFile = [fromFlags.configFile, fromVariables.configFile].find((one) => one?.text);
+  const settings =
+    configFile === undefined
+      ? mergeFlagsOverVariables(fromFlags, fromVariables.settings())
+      : readOnlyConfigFile(configFile, [...fromFlags.byFlag.values(), ...fromVariables.given]);
+  const warnings = [...settings.warnings];
+  const options = buildOptions(settings, warnings, environment);
+  if (wants === "check") return { kind: "check", options, warnings, json: isJson(writeOut) };
+  return { kind: "server", options, warnings };
+}
+
+/** As in etcd, a configuration file replaces all flags and variables. A warning names the ignored ones. */
+function readOnlyConfigFile(configFile: Setting, others: readonly Setting[]): Settings {
+  const settings = openConfigFile(configFile);
+  const warnings = [...settings.warnings];
+  for (const { shownAs } of others) {
+    warnings.push(`${shownAs} is ignored, because the configuration file ${configFile.text} is given`);
+  }
+  return { byFlag: settings.byFlag, warnings };
+}
