@@ -121,22 +121,22 @@ export function joinCommand(
   name: string,
   fallback: string,
   model: Model,
-  place?: NewMemberAddress,
+  memberAddress?: NewMemberAddress,
 ): string {
   const ownUrl = clientUrlOf(view, fallback);
   // A new member on another machine cannot reach this one at a loopback address, so a placeholder is shown.
-  const isOutOfReach = isLocalUrl(ownUrl) && !isLocalUrl(place?.peerUrl ?? "");
+  const isOutOfReach = isLocalUrl(ownUrl) && !isLocalUrl(memberAddress?.peerUrl ?? "");
   const clusterUrl = isOutOfReach
     ? ownUrl.replace(/\/\/(?:\[::1\]|[\w.]+)/, "//ADDRESS_OF_THIS_MEMBER")
     : ownUrl;
   const [peerUrl = ""] = view.members.find(({ id }) => id === view.self)?.peerUrls ?? [];
-  const { clientUrl, peerUrl: ownPeerUrl } = place ?? {
+  const { clientUrl, peerUrl: ownPeerUrl } = memberAddress ?? {
     clientUrl: `${isSecure(clusterUrl) ? "https" : "http"}://ADDRESS:2379`,
     peerUrl: `${isSecure(peerUrl) ? "https" : "http"}://ADDRESS:2380`,
   };
   const [client, peer] = [shellQuoted(clientUrl), shellQuoted(ownPeerUrl)];
   return [
-    `keelson --name ${shellQuoted(name)} --data-dir ${shellQuoted(place?.dataDirectory ?? `${name}.keelson`)}`,
+    `keelson --name ${shellQuoted(name)} --data-dir ${shellQuoted(memberAddress?.dataDirectory ?? `${name}.keelson`)}`,
     `--join ${shellQuoted(clusterUrl)}`,
     `--listen-client-urls ${listenUrls(client)} --advertise-client-urls ${client}`,
     `--listen-peer-urls ${listenUrls(peer)} --initial-advertise-peer-urls ${peer}`,

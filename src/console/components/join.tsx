@@ -12,18 +12,18 @@ export function JoinCommands({
   view,
   request,
   names,
-  place,
+  memberAddress,
 }: {
   readonly view: ClusterView;
   readonly request: PageRequest;
   readonly names: readonly string[];
-  readonly place?: NewMemberAddress | undefined;
+  readonly memberAddress?: NewMemberAddress | undefined;
 }): Html {
   const ownUrl = clientUrlOf(view, request.origin);
   const local =
     view.members.map(localPeerUrl).find((url) => url !== undefined) ??
     (isLocalUrl(ownUrl) ? ownUrl : undefined);
-  const isElsewhere = place === undefined || !isLocalUrl(place.peerUrl);
+  const isElsewhere = memberAddress === undefined || !isLocalUrl(memberAddress.peerUrl);
   const model = modelOf(view, request);
   const root = request.may.root ? request.services.rights.user("root", request.call) : undefined;
   const login = request.needsUser ? joinLogin(model, root?.hasPassword ?? true) : undefined;
@@ -45,7 +45,7 @@ export function JoinCommands({
         of={names.map((name) => ({
           tool: names.length > 1 ? name : "shell",
           text:
-            joinCommand(view, name, request.origin, model, place) +
+            joinCommand(view, name, request.origin, model, memberAddress) +
             (login === undefined ? "" : ` \\\n  ${login.flags}`),
         }))}
       />

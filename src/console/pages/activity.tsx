@@ -20,21 +20,21 @@ const windowTexts = { "1m": "1 min", ...ranges };
 const listNames = Object.keys(activityLists) as ListName[];
 const firstRows = 6;
 
-type Place = {
+type ActivityFilter = {
   readonly range?: WindowName;
   readonly member?: string | undefined;
   readonly list?: ListName | undefined;
 };
-const href = (place: Place, more = {}): string => address("/ui/activity", { ...place, ...more });
+const href = (filter: ActivityFilter, more = {}): string => address("/ui/activity", { ...filter, ...more });
 
 function Part({
   name,
   view,
-  place,
+  filter,
 }: {
   readonly name: ListName;
   readonly view: ActivityView;
-  readonly place: Place;
+  readonly filter: ActivityFilter;
 }): Html {
   const { title, lead, count, table } = activityLists[name];
   return (
@@ -43,7 +43,7 @@ function Part({
         <header>
           <h2>{title}</h2>
           {count(view) > 0 && (
-            <a href={href({ ...place, list: name })} aria-label={`Show all: ${title}`}>
+            <a href={href({ ...filter, list: name })} aria-label={`Show all: ${title}`}>
               Show all
             </a>
           )}
@@ -55,14 +55,15 @@ function Part({
   );
 }
 
-function wholeList(name: ListName, view: ActivityView, place: Place, query: Query): Html {
+function wholeList(name: ListName, view: ActivityView, filter: ActivityFilter, query: Query): Html {
   const { lead, table } = activityLists[name];
   const by = query.text("sort") ?? "";
   const sorting = {
     by,
     descending: !query.has("ascending"),
     // Sort descending first. A second click on the same column reverses the order.
-    href: (sort: string, descending: boolean) => href(place, { sort, ascending: sort === by && !descending }),
+    href: (sort: string, descending: boolean) =>
+      href(filter, { sort, ascending: sort === by && !descending }),
   };
   return (
     <Live id="list" as="div" still>
@@ -80,9 +81,9 @@ function wholeList(name: ListName, view: ActivityView, place: Place, query: Quer
  */
 const rendered = new WeakMap<ActivityView, Html>();
 
-function allLists(view: ActivityView, place: Place): Html {
+function allLists(view: ActivityView, filter: ActivityFilter): Html {
   const parts = (...names: ListName[]): Html[] =>
-    names.map((name) => <Part name={name} view={view} place={place} />);
+    names.map((name) => <Part name={name} view={view} filter={filter} />);
   const lists = rendered.get(view) ?? (
     <>
       {parts("load", "errors", "slow")}
@@ -122,7 +123,7 @@ export async function slowRequestsOf({ services, call }: PageRequest, member: st
     <Part
       name="slow"
       view={await services.activity.view("1h", BigInt(`0x${member}`), call)}
-      place={{ range: "1h", member }}
+      filter={{ range: "1h", member }}
     />
   );
 }
@@ -150,7 +151,7 @@ export const activity: Page = {
       members.map(({ id }) => id),
     );
     const list = chosen("list", listNames);
-    const place = { range, member, list };
+    const filter = { range, member, list };
     const view = await services.activity.view(
       range,
       member === undefined ? undefined : BigInt(`0x${member}`),
@@ -170,7 +171,7 @@ export const activity: Page = {
               label="Member"
               of={choices.map(({ id, text }) => ({
                 text,
-                href: href({ ...place, member: id }),
+                href: href({ ...filter, member: id }),
                 chosen: id === member,
               }))}
             />
@@ -179,7 +180,7 @@ export const activity: Page = {
             label="Range"
             of={windows.map((name) => ({
               text: windowTexts[name],
-              href: href({ ...place, range: name }),
+              href: href({ ...filter, range: name }),
               chosen: name === range,
             }))}
           />
@@ -201,7 +202,7 @@ export const activity: Page = {
             )}
             <Summary view={view} />
           </Live>
-          {list === undefined ? allLists(view, place) : wholeList(list, view, place, query)}
+          {list === undefined ? allLists(view, filter) : wholeList(list, view, filter, query)}
           <div class="section">
             <Commands
               of={[

@@ -109,7 +109,7 @@ export function peerUrlsOf(text: string): {
 }
 
 /** The name and client URL of a new member, for the command that starts it. */
-interface Place {
+interface NewMemberSettings {
   readonly name: string;
   readonly clientUrl: string;
 }
@@ -120,12 +120,12 @@ const namePattern = /^[\w.-]{1,64}$/;
  * Returns the name and client URL for a new member's start command. The default name is an unused one.
  * The default client URL is the first peer URL with its port changed to 2379.
  */
-export function placeOf(
+export function newMemberSettings(
   view: ClusterView,
   urls: readonly string[],
   name?: string,
   clientUrl?: string,
-): Place {
+): NewMemberSettings {
   const [peerUrl] = urls;
   const { protocol, hostname } =
     peerUrl !== undefined && URL.canParse(peerUrl)
@@ -167,15 +167,16 @@ async function addContent(request: PageRequest): Promise<PageContent> {
   const [name = "", clientUrl = ""] = [query.text("name")?.trim(), query.text("client")?.trim()];
   const checked = text === undefined ? undefined : peerUrlsOf(text);
   const wrong = checked?.problem;
-  const wrongPlace = newMemberProblems(view, name, clientUrl);
-  const fits = wrong === undefined && wrongPlace.name === undefined && wrongPlace.clientUrl === undefined;
+  const settingProblems = newMemberProblems(view, name, clientUrl);
+  const fits =
+    wrong === undefined && settingProblems.name === undefined && settingProblems.clientUrl === undefined;
   const ready = checked !== undefined && fits;
   const urls = checked?.urls ?? [];
   const preview = ready
     ? await services.overview.preview({ kind: "add", learner: !voter, peerUrls: urls }, request.call)
     : undefined;
   const url = urls.join(",");
-  const place = placeOf(view, urls, name, clientUrl);
+  const settings = newMemberSettings(view, urls, name, clientUrl);
   return {
     title: "Add member",
     trail,
@@ -204,8 +205,8 @@ async function addContent(request: PageRequest): Promise<PageContent> {
             <Field
               label="Name"
               for="name"
-              problem={wrongPlace.name}
-              help={`For the command that starts it. Left empty: ${placeOf(view, []).name}.`}
+              problem={settingProblems.name}
+              help={`For the command that starts it. Left empty: ${newMemberSettings(view, []).name}.`}
             >
               <TextInput
                 id="name"
@@ -214,13 +215,13 @@ async function addContent(request: PageRequest): Promise<PageContent> {
                 width={16}
                 value={name}
                 autocomplete="off"
-                invalid={wrongPlace.name !== undefined}
+                invalid={settingProblems.name !== undefined}
               />
             </Field>
             <Field
               label="Client URL"
               for="client"
-              problem={wrongPlace.clientUrl}
+              problem={settingProblems.clientUrl}
               help="Where clients will reach it. Left empty: the host of the peer URL, port 2379."
             >
               <TextInput
@@ -230,7 +231,7 @@ async function addContent(request: PageRequest): Promise<PageContent> {
                 width={36}
                 value={clientUrl}
                 autocomplete="off"
-                invalid={wrongPlace.clientUrl !== undefined}
+                invalid={settingProblems.clientUrl !== undefined}
               />
             </Field>
             <fieldset class="choices">
@@ -267,14 +268,14 @@ async function addContent(request: PageRequest): Promise<PageContent> {
                 },
                 {
                   tool: "etcdctl",
-                  text: addCommand(request, place.name, urls, !voter),
+                  text: addCommand(request, settings.name, urls, !voter),
                 },
               ]}
             >
               <input type="hidden" name="url" value={url} />
               <input type="hidden" name="kind" value={voter ? "voter" : "learner"} />
-              <input type="hidden" name="name" value={place.name} />
-              <input type="hidden" name="client" value={place.clientUrl} />
+              <input type="hidden" name="name" value={settings.name} />
+              <input type="hidden" name="client" value={settings.clientUrl} />
             </Confirmed>
           </Section>
         )}
@@ -285,8 +286,8 @@ async function addContent(request: PageRequest): Promise<PageContent> {
           <JoinCommands
             view={view}
             request={request}
-            names={[place.name]}
-            place={ready ? { clientUrl: place.clientUrl, peerUrl: url } : undefined}
+            names={[settings.name]}
+            memberAddress={ready ? { clientUrl: settings.clientUrl, peerUrl: url } : undefined}
           />
         </Section>
       </>
@@ -310,8 +311,8 @@ const doAddMember: Action = {
     const { urls, problem } = peerUrlsOf(form.text("url") ?? "");
     const learner = form.text("kind") !== "voter";
     const [name = "", clientUrl = ""] = [form.text("name"), form.text("client")];
-    const wrongPlace = newMemberProblems(services.status.view(request.call), name, clientUrl);
-    const wrong = problem ?? wrongPlace.name ?? wrongPlace.clientUrl;
+    const settingProblems = newMemberProblems(services.status.view(request.call), name, clientUrl);
+    const wrong = problem ?? settingProblems.name ?? settingProblems.clientUrl;
     if (wrong !== undefined) throw new Problem("bad-parameter", wrong);
     const { member } = await services.cluster.memberAdd(
       create(MemberAddRequestSchema, { peerURLs: [...urls], isLearner: learner }),
@@ -320,11 +321,11 @@ const doAddMember: Action = {
     const id = hex16(member!.ID);
     // Redirect to the new member's page, which shows its start command. That command needs the member's name and client
     // URL. The cluster does not know them yet, so they are passed as query parameters.
-    const place = placeOf(services.status.view(request.call), urls, name, clientUrl);
+    const settings = newMemberSettings(services.status.view(request.call), urls, name, clientUrl);
     return {
       kind: "done",
-      to: address(`/ui/members/${id}`, { name: place.name, client: place.clientUrl }),
-      command: addCommand(request, place.name, urls, learner),
+      to: address(`/ui/members/${id}`, { name: settings.name, client: settings.clientUrl }),
+      command: addCommand(request, settings.name, urls, learner),
       notice: {
         tone: "ok",
         text: `${learner ? "A learner" : "A voter"} was added: ${id}`,

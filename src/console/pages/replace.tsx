@@ -23,7 +23,7 @@ import { plural } from "../text";
 import { isFresh, lagOf, nameOf, plainText } from "../words";
 import { memberOf } from "./member";
 import { Feed, MemberStateWords } from "./members";
-import { idOf, memberCommand, peerUrlsOf, placeOf, newMemberProblems } from "./membership";
+import { idOf, memberCommand, peerUrlsOf, newMemberSettings, newMemberProblems } from "./membership";
 
 const route = { path: "/members/:id/replace", section: "members", permission: "root" } as const;
 const trail = [{ text: "Members", href: "/ui/members" }];
@@ -145,7 +145,7 @@ function Progress({
   const votes = runs && !joined.learner;
   const voters = view.members.filter(({ learner }) => !learner);
   // Suggest a new data directory. With the old one, the replacement would start with the removed member's identity.
-  const place = {
+  const memberAddress = {
     peerUrl: next.peer,
     clientUrl: next.client,
     dataDirectory: `${next.name}-${oldId.slice(0, 4)}.keelson`,
@@ -160,7 +160,7 @@ function Progress({
               Run this on its machine, with an empty data directory. Add the other flags that your members
               have.
             </p>
-            <JoinCommands view={view} request={request} names={[next.name]} place={place} />
+            <JoinCommands view={view} request={request} names={[next.name]} memberAddress={memberAddress} />
           </>
         )}
       </Step>
@@ -203,7 +203,7 @@ export const replaceMember: Page = {
     const view = services.status.view(call);
     if (!query.has("peer") || isListed()) {
       const old = memberOf(view, path["id"]);
-      const { name, clientUrl } = placeOf(view, old.peerUrls, old.name, old.clientUrls.join(","));
+      const { name, clientUrl } = newMemberSettings(view, old.peerUrls, old.name, old.clientUrls.join(","));
       return beforeRemoval(request, old, { name, peer: old.peerUrls.join(","), client: clientUrl });
     }
     const next = successorOf(query);

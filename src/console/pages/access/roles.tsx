@@ -42,7 +42,7 @@ import {
 } from "./parts";
 import { accesses, accessWords, KeysFields, keysOf, keysText, KeysWords, scopeOf } from "./permissions";
 
-const place = { section: "roles", permission: "root" } as const;
+const forRoot = { section: "roles", permission: "root" } as const;
 const trail = trails.role;
 const listedPermissionsMax = 5;
 
@@ -222,14 +222,14 @@ function grantCommand(request: PageRequest, role: string, form: Slips["form"]): 
 }
 
 export const rolePages: readonly Page[] = [
-  { ...place, path: "/roles", render: (request) => listContent(request) },
+  { ...forRoot, path: "/roles", render: (request) => listContent(request) },
   {
-    ...place,
+    ...forRoot,
     path: "/role",
     render: (request) => roleContent(request, roleOf(request, request.query.text("name"))),
   },
   {
-    ...place,
+    ...forRoot,
     path: "/role/delete",
     render(request) {
       const { name } = roleOf(request, request.query.text("name"));
@@ -251,14 +251,14 @@ export const rolePages: readonly Page[] = [
 ];
 
 export const roleActions: readonly Action[] = [
-  commandAction({ ...place, path: "/roles" }, (request) =>
+  commandAction({ ...forRoot, path: "/roles" }, (request) =>
     listContent(request, { ...noSlips, form: request.form }),
   ),
-  commandAction({ ...place, path: "/role/grant" }, (request) =>
+  commandAction({ ...forRoot, path: "/role/grant" }, (request) =>
     roleContent(request, roleOf(request, request.form.text("name")), { ...noSlips, form: request.form }),
   ),
   {
-    ...place,
+    ...forRoot,
     path: "/roles",
     async run(request) {
       const { form, services, call } = request;
@@ -270,7 +270,7 @@ export const roleActions: readonly Action[] = [
     },
   },
   {
-    ...place,
+    ...forRoot,
     path: "/role/grant",
     async run(request) {
       const { form, services, call } = request;
@@ -291,7 +291,7 @@ export const roleActions: readonly Action[] = [
     },
   },
   {
-    ...place,
+    ...forRoot,
     path: "/role/revoke",
     async run(request) {
       const { form, services, call } = request;
@@ -307,7 +307,7 @@ export const roleActions: readonly Action[] = [
     },
   },
   {
-    ...place,
+    ...forRoot,
     path: "/role/delete",
     async run(request) {
       const role = roleOf(request, request.form.text("name")).name;

@@ -46,7 +46,7 @@ import {
 import { GrantsTable } from "./permissions";
 import { rolesOf } from "./roles";
 
-const place = { section: "users", permission: "root" } as const;
+const forRoot = { section: "users", permission: "root" } as const;
 export const trail = trails.user;
 
 function userOf({ services, call }: PageRequest, name = ""): UserView {
@@ -315,16 +315,16 @@ export async function grantRole(request: PageRequest, user: string, role: string
 }
 
 export const userPages: readonly Page[] = [
-  { ...place, path: "/users", render: listContent },
-  { ...place, path: "/users/add", render: (request) => addContent(request) },
+  { ...forRoot, path: "/users", render: listContent },
+  { ...forRoot, path: "/users/add", render: (request) => addContent(request) },
   {
-    ...place,
+    ...forRoot,
     path: "/user",
     render: (request) => userContent(request, userOf(request, request.query.text("name"))),
   },
-  { ...place, path: "/account", permission: "user", render: accountContent },
+  { ...forRoot, path: "/account", permission: "user", render: accountContent },
   {
-    ...place,
+    ...forRoot,
     path: "/user/delete",
     render(request) {
       const { name } = userOf(request, request.query.text("name"));
@@ -344,14 +344,14 @@ export const userPages: readonly Page[] = [
 ];
 
 export const userActions: readonly Action[] = [
-  commandAction({ ...place, path: "/users/add" }, (request) =>
+  commandAction({ ...forRoot, path: "/users/add" }, (request) =>
     addContent(request, { ...noSlips, form: request.form }),
   ),
-  commandAction({ ...place, path: "/user/grant" }, (request) =>
+  commandAction({ ...forRoot, path: "/user/grant" }, (request) =>
     userContent(request, userOf(request, request.form.text("name")), { ...noSlips, form: request.form }),
   ),
   {
-    ...place,
+    ...forRoot,
     path: "/users/add",
     async run(request) {
       const { form, services, call } = request;
@@ -374,7 +374,7 @@ export const userActions: readonly Action[] = [
     },
   },
   {
-    ...place,
+    ...forRoot,
     path: "/user/grant",
     async run(request) {
       const user = userOf(request, request.form.text("name"));
@@ -388,7 +388,7 @@ export const userActions: readonly Action[] = [
     },
   },
   {
-    ...place,
+    ...forRoot,
     path: "/user/revoke",
     async run(request) {
       const { form, services, call } = request;
@@ -400,7 +400,7 @@ export const userActions: readonly Action[] = [
     },
   },
   {
-    ...place,
+    ...forRoot,
     path: "/user/password",
     async run(request) {
       const { form, services, call } = request;
@@ -422,7 +422,7 @@ export const userActions: readonly Action[] = [
     },
   },
   {
-    ...place,
+    ...forRoot,
     path: "/user/delete",
     async run(request) {
       const { name } = userOf(request, request.form.text("name"));

@@ -28,7 +28,7 @@ import {
 } from "./parts";
 import { addCommand, addUser, grantRole, trail, UsersTable } from "./users";
 
-const place = { section: "users", permission: "root" } as const;
+const forRoot = { section: "users", permission: "root" } as const;
 
 async function enableContent(request: PageRequest, { form, problems } = noSlips): Promise<PageContent> {
   const { services, call } = request;
@@ -184,11 +184,11 @@ async function disable(request: PostRequest): Promise<Outcome> {
 }
 
 export const wizardPages: readonly Page[] = [
-  { ...place, path: "/users/enable", render: (request) => enableContent(request) },
-  { ...place, path: "/users/disable", render: (request) => disableContent(request) },
+  { ...forRoot, path: "/users/enable", render: (request) => enableContent(request) },
+  { ...forRoot, path: "/users/disable", render: (request) => disableContent(request) },
 ];
 
 export const wizardActions: readonly Action[] = [
-  { ...place, path: "/users/enable", run: enable },
-  { ...place, path: "/users/disable", run: disable },
+  { ...forRoot, path: "/users/enable", run: enable },
+  { ...forRoot, path: "/users/disable", run: disable },
 ];

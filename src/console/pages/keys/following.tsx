@@ -61,7 +61,7 @@ export const stampPage: Page = {
 };
 
 /** Shows the revision at which the page was read, and a refresh link. If `follows` is true, refreshing is automatic. */
-export function Standing({
+export function ShownRevision({
   request,
   bounds,
   revision,

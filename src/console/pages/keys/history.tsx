@@ -24,7 +24,7 @@ import { base64Url, keyHref, keyOf } from "./list-url";
 import { getKey, kubernetesPart } from "./store";
 import { WriterName } from "../../components/writer";
 import { difference } from "./difference";
-import { boundsOf, stampHref, Standing } from "./following";
+import { boundsOf, stampHref, ShownRevision } from "./following";
 import { LeaseLink } from "./links";
 import { changesKey, readsKey } from "./rights";
 
@@ -61,7 +61,7 @@ export const keyHistory: Page = {
           {!fresh && <StaleNotice request={request} />}
           <p class="whole-key">
             <Bytes of={key} bytesMax={4_096} />
-            <Standing
+            <ShownRevision
               request={request}
               bounds={boundsOf(key, true)}
               revision={revision}

@@ -40,32 +40,32 @@ export type Line =
 
 export function KeyTable({
   request,
-  place,
+  listUrl,
   lines,
   isWhole,
 }: {
   readonly request: PageRequest;
-  readonly place: KeyListUrl;
+  readonly listUrl: KeyListUrl;
   readonly lines: readonly Line[];
   /** Whether this level of the key tree fits on one page. Only then can its prefixes be sorted. */
   readonly isWhole: boolean;
 }): Html {
   return (
     <Table
-      caption={place.prefix.length === 0 ? "Keys" : `Keys below ${plainLine(place.prefix, 60)}`}
+      caption={listUrl.prefix.length === 0 ? "Keys" : `Keys below ${plainLine(listUrl.prefix, 60)}`}
       class="keys"
-      columns={columnsOf(request, place, lines, isWhole)}
+      columns={columnsOf(request, listUrl, lines, isWhole)}
       rows={lines}
       rowId={(line) => (line.kind === "prefix" ? idOf(listedBytes(line.row.prefix)) : undefined)}
-      rowHref={(line) => hrefOf(line, place)}
+      rowHref={(line) => hrefOf(line, listUrl)}
       sorting={{
-        by: place.sort ?? "key",
-        descending: place.sort !== undefined && !place.ascending,
+        by: listUrl.sort ?? "key",
+        descending: listUrl.sort !== undefined && !listUrl.ascending,
         // The first click on a numeric column sorts in descending order.
         href: (by) =>
-          keysHref(place, {
+          keysHref(listUrl, {
             sort: by === "key" ? undefined : (by as KeyListUrl["sort"]),
-            ascending: by === place.sort && !place.ascending,
+            ascending: by === listUrl.sort && !listUrl.ascending,
           }),
       }}
     />
@@ -75,20 +75,20 @@ export function KeyTable({
 /** Returns the table rows for one page of keys, including the children of expanded prefixes. */
 export async function linesOf(
   request: PageRequest,
-  place: KeyListUrl,
+  listUrl: KeyListUrl,
   page: KeyPage,
 ): Promise<readonly Line[]> {
-  const open = new Set(place.open.map(toBinaryString));
+  const open = new Set(listUrl.open.map(toBinaryString));
   const lines: Line[] = [];
   const add = async ({ rows }: KeyPage, depth: number, parentBytes: number): Promise<void> => {
     const figure = (row: ListedKey | ListedPrefix): number => {
-      if (place.sort === "keys") return row.kind === "key" ? 1 : row.keys;
-      if (place.sort !== "bytes") return 0;
+      if (listUrl.sort === "keys") return row.kind === "key" ? 1 : row.keys;
+      if (listUrl.sort !== "bytes") return 0;
       return row.kind === "key"
         ? row.valueBytes
         : request.services.space.usage(row.prefix, request.call).bytes;
     };
-    const ranked = rows.map((row) => ({ row, rank: place.ascending ? figure(row) : -figure(row) }));
+    const ranked = rows.map((row) => ({ row, rank: listUrl.ascending ? figure(row) : -figure(row) }));
     for (const { row } of ranked.sort((a, b) => a.rank - b.rank)) {
       if (row.kind === "key") {
         lines.push({ kind: "key", depth, row, parentBytes });
@@ -98,7 +98,12 @@ export async function linesOf(
       lines.push({ kind: "prefix", depth, row, open: shown, parentBytes });
       if (!shown) continue;
       const inner = await request.services.browser.page(
-        { prefix: row.prefix, delimiter: toBinaryString(place.delimiter), rowsMax: openRowsMax, joins: true },
+        {
+          prefix: row.prefix,
+          delimiter: toBinaryString(listUrl.delimiter),
+          rowsMax: openRowsMax,
+          joins: true,
+        },
         page.at,
         request.call,
       );
@@ -108,7 +113,7 @@ export async function linesOf(
       }
     }
   };
-  await add(page, 0, place.prefix.length);
+  await add(page, 0, listUrl.prefix.length);
   return lines;
 }
 
@@ -116,10 +121,10 @@ function idOf(prefix: Uint8Array): string {
   return `level-${linkedKey(prefix)}`;
 }
 
-function hrefOf(line: Line, place: KeyListUrl): string {
-  if (line.kind === "rest") return keysHref(place, { prefix: line.prefix });
-  if (line.kind === "prefix") return keysHref(place, { prefix: listedBytes(line.row.prefix) });
-  return keyHref(listedBytes(line.row.key), "", at(place));
+function hrefOf(line: Line, listUrl: KeyListUrl): string {
+  if (line.kind === "rest") return keysHref(listUrl, { prefix: line.prefix });
+  if (line.kind === "prefix") return keysHref(listUrl, { prefix: listedBytes(line.row.prefix) });
+  return keyHref(listedBytes(line.row.key), "", at(listUrl));
 }
 
 const at = ({ revision }: KeyListUrl): { readonly rev?: number } =>
@@ -127,7 +132,7 @@ const at = ({ revision }: KeyListUrl): { readonly rev?: number } =>
 
 function columnsOf(
   request: PageRequest,
-  place: KeyListUrl,
+  listUrl: KeyListUrl,
   lines: readonly Line[],
   isWhole: boolean,
 ): Column<Line>[] {
@@ -153,10 +158,10 @@ function columnsOf(
     (cell: (row: ListedKey) => Child) =>
     (line: Line): Child =>
       line.kind === "key" ? cell(line.row) : undefined;
-  const isNow = place.revision === undefined;
+  const isNow = listUrl.revision === undefined;
   const hasLevels = lines.some(({ kind }) => kind === "prefix");
   const hasKeys = lines.some(({ kind }) => kind === "key");
-  const patterns = place.search === undefined ? [] : patternsOf(place.search);
+  const patterns = listUrl.search === undefined ? [] : patternsOf(listUrl.search);
   const revisions = new Map(
     lines.map((line) => [
       line,
@@ -169,7 +174,7 @@ function columnsOf(
   );
   const columns: (Column<Line> | false)[] = [
     isNow && choose,
-    { head: "Key", names: true, sort: "key", cell: (line) => nameCell(line, place, patterns) },
+    { head: "Key", names: true, sort: "key", cell: (line) => nameCell(line, listUrl, patterns) },
     hasLevels && {
       head: "Keys",
       numeric: true,
@@ -192,7 +197,7 @@ function columnsOf(
       head: "Version",
       numeric: true,
       sort: "version",
-      priority: place.sort === "version" ? 2 : 3,
+      priority: listUrl.sort === "version" ? 2 : 3,
       cell: keyCell((row) => countOf(row.version)),
     },
     (hasKeys || isNow) && {
@@ -220,26 +225,26 @@ function columnsOf(
   return columns.filter((column) => column !== false);
 }
 
-function nameCell(line: Line, place: KeyListUrl, patterns: readonly RegExp[]): Html {
+function nameCell(line: Line, listUrl: KeyListUrl, patterns: readonly RegExp[]): Html {
   const depth = `name depth-${line.depth}`;
   if (line.kind === "rest") {
     return (
       <span class={depth}>
         <span class="twist" />
-        <a href={keysHref(place, { prefix: line.prefix })}>More in this level</a>
+        <a href={keysHref(listUrl, { prefix: line.prefix })}>More in this level</a>
       </span>
     );
   }
   const whole = listedBytes(line.kind === "prefix" ? line.row.prefix : line.row.key);
   if (line.kind === "key") {
-    const flat = line.flat ?? place.delimiter.length === 0;
+    const flat = line.flat ?? listUrl.delimiter.length === 0;
     const part = flat ? whole : whole.subarray(line.parentBytes);
     return (
       <span class={flat ? "name flat" : depth}>
         {!flat && <span class="twist" />}
         <Icon name="file" />
         <span>
-          <a href={keyHref(whole, "", at(place))}>
+          <a href={keyHref(whole, "", at(listUrl))}>
             <Marked of={part.length === 0 ? whole : part} patterns={patterns} />
           </a>
           {line.excerpt}
@@ -247,11 +252,11 @@ function nameCell(line: Line, place: KeyListUrl, patterns: readonly RegExp[]): H
       </span>
     );
   }
-  const others = place.open.filter((one) => !Buffer.from(one).equals(whole));
+  const others = listUrl.open.filter((one) => !Buffer.from(one).equals(whole));
   const open = line.open ? others : [...others, whole].slice(-openMax);
   const shown = Buffer.from(whole).subarray(line.parentBytes);
   // The link expands or collapses the prefix. Its URL fragment keeps the browser scrolled to this table row.
-  const href = `${keysHref(place, { open, from: place.from })}#${idOf(whole)}`;
+  const href = `${keysHref(listUrl, { open, from: listUrl.from })}#${idOf(whole)}`;
   return (
     <span class={depth}>
       <a
@@ -263,7 +268,7 @@ function nameCell(line: Line, place: KeyListUrl, patterns: readonly RegExp[]): H
         <Icon name="chevron-right" />
       </a>
       <Icon name={line.open ? "folder-open" : "folder"} />
-      <a href={keysHref(place, { prefix: whole })}>
+      <a href={keysHref(listUrl, { prefix: whole })}>
         <Bytes of={shown} />
       </a>
     </span>

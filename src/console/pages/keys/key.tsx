@@ -22,7 +22,7 @@ import { getKey, kubernetesPart } from "./store";
 import { WriterName } from "../../components/writer";
 import { address } from "../../query";
 import { RollbackBanner } from "../rollbacks";
-import { boundsOf, stampHref, Standing } from "./following";
+import { boundsOf, stampHref, ShownRevision } from "./following";
 import { LeaseLink } from "./links";
 import { Managers } from "./managers";
 import { readsKey } from "./rights";
@@ -87,7 +87,7 @@ export const keyPage: Page = {
               <Bytes of={key} bytesMax={4_096} />
               {isUtf8(key) && <CopyButton text={Buffer.from(key).toString()} what="the key" />}
               {revision === undefined && (
-                <Standing
+                <ShownRevision
                   request={request}
                   bounds={boundsOf(key, true)}
                   revision={now}

@@ -19,7 +19,7 @@ import { plainLine } from "../../values/visible";
 import { PastBanner, refusalOf, StaleNotice } from "./banners";
 import { argumentOf, bytesParameter, commands, curl, etcdctl } from "./commands";
 import { PrefixField, SearchChoices, SearchField, WhenField } from "./fields";
-import { boundsOf, effortMs, Scanning, scanRevision, stampHref, Standing } from "./following";
+import { boundsOf, effortMs, Scanning, scanRevision, stampHref, ShownRevision } from "./following";
 import { excerptOf } from "./hits";
 import { KeyTable, type Line, linesOf } from "./key-table";
 import {
@@ -28,7 +28,7 @@ import {
   type KeyListUrl,
   levelsOf,
   parameter,
-  placeOf,
+  listUrlOf,
   prefixHref,
   prefixOf,
   searchParameters,
@@ -59,7 +59,7 @@ interface List {
 
 interface Shown {
   readonly request: PageRequest;
-  readonly place: KeyListUrl;
+  readonly listUrl: KeyListUrl;
   readonly list: List;
   /** The reason why writing is disabled, if it is. */
   readonly off: string | undefined;
@@ -79,20 +79,20 @@ export const keys: Page = {
         title: "Keys",
         wide: true,
         status: revision.status,
-        body: <Filter request={request} place={placeOf(query, undefined)} problem={revision} />,
+        body: <Filter request={request} listUrl={listUrlOf(query, undefined)} problem={revision} />,
       };
     }
-    const place = placeOf(query, revision);
-    const readsAll = mayAll(may, "read", place.prefix);
-    const scans = place.search !== undefined || sortFields[place.sort ?? ""] !== undefined || !readsAll;
-    const list = await (scans ? scanned : listed)(request, place);
-    const shown = { request, place, list, off: refusalOf(revision, fresh) };
-    const same = listCommands(request, place);
+    const listUrl = listUrlOf(query, revision);
+    const readsAll = mayAll(may, "read", listUrl.prefix);
+    const scans = listUrl.search !== undefined || sortFields[listUrl.sort ?? ""] !== undefined || !readsAll;
+    const list = await (scans ? scanned : listed)(request, listUrl);
+    const shown = { request, listUrl, list, off: refusalOf(revision, fresh) };
+    const same = listCommands(request, listUrl);
     return {
       title: "Keys",
       wide: true,
-      liveFrom: revision === undefined ? stampHref(place.prefix) : undefined,
-      actions: <Actions place={place} off={shown.off} />,
+      liveFrom: revision === undefined ? stampHref(listUrl.prefix) : undefined,
+      actions: <Actions listUrl={listUrl} off={shown.off} />,
       body: (
         <div>
           {revision !== undefined && (
@@ -100,11 +100,13 @@ export const keys: Page = {
               request={request}
               revision={revision}
               now={services.store.revision}
-              href={(at) => withParameters(keysHref(place, { revision: undefined, from: place.from }), at)}
+              href={(at) =>
+                withParameters(keysHref(listUrl, { revision: undefined, from: listUrl.from }), at)
+              }
             />
           )}
           <div data-part>{!fresh && <StaleNotice request={request} />}</div>
-          <Filter request={request} place={place} />
+          <Filter request={request} listUrl={listUrl} />
           {!readsAll && <Permitted {...shown} />}
           <Head {...shown} />
           <div data-part>{list.lines.length === 0 ? <Nothing {...shown} /> : <Rows {...shown} />}</div>
@@ -142,38 +144,39 @@ export const selectedKeysPage: Page = {
   },
 };
 
-async function listed(request: PageRequest, place: KeyListUrl): Promise<List> {
+async function listed(request: PageRequest, listUrl: KeyListUrl): Promise<List> {
   const {
     services: { browser },
     call,
   } = request;
   const page = await browser.page(
     {
-      prefix: toBinaryString(place.prefix),
+      prefix: toBinaryString(listUrl.prefix),
       rowsMax,
-      delimiter: toBinaryString(place.delimiter) || undefined,
-      from: place.from?.key,
+      delimiter: toBinaryString(listUrl.delimiter) || undefined,
+      from: listUrl.from?.key,
       joins: true,
     },
-    place.revision ?? 0,
+    listUrl.revision ?? 0,
     call,
   );
   return {
     at: page.at,
-    count: place.revision === undefined ? browser.scans.stamp(boundsOf(place.prefix), call).keys : undefined,
-    lines: await linesOf(request, place, page),
+    count:
+      listUrl.revision === undefined ? browser.scans.stamp(boundsOf(listUrl.prefix), call).keys : undefined,
+    lines: await linesOf(request, listUrl, page),
     next: page.next === undefined ? undefined : { rank: 0, key: page.next },
   };
 }
 
-async function scanned(request: PageRequest, place: KeyListUrl): Promise<List> {
+async function scanned(request: PageRequest, listUrl: KeyListUrl): Promise<List> {
   const { scans } = request.services.browser;
-  const { search, from } = place;
-  const at = place.revision ?? scanRevision(request);
-  const by = sortFields[place.sort ?? ""];
-  const sort = by && { by, descending: !place.ascending };
+  const { search, from } = listUrl;
+  const at = listUrl.revision ?? scanRevision(request);
+  const by = sortFields[listUrl.sort ?? ""];
+  const sort = by && { by, descending: !listUrl.ascending };
   const found = await scans.search(
-    { bounds: boundsOf(place.prefix), search, at, rowsMax, sort, from },
+    { bounds: boundsOf(listUrl.prefix), search, at, rowsMax, sort, from },
     effortMs(request),
     request.call,
   );
@@ -192,14 +195,14 @@ async function scanned(request: PageRequest, place: KeyListUrl): Promise<List> {
   return { at, lines, next: found.next, count: found.hits, scan: found };
 }
 
-function Actions({ place, off }: { readonly place: KeyListUrl; readonly off: string | undefined }): Html {
+function Actions({ listUrl, off }: { readonly listUrl: KeyListUrl; readonly off: string | undefined }): Html {
   return (
     <>
       <LinkButton href="/ui/keys/import" icon="upload" reason={off}>
         Import
       </LinkButton>
       <LinkButton
-        href={address("/ui/key/new", parameter("prefix", place.prefix))}
+        href={address("/ui/key/new", parameter("prefix", listUrl.prefix))}
         kind="primary"
         icon="plus"
         reason={off}
@@ -231,15 +234,15 @@ const sortOptions = [
 
 function Filter({
   request,
-  place,
+  listUrl,
   problem,
-}: Pick<Shown, "request" | "place"> & { readonly problem?: Problem }): Html {
-  const delimiter = Buffer.from(place.delimiter).toString();
+}: Pick<Shown, "request" | "listUrl"> & { readonly problem?: Problem }): Html {
+  const delimiter = Buffer.from(listUrl.delimiter).toString();
   const known = levelOptions.some(({ value }) => value === delimiter);
   return (
     <QueryForm action="/keys" class="inline filter key-filter" role="search">
-      <PrefixField prefix={place.prefix} />
-      <SearchField search={place.search} />
+      <PrefixField prefix={listUrl.prefix} />
+      <SearchField search={listUrl.search} />
       <Field label="Separator" for="delimiter">
         <Select
           id="delimiter"
@@ -252,9 +255,9 @@ function Filter({
         <Select
           id="sort"
           name="sort"
-          value={place.sort}
+          value={listUrl.sort}
           options={sortOptions.filter(
-            ({ value }) => value === "" || value in sortFields || value === place.sort,
+            ({ value }) => value === "" || value in sortFields || value === listUrl.sort,
           )}
         />
       </Field>
@@ -262,7 +265,7 @@ function Filter({
         request={request}
         name="at"
         label="As of"
-        value={String(place.revision ?? whenOf(request))}
+        value={String(listUrl.revision ?? whenOf(request))}
         read={problem}
       />
       <Button icon="search">Show</Button>
@@ -293,19 +296,19 @@ function Permitted({ request: { may } }: Shown): Html {
   );
 }
 
-function Head({ request, place, list, off }: Shown): Html {
-  const { prefix, search, revision } = place;
+function Head({ request, listUrl, list, off }: Shown): Html {
+  const { prefix, search, revision } = listUrl;
   const { count, scan, at } = list;
-  const levels = levelsOf(place);
+  const levels = levelsOf(listUrl);
   const whole = prefix.length === 0;
-  const self = keysHref(place, { from: place.from });
+  const self = keysHref(listUrl, { from: listUrl.from });
   const action = (name: string): string => `/ui/keys/${name}?${selectionQuery({ prefix, search })}`;
   const what = search === undefined ? "" : " hits";
   let before = 0;
   return (
     <div class="list-head">
       <nav class="path" aria-label="Prefix">
-        <a href={keysHref(place, { prefix: new Uint8Array(0) })} aria-current={whole ? "page" : undefined}>
+        <a href={keysHref(listUrl, { prefix: new Uint8Array(0) })} aria-current={whole ? "page" : undefined}>
           All keys
         </a>
         {levels.map((level, depth) => {
@@ -313,7 +316,7 @@ function Head({ request, place, list, off }: Shown): Html {
           before = level.length;
           return (
             <a
-              href={keysHref(place, { prefix: level })}
+              href={keysHref(listUrl, { prefix: level })}
               aria-current={depth === levels.length - 1 ? "page" : undefined}
             >
               <Bytes of={part} bytesMax={48} />
@@ -331,7 +334,7 @@ function Head({ request, place, list, off }: Shown): Html {
         )}
         {scan !== undefined && <Scanning progress={scan} href={self} revision={at} />}
         {revision === undefined && (
-          <Standing
+          <ShownRevision
             request={request}
             bounds={boundsOf(prefix)}
             revision={at}
@@ -385,19 +388,19 @@ function Head({ request, place, list, off }: Shown): Html {
 }
 
 function Rows(shown: Shown): Html {
-  const { request, place, list, off } = shown;
+  const { request, listUrl, list, off } = shown;
   const { may } = request;
   return (
     <QueryForm action="/keys/selected" class="bare selecting">
-      <input type="hidden" name="below64" value={base64Url(place.prefix)} />
+      <input type="hidden" name="below64" value={base64Url(listUrl.prefix)} />
       <KeyTable
         request={request}
-        place={place}
+        listUrl={listUrl}
         lines={list.lines}
-        isWhole={list.next === undefined && place.from === undefined}
+        isWhole={list.next === undefined && listUrl.from === undefined}
       />
       <div class="list-foot">
-        {place.revision === undefined && (
+        {listUrl.revision === undefined && (
           <div class="actions with-selected">
             <Button name="do" value="export" icon="download">
               Export selected
@@ -407,7 +410,7 @@ function Rows(shown: Shown): Html {
                 Copy selected
               </Button>
             )}
-            {maySome(may, "write", place.prefix) && (
+            {maySome(may, "write", listUrl.prefix) && (
               <>
                 <Button name="do" value="rename" icon="pencil" reason={off}>
                   Rename selected
@@ -425,16 +428,16 @@ function Rows(shown: Shown): Html {
   );
 }
 
-function Pages({ place, list: { next } }: Shown): Html {
+function Pages({ listUrl, list: { next } }: Shown): Html {
   return (
     <nav class="pages" aria-label="Pages of this list">
-      {place.from !== undefined && (
-        <LinkButton href={keysHref(place)} kind="quiet">
+      {listUrl.from !== undefined && (
+        <LinkButton href={keysHref(listUrl)} kind="quiet">
           First page
         </LinkButton>
       )}
       {next !== undefined && (
-        <LinkButton href={keysHref(place, { from: next, open: [] })} icon="arrow-right">
+        <LinkButton href={keysHref(listUrl, { from: next, open: [] })} icon="arrow-right">
           Next page
         </LinkButton>
       )}
@@ -443,11 +446,11 @@ function Pages({ place, list: { next } }: Shown): Html {
 }
 
 function Nothing(shown: Shown): Html {
-  const { request, place, list } = shown;
-  const { search } = place;
-  const isPast = place.revision !== undefined;
+  const { request, listUrl, list } = shown;
+  const { search } = listUrl;
+  const isPast = listUrl.revision !== undefined;
   if (list.scan?.done === false) return <Empty title="Nothing found yet" />;
-  if (list.next !== undefined || place.from !== undefined)
+  if (list.next !== undefined || listUrl.from !== undefined)
     return (
       <Empty title="No keys on this page">
         <Pages {...shown} />
@@ -456,22 +459,22 @@ function Nothing(shown: Shown): Html {
   if (search !== undefined) {
     return (
       <Empty
-        title={`No key ${search.inValues ? "or value " : ""}${place.prefix.length > 0 ? "below this prefix " : ""}has “${plainLine(fromBinaryString(search.text), 60)}” in it`}
+        title={`No key ${search.inValues ? "or value " : ""}${listUrl.prefix.length > 0 ? "below this prefix " : ""}has “${plainLine(fromBinaryString(search.text), 60)}” in it`}
       >
         {!search.inValues && (
-          <LinkButton href={keysHref(place, { search: { ...search, inValues: true } })} icon="search">
+          <LinkButton href={keysHref(listUrl, { search: { ...search, inValues: true } })} icon="search">
             Search the values
           </LinkButton>
         )}
       </Empty>
     );
   }
-  if (!mayAll(request.may, "read", place.prefix))
+  if (!mayAll(request.may, "read", listUrl.prefix))
     return <Empty title="There is no key here that you may read" />;
-  if (place.prefix.length > 0) {
+  if (listUrl.prefix.length > 0) {
     return (
       <Empty title={isPast ? "No key had this prefix then" : "No key has this prefix"}>
-        <LinkButton href={keysHref(place, { prefix: new Uint8Array(0) })}>Show all keys</LinkButton>
+        <LinkButton href={keysHref(listUrl, { prefix: new Uint8Array(0) })}>Show all keys</LinkButton>
       </Empty>
     );
   }

@@ -143,7 +143,7 @@ export function withParameters(href: string, more: Parameters): string {
  * Parses the URL parameters of the key list. `revision` is passed in separately, because the URL may give a time that
  * must first be resolved to a revision.
  */
-export function placeOf(query: Query, revision: number | undefined): KeyListUrl {
+export function listUrlOf(query: Query, revision: number | undefined): KeyListUrl {
   const from = queryBytes(query, "from");
   const delimiter = query.has("delimiter") ? query.bytes("delimiter")! : slash;
   if (delimiter.length > delimiterBytesMax)
@@ -165,11 +165,11 @@ export function placeOf(query: Query, revision: number | undefined): KeyListUrl 
 }
 
 /**
- * The URL of the key list at `place`, with `change` applied. It leads to the first page with the tree collapsed, unless
+ * The URL of the key list at `listUrl`, with `change` applied. It leads to the first page with the tree collapsed, unless
  * `change` sets `from` or `open`.
  */
-export function keysHref(place: KeyListUrl, change: Partial<KeyListUrl> = {}): string {
-  const base = "from" in change || "open" in change ? place : { ...place, from: undefined, open: [] };
+export function keysHref(listUrl: KeyListUrl, change: Partial<KeyListUrl> = {}): string {
+  const base = "from" in change || "open" in change ? listUrl : { ...listUrl, from: undefined, open: [] };
   const { prefix, delimiter, search, sort, ascending, from, open, revision } = { ...base, ...change };
   const href = address("/ui/keys", {
     ...parameter("prefix", prefix),

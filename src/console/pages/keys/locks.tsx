@@ -30,7 +30,7 @@ interface Queue {
   readonly name: string;
   readonly length: number;
   /** The keys of the holder and the waiters, in queue order. */
-  readonly places: readonly KeyValue[];
+  readonly contenders: readonly KeyValue[];
 }
 
 async function queuesOf(request: PageRequest, names: readonly string[]): Promise<Queue[]> {
@@ -53,10 +53,10 @@ async function queuesOf(request: PageRequest, names: readonly string[]): Promise
       Infinity,
       call,
     );
-    const places = await Promise.all(
+    const contenders = await Promise.all(
       items.map(async ({ key }) => (await getKey(request, fromBinaryString(key), at)).kv!),
     );
-    if (hits > 0) queues.push({ name, length: hits, places });
+    if (hits > 0) queues.push({ name, length: hits, contenders });
   }
   return queues;
 }
@@ -66,7 +66,7 @@ export const locksPage = leasePage("/locks", "locks", async (request, { leases, 
   const from = toBinaryString(queryBytes(query, "from") ?? emptyBytes);
   const names = (await leases.queueNames(call)).filter((name) => name >= from);
   const queues = await queuesOf(request, names.slice(0, queuesMax));
-  const times = await timesOf(queues.flatMap(({ places }) => places.map(({ lease }) => lease)));
+  const times = await timesOf(queues.flatMap(({ contenders }) => contenders.map(({ lease }) => lease)));
   const next = names[queuesMax];
   return {
     title: "Locks and elections",
@@ -106,7 +106,7 @@ export const locksPage = leasePage("/locks", "locks", async (request, { leases, 
 
 function QueueTable({
   request,
-  queue: { name, length, places },
+  queue: { name, length, contenders },
   times,
 }: {
   readonly request: PageRequest;
@@ -120,7 +120,7 @@ function QueueTable({
   } = request;
   const title = plainLine(fromBinaryString(name), 80) || "Without a name";
   // Locks and elections use the same key layout. Only the keys of an election have values.
-  const isElection = places.some(({ value }) => value.length > 0);
+  const isElection = contenders.some(({ value }) => value.length > 0);
   return (
     <Section
       title={title}
@@ -134,19 +134,19 @@ function QueueTable({
       <Table
         caption={`Queue of ${title}`}
         class="queue"
-        rows={places}
+        rows={contenders}
         columns={[
           {
             head: "Place",
             names: true,
             cell: (kv) => (
               <span class="row">
-                {kv === places[0] ? (
+                {kv === contenders[0] ? (
                   <State tone="ok" icon={isElection ? "crown" : "lock"}>
                     {isElection ? "Leader" : "Holder"}
                   </State>
                 ) : (
-                  <State tone="muted" icon="clock">{`Waiter ${places.indexOf(kv)}`}</State>
+                  <State tone="muted" icon="clock">{`Waiter ${contenders.indexOf(kv)}`}</State>
                 )}
                 {isElection && <Bytes of={kv.value} bytesMax={40} />}
               </span>
