@@ -1,4 +1,4 @@
-// What pages gain where scripts run: figures that move, a palette, keys, copying. Everything else works without.
+// Live updates, copy buttons, the menu and keyboard shortcuts. Everything else works without scripts.
 "use strict";
 
 const root = document.documentElement;
@@ -6,32 +6,50 @@ const find = (selector, within = document) => within.querySelector(selector);
 const all = (selector, within = document) => [...within.querySelectorAll(selector)];
 root.classList.add("has-script");
 
-/* Figures that move */
+/** Leaves unchanged text alone, so that screen readers do not announce it again. */
+function setText(element, text) {
+  if (element.textContent !== text) element.textContent = text;
+}
 
-/** Browsers hold six connections to a server over HTTP/1.1, for all tabs together: this many may stream. */
+// htmx would otherwise start in a later task, and miss the events that these scripts trigger.
+htmx.process(document.body);
+
+/* Rules for htmx. Its own event filters and handlers need eval, which the Content Security Policy forbids. */
+
+/** Calls `listener` with the details of an htmx event, if the request came from an element that matches `selector`. */
+function onRequestOf(selector, type, listener) {
+  document.addEventListener(type, (event) => {
+    if (event.detail.ctx?.sourceElement.matches(selector)) listener(event.detail, event);
+  });
+}
+
+/** Skips the requests of `hx-trigger="every …"` while `condition` is false. */
+function pollOnlyIf(selector, condition) {
+  onRequestOf(selector, "htmx:config:request", ({ ctx }, event) => {
+    if (ctx.sourceEvent.type === "every" && !condition(ctx.sourceElement)) event.preventDefault();
+  });
+}
+
+/* Live updates */
+
+/** Browsers allow six HTTP/1.1 connections per server for all tabs together, so only this many tabs may stream. */
 const streamsMax = 4;
-const pollMs = 2_000;
 const staleMs = 3_500;
 
 const live = {
-  template: find("#live"),
-  element: undefined,
-  release: undefined,
-  timer: undefined,
-  heardAt: performance.now(),
-  heardAtMs: Date.now(),
-  /** The next figures are all of them, after a pause: nothing is tinted. */
-  fresh: true,
-  /** Whoever started last goes on; what was started before ends. */
-  turn: 0,
+  stream: find("#updates-stream"),
+  poll: find("#updates-poll"),
+  /** Set while this tab holds a slot for streaming. */
+  releaseSlot: undefined,
+  updatedAt: performance.now(),
+  updatedAtWallMs: Date.now(),
+  /** False until the first message of a stream is shown. That one has all cells, whether they changed or not. */
+  highlightsChanges: false,
 };
 
 function setConnection(state, text) {
-  const place = find("#connection");
-  if (!place) return;
-  place.dataset.state = state;
-  const words = find("#connection-text");
-  if (words.textContent !== text) words.textContent = text;
+  find("#connection").dataset.state = state;
+  setText(find("#connection-text"), text);
 }
 
 const clock = (ms) =>
@@ -42,33 +60,35 @@ const clock = (ms) =>
     hour12: false,
   });
 
-function heard() {
-  live.heardAt = performance.now();
-  live.heardAtMs = Date.now();
+function updateReceived() {
+  live.updatedAt = performance.now();
+  live.updatedAtWallMs = Date.now();
   if (root.classList.contains("is-stale")) {
     root.classList.remove("is-stale");
     find("#stale").hidden = true;
   }
-  setConnection(live.release ? "live" : "polling", live.release ? live.template.dataset.word : "Every 2 s");
+  if (live.releaseSlot) setConnection("live", live.stream.dataset.label);
+  else setConnection("polling", "Every 2 s");
 }
 
-function lookAtAge() {
-  if (document.hidden || !live.template || performance.now() - live.heardAt < staleMs) return;
+/** Goes by the time of the last update, so it covers every kind of failure. */
+function markIfStale() {
+  if (document.hidden || performance.now() - live.updatedAt < staleMs) return;
   setConnection("stale", "Not connected");
-  if (root.classList.contains("is-stale")) return;
+  if (!find("#stale").hidden) return;
   root.classList.add("is-stale");
-  find("#stale-since").textContent = clock(live.heardAtMs);
+  find("#stale-since").textContent = clock(live.updatedAtWallMs);
   find("#stale").hidden = false;
 }
 
-/** One of a few places to stream, shared by all tabs; undefined when all are taken. */
-async function takePlace() {
-  // Outside of secure contexts tabs cannot agree; then only hidden ones make room.
+/** Takes one of the slots that all tabs share. Returns a function that releases it, or undefined if none is free. */
+async function takeSlot() {
+  // Web Locks exist only in secure contexts. Elsewhere, every visible tab streams.
   if (!navigator.locks) return () => {};
-  for (let place = 0; place < streamsMax; place++) {
+  for (let slot = 0; slot < streamsMax; slot++) {
     const release = await new Promise((resolve) => {
       navigator.locks
-        .request(`keelson-live-${place}`, { ifAvailable: true }, (lock) => {
+        .request(`keelson-live-${slot}`, { ifAvailable: true }, (lock) => {
           if (!lock) return resolve(undefined);
           return new Promise((free) => resolve(free));
         })
@@ -79,118 +99,77 @@ async function takePlace() {
   return undefined;
 }
 
-async function startLive() {
-  if (!live.template || document.hidden || live.element) return;
-  const turn = ++live.turn;
-  const release = await takePlace();
-  if (turn !== live.turn || document.hidden) {
-    release?.();
-    return;
-  }
-  live.release = release;
-  live.fresh = true;
-  const element = document.createElement("div");
-  element.hidden = true;
-  element.setAttribute("hx-swap", "none");
-  live.element = element;
-  document.body.append(element);
-  if (!release) return poll(turn);
-  element.setAttribute("hx-sse:connect", live.template.dataset.liveUrl);
-  htmx.process(element);
-  // A first connection that fails is not repeated by itself.
-  element.addEventListener("htmx:error", () => again(turn));
-  element.addEventListener("htmx:sse:close", () => again(turn));
-  element.addEventListener("htmx:response:error", () => again(turn));
+async function streamIfSlotIsFree() {
+  const release = await takeSlot();
+  if (!release) return;
+  if (document.hidden || live.releaseSlot) return release();
+  live.releaseSlot = release;
+  htmx.trigger(live.stream, "now");
 }
 
-function again(turn) {
-  setTimeout(() => {
-    if (turn !== live.turn) return;
-    stopLive();
-    startLive();
-  }, 1_000);
+const isPolling = () => !document.hidden && !live.releaseSlot;
+const pollNow = () => htmx.trigger(live.poll, "now");
+
+async function startUpdates() {
+  await streamIfSlotIsFree();
+  if (isPolling()) pollNow();
 }
 
-async function poll(turn) {
-  try {
-    await htmx.ajax("GET", `${live.template.dataset.liveUrl}&once`, { source: live.element, swap: "none" });
-  } catch {
-    // Silence shows by itself.
-  }
-  if (turn !== live.turn) return;
-  live.timer = setTimeout(() => {
-    if (turn !== live.turn) return;
-    stopLive();
-    startLive();
-  }, pollMs);
+function stopUpdates() {
+  htmx.trigger(live.stream, "htmx:abort");
+  live.releaseSlot?.();
+  live.releaseSlot = undefined;
+  live.highlightsChanges = false;
 }
 
-function stopLive() {
-  live.turn++;
-  clearTimeout(live.timer);
-  live.release?.();
-  live.release = undefined;
-  live.element?.remove();
-  live.element = undefined;
-}
-
+pollOnlyIf("#updates-stream", () => live.releaseSlot !== undefined);
+pollOnlyIf("#updates-poll", isPolling);
+onRequestOf("#updates-stream", "htmx:before:request", () => (live.highlightsChanges = false));
+onRequestOf("#updates-poll", "htmx:after:request", ({ ctx }) => {
+  if (ctx.response.status !== 200) return;
+  updateReceived();
+  if (isPolling()) streamIfSlotIsFree();
+});
 document.addEventListener("htmx:sse:after:message", ({ detail }) => {
-  heard();
+  updateReceived();
   const { event, data } = detail.message;
   if (event === "boot" && data !== root.dataset.boot) restarted();
-  if (!event) setTimeout(() => (live.fresh = false), 50);
-});
-document.addEventListener("htmx:after:request", ({ detail }) => {
-  if (detail.ctx?.sourceElement === live.element && detail.ctx?.response?.status === 200 && !live.release)
-    heard();
+  if (!event) setTimeout(() => (live.highlightsChanges = true), 50);
 });
 
-/* Rows never move under the pointer: what is new waits until it has left. */
-
-let waiting = 0;
-document.addEventListener("htmx:sse:before:message", ({ detail }) => {
-  for (const list of all("[data-wait]")) {
-    const cell = list.closest("[data-live]");
-    if (!list.matches(":hover, :focus-within") || !detail.message.data.includes(`#${cell.id}"`)) continue;
-    const parts = new DOMParser().parseFromString(detail.message.data, "text/html");
-    const part = find(`hx-partial[hx-target="#${cell.id}"]`, parts);
-    const now = part?.querySelector("[data-wait]");
-    if (!now || now.textContent === list.textContent) continue;
+// Rows must not move under the pointer or the focus. The update of such a list waits until the user has left it.
+onRequestOf("#updates-stream", "htmx:before:swap", ({ tasks }) => {
+  for (const list of all("[data-wait]:is(:hover, :focus-within)")) {
+    const task = tasks.find(({ target }) => target === list.closest("[data-live]"));
+    const next = task && find("[data-wait]", task.fragment);
+    if (!next || next.textContent === list.textContent) continue;
+    tasks.splice(tasks.indexOf(task), 1);
     const first = list.firstElementChild?.lastElementChild?.textContent;
-    const rows = [...now.children];
+    const rows = [...next.children];
     const at = rows.findIndex((row) => row.lastElementChild?.textContent === first);
-    waiting = at === -1 ? rows.length : at;
-    part.remove();
-    detail.message.data = all("hx-partial", parts)
-      .map((one) => one.outerHTML)
-      .join("");
-    if (waiting > 0) toast(`${waiting} new`);
-    list.addEventListener("pointerleave", catchUp, { once: true });
+    const added = at === -1 ? rows.length : at;
+    if (added > 0) toast(`${added} new`);
+    for (const type of ["pointerleave", "focusout"]) list.addEventListener(type, pollNow, { once: true });
   }
 });
-function catchUp() {
-  waiting = 0;
-  if (live.element)
-    htmx.ajax("GET", `${live.template.dataset.liveUrl}&once`, { source: live.element, swap: "none" });
-}
 
-/** Another process answers: its pages may be of another version, and forms of this one are still good. */
+/** The new process may have another version, so reload, unless that would discard what the user has typed. */
 function restarted() {
-  const written = all("main input, main textarea, main select").some(
+  const isEdited = all("main input, main textarea, main select").some(
     (field) => field.value !== field.defaultValue && field.type !== "hidden" && field.tagName !== "SELECT",
   );
-  if (!written && !find("dialog[open]")) location.reload();
+  if (!isEdited && !find("dialog[open]")) location.reload();
 }
 
 const rareMs = 5_000;
 const changedAt = new WeakMap();
 new MutationObserver((changes) => {
-  if (live.fresh) return;
+  if (!live.highlightsChanges) return;
   for (const { target } of changes) {
     const element = target.nodeType === Node.ELEMENT_NODE ? target : target.parentElement;
     const cell = element?.closest("[data-live]");
     if (!cell || cell.closest("svg") || cell.hasAttribute("data-still")) continue;
-    // Only what is rare is tinted: a figure that changes all the time would stay so.
+    // Highlight only rare changes. A value that changes constantly would always be highlighted.
     const isRare = performance.now() - (changedAt.get(cell) ?? -Infinity) > rareMs;
     changedAt.set(cell, performance.now());
     if (!isRare) continue;
@@ -200,17 +179,19 @@ new MutationObserver((changes) => {
   }
 }).observe(document.body, { subtree: true, childList: true, characterData: true });
 
-document.addEventListener("visibilitychange", () => {
-  if (document.hidden) return stopLive();
-  // What was true before the pause is shown as old until there is something newer.
-  if (performance.now() - live.heardAt >= staleMs) root.classList.add("is-stale");
-  live.heardAt = performance.now();
-  return startLive();
-});
-addEventListener("pagehide", stopLive);
-addEventListener("pageshow", ({ persisted }) => persisted && startLive());
-setInterval(lookAtAge, 500);
-startLive();
+if (live.stream) {
+  document.addEventListener("visibilitychange", () => {
+    if (document.hidden) return stopUpdates();
+    // Dim the old values until an update arrives. The warning appears only if none arrives in time.
+    if (performance.now() - live.updatedAt >= staleMs) root.classList.add("is-stale");
+    live.updatedAt = performance.now();
+    return startUpdates();
+  });
+  addEventListener("pagehide", stopUpdates);
+  addEventListener("pageshow", ({ persisted }) => persisted && startUpdates());
+  setInterval(markIfStale, 500);
+  startUpdates();
+}
 
 /* Copying */
 
@@ -228,7 +209,7 @@ async function copy(text) {
   try {
     await navigator.clipboard.writeText(text);
   } catch {
-    // Without a secure context there is no clipboard but the old one.
+    // The Clipboard API exists only in secure contexts.
     const area = document.createElement("textarea");
     area.value = text;
     document.body.append(area);
@@ -240,11 +221,11 @@ async function copy(text) {
 }
 
 document.addEventListener("click", (event) => {
-  const place = event.target.closest("[data-copy]");
-  if (place && event.target.closest("button")) copy(place.dataset.copy);
+  const source = event.target.closest("[data-copy]");
+  if (source && event.target.closest("button")) copy(source.dataset.copy);
 });
 
-// Figures are shown in groups of three digits, and copied as programs read them.
+// Numbers are shown with thousands separators, but copied without them.
 document.addEventListener("copy", (event) => {
   if (document.activeElement?.matches("input, textarea")) return;
   const text = String(getSelection());
@@ -254,7 +235,12 @@ document.addEventListener("copy", (event) => {
   event.preventDefault();
 });
 
-find("[data-back]")?.addEventListener("click", () => history.back());
+// Going back restores what was typed into a form. Following the link would show an empty one.
+find("a[data-back]")?.addEventListener("click", (event) => {
+  if (history.length < 2) return;
+  event.preventDefault();
+  history.back();
+});
 
 /* Menu */
 
@@ -266,11 +252,12 @@ find(".menu-button")?.addEventListener("click", (event) => {
   if (open) find("a", rail).focus();
 });
 
-/* Keys */
+/* Keyboard shortcuts */
 
-let going = false;
+/** True for a second after "g". The next letter then selects an entry of the menu. */
+let awaitsLetter = false;
 
-// A live table gets the server's attributes with each update, and the server does not know the selected row.
+// An update resets a row's attributes to those from the server, which does not know the selected row.
 const keepChosen = new MutationObserver(([{ target }]) => target.classList.toggle("chosen", true));
 
 function chooseRow(step) {
@@ -306,16 +293,16 @@ document.addEventListener("keydown", (event) => {
     return;
   }
   if (typing || event.ctrlKey || event.metaKey || event.altKey || find("dialog[open]")) return;
-  if (going) {
-    going = false;
+  if (awaitsLetter) {
+    awaitsLetter = false;
     const entry = find(`.rail a[data-letter="${CSS.escape(event.key)}"]`);
     if (entry) location.href = entry.href;
     return;
   }
   switch (event.key) {
     case "g":
-      going = true;
-      setTimeout(() => (going = false), 1_000);
+      awaitsLetter = true;
+      setTimeout(() => (awaitsLetter = false), 1_000);
       return;
     case "/": {
       event.preventDefault();

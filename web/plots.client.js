@@ -1,7 +1,7 @@
-// Plots: one crosshair through all of them, and dragging to zoom.
+// Plots: a crosshair that all plots share, and dragging to zoom.
 
 const dragPixelsMin = 8;
-/** Where the pointer went down: pixels, share of the width, and time. */
+/** The start of the drag in progress: in pixels, as a fraction of the width, and as a time. */
 let drag;
 
 function figure(value, unit) {
@@ -78,6 +78,6 @@ if (find(".plot")) {
   });
   document.addEventListener("pointercancel", endDrag);
   document.addEventListener("keydown", ({ key }) => key === "Escape" && endDrag());
-  // An update replaces the readout.
-  document.addEventListener("htmx:sse:after:message", () => setTimeout(() => showCrosshair(shown)));
+  // A live update clears the readout, so draw it again.
+  document.addEventListener("htmx:after:swap", () => showCrosshair(shown));
 }

@@ -1,4 +1,4 @@
-// Restores: uploads of any size with their progress, and going on when a job is done.
+// Restores: uploads a file of any size and shows the progress, and opens the next page when a job is done.
 
 const upload = find("#snapshot-upload");
 upload?.addEventListener("submit", (event) => {
@@ -9,7 +9,7 @@ upload?.addEventListener("submit", (event) => {
   const state = find("#upload-state");
   const button = find("button", upload);
   const startedAt = performance.now();
-  // Unlike fetch, this tells how much is sent.
+  // htmx uses fetch, which does not report the progress of an upload.
   const request = new XMLHttpRequest();
   request.upload.addEventListener("progress", ({ loaded, total }) => {
     if (loaded === 0) return;
@@ -31,15 +31,11 @@ upload?.addEventListener("submit", (event) => {
   button.disabled = true;
 });
 
-const job = find("#live-job");
-if (job) {
-  const goOn = () => {
-    const link = find("[data-go-on] a");
-    if (!link) return;
-    observer.disconnect();
-    location.replace(link.href);
-  };
-  const observer = new MutationObserver(goOn);
-  observer.observe(job, { childList: true, subtree: true });
-  goOn();
+function openNextPage() {
+  const link = find("[data-next-page] a");
+  if (!link) return;
+  document.removeEventListener("htmx:after:swap", openNextPage);
+  location.replace(link.href);
 }
+document.addEventListener("htmx:after:swap", openNextPage);
+openNextPage();

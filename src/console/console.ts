@@ -129,7 +129,8 @@ export class Console implements RestHandler {
   async #dispatch(visit: Visit): Promise<Answer> {
     const { node, path, target, session } = visit;
     if (target.path === consolePath) return redirect(`${consolePath}/`);
-    if (!visit.isBackground) this.#sessions.touch(session);
+    // Typing into a form counts as activity. Polling does not.
+    if (!visit.isBackground || node.method === "POST") this.#sessions.touch(session);
     if (path.startsWith(sessionApiPath))
       return sessionApiAnswer(this.#options.askRest, node, session, this.#sessions.callerOf(session));
     try {

@@ -36,6 +36,7 @@ test("attributes that a strict policy blocks, and addresses that run scripts, ar
   expect(() => jsx("p", { onclick: "x()" })).toThrow();
   expect(() => jsx("p", { style: "color:red" })).toThrow();
   expect(() => jsx("p", { "hx-on:click": "x()" })).toThrow();
+  expect(() => jsx("p", { "hx-get": "js:x()" })).toThrow();
   expect(() => jsx("p", { 'x"y': "1" })).toThrow();
   for (const href of [
     "javascript:alert(1)",

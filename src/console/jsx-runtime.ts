@@ -11,7 +11,7 @@ type Component = (properties: never) => Html;
 const voidTags = new Set(["br", "hr", "img", "input", "link", "meta", "source", "track", "wbr", "col"]);
 const attributeName = /^[a-zA-Z][\w:.-]*$/;
 /** Attributes that contain a URL. */
-const addresses = new Set(["href", "src", "action", "formaction"]);
+const addresses = new Set(["href", "src", "action", "formaction", "hx-get", "hx-post"]);
 const safeAddress = /^(?:[/?#]|\.\/|https?:\/\/)/i;
 
 /**

@@ -13,7 +13,7 @@ import type { Page, PageContent, PageRequest, Section } from "./page";
 import type { Permissions } from "./permissions";
 import { Query } from "./query";
 import { originOf, type Sessions } from "./session";
-import { document } from "./shell";
+import { document, fragment } from "./shell";
 import type { ConsoleOptions, Visit } from "./visit";
 
 /** The pages that show a warning when other machines can reach this member without authentication or TLS. */
@@ -109,7 +109,7 @@ export class Renderer {
   ): Answer {
     const { warnings, services, bootId } = this.options;
     const body = request.partial
-      ? content.body
+      ? fragment(content)
       : document({
           request,
           content,

@@ -51,7 +51,6 @@ const htmxConfig = JSON.stringify({
   history: false,
   includeIndicatorCSS: false,
   defaultTimeout: 20_000,
-  sse: { reconnectDelay: 500, reconnectMaxDelay: 3_000, connectTimeout: 5_000 },
 });
 
 /** The whole HTML document. */
@@ -104,7 +103,7 @@ export function document(input: ShellInput): Html {
               )}
               <h1>{content.title}</h1>
             </div>
-            {content.actions !== undefined && <div class="actions">{content.actions}</div>}
+            <PageActions content={content} />
           </header>
           {input.warnings.map(({ title, risk, fix }) => (
             <NoticeBox tone="warn" title={title}>
@@ -118,18 +117,53 @@ export function document(input: ShellInput): Html {
           {content.body}
         </main>
         {view !== undefined && <Palette />}
-        {view !== undefined && (
-          <div
-            id="live"
-            hidden
-            data-word={liveTarget === stripTarget ? "Connected" : "Live"}
-            data-live-url={address("/ui/live", { page: liveTarget })}
-          ></div>
-        )}
+        {view !== undefined && <LiveUpdates target={liveTarget} />}
       </body>
     </html>
   );
   return new Html(`<!doctype html>${markup.text}`, markup.cells);
+}
+
+/** What a partial request from htmx gets instead of the whole document. */
+export function fragment(content: PageContent): Html {
+  return (
+    <>
+      <PageActions content={content} />
+      {content.body}
+    </>
+  );
+}
+
+function PageActions({ content: { actions } }: { readonly content: PageContent }): Html {
+  if (actions === undefined) return <></>;
+  return (
+    <div class="actions" id="page-actions">
+      {actions}
+    </div>
+  );
+}
+
+/**
+ * Requests the `<Live>` elements of the page at `target`. Each tab either streams or polls; `console.client.js` decides
+ * which. An open stream is a request in progress, so its interval only takes effect to reconnect.
+ */
+function LiveUpdates({ target }: { readonly target: string }): Html {
+  return (
+    <div hidden hx-swap:inherited="none" hx-sync:inherited="drop">
+      <div
+        id="updates-stream"
+        hx-get={address("/ui/live", { page: target })}
+        hx-trigger="now, every 1s"
+        hx-config="timeout:5s"
+        data-label={target === stripTarget ? "Connected" : "Live"}
+      />
+      <div
+        id="updates-poll"
+        hx-get={address("/ui/live", { page: target, once: true })}
+        hx-trigger="now, every 2s"
+      />
+    </div>
+  );
 }
 
 function withoutNotice(target: string): string {
@@ -319,10 +353,18 @@ function ThemeChoice({ input }: { readonly input: ShellInput }): Html {
   );
 }
 
-/** The dialog of the command palette (Ctrl+K). JavaScript in the browser fills in the results. */
+/** The dialog of the command palette (Ctrl+K). The server finds the results, and the browser adds the other options. */
 function Palette(): Html {
   return (
-    <dialog id="palette" class="palette" aria-label="Go to">
+    <dialog
+      id="palette"
+      class="palette"
+      aria-label="Go to"
+      hx-target:inherited="#palette-results"
+      hx-swap:inherited="innerMorph"
+      hx-sync:inherited="#palette-input:replace"
+      {...{ "hx-status:4xx:inherited": "swap:none", "hx-status:5xx:inherited": "swap:none" }}
+    >
       <div class="palette-field">
         <Icon name="search" />
         <input
@@ -335,10 +377,17 @@ function Palette(): Html {
           placeholder="Find a key, member, page or action"
           autocomplete="off"
           spellcheck="false"
+          name="find"
+          hx-get="/ui/palette"
+          hx-trigger="input delay:100ms"
         />
         <kbd>Esc</kbd>
       </div>
-      <ul id="palette-list" role="listbox" aria-label="Places"></ul>
+      <div id="palette-list" role="listbox" aria-label="Places">
+        <ul id="palette-pages" role="presentation" />
+        <ul id="palette-results" role="presentation" />
+        <ul id="palette-searches" role="presentation" />
+      </div>
     </dialog>
   );
 }

@@ -7,7 +7,7 @@ import { programFolder } from "../terminal/programs";
 import { GrpcClient } from "../tools/grpc-client";
 import { type Server, startKeelson } from "../tools/server";
 import { TestBrowser } from "./browser";
-import { clickThrough, pressThrough, visit } from "./navigation";
+import { clickThrough, pressThrough, settled, visit } from "./navigation";
 import { follow } from "./signing-in";
 
 const patienceMs = 240_000;
@@ -79,5 +79,35 @@ test.each([true, false])("a million keys are counted, paged and searched (script
   await page.fill("main [name=find]", late);
   await pressThrough(page, "Enter");
   expect(await shown()).toEqual([`many/${late}`]);
+  await page.context().close();
+});
+
+test("a scan continues after a failed request, in the same document, and a ticked key stays ticked", async () => {
+  const page = await browser.page([server.url]);
+  const ticked = Promise.withResolvers<void>();
+  let requests = 0;
+  await page.route(/scan=/, async (route) => {
+    await ticked.promise;
+    await (requests++ === 0 ? route.abort() : route.continue());
+  });
+  // The first hit is the first key, and the last one is near the end.
+  await page.goto(`${server.url}/ui/keys?find=00000`);
+  const first = page.getByLabel("Select many/000000");
+  await first.check();
+  await page.evaluate("window.isSameDocument = true");
+  ticked.resolve();
+  await settled(page);
+  expect(await page.locator("tbody th a").last().textContent()).toBe("many/900000");
+  expect(await page.locator("tbody :checked").count()).toBe(1);
+  expect(await page.evaluate<string>("document.activeElement.ariaLabel")).toBe("Select many/000000");
+  expect([await first.isChecked(), await page.evaluate("window.isSameDocument")]).toEqual([true, true]);
+  await page.context().close();
+});
+
+test("a scan that ends in another page opens that page", async () => {
+  const page = await browser.page([server.url]);
+  await visit(page, `${server.url}/ui/keys/delete?find=999997`);
+  expect(page.url()).toContain("scan=");
+  await page.getByRole("button", { name: "Delete 1 key" }).waitFor();
   await page.context().close();
 });

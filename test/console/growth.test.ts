@@ -113,6 +113,7 @@ async function allowed(path: string): Promise<Previewed> {
   await untilAnswered(`${path} is allowed`, async () => {
     await visit(page, path);
     shown = await previewed();
+    if (shown.refusal !== undefined) await Bun.sleep(400);
     return shown.refusal === undefined;
   });
   return shown!;

@@ -1,5 +1,6 @@
 /** The pages about keys in Chromium: with scripts, without, in both themes. */
-import { afterAll, beforeAll, expect, test } from "bun:test";
+import { afterAll, afterEach, beforeAll, expect, test } from "bun:test";
+import type { Page } from "playwright-core";
 import { RestHarness } from "../rest/harness";
 import { accessFindings, TestBrowser } from "./browser";
 import { clickThrough, visit } from "./navigation";
@@ -27,6 +28,7 @@ beforeAll(async () => {
   await put("/registry/pods/web", "pod");
   await put("evil/\u202e<script>", "<img src=x>\0");
 });
+afterEach(() => expect(browser.incidents.found).toEqual([]));
 afterAll(async () => {
   await browser.close();
   await server.stop();
@@ -136,10 +138,16 @@ const pages = [
   "/ui/help/limits",
 ];
 
+/** An error page would pass the checks too. */
+async function open(page: Page, path: string): Promise<void> {
+  const answer = await visit(page, server.url + path);
+  expect([path, answer.status()]).toEqual([path, path.endsWith("k=nope") ? 404 : 200]);
+}
+
 test.each(["light", "dark"] as const)("axe finds nothing serious in %s", async (theme) => {
   const page = await browser.page([server.url], { theme });
   for (const path of pages) {
-    await visit(page, server.url + path);
+    await open(page, path);
     expect(await accessFindings(page)).toEqual([]);
   }
   // What only a form leads to: a difference, a conflict, a refusal.
@@ -158,13 +166,9 @@ test.each(["light", "dark"] as const)("axe finds nothing serious in %s", async (
 test("nothing scrolls sideways at 390 pixels", async () => {
   const page = await browser.page([server.url], { width: 390 });
   for (const path of pages) {
-    await visit(page, server.url + path);
+    await open(page, path);
     const beyond = await page.evaluate("document.documentElement.scrollWidth - innerWidth");
     expect([path, beyond]).toEqual([path, 0]);
   }
   await page.context().close();
-});
-
-test("no page asked elsewhere, met the policy, or had a script fail", () => {
-  expect(browser.incidents.found).toEqual([]);
 });

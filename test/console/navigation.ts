@@ -7,9 +7,9 @@ import { until, untilAnswered } from "../tools/until";
 
 const timeoutMs = 120_000;
 
-/** Waits until the page is loaded, and is neither a scan that goes on nor a finished job that leads on. */
+/** Waits until the page is loaded, and is neither an unfinished scan nor a finished job that redirects. */
 export async function settled(page: Page): Promise<void> {
-  const isAtRest = `document.readyState === "complete" && !document.querySelector("[data-continue], .has-script [data-go-on] a")`;
+  const isAtRest = `document.readyState === "complete" && !document.querySelector(".scanning, .has-script [data-next-page] a")`;
   // An evaluation fails if the document is replaced meanwhile.
   await untilAnswered(`${page.url()} comes to rest`, () => page.evaluate<boolean>(isAtRest), timeoutMs);
   await page.waitForLoadState();

@@ -131,7 +131,9 @@ test("the commands shown before a key or a prefix is copied back do that", async
 
 test("a streamed upload needs the form token of its session", async () => {
   const headers = { "keelson-form": "form-token=guess", origin: api.url };
-  expect((await fetch(`${api.url}/ui/restore/upload`, { method: "POST", headers, body: "x" })).status).toBe(
+  const answer = await fetch(`${api.url}/ui/restore/upload`, { method: "POST", headers, body: "x" });
+  expect([answer.status, await answer.text()]).toEqual([
     403,
-  );
+    expect.stringContaining("not made for this browser"),
+  ]);
 });

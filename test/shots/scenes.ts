@@ -109,7 +109,7 @@ async function three(camera: Camera): Promise<void> {
     try {
       await page.goto(`${origin}/ui/`);
       const ids = (await page.evaluate(
-        `[...document.querySelectorAll("a[data-place]")].map((a) => a.getAttribute("href").split("/").pop())`,
+        `[...document.querySelectorAll("a[data-palette]")].map((a) => a.getAttribute("href").split("/").pop())`,
       )) as string[];
       const plottedAtMs = Date.now() + 45_000;
       const leader = cluster.members.indexOf(await cluster.leader());
@@ -384,7 +384,7 @@ async function hostile(camera: Camera): Promise<void> {
       await page.goto(`${origin}/ui/`);
       await Bun.sleep(2_000);
       const ids = (await page.evaluate(
-        `[...document.querySelectorAll("a[data-place]")].map((a) => a.getAttribute("href").split("/").pop())`,
+        `[...document.querySelectorAll("a[data-palette]")].map((a) => a.getAttribute("href").split("/").pop())`,
       )) as string[];
       await camera.visit(page, origin, {
         "hostile-overview": "/ui/",
@@ -422,7 +422,7 @@ async function hurt(camera: Camera): Promise<void> {
     const page = await camera.browser.page([origin]);
     await page.goto(`${origin}/ui/`);
     const ids = (await page.evaluate(
-      `[...document.querySelectorAll("a[data-place]")].map((a) => a.getAttribute("href").split("/").pop())`,
+      `[...document.querySelectorAll("a[data-palette]")].map((a) => a.getAttribute("href").split("/").pop())`,
     )) as string[];
     await third!.kill();
     await page.locator(".verdict").filter({ hasText: "Degraded" }).waitFor();
@@ -482,7 +482,7 @@ async function alarmed(camera: Camera): Promise<void> {
       const page = await camera.browser.page([origin]);
       await page.goto(`${origin}/ui/`);
       const ids = (await page.evaluate(
-        `[...document.querySelectorAll("a[data-place]")].map((a) => a.getAttribute("href").split("/").pop())`,
+        `[...document.querySelectorAll("a[data-palette]")].map((a) => a.getAttribute("href").split("/").pop())`,
       )) as string[];
       await page.goto(`${origin}/ui/key/edit?k=config/web.json`);
       await page.fill("#value", "changed\n");

@@ -6,8 +6,9 @@ import { Button } from "./button";
 import { type Command, Commands } from "./values";
 
 /**
- * Shows the commands for the form whose id is `form`. JavaScript refreshes them while the user types.
- * Without JavaScript, the user presses a button. Either way, the form is posted to {@link commandAction}.
+ * Shows the commands for the form whose id is `form`. htmx refreshes them while the user types, and leaves out
+ * passwords. Without JavaScript, the user presses a button. Either way, the form is posted to {@link commandAction}.
+ * Put this outside of the form: htmx would send all fields of an enclosing one.
  */
 export function FormCommand({
   form,
@@ -18,11 +19,23 @@ export function FormCommand({
   readonly action: string;
   readonly of: readonly Command[];
 }): Html {
+  const url = `/ui${action}/command`;
   return (
-    <div class="stack decide" id={`${form}-command`}>
+    <div
+      class="stack decide"
+      id={`${form}-command`}
+      data-command-of={form}
+      hx-post={url}
+      hx-trigger={`input from:#${form} delay:150ms`}
+      hx-include={`#${form} [name]:not([type=password])`}
+      hx-sync="replace"
+      hx-select={`#${form}-command .commands > *`}
+      hx-target="find .commands"
+      hx-swap="innerHTML ignoreTitle:true"
+    >
       <Commands of={of} />
       <p class="without-script">
-        <Button form={form} formaction={`/ui${action}/command`}>
+        <Button form={form} formaction={url}>
           Update the command
         </Button>
       </p>

@@ -257,7 +257,7 @@ export function MembersTable({
       head: "Member",
       names: true,
       cell: (member) => (
-        <a href={`/ui/members/${member.id}`} data-place={nameOf(member)} data-note="Member">
+        <a href={`/ui/members/${member.id}`} data-palette={nameOf(member)} data-note="Member">
           {nameOf(member)}
         </a>
       ),

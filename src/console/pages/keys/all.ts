@@ -13,7 +13,7 @@ import { copyActions, copyPages } from "./copy";
 import { stampPage } from "./following";
 import { leaseActions, leasePages } from "./leases";
 import { locksPage } from "./locks";
-import { palettePlaces } from "./palette";
+import { paletteResults } from "./palette";
 import { txnActions, txnPage } from "./txn";
 import { watchPage } from "./watch";
 import { writeKeys } from "./write";
@@ -38,7 +38,7 @@ export const keyPages: readonly Page[] = [
   ...leasePages,
   locksPage,
   txnPage,
-  palettePlaces,
+  paletteResults,
   jobPage,
 ];
 

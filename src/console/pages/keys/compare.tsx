@@ -126,7 +126,7 @@ async function resultOf(request: PageRequest, sides: Sides): Promise<Html> {
   );
   return (
     <>
-      <div data-part>
+      <div id="comparison-summary" data-part>
         <Facts class="key-facts">
           {side("From revision", before)}
           {side("To revision", after)}
@@ -135,12 +135,13 @@ async function resultOf(request: PageRequest, sides: Sides): Promise<Html> {
           <Fact label="Deleted">{countOf(found.counts.deleted)}</Fact>
         </Facts>
         <Scanning
+          request={request}
           progress={found}
           href={withParameters(hrefOf(sides), parameter("start", start))}
           revision={after.revision}
         />
       </div>
-      <div data-part>
+      <div id="comparison-list" data-part>
         {found.items.length > 0 ? (
           await listOf(request, sides, found)
         ) : (
@@ -179,7 +180,13 @@ async function listOf(request: PageRequest, sides: Sides, { items, next }: Diffe
     headContent: <span class="unseen">Select</span>,
     priority: 3,
     cell: ({ key }) => (
-      <input type="checkbox" name="k64" value={linkedKey(key)} aria-label={`Select ${plainLine(key, 80)}`} />
+      <input
+        type="checkbox"
+        id={`select-${linkedKey(key)}`}
+        name="k64"
+        value={linkedKey(key)}
+        aria-label={`Select ${plainLine(key, 80)}`}
+      />
     ),
   };
   return (

@@ -270,6 +270,7 @@ export const deleteKeysPage: Page = {
       return progress.done
         ? planContent(request, await planOfHits(request, selection, revision))
         : scanningContent("Delete the hits?", {
+            request,
             progress,
             revision,
             href: `/ui/keys/delete?${selectionQuery(selection)}`,

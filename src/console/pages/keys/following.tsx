@@ -1,8 +1,9 @@
 /** @jsxImportSource #console */
 /**
  * Keeps key pages up to date without rendering them every second. The server pushes only a "stamp": the newest revision
- * and the key count of the range shown. When the stamp changes, the browser refetches the elements that have a
- * `data-part` attribute.
+ * and the key count of the range shown. When the stamp changes, htmx requests the page again and morphs the elements
+ * that have a `data-part` attribute and an id. Morphing preserves focus and scroll positions. Check boxes and radio
+ * buttons inside need an id, or their state could pass to another row.
  */
 import { toBinaryString } from "../../../base/bytes";
 import { type Bounds, keyBounds, prefixBounds, type Progress } from "../../../service/browse/key-scanner";
@@ -13,6 +14,17 @@ import type { Page, PageContent, PageRequest } from "../../page";
 import { address } from "../../query";
 import { parameter, prefixOf, withParameters } from "./list-url";
 import { RollbackBanner } from "../rollbacks";
+
+/** The attributes of an element that updates the page's parts from `url`. */
+function updatesParts(url: string, trigger: string): Record<string, string> {
+  return {
+    "hx-get": url,
+    "hx-trigger": trigger,
+    "hx-sync": "drop",
+    "hx-swap": "none",
+    "hx-select-oob": "[data-part]:outerMorph,#page-actions:outerMorph",
+  };
+}
 
 /** The range of all keys with this prefix. With `exact`, the range contains only the key equal to `prefix`. */
 export function boundsOf(prefix: Uint8Array, exact = false): Bounds {
@@ -32,8 +44,9 @@ function stampOf({ services, call }: PageRequest, bounds: Bounds): string {
 }
 
 export function Stamp({ request, bounds }: { readonly request: PageRequest; readonly bounds: Bounds }): Html {
+  // The stream sends a stamp only when it changes, so an older response must not overwrite it.
   return (
-    <span hidden>
+    <span hidden hx-morph-skip>
       <Live id="stamp" still>
         {stampOf(request, bounds)}
       </Live>
@@ -60,7 +73,10 @@ export const stampPage: Page = {
   },
 };
 
-/** Shows the revision at which the page was read, and a refresh link. If `follows` is true, refreshing is automatic. */
+/**
+ * Shows the revision at which the page was read, and a refresh link. If `follows` is true, refreshing is automatic;
+ * `keys.client.js` lets a poll through only when the stamp has changed.
+ */
 export function ShownRevision({
   request,
   bounds,
@@ -76,11 +92,11 @@ export function ShownRevision({
 }): Html {
   return (
     <span
-      id="standing"
-      class="standing"
+      id="shown-revision"
+      class="shown-revision"
       data-revision={revision}
       data-stamp={stampOf(request, bounds)}
-      data-follows={follows}
+      {...(follows ? updatesParts(href, "every 200ms") : {})}
     >
       {`At revision ${revision}`}
       <span class="moved">, changed since.</span>
@@ -106,10 +122,12 @@ export function scanRevision({ query, services: { store } }: PageRequest): numbe
 
 /** Shows the progress of a scan and continues it automatically, even without JavaScript. */
 export function Scanning({
+  request,
   progress,
   href,
   revision,
 }: {
+  readonly request: PageRequest;
   readonly progress: Progress;
   readonly href: string;
   readonly revision: number;
@@ -117,16 +135,25 @@ export function Scanning({
   if (progress.done) return <></>;
   const next = withParameters(href, { scan: revision });
   const text = `${Math.floor(progress.share * 100)} % of the keys read`;
+  // The id is new each time, so htmx replaces the element and fires "load" again. The interval retries after a failure.
   return (
-    <span class="scanning" data-continue={next}>
+    <span
+      id={`scan-${request.requestId}`}
+      class="scanning"
+      data-fallback={next}
+      {...updatesParts(next, "load, every 2s")}
+    >
       <Meter share={progress.share} label={text} />
       {text}
       <a class="without-script" href={next}>
         Continue
       </a>
-      <noscript>
-        <meta http-equiv="refresh" content={`0; url=${next}`} />
-      </noscript>
+      {/* Browsers would obey this in a fragment that htmx inserts. */}
+      {!request.partial && (
+        <noscript>
+          <meta http-equiv="refresh" content={`0; url=${next}`} />
+        </noscript>
+      )}
     </span>
   );
 }
@@ -136,7 +163,7 @@ export function scanningContent(title: string, scanning: Parameters<typeof Scann
   return {
     title,
     body: (
-      <p data-part="whole">
+      <p id="scan-placeholder" data-part>
         <Scanning {...scanning} />
       </p>
     ),

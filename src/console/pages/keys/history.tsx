@@ -56,7 +56,7 @@ export const keyHistory: Page = {
       trail: [...trailOf(key), { text: titleOf(key), href: keyHref(key) }],
       liveFrom: stampHref(key, true),
       body: (
-        <div data-part>
+        <div id="key-history" data-part>
           {" "}
           {!fresh && <StaleNotice request={request} />}
           <p class="whole-key">
@@ -164,6 +164,7 @@ function columnsOf(
     cell: ({ modRevision }) => (
       <input
         type="radio"
+        id={`${name}-${modRevision}`}
         name={name}
         value={modRevision}
         checked={Number(modRevision) === chosen}

@@ -147,6 +147,7 @@ function columnsOf(
       return (
         <input
           type="checkbox"
+          id={`select-${line.kind}-${linkedKey(bytes)}`}
           name={line.kind === "prefix" ? "prefix64" : "k64"}
           value={linkedKey(bytes)}
           aria-label={`Select ${plainLine(bytes, 80)}`}

@@ -80,7 +80,7 @@ export const keyPage: Page = {
             />
           )}
           {revision === undefined && <RollbackBanner request={request} keyBytes={key} />}
-          <div data-part>
+          <div id="key-details" data-part>
             {!fresh && <StaleNotice request={request} />}
 
             <p class="whole-key">

@@ -105,11 +105,15 @@ export const keys: Page = {
               }
             />
           )}
-          <div data-part>{!fresh && <StaleNotice request={request} />}</div>
+          <div id="list-notice" data-part>
+            {!fresh && <StaleNotice request={request} />}
+          </div>
           <Filter request={request} listUrl={listUrl} />
           {!readsAll && <Permitted {...shown} />}
           <Head {...shown} />
-          <div data-part>{list.lines.length === 0 ? <Nothing {...shown} /> : <Rows {...shown} />}</div>
+          <div id="list-rows" data-part>
+            {list.lines.length === 0 ? <Nothing {...shown} /> : <Rows {...shown} />}
+          </div>
           <div class="actions key-links">
             <LinkButton href="/ui/protected" kind="quiet" icon="shield-check">
               Protected prefixes
@@ -325,14 +329,14 @@ function Head({ request, listUrl, list, off }: Shown): Html {
         })}
       </nav>
 
-      <p class="muted list-state" data-part>
+      <p class="muted list-state" id="list-state" data-part>
         {count !== undefined && (
           <span role="status">
             {plural(count, search === undefined ? "key" : "hit")}
             {scan?.done === false && " so far"}
           </span>
         )}
-        {scan !== undefined && <Scanning progress={scan} href={self} revision={at} />}
+        {scan !== undefined && <Scanning request={request} progress={scan} href={self} revision={at} />}
         {revision === undefined && (
           <ShownRevision
             request={request}
@@ -343,7 +347,7 @@ function Head({ request, listUrl, list, off }: Shown): Html {
           />
         )}
       </p>
-      <div class="actions" data-part>
+      <div class="actions" id="list-actions" data-part>
         <LinkButton
           href={address("/ui/watch", { ...parameter("prefix", prefix), ...searchParameters(search) })}
           kind="quiet"

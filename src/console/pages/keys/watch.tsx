@@ -102,7 +102,12 @@ export const watchPage: Page = {
     const found = await eventsOf(request, after, until);
     if (!found.done) {
       const span = { after, until: query.number("until"), ...parameter("start", queryBytes(query, "start")) };
-      return scanningContent("Watch", { progress: found, revision: until, href: withParameters(href, span) });
+      return scanningContent("Watch", {
+        request,
+        progress: found,
+        revision: until,
+        href: withParameters(href, span),
+      });
     }
     const first = since === undefined ? undefined : after + 1;
     const same = commands(
@@ -150,11 +155,8 @@ export const watchPage: Page = {
             )}
             <Stamp request={request} bounds={bounds} />
           </p>
-          <div
-            id="events"
-            data-url={withParameters(href, { poll: true })}
-            data-revision={Math.max(after, until)}
-          >
+          {isLive && <NewEvents href={href} after={Math.max(after, until)} />}
+          <div id="events">
             <EventTable request={request} rows={await rowsOf(request, after, found)} />
           </div>
           <div class="section">
@@ -168,6 +170,28 @@ export const watchPage: Page = {
     };
   },
 };
+
+/**
+ * Polls for the events after a revision; `keys.client.js` lets a poll through when the stamp has changed. New rows go to
+ * a hidden element, and the script moves them into the table unless the reader has paused or is using it.
+ */
+function NewEvents({ href, after }: { readonly href: string; readonly after: number }): Html {
+  return (
+    <div hidden>
+      <div
+        id="watch-poll"
+        hx-get={withParameters(href, { poll: true, after })}
+        hx-trigger="every 200ms"
+        hx-sync="drop"
+        hx-swap="none"
+        hx-select-oob="#events tbody:afterbegin:#held-events,#watch-notice,#watch-poll"
+        data-revision={after}
+        data-fallback
+      />
+      <div id="held-events" />
+    </div>
+  );
+}
 
 async function eventsOf(request: PageRequest, asked: number, until: number) {
   const { query, services, call } = request;
@@ -235,6 +259,7 @@ function EventTable({
     services: { history },
     call,
     nowMs,
+    query,
   },
   rows,
 }: {
@@ -246,7 +271,7 @@ function EventTable({
       caption="Events"
       class="stacked watched"
       rows={rows}
-      empty={<span class="muted">No event yet.</span>}
+      empty={query.has("poll") ? undefined : <span class="muted">No event yet.</span>}
       columns={[
         {
           head: "When",

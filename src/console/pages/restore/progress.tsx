@@ -64,7 +64,7 @@ export const progressPage: Page = {
                   ) : (
                     <NoticeBox tone="ok" title="Done" role="status" />
                   )}
-                  <p data-go-on={!isCopy}>
+                  <p data-next-page={!isCopy}>
                     <LinkButton href={next} icon="arrow-right">
                       {said.next}
                     </LinkButton>

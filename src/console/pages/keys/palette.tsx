@@ -1,8 +1,9 @@
-/** Search results for the command palette as JSON: members, actions and keys. */
+/** @jsxImportSource #console */
+/** Search results for the command palette: members, actions and keys. */
 import { fromBinaryString, toBinaryString } from "../../../base/bytes";
 import { keyBounds, prefixBounds } from "../../../service/browse/key-scanner";
 import { patternsOf } from "../../../service/browse/key-search";
-import { json } from "../../../transport/http/answer";
+import type { Answer } from "../../../transport/http/answer";
 import type { Page, PageRequest } from "../../page";
 import { address } from "../../query";
 import { plainLine } from "../../values/visible";
@@ -12,7 +13,13 @@ import { keyHref, prefixHref, searchOf, searchParameters } from "./list-url";
 
 const keysMax = 7;
 
-const actions = Object.entries({
+interface Result {
+  readonly text: string;
+  readonly href: string;
+  readonly note: string;
+}
+
+const actions: readonly Result[] = Object.entries({
   "New key": "/ui/key/new",
   "Import keys": "/ui/keys/import",
   "Export keys": "/ui/keys/export",
@@ -28,7 +35,7 @@ const actions = Object.entries({
   "Compact or defragment": "/ui/space",
 }).map(([text, href]) => ({ text, href, note: "Action" }));
 
-function memberPlaces({ services, call }: PageRequest): typeof actions {
+function memberResults({ services, call }: PageRequest): Result[] {
   const { members, leader } = services.status.view(call);
   return members.flatMap((member) => {
     const [name, href] = [nameOf(member), `/ui/members/${member.id}`];
@@ -43,7 +50,24 @@ function memberPlaces({ services, call }: PageRequest): typeof actions {
   });
 }
 
-export const palettePlaces: Page = {
+/** Renders the options of the list. `next` is the URL at which an unfinished search continues. */
+function options({ requestId }: PageRequest, results: readonly Result[], next?: string): Answer {
+  const markup = (
+    <>
+      {results.map(({ text, href, note }, at) => (
+        <li id={`palette-result-${at}`} role="option" data-href={href}>
+          {text}
+          <small>{note}</small>
+        </li>
+      ))}
+      {/* The id is new each time, so htmx reresults the element and fires "load" again. */}
+      {next !== undefined && <li id={`palette-${requestId}`} hidden hx-get={next} hx-trigger="load" />}
+    </>
+  );
+  return { status: 200, headers: {}, body: markup.text };
+}
+
+export const paletteResults: Page = {
   path: "/palette",
   section: "keys",
   permission: "user",
@@ -56,23 +80,23 @@ export const palettePlaces: Page = {
     } = request;
     const search = searchOf(request.query);
     const patterns = search === undefined ? [] : patternsOf(search);
-    const places = [...memberPlaces(request), ...actions].filter(
+    const results = [...memberResults(request), ...actions].filter(
       ({ text, href }) =>
         patterns.every((pattern) => pattern.test(toBinaryString(Buffer.from(text)))) && request.mayOpen(href),
     );
-    if (search === undefined) return json(200, { places });
+    if (search === undefined) return options(request, results);
     const typed = fromBinaryString(search.text);
     const exact = scans.stamp(keyBounds(search.text), call);
     if (request.may.read(typed) && exact.revision > 0) {
       const isDeleted = exact.keys === 0;
-      places.unshift({
+      results.unshift({
         text: plainLine(typed),
         href: keyHref(typed, isDeleted ? "/history" : ""),
         note: isDeleted ? "Deleted key" : "Key",
       });
     }
     if (scans.stamp(prefixBounds(search.text), call).keys > 1)
-      places.push({ text: `Keys below ${plainLine(typed)}`, href: prefixHref(typed), note: "Prefix" });
+      results.push({ text: `Keys below ${plainLine(typed)}`, href: prefixHref(typed), note: "Prefix" });
     const at = scanRevision(request);
     const { items, done } = await scans.search(
       { bounds: prefixBounds(""), search, at, rowsMax: keysMax },
@@ -82,13 +106,8 @@ export const palettePlaces: Page = {
     for (const key of items
       .filter((item) => item.key !== search.text)
       .map((item) => fromBinaryString(item.key)))
-      places.push({ text: plainLine(key), href: keyHref(key), note: "Key" });
-    return json(200, {
-      places,
-      next:
-        done || items.length === keysMax
-          ? undefined
-          : address("/ui/palette", { ...searchParameters(search), scan: at }),
-    });
+      results.push({ text: plainLine(key), href: keyHref(key), note: "Key" });
+    if (done || items.length === keysMax) return options(request, results);
+    return options(request, results, address("/ui/palette", { ...searchParameters(search), scan: at }));
   },
 };
