@@ -34,8 +34,7 @@ export class TestBrowser {
   private constructor(readonly browser: Browser) {}
 
   static async launch(): Promise<TestBrowser> {
-    // An emulated GPU takes more CPU time than drawing in software.
-    const args = ["--no-sandbox", "--disable-dev-shm-usage", "--disable-gpu", "--font-render-hinting=none"];
+    const args = ["--no-sandbox", "--disable-dev-shm-usage", "--font-render-hinting=none"];
     return new TestBrowser(await chromium.launch({ executablePath: ensureChromium(), args }));
   }
 

@@ -217,7 +217,7 @@ test("an undo that deletes many keys, or protected ones, asks as a deletion does
 
 test("the palette finds members, actions, and a deleted key by its name", async () => {
   const first = async (text: string): Promise<string> =>
-    JSON.parse((await visitor.get(`/ui/palette?find=${text}`)).html).places[0].href;
+    /data-href="([^"]*)"/.exec((await visitor.get(`/ui/palette?find=${text}`)).html)![1]!;
   expect(await first("default")).toStartWith("/ui/members/");
   expect([await first("grant"), await first("u/new")]).toEqual(["/ui/leases/new", "/ui/key/history?k=u/new"]);
 });
@@ -510,7 +510,9 @@ test("users see and are offered only what their roles permit", async () => {
     expect([path, (await visitor.get(`/ui/${path}`)).status]).toEqual([path, 403]);
   }
   for (const path of ["keys?prefix=mine/", "key?k=mine/needle", "keys/compare?prefix=mine/"]) {
-    expect((await visitor.get(`/ui/${path}`)).text).not.toMatch(/\b(?:Delete|Rename|Edit|Undo|Import)\b/);
+    const { status, text } = await visitor.get(`/ui/${path}`);
+    expect([path, status]).toEqual([path, 200]);
+    expect(text).not.toMatch(/\b(?:Delete|Rename|Edit|Undo|Import)\b/);
   }
   await signIn("writer");
   const form = await visitor.get("/ui/keys/copy?prefix=mine/");

@@ -67,6 +67,19 @@ test("an update preserves the scroll position, and a deletion updates the page's
   await page.locator("#page-actions a:has-text('Edit')").waitFor({ state: "detached" });
 });
 
+test("a history follows its key, and selects the two newest versions", async () => {
+  for (const value of ["1", "2"]) await put("versions", value);
+  await open("/key/history?k=versions");
+  await put("versions", "3");
+  const { revision } = server.server.member;
+  await page.getByLabel(`To revision ${revision}`).waitFor();
+  const selected = await page.locator(".history :checked").all();
+  expect(await Promise.all(selected.map((radio) => radio.getAttribute("aria-label")))).toEqual([
+    `To revision ${revision}`,
+    `From revision ${revision - 1}`,
+  ]);
+});
+
 test.each(failures)("a watch says that its polls fail, and then catches up (%s)", async (_name, fail) => {
   await open("/watch?prefix=watched/");
   await failing("/ui/watch", fail, () => put("watched/a", "1"));

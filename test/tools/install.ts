@@ -170,7 +170,7 @@ export function condaTool(program: string, packageName: string, version: string)
 
 /** Debian's package for each program. They are not pinned: Debian's mirrors drop a version when it gets an update. */
 const debianPackages = {
-  chromium: "chromium",
+  "chromium-headless-shell": "chromium-headless-shell",
   curl: "curl",
   fish: "fish",
   h2load: "nghttp2-client",
@@ -212,5 +212,5 @@ export const ensureH2load = (): string => ensureDebianProgram("h2load");
 /** Returns the path of strace, with which tests let system calls fail. */
 export const ensureStrace = (): string => ensureDebianProgram("strace");
 
-/** Returns the path of Chromium, in which tests open the console. */
-export const ensureChromium = (): string => ensureDebianProgram("chromium");
+/** Returns the path of the browser for console tests. It takes half the CPU time of the full Chromium. */
+export const ensureChromium = (): string => ensureDebianProgram("chromium-headless-shell");
